@@ -1,4 +1,4 @@
-"""The simulator's clock as an object of the API: `clocks/cluster`, and its subresource `advance`."""
+"""Serve the cluster's clock as `clocks/cluster` and its `advance` subresource."""
 
 from __future__ import annotations
 
@@ -19,12 +19,11 @@ DURATION_FIELD = "spec.duration"
 
 
 class ClockResource:
-    """An `apiserver.registry.virtual_resources.VirtualResource` with one object.  keep: called with the time that an
-    advance has reached, before it is told."""
+    """The virtual resource for the Clock singleton. `persist` stores the new time before an advance responds."""
 
-    def __init__(self, clock: Clock, ids: IdGenerator, keep: Callable[[float], Awaitable[None]]) -> None:
+    def __init__(self, clock: Clock, ids: IdGenerator, persist: Callable[[float], Awaitable[None]]) -> None:
         self._clock = clock
-        self._persist = keep
+        self._persist = persist
         self._metadata = {"name": NAME, "uid": ids.uid(), "creationTimestamp": clock.timestamp()}
         self._in_flight: set[asyncio.Task[float]] = set()
         self._stopped = False
@@ -36,7 +35,7 @@ class ClockResource:
         return {"mode": self._clock.mode, "now": rfc3339_micro(now)}
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
-        """Advance the clock.  Advances take turns; time stands still again as soon as nobody waits for this one."""
+        """Advance the clock. Concurrent advances run in sequence, and cancelling the request stops its advance."""
         metadata = obj.get("metadata") or {}
         if metadata.get("name", NAME) != NAME:
             raise errors.bad_request("name in URL does not match name in ClockAdvance object")
@@ -65,29 +64,29 @@ class ClockResource:
         return seconds
 
     async def _advance(self, seconds: float) -> float:
-        """Answers the time that was reached."""
-        # A task of its own: the server's stop ends it, and whoever waits for it still gets an answer.
-        work = asyncio.get_running_loop().create_task(self._clock.advance(seconds), name="advance")
-        self._in_flight.add(work)
+        """Advance the clock, then persist and return the new time."""
+        # Use a separate task, so that `stop` can cancel the advance and the client still gets a response.
+        task = asyncio.get_running_loop().create_task(self._clock.advance(seconds), name="advance")
+        self._in_flight.add(task)
         try:
-            reached = await work
+            reached = await task
             await self._persist(reached)
             return reached
-        except ValueError:  # another advance came first
+        except ValueError:  # a concurrent advance moved the clock too close to MAX_TIME
             raise _out_of_range_error(f"{seconds:g}s") from None
         except asyncio.CancelledError:
             if self._stopped:
-                stands = f"the clock stands at {rfc3339_micro(self._clock.now())}"
-                raise errors.unavailable(f"the server is stopping; {stands}") from None
+                detail = f"the clock stopped at {rfc3339_micro(self._clock.now())}"
+                raise errors.unavailable(f"the server is stopping; {detail}") from None
             raise
         finally:
-            self._in_flight.discard(work)
+            self._in_flight.discard(task)
 
     async def stop(self) -> None:
-        """End the advances that are under way: each where it is, between two things that are due."""
+        """Cancel the advances in progress, leaving the clock at the time that it has reached."""
         self._stopped = True
-        for work in tuple(self._in_flight):
-            work.cancel()
+        for task in tuple(self._in_flight):
+            task.cancel()
 
 
 def _invalid(error: errors.FieldError) -> errors.ApiError:
@@ -96,5 +95,5 @@ def _invalid(error: errors.FieldError) -> errors.ApiError:
 
 def _out_of_range_error(duration: str) -> errors.ApiError:
     return _invalid(
-        errors.invalid_value(DURATION_FIELD, duration, f"the clock goes no further than {rfc3339(MAX_TIME)}")
+        errors.invalid_value(DURATION_FIELD, duration, f"the clock cannot advance past {rfc3339(MAX_TIME)}")
     )

@@ -31,9 +31,14 @@ _ACTIVE_PHASES = ("Pending", "Running")
 
 @dataclass(frozen=True, slots=True)
 class PlacementDiff:
-    """One pod on both sides; what: the word for the difference, "" where there is none.
+    """The change in one pod's placement. The field names are keys in the JSON output.
 
-    before, after: nodes, "" for none.  restarts: how many more there were.  at: when, RFC 3339, "" where nothing says.
+    Attributes:
+        pod, became: `namespace/name` in the first and second state, or "" if the pod is absent.
+        before, after: Node names, or "" if the pod has no node.
+        what: The type of change, such as `MOVED`, or "" if nothing changed.
+        restarts: Number of additional container restarts.
+        at: RFC 3339 time of the change, or "" if unknown.
     """
 
     pod: str
@@ -47,47 +52,50 @@ class PlacementDiff:
     at: str = ""
 
 
-def pair_pods(one: ClusterSnapshot, other: ClusterSnapshot) -> Iterator[tuple[ObjectKey | None, ObjectKey | None]]:
-    """Pods of both: those of one name, then those of one owner in the order in which they were made."""
-    mine, theirs = one.of_kind("Pod"), other.of_kind("Pod")
-    for key in mine:
-        if key in theirs:
+def pair_pods(first: ClusterSnapshot, second: ClusterSnapshot) -> Iterator[tuple[ObjectKey | None, ObjectKey | None]]:
+    """Pair the pods of two states by name, and then the remaining pods by owner in creation order."""
+    old_pods, new_pods = first.of_kind("Pod"), second.of_kind("Pod")
+    for key in old_pods:
+        if key in new_pods:
             yield key, key
-    left, right = _group_by_owner(one, mine.keys() - theirs.keys()), _group_by_owner(other, theirs.keys() - mine.keys())
+    left, right = (
+        _group_by_owner(first, old_pods.keys() - new_pods.keys()),
+        _group_by_owner(second, new_pods.keys() - old_pods.keys()),
+    )
     for owner in sorted(left.keys() | right.keys()):
         yield from zip_longest(left[owner], right[owner])
 
 
 def _group_by_owner(state: ClusterSnapshot, keys: Iterable[ObjectKey]) -> dict[tuple[str, str, str], list[ObjectKey]]:
-    found: dict[tuple[str, str, str], list[ObjectKey]] = defaultdict(list)
+    groups: dict[tuple[str, str, str], list[ObjectKey]] = defaultdict(list)
     for key in keys:
         owner = root_owner(state, key)
-        # a pod of nobody is nobody else's match
-        found[key.namespace, owner or f"Pod/{key.name}", _ordinal(state, key)].append(key)
-    for pods in found.values():
+        # A pod without an owner is paired only by name.
+        groups[key.namespace, owner or f"Pod/{key.name}", _replica_identity(state, key)].append(key)
+    for pods in groups.values():
         pods.sort(key=lambda key: (state.objects[key]["metadata"].get("creationTimestamp") or "", key.name))
-    return found
+    return groups
 
 
 def root_owner(state: ClusterSnapshot, key: ObjectKey) -> str:
-    """`Deployment/web`: the first of a pod's owners that has none itself; "" for a pod of nobody."""
+    """Return a pod's top-level controller, such as `Deployment/web`, or "" if it has none."""
     obj: JsonObject | None = state.objects[key]
-    found = ""
-    for _ in range(MAX_OWNER_DEPTH):  # some may own each other
+    root = ""
+    for _ in range(MAX_OWNER_DEPTH):  # owner references may form a cycle
         if obj is None:
             break
         owners = obj["metadata"].get("ownerReferences") or ()
-        owner = next((one for one in owners if one.get("controller")), None)
+        owner = next((ref for ref in owners if ref.get("controller")), None)
         if owner is None:
-            return found
-        found = f"{owner.get('kind', '')}/{owner.get('name', '')}"
+            return root
+        root = f"{owner.get('kind', '')}/{owner.get('name', '')}"
         group = str(owner.get("apiVersion", "")).rpartition("/")[0]
         obj = state.objects.get(ObjectKey(group, owner.get("kind", ""), key.namespace, owner.get("name", "")))
-    return found
+    return root
 
 
-def _ordinal(state: ClusterSnapshot, key: ObjectKey) -> str:
-    """What tells the pods of one owner apart, where that is not only chance: a DaemonSet has one a node."""
+def _replica_identity(state: ClusterSnapshot, key: ObjectKey) -> str:
+    """Return a pod's stable identity within its owner: the node for a DaemonSet, or the index for a Job."""
     owners = state.objects[key]["metadata"].get("ownerReferences") or ()
     if any(owner.get("kind") == "DaemonSet" for owner in owners):
         return _node(state.objects[key])
@@ -95,25 +103,31 @@ def _ordinal(state: ClusterSnapshot, key: ObjectKey) -> str:
     return str(labels.get("batch.kubernetes.io/job-completion-index") or "")
 
 
-def diff_placements(one: ClusterSnapshot, other: ClusterSnapshot) -> list[PlacementDiff]:
-    """Of all pods of both, in the order of their names."""
-    made = [_diff_pod(one, other, *keys) for keys in pair_pods(one, other)]
-    return sorted(made, key=lambda each: each.pod or each.became)
+def diff_placements(first: ClusterSnapshot, second: ClusterSnapshot) -> list[PlacementDiff]:
+    """Compare the placements of all pods in both states, sorted by pod name."""
+    diffs = [_diff_pod(first, second, *keys) for keys in pair_pods(first, second)]
+    return sorted(diffs, key=lambda diff: diff.pod or diff.became)
 
 
 def _diff_pod(
-    one: ClusterSnapshot, other: ClusterSnapshot, mine: ObjectKey | None, theirs: ObjectKey | None
+    first: ClusterSnapshot, second: ClusterSnapshot, old_key: ObjectKey | None, new_key: ObjectKey | None
 ) -> PlacementDiff:
-    before = one.objects[mine] if mine is not None else None
-    after = other.objects[theirs] if theirs is not None else None
-    owner = root_owner(other, theirs) if theirs is not None else root_owner(one, mine) if mine is not None else ""
+    before = first.objects[old_key] if old_key is not None else None
+    after = second.objects[new_key] if new_key is not None else None
+    owner = (
+        root_owner(second, new_key)
+        if new_key is not None
+        else root_owner(first, old_key)
+        if old_key is not None
+        else ""
+    )
     restarts = 0
     if before is not None and after is not None:
         same = before["metadata"].get("uid") == after["metadata"].get("uid")
         restarts = max(0, _restarts(after) - (_restarts(before) if same else 0))
     return PlacementDiff(
-        pod=_format_key(mine),
-        became=_format_key(theirs),
+        pod=_format_key(old_key),
+        became=_format_key(new_key),
         owner=owner,
         before=_node(before),
         after=_node(after),
@@ -129,11 +143,11 @@ def _classify_change(before: JsonObject | None, after: JsonObject | None, restar
         if before is not None:
             return LOST
         return NEW if _node(after) else PENDING
-    there, now = _node(before), _node(after)
-    if not now and _phase(after) in _ACTIVE_PHASES:
-        return PENDING if there else ""
-    if there != now:
-        return MOVED if there else PLACED
+    old_node, new_node = _node(before), _node(after)
+    if not new_node and _phase(after) in _ACTIVE_PHASES:
+        return PENDING if old_node else ""
+    if old_node != new_node:
+        return MOVED if old_node else PLACED
     if before["metadata"].get("uid") != after["metadata"].get("uid"):
         return REPLACED
     if restarts:
@@ -142,14 +156,16 @@ def _classify_change(before: JsonObject | None, after: JsonObject | None, restar
 
 
 def _change_time(before: JsonObject | None, after: JsonObject | None) -> str:
-    """When the pod came to where it is now."""
+    """Return the time when the pod was scheduled or, if its node is unchanged, when it last started."""
     if after is None:
         return ""
     status = after.get("status") or {}
-    conditions = {one.get("type"): one.get("lastTransitionTime") for one in status.get("conditions") or ()}
+    conditions = {entry.get("type"): entry.get("lastTransitionTime") for entry in status.get("conditions") or ()}
     if before is not None and _node(before) == _node(after):
-        runs = [((one.get("state") or {}).get("running") or {}).get("startedAt") for one in _container_statuses(after)]
-        times: list[str] = [time for time in runs if time]
+        start_times = [
+            ((entry.get("state") or {}).get("running") or {}).get("startedAt") for entry in _container_statuses(after)
+        ]
+        times: list[str] = [time for time in start_times if time]
         return max(times, default=str(conditions.get("Ready") or ""))
     return str(conditions.get("PodScheduled") or after["metadata"].get("creationTimestamp") or "")
 
@@ -171,7 +187,7 @@ def _container_statuses(pod: JsonObject) -> list[JsonObject]:
 
 
 def _restarts(pod: JsonObject) -> int:
-    return sum(int(one.get("restartCount") or 0) for one in _container_statuses(pod))
+    return sum(int(status.get("restartCount") or 0) for status in _container_statuses(pod))
 
 
 GONE = "gone"
@@ -179,9 +195,12 @@ GONE = "gone"
 
 @dataclass(frozen=True, slots=True)
 class NodeChange:
-    """before, after: as kubectl words it (`Ready`, `NotReady`, `Unknown`, with `,SchedulingDisabled`), `gone`.
+    """The change in one node's status.
 
-    fault: of its board, by the annotation, afterwards.  at: when readiness changed, RFC 3339, or "".
+    Attributes:
+        before, after: The status as kubectl prints it, such as `Ready,SchedulingDisabled`, or `gone`.
+        fault: The node's fault annotation in the second state.
+        at: RFC 3339 time of the last readiness transition, or "".
     """
 
     name: str
@@ -191,30 +210,30 @@ class NodeChange:
     at: str
 
 
-def diff_nodes(one: ClusterSnapshot, other: ClusterSnapshot) -> list[NodeChange]:
-    """Those whose state differs, by name."""
-    mine, theirs = one.of_kind("Node"), other.of_kind("Node")
-    found = []
-    for key in sorted(mine.keys() | theirs.keys()):
-        before, after = _format_status(mine.get(key)), _format_status(theirs.get(key))
-        fault = _fault(theirs.get(key))
-        if before != after or fault != _fault(mine.get(key)):
-            at = str(_ready_condition(theirs.get(key)).get("lastTransitionTime") or "") if before != after else ""
-            found.append(NodeChange(key.name, before, after, fault, at))
-    return found
+def diff_nodes(first: ClusterSnapshot, second: ClusterSnapshot) -> list[NodeChange]:
+    """Return the nodes whose status or injected fault differs, sorted by name."""
+    old_nodes, new_nodes = first.of_kind("Node"), second.of_kind("Node")
+    changes = []
+    for key in sorted(old_nodes.keys() | new_nodes.keys()):
+        before, after = _format_status(old_nodes.get(key)), _format_status(new_nodes.get(key))
+        fault = _fault(new_nodes.get(key))
+        if before != after or fault != _fault(old_nodes.get(key)):
+            at = str(_ready_condition(new_nodes.get(key)).get("lastTransitionTime") or "") if before != after else ""
+            changes.append(NodeChange(key.name, before, after, fault, at))
+    return changes
 
 
 def _ready_condition(node: JsonObject | None) -> JsonObject:
     conditions = ((node or {}).get("status") or {}).get("conditions") or ()
-    return next((one for one in conditions if one.get("type") == "Ready"), {})
+    return next((condition for condition in conditions if condition.get("type") == "Ready"), {})
 
 
 def _format_status(node: JsonObject | None) -> str:
     if node is None:
         return GONE
     ready = _ready_condition(node).get("status")
-    word = "Ready" if ready == "True" else "NotReady"
-    return f"{word},SchedulingDisabled" if (node.get("spec") or {}).get("unschedulable") else word
+    status = "Ready" if ready == "True" else "NotReady"
+    return f"{status},SchedulingDisabled" if (node.get("spec") or {}).get("unschedulable") else status
 
 
 def _fault(node: JsonObject | None) -> str:
@@ -222,47 +241,50 @@ def _fault(node: JsonObject | None) -> str:
 
 
 _IGNORED_KINDS = frozenset((("coordination.k8s.io", "Lease"), ("", "Event"), ("events.k8s.io", "Event")))
-"""Heartbeats, and what is counted by itself."""
+"""Leases change with every heartbeat, and events are compared separately."""
 _IGNORED_METADATA = frozenset(("resourceVersion", "managedFields", "generation"))
-"""Metadata that tell of writes, not of what an object is."""
 _APISERVER_SERVICE_KINDS = frozenset((("", "Endpoints"), ("discovery.k8s.io", "EndpointSlice"), ("", "Service")))
-"""Types whose object default/kubernetes says where the server itself is."""
+"""Kinds whose `default/kubernetes` object holds the API server's own address."""
 _VOLATILE_FIELDS = frozenset(("lastHeartbeatTime", "lastProbeTime", "observedGeneration"))
 MAX_FIELDS = 20
 
 
 @dataclass(slots=True)
 class KindDiff:
-    """Of one kind, by `namespace/name`.  changed: with the fields that differ, as paths."""
+    """The differing objects of one kind, by `namespace/name`. `changed` lists the differing field paths."""
 
     added: list[str] = field(default_factory=list)
     removed: list[str] = field(default_factory=list)
     changed: dict[str, list[str]] = field(default_factory=dict)
 
 
-def diff_objects(one: ClusterSnapshot, other: ClusterSnapshot) -> dict[str, KindDiff]:
-    """By `kind.group`, those of which anything differs."""
-    found: dict[str, KindDiff] = {}
-    for mine, theirs in _pair_objects(one, other):
-        key = mine or theirs
+def diff_objects(first: ClusterSnapshot, second: ClusterSnapshot) -> dict[str, KindDiff]:
+    """Return the added, removed and changed objects, keyed by `kind.group`."""
+    diffs: dict[str, KindDiff] = {}
+    for old_key, new_key in _pair_objects(first, second):
+        key = old_key or new_key
         if key is None or _is_ignored(key):
             continue
         title = f"{key.kind}.{key.group}" if key.group else key.kind
-        called = f"{key.namespace}/{key.name}" if key.namespace else key.name
-        if theirs is None:
-            found.setdefault(title, KindDiff()).removed.append(called)
-        elif mine is None:
-            found.setdefault(title, KindDiff()).added.append(called)
-        elif fields := diff_fields(_normalize(one.objects[mine]), _normalize(other.objects[theirs])):
-            found.setdefault(title, KindDiff()).changed[called] = fields
-    return {title: found[title] for title in sorted(found)}
+        name = f"{key.namespace}/{key.name}" if key.namespace else key.name
+        if new_key is None:
+            diffs.setdefault(title, KindDiff()).removed.append(name)
+        elif old_key is None:
+            diffs.setdefault(title, KindDiff()).added.append(name)
+        elif fields := diff_fields(
+            _strip_ignored_fields(first.objects[old_key]), _strip_ignored_fields(second.objects[new_key])
+        ):
+            diffs.setdefault(title, KindDiff()).changed[name] = fields
+    return {title: diffs[title] for title in sorted(diffs)}
 
 
-def _pair_objects(one: ClusterSnapshot, other: ClusterSnapshot) -> Iterator[tuple[ObjectKey | None, ObjectKey | None]]:
-    for key in sorted(one.objects.keys() | other.objects.keys()):
+def _pair_objects(
+    first: ClusterSnapshot, second: ClusterSnapshot
+) -> Iterator[tuple[ObjectKey | None, ObjectKey | None]]:
+    for key in sorted(first.objects.keys() | second.objects.keys()):
         if (key.group, key.kind) != ("", "Pod"):
-            yield key if key in one.objects else None, key if key in other.objects else None
-    yield from pair_pods(one, other)
+            yield key if key in first.objects else None, key if key in second.objects else None
+    yield from pair_pods(first, second)
 
 
 def _is_ignored(key: ObjectKey) -> bool:
@@ -272,57 +294,56 @@ def _is_ignored(key: ObjectKey) -> bool:
     )
 
 
-def _normalize(obj: JsonObject) -> JsonObject:
-    """Without what tells of writes only."""
+def _strip_ignored_fields(obj: JsonObject) -> JsonObject:
     metadata = {name: value for name, value in (obj.get("metadata") or {}).items() if name not in _IGNORED_METADATA}
     return {**obj, "metadata": metadata, "apiVersion": ""}
 
 
-def diff_fields(one: Any, other: Any, path: str = "") -> list[str]:
-    """Paths of the fields that differ, `spec.template.spec.containers[0].image`; no values: they may be secret."""
-    found: list[str] = []
-    for place in _walk(one, other, path):
-        found.append(place)
-        if len(found) > MAX_FIELDS:
-            return [*found[:MAX_FIELDS], "…"]
-    return found
+def diff_fields(first: Any, second: Any, path: str = "") -> list[str]:
+    """Return the paths of the fields that differ. Values are omitted because they may be secret."""
+    paths: list[str] = []
+    for field_path in _walk(first, second, path):
+        paths.append(field_path)
+        if len(paths) > MAX_FIELDS:
+            return [*paths[:MAX_FIELDS], "…"]
+    return paths
 
 
-def _walk(one: Any, other: Any, path: str) -> Iterator[str]:
-    if isinstance(one, dict) and isinstance(other, dict):
-        for name in sorted(one.keys() | other.keys()):
+def _walk(first: Any, second: Any, path: str) -> Iterator[str]:
+    if isinstance(first, dict) and isinstance(second, dict):
+        for name in sorted(first.keys() | second.keys()):
             if name not in _VOLATILE_FIELDS:
-                yield from _walk(one.get(name), other.get(name), f"{path}.{name}" if path else name)
-    elif isinstance(one, list) and isinstance(other, list) and len(one) == len(other):
-        for number, pair in enumerate(zip(one, other, strict=True)):
-            yield from _walk(*pair, f"{path}[{number}]")
-    elif one != other:
+                yield from _walk(first.get(name), second.get(name), f"{path}.{name}" if path else name)
+    elif isinstance(first, list) and isinstance(second, list) and len(first) == len(second):
+        for index, pair in enumerate(zip(first, second, strict=True)):
+            yield from _walk(*pair, f"{path}[{index}]")
+    elif first != second:
         yield path
 
 
-def diff_events(one: ClusterSnapshot, other: ClusterSnapshot) -> tuple[Counter[str], Counter[str]]:
-    """How often what was told on one side only, by reason: (the first, the second)."""
-    mine, theirs = _count_events(one), _count_events(other)
-    return _subtract_counts(mine, theirs), _subtract_counts(theirs, mine)
+def diff_events(first: ClusterSnapshot, second: ClusterSnapshot) -> tuple[Counter[str], Counter[str]]:
+    """Count by reason the events that occurred only in the first state and only in the second."""
+    old_counts, new_counts = _count_events(first), _count_events(second)
+    return _subtract_counts(old_counts, new_counts), _subtract_counts(new_counts, old_counts)
 
 
 def _count_events(state: ClusterSnapshot) -> dict[tuple[str, str], int]:
-    """By uid and reason."""
-    found: dict[tuple[str, str], int] = {}
+    """Return the occurrence count of each event, keyed by UID and reason."""
+    counts: dict[tuple[str, str], int] = {}
     for key, obj in state.objects.items():
         if key.kind == "Event":
             series = (obj.get("series") or {}).get("count")
             reason = str(obj.get("reason") or "")
-            found[str(obj["metadata"].get("uid")), reason] = int(series or obj.get("count") or 1)
-    return found
+            counts[str(obj["metadata"].get("uid")), reason] = int(series or obj.get("count") or 1)
+    return counts
 
 
-def _subtract_counts(these: Mapping[tuple[str, str], int], those: Mapping[tuple[str, str], int]) -> Counter[str]:
-    counted: Counter[str] = Counter()
-    for event, count in these.items():
-        if count > those.get(event, 0):
-            counted[event[1]] += count - those.get(event, 0)
-    return counted
+def _subtract_counts(counts: Mapping[tuple[str, str], int], baseline: Mapping[tuple[str, str], int]) -> Counter[str]:
+    excess: Counter[str] = Counter()
+    for event, count in counts.items():
+        if count > baseline.get(event, 0):
+            excess[event[1]] += count - baseline.get(event, 0)
+    return excess
 
 
 EVICTION_REASONS = ("Evicted", "TaintManagerEviction", "Preempted", "EvictionByEvictionAPI")
@@ -331,7 +352,7 @@ KILL_REASONS = ("Killing",)
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """pods: those of which anything differs.  events: by reason, (of the first only, of the second only)."""
+    """The differences between two cluster states. `events` is the result of `diff_events`."""
 
     left: ClusterSnapshot
     right: ClusterSnapshot
@@ -346,34 +367,34 @@ class Comparison:
 
     @property
     def diverged_at(self) -> float | None:
-        """When their ways parted, as far as is known."""
-        known = [state.forked_at for state in (self.left, self.right) if state.forked_at is not None]
-        return max(known) if known else self.left.time
+        """The time of the latest fork, or else the time of the first state, if known."""
+        fork_times = [state.forked_at for state in (self.left, self.right) if state.forked_at is not None]
+        return max(fork_times) if fork_times else self.left.time
 
     @property
     def elapsed(self) -> float | None:
-        """Seconds from there to the second state; None where that is not known."""
+        """Seconds from `diverged_at` to the second state, or None if unknown."""
         if self.diverged_at is None or self.right.time is None:
             return None
         return max(0.0, self.right.time - self.diverged_at)
 
-    def count(self, *words: str) -> int:
-        return sum(pod.what in words for pod in self.pods)
+    def count(self, *change_types: str) -> int:
+        return sum(pod.what in change_types for pod in self.pods)
 
     @property
     def restarts(self) -> int:
         return sum(pod.restarts for pod in self.pods)
 
     def count_events(self, reasons: Sequence[str]) -> int:
-        """How often any of these was told on the second side only."""
+        """Count the events with one of these reasons that occurred only in the second state."""
         return sum(self.events[1][reason] for reason in reasons)
 
     def format_offset(self, at: str) -> str:
-        """How long after their ways parted something was: `50s`; "" where that is not known, or it was before."""
+        """Format a timestamp as a duration since `diverged_at`. Return "" if it is unknown or earlier."""
         if not at or self.diverged_at is None:
             return ""
-        passed = parse_time(at) - self.diverged_at
-        return format_duration(round(passed, 3)) if passed >= 0 else ""
+        offset = parse_time(at) - self.diverged_at
+        return format_duration(round(offset, 3)) if offset >= 0 else ""
 
     def summary(self) -> JsonObject:
         return {
@@ -389,7 +410,7 @@ class Comparison:
         }
 
     def object(self) -> JsonObject:
-        """With apiVersion and kind, for programs."""
+        """Return the comparison as an API object for JSON or YAML output."""
         return {
             "apiVersion": API_VERSION,
             "kind": "Comparison",
@@ -409,7 +430,9 @@ def _describe_state(state: ClusterSnapshot) -> JsonObject:
     return {"name": state.name, "time": rfc3339_micro(state.time) if state.time is not None else None}
 
 
-def compare(one: ClusterSnapshot, other: ClusterSnapshot) -> Comparison:
-    """What is different in the second."""
-    changed = [pod for pod in diff_placements(one, other) if pod.what]
-    return Comparison(one, other, changed, diff_nodes(one, other), diff_events(one, other), diff_objects(one, other))
+def compare(first: ClusterSnapshot, second: ClusterSnapshot) -> Comparison:
+    """Compute the changes from the first state to the second."""
+    changed = [pod for pod in diff_placements(first, second) if pod.what]
+    return Comparison(
+        first, second, changed, diff_nodes(first, second), diff_events(first, second), diff_objects(first, second)
+    )

@@ -1,4 +1,4 @@
-"""A comparison for people: what it comes to first, then tables."""
+"""Format a comparison as a summary followed by tables."""
 
 from __future__ import annotations
 
@@ -13,20 +13,20 @@ Row = Sequence[str]
 
 
 def format_comparison(comparison: Comparison, *, wide: bool) -> Iterator[str]:
-    """wide: objects one by one, with the fields that differ."""
+    """Yield the lines of the `diff` report. With `wide`, also list each object and its changed fields."""
     yield f"{_format_elapsed(comparison)}{_format_summary(comparison)}"
     if comparison.equal:
         return
     if disruptions := _format_disruptions(comparison):
-        yield f"since then: {disruptions}"
+        yield f"disruptions: {disruptions}"
     if comparison.nodes:
         changes = [
-            (one.name, one.before, one.after, one.fault or NONE, comparison.format_offset(one.at) or "-")
-            for one in comparison.nodes
+            (node.name, node.before, node.after, node.fault or NONE, comparison.format_offset(node.at) or "-")
+            for node in comparison.nodes
         ]
         yield from _table_lines(("NODE", "BEFORE", "AFTER", "FAULT", "AT"), changes)
     if comparison.pods:
-        yield from _table_lines(("POD", "WHAT", "BEFORE", "AFTER", "RESTARTS", "AT"), [*_pod_rows(comparison)])
+        yield from _table_lines(("POD", "CHANGE", "BEFORE", "AFTER", "RESTARTS", "AT"), [*_pod_rows(comparison)])
     if any(comparison.events):
         first, second = comparison.events
         events = [(reason, str(first[reason]), str(second[reason])) for reason in sorted({*first, *second})]
@@ -46,17 +46,16 @@ def _format_elapsed(comparison: Comparison) -> str:
 
 def _format_summary(comparison: Comparison) -> str:
     if comparison.equal:
-        return "nothing is different"
+        return "no differences"
     counts = comparison.summary()
-    more = [f"{counts[word]} {word}" for word in ("new", REPLACED) if counts[word]]
+    extra = [f"{counts[change]} {change}" for change in ("new", REPLACED) if counts[change]]
     moved, pending, lost = counts["moved"], counts["pending"], counts["lost"]
-    return ", ".join([f"{moved} pod{'' if moved == 1 else 's'} moved", f"{pending} pending", f"{lost} lost", *more])
+    return ", ".join([f"{moved} pod{'' if moved == 1 else 's'} moved", f"{pending} pending", f"{lost} lost", *extra])
 
 
 def _format_disruptions(comparison: Comparison) -> str:
     counts = comparison.summary()
-    words = (("evicted", "evicted"), ("killed", "killed"), ("restarts", "restarts"))
-    return ", ".join(f"{counts[name]} {word}" for name, word in words if counts[name])
+    return ", ".join(f"{counts[name]} {name}" for name in ("evicted", "killed", "restarts") if counts[name])
 
 
 def _pod_rows(comparison: Comparison) -> Iterator[Row]:
@@ -87,6 +86,6 @@ def _object_lines(title: str, kind: KindDiff) -> Iterator[str]:
         yield f"~ {title} {name}: {', '.join(fields)}"
 
 
-def _table_lines(head: Row, rows: Sequence[Row]) -> Iterator[str]:
+def _table_lines(header: Row, rows: Sequence[Row]) -> Iterator[str]:
     yield ""
-    yield from format_table([head, *rows])
+    yield from format_table([header, *rows])

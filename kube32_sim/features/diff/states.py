@@ -1,4 +1,4 @@
-"""A state of a cluster, read from a server or from a file of objects."""
+"""Load a cluster state for comparison from a server or a file."""
 
 from __future__ import annotations
 
@@ -29,14 +29,12 @@ _VALIDATED_KINDS = {
     (version, kind): bodies.build_body_type(version.rpartition("/")[0], "v1", kind)
     for version, kind in (("v1", "Pod"), ("v1", "Node"), ("v1", "Event"), ("events.k8s.io/v1", "Event"))
 }
-_METADATA_SCHEMA = bodies.build_body_type("", "v1", "ConfigMap")
-"""Of all other types only metadata is looked into, which is the same everywhere."""
-_SNIFF_BYTES = 1 << 20
-"""Bytes of a file in which it says whether it is a kubeconfig."""
+_METADATA_SCHEMA = bodies.build_body_type("", "v1", "ConfigMap")  # validates the metadata of all other kinds
+_SNIFF_BYTES = 1 << 20  # bytes read to detect a kubeconfig
 
 
 class ObjectKey(NamedTuple):
-    """Which object; group without version, for both sides may prefer another."""
+    """The identity of an object. It omits the API version, which may differ between the compared states."""
 
     group: str
     kind: str
@@ -46,9 +44,12 @@ class ObjectKey(NamedTuple):
 
 @dataclass(slots=True)
 class ClusterSnapshot:
-    """name: as it was asked for.  time: when it was so, seconds since 1970; None where that is not known.
+    """The objects of a cluster at one point in time.
 
-    forked_at: when it branched off from another, where it is a fork that was named as one.
+    Attributes:
+        name: The source as given on the command line.
+        time: Unix time of the snapshot, or None if unknown.
+        forked_at: Unix time at which the fork was created, if the source names a fork.
     """
 
     name: str
@@ -59,7 +60,7 @@ class ClusterSnapshot:
     def of_kind(self, kind: str, group: str = "") -> dict[ObjectKey, JsonObject]:
         return {key: obj for key, obj in self.objects.items() if key.kind == kind and key.group == group}
 
-    def take(self, objects: Iterable[JsonObject]) -> None:
+    def add_objects(self, objects: Iterable[JsonObject]) -> None:
         for obj in objects:
             self.objects[object_key(obj)] = obj
 
@@ -71,26 +72,26 @@ def object_key(obj: JsonObject) -> ObjectKey:
 
 
 def is_kubeconfig(file: str) -> bool:
-    """Whether a file names a server, and holds no objects.  Raises CommandError where it cannot be read."""
+    """Return whether a file is a kubeconfig. Raise CommandError if it cannot be read."""
     try:
-        with Path(file).expanduser().open("rb") as opened:
-            return _KUBECONFIG_PATTERN.search(opened.read(_SNIFF_BYTES)) is not None
+        with Path(file).expanduser().open("rb") as stream:
+            return _KUBECONFIG_PATTERN.search(stream.read(_SNIFF_BYTES)) is not None
     except OSError as error:
         raise CommandError(f"{file}: {error.strerror}") from None
 
 
 def load_from_file(file: str) -> ClusterSnapshot:
-    """What `snapshot save` has written, or kubectl prints.  Raises CommandError."""
+    """Load the output of `snapshot save` or `kubectl get`. Raise CommandError if it is invalid."""
     if file != STDIO:
-        read_file(file)  # says what is wrong with it before anything else does
-    found = read_snapshot([file])
-    state = ClusterSnapshot(file, _parse_snapshot_time(file, found.time) if found.time else None)
-    for line, source in zip(found.lines, found.sources, strict=True):
+        read_file(file)  # report I/O errors before parsing
+    contents = read_snapshot([file])
+    state = ClusterSnapshot(file, _parse_snapshot_time(file, contents.time) if contents.time else None)
+    for line, source in zip(contents.lines, contents.sources, strict=True):
         obj = orjson.loads(line)
         _validate_object(obj, source)
-        state.take([obj])
+        state.add_objects([obj])
     if not state.objects:
-        raise CommandError(f"{file}: there are no objects in it")
+        raise CommandError(f"{file}: the file contains no objects")
     return state
 
 
@@ -98,38 +99,42 @@ def _parse_snapshot_time(file: str, text: str) -> float:
     try:
         return parse_time(text)
     except ValueError:
-        raise CommandError(f"{file}: spec.time of the snapshot: {text!r} is no time as RFC 3339 has it") from None
+        raise CommandError(f"{file}: spec.time of the snapshot: {text!r} is not a valid RFC 3339 time") from None
 
 
 def _validate_object(obj: JsonObject, source: SourceLocation) -> None:
-    """What is looked into must be as it is in a cluster.  Raises CommandError, which names the field."""
+    """Validate the fields that the comparison reads. Raise CommandError naming the invalid field."""
     version, kind = str(obj.get("apiVersion") or ""), str(obj.get("kind") or "")
     if version == audit.API_VERSION or (version, kind) == (API_VERSION, "Recording"):
-        raise CommandError(f"{source}: it is a recording, which is no state: `kube32-sim replay` compares those")
-    resource_type, shown = _METADATA_SCHEMA, {"metadata": obj.get("metadata")}
+        raise CommandError(f"{source}: expected a snapshot but found a recording; use `kube32-sim replay` instead")
+    resource_type, fields = _METADATA_SCHEMA, {"metadata": obj.get("metadata")}
     if (version, kind) in _VALIDATED_KINDS:
-        resource_type, shown = _VALIDATED_KINDS[version, kind], obj
+        resource_type, fields = _VALIDATED_KINDS[version, kind], obj
     try:
-        body = orjson.dumps({**shown, "apiVersion": resource_type.api_version, "kind": resource_type.kind})
-        checked, _ = bodies.decode_body(body, "json", resource_type, field_validation.IGNORE)
+        body = orjson.dumps({**fields, "apiVersion": resource_type.api_version, "kind": resource_type.kind})
+        decoded, _ = bodies.decode_body(body, "json", resource_type, field_validation.IGNORE)
     except ApiError as error:
         raise CommandError(f"{source}: {error.message.partition(': ')[2] or error.message}") from None
-    if not checked.get("metadata", {}).get("name"):
+    if not decoded.get("metadata", {}).get("name"):
         raise CommandError(f"{source}: metadata.name: Required value")
 
 
 async def load_from_server(name: str, client: RestClient, progress: Callable[[int, int], None]) -> ClusterSnapshot:
-    """As of one revision.  progress: told (types in all, types done).  Raises ApiError, Unreachable, CommandError."""
+    """Read all objects from a server at a single revision, retrying if that revision expires.
+
+    `progress` receives the total and completed numbers of resource types. Raises ApiError, UnreachableError or
+    CommandError.
+    """
     for _ in range(MAX_ATTEMPTS):
         saver = SnapshotSaver(client)
         try:
             saved, types, revision = await saver.prepare()
             state = ClusterSnapshot(name, parse_time(saved.header["spec"]["time"]))
-            for done, one in enumerate(types):
+            for done, resource_type in enumerate(types):
                 progress(len(types), done)
-                async for page in saver.objects(one, revision):
-                    state.take(page)
+                async for page in saver.objects(resource_type, revision):
+                    state.add_objects(page)
             return state
         except RevisionExpiredError:
             continue
-    raise CommandError(f"{name} forgets what it was faster than it can be read; try again when it is calm")
+    raise CommandError(f"{name}: the revision expired before all objects were read; retry under lower write load")

@@ -1,11 +1,9 @@
 """Inject API faults into requests and watch streams (see docs/faults.md).
 
-They meet clients outside, over HTTP: loops and boards in this process call the registry and hear nothing of them.  Nor
-do types of the simulator's own, the simulator's own commands, and what is no request about a resource: a scenario can
-always be looked at and taken away.
+Faults affect only resource requests over HTTP, not in-process controllers and kubelets. The `sim.kube32.io` group and
+the kube32-sim CLI are exempt, so that a scenario can always be inspected and removed.
 
-Delays are the clients' time, so they are real; they are waited for before the request takes a seat, so that who is
-delayed keeps nobody else waiting.
+Delays use real time. A delayed request holds no in-flight slot, so it does not block other clients.
 """
 
 from __future__ import annotations
@@ -36,16 +34,12 @@ from kube32_sim.features.faults.scenario import Effect, RequestAttributes, Watch
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.objects import StoredObject
 
-# Watches that end as a fault wants it: after so many events or seconds, quietly, with an error, or cut off. What a real
-# server would not do is not done either: no event is left out before the end, and the bookmark that ends the initial
-# events always comes.
-
 WATCH_TOO_OLD = "The resourceVersion for the provided watch is too old."
 _LINGER_ZERO = struct.pack("ii", 1, 0)
 
 
 def reset_connection(request: web.BaseRequest) -> None:
-    """End a connection so that its other side is told `connection reset by peer`."""
+    """Abort the connection so that the client sees `connection reset by peer`."""
     transport = request.transport
     if transport is None:
         return
@@ -56,71 +50,77 @@ def reset_connection(request: web.BaseRequest) -> None:
 
 
 class ExpiredStream(WatchStream):
-    """A watch whose start is not in the history any more."""
+    """A watch that fails as if its start revision had been compacted."""
 
     def _initial_events(self) -> list[tuple[str, StoredObject]]:
         raise CompactedError(self._options.since or 0, self._broadcaster.position)
 
 
-class _LimitedFrames:
-    """Frames of one stream, of which there are only so many: then nothing more is made of events."""
+class _LimitedEncoder:
+    """A watch encoder that calls `on_limit` after `max_events` events and drops all later ones."""
 
-    def __init__(self, frames: WatchEncoder, maximum: int, enough: Callable[[], None]) -> None:
-        self._frames = frames
-        self._remaining = maximum
-        self._on_limit = enough
-        self.key: Any = (frames.key, id(self))
-        self.frame, self.bookmark, self.mark_caught_up = frames.frame, frames.bookmark, frames.mark_caught_up
+    def __init__(self, encoder: WatchEncoder, max_events: int, on_limit: Callable[[], None]) -> None:
+        self._encoder = encoder
+        self._remaining = max_events
+        self._on_limit = on_limit
+        self.key: Any = (encoder.key, id(self))
+        self.frame, self.bookmark, self.mark_caught_up = encoder.frame, encoder.bookmark, encoder.mark_caught_up
 
     def encode(self, kind: str, stored: StoredObject) -> bytes:
-        return self._counted(self._frames.encode, kind, stored)
+        return self._encode_within_limit(self._encoder.encode, kind, stored)
 
     def first(self, kind: str, stored: StoredObject) -> bytes:
-        return self._counted(self._frames.first, kind, stored)
+        return self._encode_within_limit(self._encoder.first, kind, stored)
 
-    def _counted(self, make: Callable[[str, StoredObject], bytes], kind: str, stored: StoredObject) -> bytes:
+    def _encode_within_limit(
+        self, encode: Callable[[str, StoredObject], bytes], kind: str, stored: StoredObject
+    ) -> bytes:
         if self._remaining == 0:
             return b""
         self._remaining -= 1
         if self._remaining == 0:
             self._on_limit()
-        return make(kind, stored)
+        return encode(kind, stored)
 
     def join(self, frames: Sequence[bytes]) -> bytes:
-        """Nothing of nothing: an empty chunk would be the end of the answer."""
-        return self._frames.join(frames) if any(frames) else b""
+        """Join frames, but never produce an empty chunk, which would terminate the response."""
+        return self._encoder.join(frames) if any(frames) else b""
 
 
 class FaultyStream(WatchStream):
-    """A watch that ends as `breaking` says."""
+    """A watch that is closed, reset or expired as a `WatchFault` specifies.
 
-    def __init__(self, breaking: WatchFault, *args: Any) -> None:
+    As on a real server, no event is skipped before the stream ends, and the bookmark that ends the initial events is
+    always sent.
+    """
+
+    def __init__(self, fault: WatchFault, *args: Any) -> None:
         super().__init__(*args)
-        self._fault = breaking
-        self._due = False
-        if breaking.drops_bookmarks:
+        self._fault = fault
+        self._limit_reached = False
+        if fault.drops_bookmarks:
             self._options = replace(self._options, bookmarks=False)
-        if breaking.events is not None:
-            self._encoder = _LimitedFrames(self._encoder, breaking.events, self._on_limit)  # type: ignore[assignment]
+        if fault.events is not None:
+            self._encoder = _LimitedEncoder(self._encoder, fault.events, self._on_limit)  # type: ignore[assignment]
 
     def _on_limit(self) -> None:
-        self._due = True
+        self._limit_reached = True
         if self._live:
-            asyncio.get_running_loop().call_soon(self._break)
+            asyncio.get_running_loop().call_soon(self._terminate)
 
-    async def _catch_up(self, response: web.StreamResponse, past: list[tuple[str, StoredObject]]) -> None:
-        await super()._catch_up(response, past)
+    async def _catch_up(self, response: web.StreamResponse, initial_events: list[tuple[str, StoredObject]]) -> None:
+        await super()._catch_up(response, initial_events)
         seconds = self._fault.seconds
-        if self._due:
-            self._break()
+        if self._limit_reached:
+            self._terminate()
         elif seconds is not None:
-            # before the others: the last one is that of the bookmarks
-            self._timers.insert(0, self._real_clock.call_at(self._real_clock.now() + seconds, self._break))
+            # Insert at the front, because the bookmark timer must stay last.
+            self._timers.insert(0, self._real_clock.call_at(self._real_clock.now() + seconds, self._terminate))
 
-    def _break(self) -> None:
+    def _terminate(self) -> None:
         if self._done.done():
             return
-        self._broadcaster.flush()  # what has happened until now is told before the end
+        self._broadcaster.flush()  # deliver pending events first
         if self._fault.ending == "Reset":
             reset_connection(self._request)
         elif self._fault.ending == "Expired":
@@ -129,11 +129,9 @@ class FaultyStream(WatchStream):
         self.end()
 
 
-FAULT_HEADER = "Sim-Kube32-Fault"
-"""Of answers that a fault was about: the names of its rules."""
+FAULT_HEADER = "Sim-Kube32-Fault"  # response header that lists the rules that fired
 MAX_USER_AGENT_LENGTH = 256
 CLI_USER_AGENT_PREFIX = "kube32-sim/"
-"""How the user agents of the simulator's own commands begin."""
 TOO_MANY_REQUESTS_MESSAGE = "Too many requests, please try again later."
 LEADER_CHANGED = "etcdserver: leader changed"
 UNAVAILABLE_MESSAGE = "the server is currently unable to handle the request"
@@ -141,16 +139,19 @@ UNAVAILABLE_MESSAGE = "the server is currently unable to handle the request"
 NextHandler = Callable[[], Awaitable[web.StreamResponse]]
 
 
-async def inject_faults(running: ActiveScenario, context: RequestContext, work: NextHandler) -> web.StreamResponse:
-    """The answer to a request as faults have it.  Raises what the work raises, ApiError, and ConnectionResetError."""
+async def inject_faults(scenario: ActiveScenario, context: RequestContext, handler: NextHandler) -> web.StreamResponse:
+    """Handle a request, applying the faults that the scenario selects for it.
+
+    Injected failures raise ApiError or ConnectionResetError.
+    """
     if context.resource_type.group == GROUP or _user_agent(context).startswith(CLI_USER_AGENT_PREFIX):
-        return await work()
-    fault = running.evaluate(_request_attributes(context), sanitize_text(context.info.path))
+        return await handler()
+    fault = scenario.evaluate(_request_attributes(context), sanitize_text(context.info.path))
     if not fault.rules:
-        return await work()
+        return await handler()
     header = FAULT_HEADER, ", ".join(fault.rules)
     try:
-        response = await _apply_fault(fault, context, work, header)
+        response = await _apply_fault(fault, context, handler, header)
     except ApiError as error:
         error.headers = (*error.headers, header)
         raise
@@ -160,30 +161,30 @@ async def inject_faults(running: ActiveScenario, context: RequestContext, work: 
 
 
 async def _apply_fault(
-    fault: InjectedFault, context: RequestContext, work: NextHandler, header: tuple[str, str]
+    fault: InjectedFault, context: RequestContext, handler: NextHandler, header: tuple[str, str]
 ) -> web.StreamResponse:
-    clients = RealClock()
-    if fault.before:
-        await clients.sleep(fault.before)
+    real_clock = RealClock()
+    if fault.delay_before:
+        await real_clock.sleep(fault.delay_before)
     effect = fault.failure
     if effect is not None and not effect.after:
         _fail(effect, context)
     context.stream_headers.add(*header)
     if fault.watch_fault is not None and context.stream is None:
         context.stream = partial(FaultyStream, fault.watch_fault)
-    response = await work()
+    response = await handler()
     if fault.delay_after:
-        await clients.sleep(fault.delay_after)
+        await real_clock.sleep(fault.delay_after)
     if effect is not None and effect.after:
         _fail(effect, context)
     return response
 
 
 def _fail(effect: Effect, context: RequestContext) -> None:
-    """Raise what a request is to fail with; a watch of the past is told in its stream that this is gone."""
+    """Raise the injected error. For a watch, a 410 is delivered in the stream instead."""
     if effect.reset:
         reset_connection(context.request)
-        raise ConnectionResetError("a fault that was asked for")
+        raise ConnectionResetError("injected connection reset")
     if effect.status == 410 and context.info.verb == "watch":
         context.stream = ExpiredStream
         return
@@ -206,7 +207,7 @@ def _build_error(effect: Effect, context: RequestContext) -> ApiError:
 
 
 def _expired_error(context: RequestContext) -> ApiError:
-    """As where what was there at a list's revision has been compacted: the rest can be had, inconsistently."""
+    """Build the error for a compacted list revision. A paginated list gets an inconsistent continue token."""
     token = _query_param(context, "continue")
     if not token:
         return errors.expired(LIST_TOO_OLD)
@@ -232,19 +233,19 @@ def _request_attributes(context: RequestContext) -> RequestAttributes:
 
 
 def _reads_history(context: RequestContext) -> bool:
-    """Whether what is asked for may have been compacted: nothing newer would do instead."""
+    """Return whether the request needs a specific past revision, which compaction could have removed."""
     version, token = _query_param(context, "resourceVersion"), _query_param(context, "continue")
     if context.info.verb == "watch":
         return version not in ("", "0") and _query_param(context, "sendInitialEvents") != "true"
     if context.info.verb != "list":
         return False
     if token:
-        with suppress(ApiError):  # which is not a token: told as without faults
+        with suppress(ApiError):  # the regular handler reports an invalid token
             return decode_continue(token)[0] > 0
         return False
-    exact = _query_param(context, "resourceVersionMatch")
+    version_match = _query_param(context, "resourceVersionMatch")
     return version not in ("", "0") and (
-        exact == "Exact" or (not exact and _query_param(context, "limit") not in ("", "0"))
+        version_match == "Exact" or (not version_match and _query_param(context, "limit") not in ("", "0"))
     )
 
 
@@ -253,5 +254,5 @@ def _query_param(context: RequestContext, parameter: str) -> str:
 
 
 def _user_agent(context: RequestContext) -> str:
-    """Nobody's is longer; what is no UTF-8 in it cannot be told."""
+    """Return the User-Agent header, truncated and sanitized to valid UTF-8."""
     return sanitize_text(context.request.headers.get("User-Agent", "")[:MAX_USER_AGENT_LENGTH])

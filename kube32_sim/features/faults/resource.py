@@ -1,8 +1,7 @@
-"""The scenario of faults that stands, as the object `faultscenarios/cluster`, and what it has done so far.
+"""Serve `faultscenarios/cluster` and decide which requests receive a fault.
 
-It belongs to this process: it is stored nowhere, and other replicas have their own.  Here it is decided which requests
-meet a fault, in the order in which they came, by a stream of chance that each rule has for itself; what that does to
-them is `middleware`'.
+The scenario is local to this process and is not persisted. Requests are evaluated in arrival order, and each rule has
+its own random number generator. `middleware` applies the selected faults.
 """
 
 from __future__ import annotations
@@ -29,20 +28,15 @@ NAME = "cluster"
 PLURAL = "faultscenarios"
 KIND = "FaultScenario"
 MAX_TRANSCRIPT_ENTRIES = 1000
-"""Faults that the transcript holds."""
 _RANDOM_RESOLUTION = 1_000_000
-"""In how many steps chance is divided."""
 MAX_PATH_LENGTH = 512
 
 
 class InjectedFault(NamedTuple):
-    """What happens to one request.  latency: seconds; before and after the work.
-
-    failure: what fails the request; breaking: what becomes of its watch; None where nothing does.  rules: all names.
-    """
+    """The combined effect of the rules that fired for one request. Delays are in seconds."""
 
     rules: tuple[str, ...] = ()
-    before: float = 0.0
+    delay_before: float = 0.0
     delay_after: float = 0.0
     failure: Effect | None = None
     watch_fault: WatchFault | None = None
@@ -53,7 +47,7 @@ NO_INJECTION = InjectedFault()
 
 @dataclass(slots=True)
 class _ActiveRule:
-    """One rule at work.  trigger_rng: of whether it happens; lengths: of how long latencies are."""
+    """A rule with its counters and random number generators."""
 
     rule: Rule
     trigger_rng: IdGenerator
@@ -62,36 +56,36 @@ class _ActiveRule:
     hit: int = 0
 
     def should_fire(self) -> bool:
-        """Whether a request that matches meets it.  Chance is drawn for each, so that the stream stays in step."""
+        """Count a matching request, and return whether the rule fires for it."""
         rule = self.rule
         self.matched += 1
         if rule.first is not None and self.matched > rule.first:
             self.matched = rule.first
             return False
         if rule.every is not None:
-            happens = self.matched % rule.every == 0
+            fires = self.matched % rule.every == 0
         else:
-            happens = self.trigger_rng.integer(_RANDOM_RESOLUTION) < rule.probability * _RANDOM_RESOLUTION
-        if happens and rule.times is not None and self.hit >= rule.times:
+            fires = self.trigger_rng.integer(_RANDOM_RESOLUTION) < rule.probability * _RANDOM_RESOLUTION
+        if fires and rule.times is not None and self.hit >= rule.times:
             return False
-        self.hit += happens
-        return happens
+        self.hit += fires
+        return fires
 
     def sample_latency(self) -> float:
-        least, most = self.rule.effect.latency
+        low, high = self.rule.effect.latency
         return (
-            least + (most - least) * self.latency_rng.integer(_RANDOM_RESOLUTION) / _RANDOM_RESOLUTION
-            if most > least
-            else least
+            low + (high - low) * self.latency_rng.integer(_RANDOM_RESOLUTION) / _RANDOM_RESOLUTION
+            if high > low
+            else low
         )
 
 
 class ActiveScenario:
-    """A scenario at work."""
+    """The runtime state of a scenario: rule counters and a transcript of injected faults."""
 
     def __init__(self, scenario: Scenario, clock: Clock) -> None:
         self._clock = clock
-        self._since = clock.now()
+        self._started_at = clock.now()
         self._requests = 0
         self._rules = [
             _ActiveRule(
@@ -103,22 +97,22 @@ class ActiveScenario:
         self._recorded = 0
 
     def evaluate(self, request: RequestAttributes, path: str) -> InjectedFault:
-        """What happens to the next request; it is counted and told by that."""
+        """Select the faults for a request and record them in the transcript."""
         self._requests += 1
         now = self._clock.now()
-        passed, fault = now - self._since, NO_INJECTION
-        for counted in self._rules:
-            rule = counted.rule
-            if not rule.matches(request, passed) or not counted.should_fire():
+        elapsed, fault = now - self._started_at, NO_INJECTION
+        for active_rule in self._rules:
+            rule = active_rule.rule
+            if not rule.matches(request, elapsed) or not active_rule.should_fire():
                 continue
-            effect, length = rule.effect, counted.sample_latency()
+            effect, latency = rule.effect, active_rule.sample_latency()
             fault = fault._replace(rules=(*fault.rules, rule.name))
             fault = (
-                fault._replace(delay_after=fault.delay_after + length)
+                fault._replace(delay_after=fault.delay_after + latency)
                 if effect.after
-                else fault._replace(before=fault.before + length)
+                else fault._replace(delay_before=fault.delay_before + latency)
             )
-            self._record(now, request, path, rule, length)
+            self._record(now, request, path, rule, latency)
             if effect.fails:
                 fault = fault._replace(failure=effect)
                 break
@@ -126,7 +120,7 @@ class ActiveScenario:
                 fault = fault._replace(watch_fault=effect.watch_fault)
         return fault
 
-    def _record(self, now: float, request: RequestAttributes, path: str, rule: Rule, length: float) -> None:
+    def _record(self, now: float, request: RequestAttributes, path: str, rule: Rule, latency: float) -> None:
         self._recorded += 1
         self._transcript.append(
             {
@@ -136,50 +130,48 @@ class ActiveScenario:
                 "path": path[:MAX_PATH_LENGTH],
                 "userAgent": request.user_agent,
                 "rule": rule.name,
-                "effect": rule.effect.describe(f"{length * 1000:.0f}ms" if length else ""),
+                "effect": rule.effect.describe(f"{latency * 1000:.0f}ms" if latency else ""),
             }
         )
 
     def status(self) -> JsonObject:
         status: JsonObject = {
-            "since": rfc3339_micro(self._since),
+            "since": rfc3339_micro(self._started_at),
             "requests": self._requests,
             "rules": [{"name": c.rule.name, "matched": c.matched, "hit": c.hit} for c in self._rules],
-            "transcript": [dict(met) for met in self._transcript],
+            "transcript": [dict(entry) for entry in self._transcript],
         }
-        forgotten = self._recorded - len(self._transcript)
-        return status | ({"forgotten": forgotten} if forgotten else {})
+        dropped = self._recorded - len(self._transcript)
+        return status | ({"forgotten": dropped} if dropped else {})
 
 
-def _rule_rng(seed: int, name: str, what: str) -> IdGenerator:
-    """Chance of a rule's own: what other rules draw does not change it."""
-    return IdGenerator(int.from_bytes(hashlib.sha256(f"{seed}/{name}/{what}".encode()).digest()[:8]))
+def _rule_rng(seed: int, name: str, purpose: str) -> IdGenerator:
+    """Create a deterministic generator for one rule, so that rules do not affect each other."""
+    return IdGenerator(int.from_bytes(hashlib.sha256(f"{seed}/{name}/{purpose}".encode()).digest()[:8]))
 
 
 class FaultScenarioResource:
-    """An `apiserver.registry.virtual_resources.VirtualResource` with one object at most.  running: None while there is
-    none, which is all that requests ask."""
+    """The virtual resource for the FaultScenario singleton. `active` is None while no scenario is set."""
 
     def __init__(self, clock: Clock) -> None:
         self.active: ActiveScenario | None = None
         self._clock = clock
         self._obj: JsonObject = {}
-        self._set = 0
-        """How many there were."""
+        self._generation = 0
 
     def objects(self) -> Iterable[JsonObject]:
         if self.active is not None:
             yield {**self._obj, "metadata": dict(self._obj["metadata"]), "status": self.active.status()}
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
-        raise errors.path_not_found()  # it has no subresources
+        raise errors.path_not_found()
 
     def pending_names(self) -> Collection[str]:
         return ()
 
     async def create(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
-        made = self.set(obj, dry_run=request.dry_run)
-        return {name: value for name, value in made.items() if name not in ("apiVersion", "kind")}
+        created = self.set(obj, dry_run=request.dry_run)
+        return {name: value for name, value in created.items() if name not in ("apiVersion", "kind")}
 
     async def update(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         if request.name != NAME:
@@ -193,28 +185,28 @@ class FaultScenarioResource:
         self.active, self._obj = None, {}
 
     def load(self, obj: JsonObject) -> JsonObject:
-        """The same of an object that nobody has looked at yet.  Raises ApiError 400 and 422."""
+        """Decode an unvalidated object and activate it. Raise ApiError (400 or 422) if it is invalid."""
         from kube32_sim.features.faults.scenario import decode_scenario
 
         return self.set(decode_scenario(orjson.dumps(obj)))
 
     def set(self, obj: JsonObject, *, dry_run: bool = False) -> JsonObject:
-        """Begin anew, whatever there was.  obj: as decoded.  Answers the object; raises ApiError 422."""
-        from kube32_sim.features.faults.scenario import read
+        """Replace the active scenario with a decoded object and return it. Raise ApiError (422) if it is invalid."""
+        from kube32_sim.features.faults.scenario import parse_spec
 
-        scenario, wrong = read(obj.get("spec") or {})
-        given = obj.get("metadata") or {}
-        if given.get("name", NAME) != NAME:
-            reason = f"there is one scenario, named {NAME}"
-            wrong.insert(0, errors.invalid_value("metadata.name", given["name"], reason))
-        if wrong:
-            raise errors.invalid(GROUP, KIND, given.get("name", NAME), wrong)
-        running = ActiveScenario(scenario, self._clock)
-        uid = _rule_rng(scenario.seed, "", f"uid {self._set + 1}").uid()
+        scenario, field_errors = parse_spec(obj.get("spec") or {})
+        requested = obj.get("metadata") or {}
+        if requested.get("name", NAME) != NAME:
+            reason = f"must be {NAME}: only one scenario can exist"
+            field_errors.insert(0, errors.invalid_value("metadata.name", requested["name"], reason))
+        if field_errors:
+            raise errors.invalid(GROUP, KIND, requested.get("name", NAME), field_errors)
+        active = ActiveScenario(scenario, self._clock)
+        uid = _rule_rng(scenario.seed, "", f"uid {self._generation + 1}").uid()
         metadata = {"name": NAME, "uid": uid, "creationTimestamp": self._clock.timestamp()}
-        metadata |= {key: given[key] for key in ("labels", "annotations") if given.get(key)}
-        made = {"metadata": metadata, "spec": obj["spec"]}
+        metadata |= {key: requested[key] for key in ("labels", "annotations") if requested.get(key)}
+        created = {"metadata": metadata, "spec": obj["spec"]}
         if not dry_run:
-            self.active, self._obj = running, made
-            self._set += 1
-        return {"apiVersion": API_VERSION, "kind": KIND, **made, "status": running.status()}
+            self.active, self._obj = active, created
+            self._generation += 1
+        return {"apiVersion": API_VERSION, "kind": KIND, **created, "status": active.status()}

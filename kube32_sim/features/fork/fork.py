@@ -1,7 +1,7 @@
-"""A fork of a cluster in the same process: its state is taken at once, everything that lives on it begins when needed.
+"""Fork a cluster within the same process.
 
-Until the first request comes it is a copy of where objects are found, and a socket; loops, boards, scheduler and all
-that is read from the store begin then.  Its clock is virtual and stands still, so that makes no difference to it.
+The state is copied and the port is opened immediately, but the components start on the first request. The delay is not
+observable, because the fork's virtual clock does not advance in the meantime.
 """
 
 from __future__ import annotations
@@ -32,9 +32,9 @@ from kube32_sim.storage.memory import MemoryStore
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """known, token: as `Cluster` has them.  context, ca: of TLS, None without."""
+    """The credentials that a fork inherits from its parent. `context` and `ca` are None without TLS."""
 
-    known: dict[bytes, User] | None
+    users_by_token: dict[bytes, User] | None
     token: str = field(repr=False)
     key: SigningKey = field(repr=False)
     context: ssl.SSLContext | None
@@ -43,9 +43,11 @@ class Credentials:
 
 @dataclass(frozen=True, slots=True)
 class ForkState:
-    """Of a fork.  table: without the custom types of the store, which are added when it begins.
+    """The state from which a fork's cluster is built.
 
-    server: listens already, and hands its requests to `handler`, which waits for the handler.  quota: for forks of it.
+    Attributes:
+        table: The built-in resource types. Custom types are added when the fork starts.
+        server: A server that is already listening and passes its requests to `handler`.
     """
 
     table: ResourceTable
@@ -60,7 +62,7 @@ class ForkState:
 
 
 class Runnable(Protocol):
-    """What begins when a fork is needed: a `Cluster`."""
+    """The lifecycle methods of `Cluster`, which this package must not import."""
 
     async def start(self) -> None: ...
 
@@ -68,11 +70,11 @@ class Runnable(Protocol):
 
 
 C = TypeVar("C", bound=Runnable)
-STOPPING_MESSAGE = "the fork is ending"
+STOPPING_MESSAGE = "the fork is stopping"
 
 
 class Fork(Generic[C]):
-    """See `resource.ForkHandle`.  Made by `fork`."""
+    """A `resource.ForkHandle` that starts its cluster on demand. Created by `create_fork`."""
 
     def __init__(self, clock: VirtualClock, ids: IdGenerator, revision: int, url: str) -> None:
         self.url, self.uid, self.revision, self.forked_at = url, ids.uid(), revision, clock.now()
@@ -85,7 +87,7 @@ class Fork(Generic[C]):
         self._cluster, self._server = cluster, server
 
     async def ensure_started(self) -> C:
-        """The cluster, begun if it was not; raises what `Cluster.start` raises, ApiError where the fork is ending."""
+        """Start the cluster if necessary and return it. Raise ApiError (503) if the fork is stopping."""
         if self._cluster is None or (self._stopping and self._start_task is None):
             raise errors.unavailable(STOPPING_MESSAGE)
         if self._start_task is None:
@@ -99,10 +101,10 @@ class Fork(Generic[C]):
         return self._cluster
 
     async def stop(self) -> None:
-        """As a cluster stops: what lasts, such as an advance, is ended before its server waits for requests."""
+        """Stop the cluster before the server, so that the server does not wait for a long-running clock advance."""
         self._stopping = True
         if self._start_task is not None:
-            self._start_task.cancel()  # nothing comes of it where it is done
+            self._start_task.cancel()
             await asyncio.gather(self._start_task, return_exceptions=True)
         if self._cluster is not None:
             await self._cluster.stop()
@@ -112,7 +114,7 @@ class Fork(Generic[C]):
 
 
 def fork_options(options: ServeOptions) -> ServeOptions:
-    """A fork is as its original, but in memory, on a virtual clock, alone, and without faults of the API."""
+    """Derive a fork's options: in-memory store, virtual clock, no leader election and no API faults."""
     return replace(
         options,
         port=0,
@@ -137,15 +139,17 @@ async def create_fork(
     credentials: Credentials,
     quota: ForkQuota,
     port: int,
-    make: Callable[[ServeOptions, ForkState], C],
+    cluster_factory: Callable[[ServeOptions, ForkState], C],
 ) -> Fork[C]:
-    """A branch of a cluster from now on, which listens.  Raises OSError where it cannot, StoreUnavailableError.
+    """Copy a cluster's current state into a fork that listens on `port`.
 
-    make: a cluster of options that stands on a ground.
+    Raises:
+        OSError: The port cannot be bound.
+        StoreUnavailableError: The parent's pending writes cannot be persisted.
     """
-    door = LazyHandler()
-    later = VirtualClock(clock.now())
-    server = ApiServer(door, later, options.limits)
+    handler = LazyHandler()
+    fork_clock = VirtualClock(clock.now())
+    server = ApiServer(handler, fork_clock, options.limits)
     await server.start(options.host, port, credentials.context)
     try:
         await clock.wait_until_idle()
@@ -153,15 +157,17 @@ async def create_fork(
     except BaseException:
         await server.stop()
         raise
-    # From here to the end nothing else has its turn: this is the moment.
-    later.resume(clock.now())
-    moment = f"revision {store.revision} at {later.now():.6f}"
-    table, own = builtin_table(), ids.fork(moment)
-    assert isinstance(store, MemoryStore)  # all stores are, whatever keeps their bytes
-    branch = clone_store(store, table, later)
+    # Do not await below this line: the state must be copied atomically.
+    fork_clock.resume(clock.now())
+    fork_point = f"revision {store.revision} at {fork_clock.now():.6f}"
+    table, fork_ids = builtin_table(), ids.fork(fork_point)
+    assert isinstance(store, MemoryStore)  # every backend subclasses MemoryStore
+    fork_store = clone_store(store, table, fork_clock)
     scheme = "https" if credentials.context is not None else "http"
-    made: Fork[C] = Fork(later, own, store.revision, f"{scheme}://{client_host(options.host)}:{server.port}")
-    fork_state = ForkState(table, branch, later, own, journal.fork(later), credentials, server, door, quota)
-    made.attach(make(fork_options(options), fork_state), server)
-    door.ensure_started = made.ensure_started
-    return made
+    fork: Fork[C] = Fork(fork_clock, fork_ids, store.revision, f"{scheme}://{client_host(options.host)}:{server.port}")
+    fork_state = ForkState(
+        table, fork_store, fork_clock, fork_ids, journal.fork(fork_clock), credentials, server, handler, quota
+    )
+    fork.attach(cluster_factory(fork_options(options), fork_state), server)
+    handler.ensure_started = fork.ensure_started
+    return fork

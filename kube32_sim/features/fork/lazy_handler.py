@@ -1,4 +1,4 @@
-"""A handler that is made when the first request comes: until then its server only listens."""
+"""Defer the start of a fork until its first request."""
 
 from __future__ import annotations
 
@@ -19,8 +19,7 @@ log = logging.getLogger(__name__)
 
 
 class LazyHandler:
-    """Stands for a `ApiHandler`.  ensure_started: awaited with every request before the handler is there, and hands it
-    to `set_handler`."""
+    """A proxy for an `ApiHandler`. Each request awaits `ensure_started`, which must call `set_handler`."""
 
     ensure_started: Callable[[], Awaitable[object]]
 
@@ -43,10 +42,10 @@ class LazyHandler:
         except ApiError as error:
             return _error_response(error)
         except Exception:
-            log.exception("the fork cannot begin")
-            return _error_response(errors.unavailable("the fork cannot begin; the log of the simulator says why"))
+            log.exception("the fork failed to start")
+            return _error_response(errors.unavailable("the fork failed to start; see the server log for details"))
         if self._handler is None:
-            return _error_response(errors.unavailable("the fork is ending"))
+            return _error_response(errors.unavailable("the fork is stopping"))
         return await self._handler(request)
 
 

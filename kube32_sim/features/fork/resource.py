@@ -1,4 +1,4 @@
-"""The forks of a cluster as objects of the API: making one takes a branch of everything, removing it ends that."""
+"""Serve Fork objects. Creating one copies the cluster, and deleting it stops the copy."""
 
 from __future__ import annotations
 
@@ -16,12 +16,11 @@ from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 
 KIND, PLURAL, PORT_FIELD = "Fork", "forks", "spec.port"
-MAX_FORKS = 16
-"""Forks of one process at a time, those of forks among them."""
+MAX_FORKS = 16  # concurrent forks per cluster, including forks of forks
 
 
 class ForkHandle(Protocol):
-    """What a fork stands for.  url: where it is served.  uid: of the fork.  revision, moment: where it begins."""
+    """A running fork. `revision` and `forked_at` identify the parent state that it was copied from."""
 
     url: str
     uid: str
@@ -31,32 +30,31 @@ class ForkHandle(Protocol):
     async def stop(self) -> None: ...
 
 
-B = TypeVar("B", bound=ForkHandle)
+HandleT = TypeVar("HandleT", bound=ForkHandle)
 
 
 @dataclass(slots=True)
 class ForkQuota:
-    """For how many more there is room, shared by a cluster and all forks of it."""
+    """Limit on concurrent forks, shared by a cluster and all of its forks."""
 
     remaining: int = MAX_FORKS
 
 
 @dataclass(slots=True)
-class _ForkEntry(Generic[B]):
+class _ForkEntry(Generic[HandleT]):
     obj: JsonObject
-    handle: B
+    handle: HandleT
     stop_task: asyncio.Task[None] | None = None
 
 
-class ForkResource(Generic[B]):
-    """An `apiserver.registry.virtual_resources.VirtualResource` of which clients make and remove objects
-    (`apiserver.registry.virtual_resources.CreatableResource`)."""
+class ForkResource(Generic[HandleT]):
+    """The virtual resource that creates, lists and deletes forks."""
 
-    def __init__(self, make: Callable[[int], Awaitable[B]], quota: ForkQuota) -> None:
-        """make: (port) -> a branch from this moment on, which listens; raises OSError where it cannot, ApiError."""
-        self._factory = make
+    def __init__(self, factory: Callable[[int], Awaitable[HandleT]], quota: ForkQuota) -> None:
+        """Create the resource. `factory` takes a port and returns a listening fork, or raises OSError or ApiError."""
+        self._factory = factory
         self._quota = quota
-        self._forks: dict[str, _ForkEntry[B]] = {}
+        self._forks: dict[str, _ForkEntry[HandleT]] = {}
         self._pending_names: set[str] = set()
         self._create_tasks: set[asyncio.Task[JsonObject]] = set()
         self._stopped = False
@@ -66,8 +64,8 @@ class ForkResource(Generic[B]):
             obj = self._forks[name].obj
             yield {**obj, "metadata": dict(obj["metadata"])}
 
-    def get_handle(self, name: str) -> B:
-        """KeyError where there is none of the name."""
+    def get_handle(self, name: str) -> HandleT:
+        """Return the fork with this name, or raise KeyError."""
         return self._forks[name].handle
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
@@ -77,60 +75,62 @@ class ForkResource(Generic[B]):
         return self._pending_names
 
     async def create(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
-        port = self._port(request.name, obj.get("spec") or {})
+        port = self._parse_port(request.name, obj.get("spec") or {})
         if request.name in self._pending_names:
             raise errors.already_exists(GROUP, PLURAL, request.name)
         if self._quota.remaining <= 0:
-            reason = f"there are {MAX_FORKS} forks already, the most that there may be; delete one first"
+            reason = f"the limit of {MAX_FORKS} forks has been reached; delete one first"
             raise errors.conflict(GROUP, PLURAL, request.name, reason)
         obj = {"metadata": obj["metadata"], "spec": {"port": port}}
         if request.dry_run:
             return obj
         self._pending_names.add(request.name)
         self._quota.remaining -= 1
-        # A task of its own: nothing is left half done where the client hangs up.
-        making = asyncio.get_running_loop().create_task(self._create_fork(request.name, obj, port), name="fork")
-        self._create_tasks.add(making)
-        making.add_done_callback(self._create_tasks.discard)
-        return await asyncio.shield(making)
+        # Shield the task, so that a client disconnect cannot leave a partially created fork.
+        task = asyncio.get_running_loop().create_task(self._create_fork(request.name, obj, port), name="fork")
+        self._create_tasks.add(task)
+        task.add_done_callback(self._create_tasks.discard)
+        return await asyncio.shield(task)
 
     async def _create_fork(self, name: str, obj: JsonObject, port: int) -> JsonObject:
         try:
-            branch = await self._factory(port)
+            handle = await self._factory(port)
         except BaseException as error:
             self._quota.remaining += 1
             if isinstance(error, OSError):
                 reason = os.strerror(error.errno or errno.EADDRNOTAVAIL)
-                failure = errors.invalid_value(PORT_FIELD, port, f"cannot listen there: {reason}; 0 takes a free one")
-                raise errors.invalid(GROUP, KIND, name, [failure]) from error
+                field_error = errors.invalid_value(
+                    PORT_FIELD, port, f"cannot listen on this port: {reason}; use 0 for any free port"
+                )
+                raise errors.invalid(GROUP, KIND, name, [field_error]) from error
             raise
         finally:
             self._pending_names.discard(name)
         if self._stopped:
-            await branch.stop()
+            await handle.stop()
             raise errors.unavailable("the server is stopping; nothing was forked")
-        obj["metadata"] |= {"uid": branch.uid, "creationTimestamp": rfc3339(branch.forked_at)}
+        obj["metadata"] |= {"uid": handle.uid, "creationTimestamp": rfc3339(handle.forked_at)}
         obj["status"] = {
-            "server": branch.url,
-            "revision": str(branch.revision),
-            "forkedAt": rfc3339_micro(branch.forked_at),
+            "server": handle.url,
+            "revision": str(handle.revision),
+            "forkedAt": rfc3339_micro(handle.forked_at),
         }
-        self._forks[name] = _ForkEntry(obj, branch)
+        self._forks[name] = _ForkEntry(obj, handle)
         return {**obj, "metadata": dict(obj["metadata"])}
 
     async def delete(self, request: WriteRequest) -> None:
-        """When it answers everything of the fork has ended, and its port is free."""
+        """Stop a fork and wait until its port is released."""
         await asyncio.shield(self._schedule_stop(request.name))
 
     def _schedule_stop(self, name: str) -> asyncio.Task[None]:
         fork = self._forks[name]
         if fork.stop_task is None:
             fork.stop_task = asyncio.get_running_loop().create_task(
-                self._stop_fork(name, fork), name=f"end of fork {name}"
+                self._stop_fork(name, fork), name=f"stop fork {name}"
             )
         return fork.stop_task
 
-    async def _stop_fork(self, name: str, fork: _ForkEntry[B]) -> None:
+    async def _stop_fork(self, name: str, fork: _ForkEntry[HandleT]) -> None:
         try:
             await fork.handle.stop()
         finally:
@@ -143,11 +143,11 @@ class ForkResource(Generic[B]):
         await asyncio.gather(*map(self._schedule_stop, tuple(self._forks)))
 
     @staticmethod
-    def _port(name: str, spec: JsonObject) -> int:
+    def _parse_port(name: str, spec: JsonObject) -> int:
         port: int = spec.get("port") or 0
         if not 0 <= port <= 65535:
-            failure = errors.invalid_value(
-                PORT_FIELD, port, "must be between 0 and 65535, inclusive; 0 takes a free one"
+            field_error = errors.invalid_value(
+                PORT_FIELD, port, "must be between 0 and 65535, inclusive; use 0 for any free port"
             )
-            raise errors.invalid(GROUP, KIND, name, [failure])
+            raise errors.invalid(GROUP, KIND, name, [field_error])
         return port

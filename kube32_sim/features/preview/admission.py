@@ -1,8 +1,7 @@
-"""What a cluster's admission does to a pod before it is scheduled: defaults of LimitRanges, the priority of its class,
-tolerations that every pod gets.
+"""Run mutating admission on previewed pods: LimitRange defaults, priority and default tolerations.
 
-The server's own plugins, over the state of a preview.  Those that only refuse and need more of the cluster than a
-preview knows are left out: quotas, Pod Security, service accounts.
+These are the API server's own plugins. ResourceQuota, Pod Security and ServiceAccount admission are skipped because
+they need objects that a preview does not load.
 """
 
 from __future__ import annotations
@@ -13,30 +12,28 @@ from dataclasses import replace
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, limit_ranger, priority, tolerations
-from kube32_sim.features.preview.objects import POD, PRIORITY_CLASS, context_of, prepare_and_validate
+from kube32_sim.features.preview.objects import POD, PRIORITY_CLASS, build_write_context, prepare_and_validate
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
 
 _CONFIG = AdmissionConfig()
-SYSTEM_CLASSES = (("system-cluster-critical", 2_000_000_000), ("system-node-critical", 2_000_001_000))
-"""Every cluster has them."""
+SYSTEM_PRIORITY_CLASSES = (("system-cluster-critical", 2_000_000_000), ("system-node-critical", 2_000_001_000))
 
 
 class StateLookup:
-    """The priority classes and limit ranges of a state, as admission reads them
-    (`apimachinery.strategy.ObjectReader`)."""
+    """An `ObjectReader` over the PriorityClasses and LimitRanges of a `ClusterState`."""
 
     def __init__(self, state: ClusterState) -> None:
-        self._held = {
-            priority.PRIORITY_CLASSES: {("", _name(each)): each for each in state.priority_classes},
-            limit_ranger.LIMIT_RANGES: {(_namespace(each), _name(each)): each for each in state.limit_ranges},
+        self._objects = {
+            priority.PRIORITY_CLASSES: {("", _name(item)): item for item in state.priority_classes},
+            limit_ranger.LIMIT_RANGES: {(_namespace(item), _name(item)): item for item in state.limit_ranges},
         }
 
     def get(self, group_resource: GroupResource, namespace: str, name: str) -> JsonObject | None:
-        return self._held.get(group_resource, {}).get((namespace, name))
+        return self._objects.get(group_resource, {}).get((namespace, name))
 
     def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[JsonObject]:
-        held = sorted(self._held.get(group_resource, {}).items(), key=lambda item: item[0])
-        return [obj for (of, _), obj in held if namespace in ("", of)]
+        objects = sorted(self._objects.get(group_resource, {}).items(), key=lambda item: item[0])
+        return [obj for (obj_namespace, _), obj in objects if namespace in ("", obj_namespace)]
 
 
 def _name(obj: JsonObject) -> str:
@@ -48,45 +45,51 @@ def _namespace(obj: JsonObject) -> str:
 
 
 def with_system_classes(state: ClusterState) -> ClusterState:
-    there = {_name(each) for each in state.priority_classes}
-    added = [{"metadata": {"name": name}, "value": value} for name, value in SYSTEM_CLASSES if name not in there]
+    existing = {_name(item) for item in state.priority_classes}
+    added = [
+        {"metadata": {"name": name}, "value": value} for name, value in SYSTEM_PRIORITY_CLASSES if name not in existing
+    ]
     return replace(state, priority_classes=[*state.priority_classes, *added])
 
 
 def with_node(state: ClusterState, obj: JsonObject) -> ClusterState:
-    """A node that is only on paper so far; one that is there stays as it is."""
-    there = any(_name(each) == _name(obj) for each in state.nodes)
-    return state if there else replace(state, nodes=[*state.nodes, obj])
+    """Return the state with a node added, unless a node with that name already exists."""
+    exists = any(_name(item) == _name(obj) for item in state.nodes)
+    return state if exists else replace(state, nodes=[*state.nodes, obj])
 
 
 def with_limit_range(state: ClusterState, obj: JsonObject) -> ClusterState:
     key = (_namespace(obj), _name(obj))
-    kept = [each for each in state.limit_ranges if (_namespace(each), _name(each)) != key]
-    return replace(state, limit_ranges=[*kept, obj])
+    others = [item for item in state.limit_ranges if (_namespace(item), _name(item)) != key]
+    return replace(state, limit_ranges=[*others, obj])
 
 
 def with_priority_class(state: ClusterState, obj: JsonObject, title: str) -> ClusterState:
-    """Raises PreviewError for a second default class, and for a change of one that is there."""
+    """Return the state with a PriorityClass added or replaced.
+
+    Raises:
+        PreviewError: The class is a second global default or changes an immutable field.
+    """
     cluster, name = StateLookup(state), _name(obj)
-    there = cluster.get(priority.PRIORITY_CLASSES, "", name)
-    context = context_of(obj, PRIORITY_CLASS, cluster)
-    if there is not None:
-        old = dict(there)
+    existing = cluster.get(priority.PRIORITY_CLASSES, "", name)
+    context = build_write_context(obj, PRIORITY_CLASS, cluster)
+    if existing is not None:
+        old = dict(existing)
         PRIORITY_CLASS.strategy.default(old)
-        if failures := PRIORITY_CLASS.strategy.validate_update(obj, old, context):
-            raise PreviewError("\n".join(f"{title}: {failure}" for failure in failures))
+        if field_errors := PRIORITY_CLASS.strategy.validate_update(obj, old, context):
+            raise PreviewError("\n".join(f"{title}: {field_error}" for field_error in field_errors))
     try:
         priority.validate(obj, context)
     except ApiError as error:
         raise PreviewError(f"{title}: {error}") from None
-    kept = [each for each in state.priority_classes if _name(each) != name]
-    return replace(state, priority_classes=[*kept, obj])
+    others = [item for item in state.priority_classes if _name(item) != name]
+    return replace(state, priority_classes=[*others, obj])
 
 
 def admit(pod: JsonObject, cluster: StateLookup, title: str) -> None:
-    """Change a pod as its creation would, defaults of its kind included.  Raises PreviewError where it is refused."""
+    """Apply defaults and admission to a pod in place. Raise PreviewError if the pod is rejected."""
     POD.strategy.default(pod)
-    context = context_of(pod, POD, cluster)
+    context = build_write_context(pod, POD, cluster)
     try:
         for mutate in (limit_ranger.mutate, priority.mutate, tolerations.mutate):
             mutate("create", pod, None, context, _CONFIG)

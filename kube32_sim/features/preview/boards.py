@@ -1,7 +1,4 @@
-"""What boards do that the scheduler only learns of: they report what they measure as free, and they refuse pods.
-
-Their own arithmetic (`kubelet.admission`) is used in both directions.
-"""
+"""Predict the free resources that boards report and the pods that their kubelets reject."""
 
 from __future__ import annotations
 
@@ -25,27 +22,27 @@ BOARD_LABEL = "esp32.io/board"
 
 
 def revision_of(obj: JsonObject) -> int:
-    """An object's place in the order of writes; 0 for one from a file that does not tell."""
+    """Return an object's resourceVersion as an integer, or 0 if it is missing or not numeric."""
     version = str(obj["metadata"].get("resourceVersion") or "")
     return int(version) if version.isascii() and version.isdigit() else 0
 
 
 def node_type_name(node: JsonObject) -> str:
-    """The name of a board's profile, or of that of an ordinary node that is simulated; "" of any other."""
+    """Return the node type of a board or simulated machine, or "" for any other node."""
     return str((node["metadata"].get("labels") or {}).get(BOARD_LABEL, "")) or simulated_node_type(node)
 
 
 def release_pods(state: ClusterState, pods: Iterable[JsonObject]) -> ClusterState:
-    """The state as its boards will report it, a moment later, when these pods have gone: what they take is free again.
+    """Return the state with the resources of `pods` added back to their boards' reports.
 
-    A pod that does not run yet takes nothing from a report.
+    Pods that have not started yet are not part of any report, so they free nothing.
     """
     latest = max(map(revision_of, (*state.nodes, *state.pods)), default=0)
     return replace(state, nodes=nodes_without_pods(state.nodes, pods, latest))
 
 
 def nodes_without_pods(nodes: Iterable[JsonObject], pods: Iterable[JsonObject], revision: int = 0) -> list[JsonObject]:
-    """revision: of the reports that say so."""
+    """Return the nodes as they would be reported at `revision` after `pods` are deleted."""
     freed = reported_by_node(pods)
     return [
         report_without_pods(node, freed[name], revision)
@@ -56,42 +53,44 @@ def nodes_without_pods(nodes: Iterable[JsonObject], pods: Iterable[JsonObject], 
 
 
 def reported_by_node(pods: Iterable[JsonObject]) -> dict[str, list[JsonObject]]:
-    """Of these pods those that a report may include, by their nodes."""
-    found: dict[str, list[JsonObject]] = {}
+    """Group by node the pods whose usage a board's report may already include."""
+    by_node: dict[str, list[JsonObject]] = {}
     for pod in pods:
         node = pod["spec"].get("nodeName", "")
         if node and not is_finished(pod) and not is_unsettled(pod.get("status") or {}):
-            found.setdefault(node, []).append(pod)
-    return found
+            by_node.setdefault(node, []).append(pod)
+    return by_node
 
 
-def report_without_pods(node: JsonObject, gone: Iterable[JsonObject], revision: int) -> JsonObject:
-    """A node as its board will report it when these pods have gone, in a write of that revision."""
+def report_without_pods(node: JsonObject, pods: Iterable[JsonObject], revision: int) -> JsonObject:
+    """Return a copy of a node at `revision`, with the requests of `pods` added back to its allocatable."""
     from kube32_sim.kubelet.admission import pod_requests, sum_requests
 
-    freed = sum_requests(map(pod_requests, gone))
+    freed = sum_requests(map(pod_requests, pods))
     before = zip(KUBE32.fitted, node_resources(node).free, strict=True)
-    more = {name: str(free + freed[name]) for name, free in before if freed.get(name)}
+    increased = {name: str(free + freed[name]) for name, free in before if freed.get(name)}
     status = node["status"]
-    allocatable = {**(status.get("allocatable") or status.get("capacity") or {}), **more}
+    allocatable = {**(status.get("allocatable") or status.get("capacity") or {}), **increased}
     metadata = {**node["metadata"], "resourceVersion": str(revision)}
     return {**node, "metadata": metadata, "status": {**status, "allocatable": allocatable}}
 
 
 class KubeletAdmission:
-    """The capability firewalls of the boards: what they would not run though the scheduler binds it to them.
+    """A model of kubelet admission, in which a board can reject a pod that the scheduler bound to it.
 
-    node_of: the Node object of a name, if any.  pods_on: the pods of a node that are there already.
+    Args:
+        get_node: Returns the Node with the given name, or None.
+        pods_on: Returns the pods that are already bound to a node.
     """
 
     def __init__(
-        self, node_of: Callable[[str], JsonObject | None], pods_on: Callable[[str], Iterable[JsonObject]]
+        self, get_node: Callable[[str], JsonObject | None], pods_on: Callable[[str], Iterable[JsonObject]]
     ) -> None:
-        self._node_of = node_of
+        self._get_node = get_node
         self._pods_on = pods_on
-        self._boards: dict[str, NodeType | None] = {}
-        self._counted: dict[str, Amounts] = {}
-        self._naming: dict[str, list[Amounts]] = {}
+        self._types_by_node: dict[str, NodeType | None] = {}
+        self._totals: dict[str, Amounts] = {}
+        self._device_claims: dict[str, list[Amounts]] = {}
 
     @classmethod
     def from_state(cls, state: ClusterState) -> KubeletAdmission:
@@ -101,55 +100,52 @@ class KubeletAdmission:
             pods.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
         return cls(nodes.get, lambda name: pods.get(name, ()))
 
-    def _board(self, name: str) -> NodeType | None:
-        """What a node's board is like; None of a node that is no board that is known."""
-        if name not in self._boards:
-            node = self._node_of(name)
-            profile = node_type_name(node) if node is not None else ""
-            board = self._boards[name] = _node_types().get(profile) if profile else None
-            for pod in self._pods_on(name) if board is not None else ():
+    def _get_node_type(self, name: str) -> NodeType | None:
+        """Return a node's type, or None if it is unknown. The first call also counts the node's existing pods."""
+        if name not in self._types_by_node:
+            node = self._get_node(name)
+            type_name = node_type_name(node) if node is not None else ""
+            node_type = self._types_by_node[name] = _node_types().get(type_name) if type_name else None
+            for pod in self._pods_on(name) if node_type is not None else ():
                 if not is_finished(pod):
                     self.add(pod, name)
-        return self._boards[name]
+        return self._types_by_node[name]
 
     def add(self, pod: JsonObject, node: str) -> None:
-        """A pod runs on a node from now on, whatever the board says of it."""
-        self._change(pod, node, 1)
+        """Count a pod's requests against a node without checking admission."""
+        self._update_usage(pod, node, 1)
 
     def remove(self, pod: JsonObject, node: str) -> None:
-        """The opposite of `add`."""
-        self._change(pod, node, -1)
+        """Release a pod's requests from a node."""
+        self._update_usage(pod, node, -1)
 
-    def _change(self, pod: JsonObject, node: str, by: int) -> None:
-        """Pods that name no single pin or bus count together: a board may have many, and each asks of all."""
-        if self._board(node) is None:
+    def _update_usage(self, pod: JsonObject, node: str, sign: int) -> None:
+        """Add or subtract a pod's requests. For speed, pods that claim no specific pin or bus share one total."""
+        if self._get_node_type(node) is None:
             return
         from kube32_sim.kubelet.admission import parse_device_unit, pod_requests
 
-        asked = pod_requests(pod)
-        if any(parse_device_unit(name) for name in asked):
-            naming = self._naming.setdefault(node, [])
-            naming.append(asked) if by > 0 else naming.remove(asked)
+        requests = pod_requests(pod)
+        if any(parse_device_unit(name) for name in requests):
+            claims = self._device_claims.setdefault(node, [])
+            claims.append(requests) if sign > 0 else claims.remove(requests)
             return
-        counted = self._counted.setdefault(node, {})
-        for name, amount in asked.items():
-            counted[name] = counted.get(name, 0) + by * amount
+        totals = self._totals.setdefault(node, {})
+        for name, amount in requests.items():
+            totals[name] = totals.get(name, 0) + sign * amount
 
     def rejection(self, pod: JsonObject, node: str) -> str:
-        """Why the board would refuse a pod that comes to it now, as a pod's reason and message say; "" where it runs.
-
-        Of a node that is no board that is known nothing is said.
-        """
-        node_type = self._board(node)
+        """Return the reason why the kubelet would reject the pod, or "". Nodes of unknown type admit all pods."""
+        node_type = self._get_node_type(node)
         if node_type is None:
             return ""
         from kube32_sim.kubelet.admission import admit
 
-        rejected = admit(pod, node_type, (self._counted.get(node, {}), *self._naming.get(node, ())))
-        return "" if rejected is None else f"{node} refuses it: {rejected.reason}"
+        rejected = admit(pod, node_type, (self._totals.get(node, {}), *self._device_claims.get(node, ())))
+        return "" if rejected is None else f"{node} rejects the pod: {rejected.reason}"
 
     def admit(self, pod: JsonObject, node: str) -> str:
-        """The same; a pod that runs takes its share from now on."""
+        """Add the pod to the node if the kubelet admits it. Return the rejection message, or ""."""
         rejected = self.rejection(pod, node)
         if not rejected:
             self.add(pod, node)

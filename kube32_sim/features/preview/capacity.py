@@ -1,7 +1,7 @@
-"""How many more pods fit: of one template, or of a mix in which each has its share.
+"""Estimate how many more pods of one template, or of a mix of templates, fit in a cluster.
 
-Pods are placed one after the other by the rules of the profile until one finds no node or is refused by its board, as
-if they were created so.  Nobody is evicted: a pod that pushes another out is no pod more.
+Pods are placed one at a time until one is unschedulable or is rejected by its kubelet. Preemption is disabled, because
+replacing a pod does not add capacity.
 """
 
 from __future__ import annotations
@@ -18,15 +18,13 @@ from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation, count_shortages, resource_totals
 from kube32_sim.scheduler.translation.resources import pod_limit
 
-MAX_PODS = 50_000
-"""Pods that are tried at most; more is told as no bound that was found."""
-_MAX_EMPTY_ROUNDS = 2
-"""After so many rounds in which nothing is taken the next one cannot differ: where the first pod went they all go."""
+MAX_PODS = 50_000  # if this many pods fit, no limit is reported
+_MAX_EMPTY_ROUNDS = 2  # pods that consume nothing fit without limit, so stop early
 
 
 @dataclass(frozen=True, slots=True)
 class Template:
-    """What pods are made from.  name: `Deployment/web`, or `pod/web`.  count: how many are wanted."""
+    """A pod template and its requested replica count. `name` is like `Deployment/web` or `pod/web`."""
 
     name: str
     pod: CandidatePod
@@ -35,53 +33,58 @@ class Template:
 
 @dataclass(frozen=True, slots=True)
 class StopReason:
-    """Why no more fit.  template: the first one of which a pod found no place.  rejection: of the board that the
-    scheduler would give it to, or "".
+    """The reason why no more pods fit.
 
-    reasons: how many nodes fail, by their first filter that fails.  lacking: on how many nodes there is too little, by
-    the resource, among those that nothing else rules out.
+    Attributes:
+        template: The template of the first pod that did not fit.
+        rejection: The kubelet's rejection message, or "" if no node passed the filters.
+        reasons: Number of nodes by their first failing filter.
+        shortages: Number of otherwise eligible nodes by insufficient resource.
     """
 
     template: str
     rejection: str
     reasons: Mapping[str, int]
-    lacking: Mapping[str, int]
+    shortages: Mapping[str, int]
 
     @property
-    def first(self) -> tuple[str, int]:
-        """(what binds first, on how many nodes)."""
+    def limiting_factor(self) -> tuple[str, int]:
+        """The most common limiting factor and the number of nodes that it affects."""
         if self.rejection:
             return self.rejection, 1
-        found = self.lacking or self.reasons
-        return max(found.items(), key=lambda item: item[1]) if found else ("no nodes", 0)
+        counts = self.shortages or self.reasons
+        return max(counts.items(), key=lambda item: item[1]) if counts else ("no nodes", 0)
 
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """Of one resource: what nodes have, and what was free of it before and is free after, in whole units."""
+    """The capacity of one resource and its free amount before and after placement."""
 
     resource: str
     capacity: int
-    before: int
-    after: int
+    free_before: int
+    free_after: int
 
 
 @dataclass(frozen=True, slots=True)
 class Capacity:
-    """wanted: of each template, or None where only one was asked about.  fits: how many of those have a place.
+    """A capacity estimate. Tuples of counts have one entry per template.
 
-    share: pods of each template in a round, the wanted counts without what they have in common.  rounds: how many
-    complete rounds fit from the state as it is; None where no bound was found.  stop: why not more; None: no bound.
-
-    nodes: by name how many pods of each template come to it; usage, by_node: of the wanted pods where there are such,
-    else of all rounds.  tried: so many pods were placed in rounds.
+    Attributes:
+        requested: The requested counts, or None if only the maximum was queried.
+        fits: How many of the requested pods fit.
+        per_round: The requested counts divided by their greatest common divisor.
+        rounds: Number of complete rounds that fit, or None if no limit was found.
+        nodes, usage, by_node: Pods per node, total usage and usage per node after placing the requested pods, or all
+            rounds if `requested` is None.
+        tried: Number of pods placed in complete rounds.
     """
 
     profile: str
     templates: tuple[Template, ...]
-    wanted: tuple[int, ...] | None
+    requested: tuple[int, ...] | None
     fits: tuple[int, ...]
-    share: tuple[int, ...]
+    per_round: tuple[int, ...]
     rounds: int | None
     stop: StopReason | None
     nodes: Mapping[str, tuple[int, ...]]
@@ -91,33 +94,36 @@ class Capacity:
     warnings: tuple[str, ...] = ()
 
     @property
-    def more(self) -> tuple[int, ...] | None:
-        """How many of each template fit, in rounds; None where there is no bound."""
-        return None if self.rounds is None else tuple(each * self.rounds for each in self.share)
+    def additional_pods(self) -> tuple[int, ...] | None:
+        """The number of pods per template in all complete rounds, or None if no limit was found."""
+        return None if self.rounds is None else tuple(count * self.rounds for count in self.per_round)
 
 
-def group_templates(wanted: Sequence[CandidatePod], counts: Mapping[str, int]) -> list[Template]:
-    """One for each owner and each pod of its own, in order of their pods; counts: by name or KIND/NAME.
+def group_templates(candidates: Sequence[CandidatePod], counts: Mapping[str, int]) -> list[Template]:
+    """Build one template per owner or standalone pod. `counts` overrides replicas by NAME or KIND/NAME.
 
-    PreviewError for a count of what is not there, and for DaemonSets, of which every node has its own pod.
+    Raises:
+        PreviewError: A workload is a DaemonSet, a count matches no workload, or the total is out of range.
     """
-    found: dict[str, list[CandidatePod]] = {}
-    for pod in wanted:
-        found.setdefault(pod.owner or f"pod/{pod.name}", []).append(pod)
-    for name in found:
+    by_owner: dict[str, list[CandidatePod]] = {}
+    for pod in candidates:
+        by_owner.setdefault(pod.owner or f"pod/{pod.name}", []).append(pod)
+    for name in by_owner:
         if name.startswith("DaemonSet/"):
-            raise PreviewError(f"--how-many: {name}: a DaemonSet has one pod on each node, and cannot have more")
-    given = dict(counts)
+            raise PreviewError(f"--how-many: {name}: a DaemonSet runs one pod per node and cannot be scaled")
+    unused_counts = dict(counts)
     templates = []
-    for name, pods in found.items():
-        keys = [key for key in given if key.lower() in (name.lower(), name.partition("/")[2])]
-        count = given.pop(keys[0]) if keys else len(pods)
+    for name, pods in by_owner.items():
+        keys = [key for key in unused_counts if key.lower() in (name.lower(), name.partition("/")[2])]
+        count = unused_counts.pop(keys[0]) if keys else len(pods)
         templates.append(Template(name, _without_preemption(pods[0]), count))
     total = sum(template.count for template in templates)
     if not 0 < total <= MAX_PODS:
-        raise PreviewError(f"--count: {total} pods are wanted, and from 1 to {MAX_PODS} can be tried")
-    if given:
-        raise PreviewError(f"--count: {', '.join(given)}: not among the manifests, which have {', '.join(found)}")
+        raise PreviewError(f"--count: the total must be between 1 and {MAX_PODS} pods, got {total}")
+    if unused_counts:
+        raise PreviewError(
+            f"--count: {', '.join(unused_counts)}: no such workload; the manifests contain {', '.join(by_owner)}"
+        )
     return templates
 
 
@@ -133,17 +139,21 @@ def estimate_capacity(
     mix: bool = False,
     progress: Callable[[int], object] = int,
 ) -> Capacity:
-    """How many pods of one template fit, or of several in the proportion of their counts.
+    """Estimate how many pods fit, keeping the templates in the ratio of their counts.
 
-    state: with all its pods, also those of the same owners: they stay.  mix: whether the counts are wanted ones, of
-    which it is told how many fit; where several templates are given they are.  progress: called with 1 for each pod.
-    Raises PreviewError where the profile cannot say what there is, or is wanted.
+    Args:
+        state: The initial state. Existing pods of the same owners remain.
+        mix: Also report how many of the requested pods fit. Implied by multiple templates.
+        progress: Called with 1 for each placed pod.
+
+    Raises:
+        PreviewError: The profile does not support a node or pod.
     """
     return CapacityPlanner(state, templates, profile, progress).result(mix=mix or len(templates) > 1)
 
 
 class CapacityPlanner:
-    """A trial on which rounds of templates are placed.  rounds: the pods of each that is complete, after `fill`."""
+    """A simulation that is filled with rounds of pods. After `fill`, `rounds` holds each complete round."""
 
     def __init__(
         self,
@@ -157,31 +167,31 @@ class CapacityPlanner:
             state, profile, [template.pod for template in templates]
         )
         self._progress = progress
-        self.before = _free_by_node(self.simulation)
-        common = gcd(*(template.count for template in templates)) or 1
-        self.share = tuple(template.count // common for template in templates)
+        self.free_before = _free_by_node(self.simulation)
+        divisor = gcd(*(template.count for template in templates)) or 1
+        self.per_round = tuple(template.count // divisor for template in templates)
         self.rounds: list[list[BoundPod]] = []
         self.stop: StopReason | None = None
         self.bounded = True
 
     def result(self, *, mix: bool) -> Capacity:
-        """The trial is left with all rounds placed."""
+        """Compute the estimate, leaving all complete rounds placed in the simulation."""
         fits: tuple[int, ...] = ()
         bound_pods: list[BoundPod] = []
         if mix:
             with self.simulation.cache.transaction():
                 bound_pods, fits = self._place_candidates()
-                shown = self._summarize(bound_pods)
+                summary = self._summarize(bound_pods)
         self.fill()
         if not mix:
-            shown = self._summarize([bound_pod for bound_pods in self.rounds for bound_pod in bound_pods])
-        nodes, usage, by_node = shown
+            summary = self._summarize([bound_pod for bound_pods in self.rounds for bound_pod in bound_pods])
+        nodes, usage, by_node = summary
         return Capacity(
             self.simulation.policy.name,
             self.templates,
             tuple(template.count for template in self.templates) if mix else None,
             fits,
-            self.share,
+            self.per_round,
             len(self.rounds) if self.bounded else None,
             self.stop,
             nodes,
@@ -192,27 +202,27 @@ class CapacityPlanner:
         )
 
     def _place_candidates(self) -> tuple[list[BoundPod], tuple[int, ...]]:
-        """All wanted pods in their order; after the first of a template that has no place no other of it has."""
+        """Place the requested pods of each template until one fails. Return the pods and the count per template."""
         bound_pods, fits = list[BoundPod](), []
         for template in self.templates:
-            number = 0
-            while number < min(template.count, MAX_PODS):
+            count = 0
+            while count < min(template.count, MAX_PODS):
                 bound_pod = self.simulation.schedule(template.pod.obj)
                 if isinstance(bound_pod, str):
                     break
                 bound_pods.append(bound_pod)
-                number += 1
+                count += 1
                 self._progress(1)
-            fits.append(number)
+            fits.append(count)
         return bound_pods, tuple(fits)
 
     def fill(self) -> None:
-        """Place complete rounds until a pod finds no place; what an incomplete one has placed is taken away."""
-        size = sum(self.share)
+        """Place rounds until a pod does not fit, and roll back the incomplete round."""
+        size = sum(self.per_round)
         if not size:
             return
         while (len(self.rounds) + 1) * size <= MAX_PODS:
-            bound_pods = self._round()
+            bound_pods = self._place_round()
             if bound_pods is None:
                 return
             self.rounds.append(bound_pods)
@@ -220,15 +230,15 @@ class CapacityPlanner:
                 break
         self.bounded = False
 
-    def _round(self) -> list[BoundPod] | None:
+    def _place_round(self) -> list[BoundPod] | None:
         bound_pods: list[BoundPod] = []
-        for template, number in zip(self.templates, self.share, strict=True):
-            for _ in range(number):
+        for template, count in zip(self.templates, self.per_round, strict=True):
+            for _ in range(count):
                 bound_pod = self.simulation.schedule(template.pod.obj)
                 if isinstance(bound_pod, str):
                     self.stop = self._stop_reason(template, bound_pod)
-                    for one in reversed(bound_pods):
-                        self.simulation.remove(one)
+                    for placed in reversed(bound_pods):
+                        self.simulation.remove(placed)
                     return None
                 bound_pods.append(bound_pod)
                 self._progress(1)
@@ -238,47 +248,47 @@ class CapacityPlanner:
         spec = self.simulation.spec(template.pod.obj)
         return any(spec.request.amounts) or bool(spec.anti_terms)
 
-    def _stop_reason(self, template: Template, refusal: str) -> StopReason:
+    def _stop_reason(self, template: Template, rejection: str) -> StopReason:
         obj = template.pod.obj
         reasons = (
-            {} if refusal else dict(self.simulation.framework.count_rejections(self.simulation.spec(obj)).most_common())
+            {}
+            if rejection
+            else dict(self.simulation.framework.count_rejections(self.simulation.spec(obj)).most_common())
         )
-        return StopReason(template.name, refusal, reasons, {} if refusal else count_shortages(self.simulation, obj))
-
-    # how full it is
+        return StopReason(template.name, rejection, reasons, {} if rejection else count_shortages(self.simulation, obj))
 
     def _summarize(
         self, bound_pods: Sequence[BoundPod]
     ) -> tuple[dict[str, tuple[int, ...]], tuple[Usage, ...], dict[str, tuple[Usage, ...]]]:
-        """(pods by node and template, the usage of all nodes, that of each node)."""
-        places = {id(template.pod.obj): place for place, template in enumerate(self.templates)}
-        counted = Counter((bound_pod.node, places[id(bound_pod.obj)]) for bound_pod in bound_pods)
+        """Return the pod counts by node and template, the total usage, and the usage by node."""
+        indexes = {id(template.pod.obj): index for index, template in enumerate(self.templates)}
+        counts = Counter((bound_pod.node, indexes[id(bound_pod.obj)]) for bound_pod in bound_pods)
         names = sorted({bound_pod.node for bound_pod in bound_pods})
-        nodes = {name: tuple(counted[name, place] for place in range(len(self.templates))) for name in names}
+        nodes = {name: tuple(counts[name, index] for index in range(len(self.templates))) for name in names}
         by_node = {name: self._usage([name]) for name in sorted(self.simulation.table.nodes)}
         return nodes, self._usage(None), by_node
 
     def _usage(self, names: Sequence[str] | None) -> tuple[Usage, ...]:
         capacity, after = resource_totals(self.simulation, names)
-        chosen = self.before if names is None else {name: self.before[name] for name in names}
+        chosen = self.free_before if names is None else {name: self.free_before[name] for name in names}
         before = [sum(column) for column in zip(*chosen.values(), strict=True)] or [0] * len(capacity)
         rows = zip(self.simulation.resources, capacity, before, after, strict=True)
         return tuple(Usage(*row) for row in rows)
 
     def _pod_limit_warnings(self, nodes: Mapping[str, tuple[int, ...]]) -> list[str]:
-        """The profiles do not count pods; a kubelet does."""
-        room = {_name(node): _pod_limit(node) for node in self.state.nodes}
-        there = {name: len(bound_pods) for name, bound_pods in self.simulation.existing_pods.items()}
-        over = [
+        """Warn about nodes that exceed their pod limit, which the scheduler profiles do not enforce."""
+        limits = {_name(node): _pod_limit(node) for node in self.state.nodes}
+        existing = {name: len(bound_pods) for name, bound_pods in self.simulation.existing_pods.items()}
+        exceeded = [
             name
             for name, counts in nodes.items()
-            if (maximum := room.get(name)) is not None and sum(counts) + there.get(name, 0) > maximum
+            if (maximum := limits.get(name)) is not None and sum(counts) + existing.get(name, 0) > maximum
         ]
-        if not over:
+        if not exceeded:
             return []
-        which = over[0] if len(over) == 1 else f"{over[0]} and {len(over) - 1} more"
+        names = exceeded[0] if len(exceeded) == 1 else f"{exceeded[0]} and {len(exceeded) - 1} more"
         profile = self.simulation.policy.name
-        return [f"node {which} gets more pods than its `pods` allows, which the profile {profile} does not count"]
+        return [f"node {names} would exceed its pod limit, which the {profile} profile does not enforce"]
 
 
 def _free_by_node(simulation: SchedulingSimulation) -> dict[str, tuple[int, ...]]:

@@ -1,4 +1,4 @@
-"""How many more pods fit, and what survives a loss, as a table, JSON or YAML."""
+"""Format capacity estimates and node failure analyses as tables, JSON or YAML."""
 
 from __future__ import annotations
 
@@ -11,212 +11,230 @@ from kube32_sim.features.preview.capacity import MAX_PODS, Capacity, Usage
 from kube32_sim.features.preview.node_failure import DomainFailure, FailureAnalysis
 from kube32_sim.features.preview.placements import format_names
 from kube32_sim.features.preview.pod_changes import format_quantity
-from kube32_sim.features.preview.printer import NONE, Row, yaml_text
+from kube32_sim.features.preview.printer import NONE, Row, dump_yaml
 
 
-def render(profile: str, capacity: Capacity | None, survival: FailureAnalysis | None, output: str) -> str:
-    """What the command prints, ending with one newline.  output: table, wide, json or yaml.  One of both is there."""
+def render(profile: str, capacity: Capacity | None, analysis: FailureAnalysis | None, output: str) -> str:
+    """Render either or both results as `table`, `wide`, `json` or `yaml`, with a trailing newline."""
     if output == "json":
-        return json.dumps(document(profile, capacity, survival), indent=4) + "\n"
+        return json.dumps(build_document(profile, capacity, analysis), indent=4) + "\n"
     if output == "yaml":
-        return yaml_text(document(profile, capacity, survival)) + "\n"
+        return dump_yaml(build_document(profile, capacity, analysis)) + "\n"
     wide = output == "wide"
-    blocks = [*(_capacity(capacity, survival, wide=wide) if capacity is not None else [])]
-    if survival is not None:
-        blocks += _survival(survival, capacity, wide=wide)
+    blocks = [*(_capacity_blocks(capacity, analysis, wide=wide) if capacity is not None else [])]
+    if analysis is not None:
+        blocks += _failure_blocks(analysis, capacity, wide=wide)
     return "\n\n".join("\n".join(block) for block in blocks if block) + "\n"
 
 
-# capacity
-
-
-def _capacity(found: Capacity, survival: FailureAnalysis | None, *, wide: bool) -> Iterator[list[str]]:
-    yield [*format_table([*_templates(found, survival)]), *map(escape_unprintable, _limiting_factor(found))]
-    yield format_table([*_usage(found)])
+def _capacity_blocks(capacity: Capacity, analysis: FailureAnalysis | None, *, wide: bool) -> Iterator[list[str]]:
+    yield [
+        *format_table([*_template_rows(capacity, analysis)]),
+        *map(escape_unprintable, _format_limiting_factor(capacity)),
+    ]
+    yield format_table([*_usage_rows(capacity)])
     if wide:
-        if found.stop is not None and found.stop.reasons:
-            reasons = found.stop.reasons.items()
-            yield format_table([("WHY NOT", "NODES"), *((reason, str(count)) for reason, count in reasons)])
-        yield format_table([*_by_node(found)])
+        if capacity.stop is not None and capacity.stop.reasons:
+            reasons = capacity.stop.reasons.items()
+            yield format_table([("REASON", "NODES"), *((reason, str(count)) for reason, count in reasons)])
+        yield format_table([*_node_rows(capacity)])
 
 
-def _templates(found: Capacity, survival: FailureAnalysis | None) -> Iterator[Row]:
-    mix = found.wanted is not None
-    head = ["TEMPLATE", *(["WANTED", "FIT", "ROUND", "IN ROUNDS"] if mix else ["MORE"])]
-    if survival is not None:
-        head.append("SURVIVE")
-    yield head
-    for place, template in enumerate(found.templates):
+def _template_rows(capacity: Capacity, analysis: FailureAnalysis | None) -> Iterator[Row]:
+    mix = capacity.requested is not None
+    header = ["TEMPLATE", *(["REQUESTED", "FIT", "RATIO", "MAX AT RATIO"] if mix else ["MORE"])]
+    if analysis is not None:
+        header.append("SURVIVE")
+    yield header
+    for index, template in enumerate(capacity.templates):
         row = [template.name]
-        if found.wanted is not None:
-            row += [str(number) for number in (found.wanted[place], found.fits[place], found.share[place])]
-        row.append("no bound" if found.more is None else str(found.more[place]))
-        if survival is not None:
-            number = NONE if survival.rounds is None else str(survival.rounds * found.share[place])
-            row.append("no bound" if survival.unbounded else number)
+        if capacity.requested is not None:
+            row += [
+                str(number) for number in (capacity.requested[index], capacity.fits[index], capacity.per_round[index])
+            ]
+        row.append("no limit" if capacity.additional_pods is None else str(capacity.additional_pods[index]))
+        if analysis is not None:
+            number = NONE if analysis.rounds is None else str(analysis.rounds * capacity.per_round[index])
+            row.append("no limit" if analysis.unbounded else number)
         yield row
 
 
-def _limiting_factor(found: Capacity) -> Iterator[str]:
-    if found.stop is None:
-        nothing = all(usage.before == usage.after for usage in found.usage)
-        reason = f"these pods use up nothing that the profile {found.profile} counts" if nothing else "all of these fit"
-        yield f"No bound was found: {reason} ({found.tried} tried, {MAX_PODS} at most)."
+def _format_limiting_factor(capacity: Capacity) -> Iterator[str]:
+    if capacity.stop is None:
+        consumes_nothing = all(usage.free_before == usage.free_after for usage in capacity.usage)
+        reason = (
+            f"these pods use no resource that the {capacity.profile} profile tracks"
+            if consumes_nothing
+            else "all pods fit"
+        )
+        yield f"No limit found: {reason} ({capacity.tried} tried, {MAX_PODS} at most)."
         return
-    what, nodes = found.stop.first
-    mix = len(found.templates) > 1
-    which = f" by a pod of {found.stop.template}" if mix else ""
-    if found.stop.rejection:
-        yield f"Stopped{which}: {what}."
-    elif found.stop.lacking:
-        short = [f"{resource} on {_nodes(count)}" for resource, count in found.stop.lacking.items()]
-        yield f"Stopped{which}: too little {', '.join(short)}."
+    factor, nodes = capacity.stop.limiting_factor
+    mix = len(capacity.templates) > 1
+    suffix = f" for {capacity.stop.template}" if mix else ""
+    if capacity.stop.rejection:
+        yield f"Limiting factor{suffix}: {factor}."
+    elif capacity.stop.shortages:
+        shortages = [
+            f"{resource} on {_format_node_count(count)}" for resource, count in capacity.stop.shortages.items()
+        ]
+        yield f"Limiting factor{suffix}: insufficient {', '.join(shortages)}."
     else:
-        yield f"Stopped{which}: {what} ({_nodes(nodes)})."
+        yield f"Limiting factor{suffix}: {factor} ({_format_node_count(nodes)})."
 
 
-def _nodes(count: int) -> str:
+def _format_node_count(count: int) -> str:
     return "1 node" if count == 1 else f"{count} nodes"
 
 
-def _usage(found: Capacity) -> Iterator[Row]:
-    yield "RESOURCE", "CAPACITY", "FREE NOW", "FREE THEN", "USED"
-    for usage in found.usage:
-        if usage.resource in _relevant_usage(found):
-            amounts = (usage.capacity, usage.before, usage.after)
+def _usage_rows(capacity: Capacity) -> Iterator[Row]:
+    yield "RESOURCE", "CAPACITY", "FREE NOW", "FREE AFTER", "USED"
+    for usage in capacity.usage:
+        if usage.resource in _relevant_resources(capacity):
+            amounts = (usage.capacity, usage.free_before, usage.free_after)
             yield (
                 usage.resource,
                 *(format_quantity(usage.resource, amount) for amount in amounts),
-                f"{_percent(usage)}%",
+                f"{_used_percent(usage)}%",
             )
 
 
-def _relevant_usage(found: Capacity) -> list[str]:
-    """The resources of which there will be less, or else all that there are; objects tell of all."""
-    there = [usage for usage in found.usage if usage.capacity]
-    return [usage.resource for usage in there if usage.before != usage.after] or [usage.resource for usage in there]
+def _relevant_resources(capacity: Capacity) -> list[str]:
+    """Return the resources that the new pods consume, or all available resources if they consume none."""
+    available = [usage for usage in capacity.usage if usage.capacity]
+    return [usage.resource for usage in available if usage.free_before != usage.free_after] or [
+        usage.resource for usage in available
+    ]
 
 
-def _percent(usage: Usage) -> int:
-    return 100 * (usage.capacity - usage.after) // usage.capacity if usage.capacity else 0
+def _used_percent(usage: Usage) -> int:
+    return 100 * (usage.capacity - usage.free_after) // usage.capacity if usage.capacity else 0
 
 
-def _by_node(found: Capacity) -> Iterator[Row]:
-    resources = _relevant_usage(found)
-    yield "NODE", *(template.name.upper() for template in found.templates), *(f"{one.upper()}%" for one in resources)
-    none = (0,) * len(found.templates)
-    for name, usages in found.by_node.items():
-        used = [str(_percent(usage)) if usage.capacity else "-" for usage in usages if usage.resource in resources]
-        yield name, *map(str, found.nodes.get(name, none)), *used
+def _node_rows(capacity: Capacity) -> Iterator[Row]:
+    resources = _relevant_resources(capacity)
+    yield (
+        "NODE",
+        *(template.name.upper() for template in capacity.templates),
+        *(f"{resource.upper()}%" for resource in resources),
+    )
+    zeros = (0,) * len(capacity.templates)
+    for name, usages in capacity.by_node.items():
+        used = [str(_used_percent(usage)) if usage.capacity else "-" for usage in usages if usage.resource in resources]
+        yield name, *map(str, capacity.nodes.get(name, zeros)), *used
 
 
-# survival
-
-
-def _survival(found: FailureAnalysis, capacity: Capacity | None, *, wide: bool) -> Iterator[list[str]]:
-    yield list(map(escape_unprintable, _summary(found, capacity)))
+def _failure_blocks(analysis: FailureAnalysis, capacity: Capacity | None, *, wide: bool) -> Iterator[list[str]]:
+    yield list(map(escape_unprintable, _format_failure_summary(analysis, capacity)))
     if wide:
-        rows: list[Row] = [(found.of.upper(), "MOVED", "STRANDED", "PODS WITHOUT A NODE")]
-        for loss in found.losses:
-            stranded = format_names(loss.stranded) or NONE
-            rows.append((loss.domain, str(loss.moved), str(len(loss.stranded)), stranded))
+        rows: list[Row] = [(analysis.domain_type.upper(), "MOVED", "STRANDED", "PODS WITHOUT A NODE")]
+        for failure in analysis.failures:
+            stranded = format_names(failure.stranded) or NONE
+            rows.append((failure.domain, str(failure.moved), str(len(failure.stranded)), stranded))
         yield format_table(rows)
 
 
-def _summary(found: FailureAnalysis, capacity: Capacity | None) -> Iterator[str]:
-    if found.unplaced:
-        yield f"Not all pods fit as it is: {format_names(found.unplaced)}."
-    more = ""
-    if found.unbounded:
-        more = " with any number more"
-    elif capacity is not None and found.rounds is not None:
-        more = f" with {_pods(found.rounds * sum(capacity.share))} more"
-    if found.survives:
-        yield f"The loss of any {found.of} is survived{more}: all pods fit on the rest."
+def _format_failure_summary(analysis: FailureAnalysis, capacity: Capacity | None) -> Iterator[str]:
+    if analysis.unplaced:
+        yield f"Pods that do not fit even without a failure: {format_names(analysis.unplaced)}."
+    added = ""
+    if analysis.unbounded:
+        added = " with any number of additional pods"
+    elif capacity is not None and analysis.rounds is not None:
+        added = f" with {_format_pod_count(analysis.rounds * sum(capacity.per_round))} added"
+    if analysis.survives:
+        yield f"The cluster survives the loss of any {analysis.domain_type}{added}: all pods fit on the other nodes."
     else:
-        failed = sum(bool(loss.stranded) for loss in found.losses)
-        now = ", even without new pods" if capacity is not None else ""
-        yield f"Not every loss of a {found.of} is survived{now}: {failed} of {len(found.losses)} are not."
-    if found.worst is not None:
-        yield _worst(found.worst, found)
+        failed = sum(bool(failure.stranded) for failure in analysis.failures)
+        caveat = ", even without new pods" if capacity is not None else ""
+        yield f"{failed} of {len(analysis.failures)} {analysis.domain_type} failures would leave pods pending{caveat}."
+    if analysis.worst is not None:
+        yield _format_worst_case(analysis.worst, analysis)
 
 
-def _worst(loss: DomainFailure, found: FailureAnalysis) -> str:
-    if not loss.stranded:
-        return f"The worst is {found.of} {loss.domain}: {_pods(loss.moved)} would move."
-    when = "With more, the worst is" if found.survives else "The worst is"
-    stranded = f"{len(loss.stranded)} of its {_pods(loss.moved)} would have no node: {format_names(loss.stranded)}"
-    return f"{when} {found.of} {loss.domain}: {stranded}."
+def _format_worst_case(failure: DomainFailure, analysis: FailureAnalysis) -> str:
+    if not failure.stranded:
+        return (
+            f"The worst case is {analysis.domain_type} {failure.domain}: {_format_pod_count(failure.moved)} would move."
+        )
+    prefix = "With more pods, the worst case is" if analysis.survives else "The worst case is"
+    stranded = f"{len(failure.stranded)} of its {_format_pod_count(failure.moved)} would have no node"
+    return f"{prefix} {analysis.domain_type} {failure.domain}: {stranded}: {format_names(failure.stranded)}."
 
 
-def _pods(count: int) -> str:
+def _format_pod_count(count: int) -> str:
     return "1 pod" if count == 1 else f"{count} pods"
 
 
-# objects
-
-
-def document(profile: str, capacity: Capacity | None, survival: FailureAnalysis | None) -> JsonObject:
-    """An object of kind CapacityPreview; amounts are quantities."""
+def build_document(profile: str, capacity: Capacity | None, analysis: FailureAnalysis | None) -> JsonObject:
+    """Build the CapacityPreview object. Amounts are Kubernetes quantities."""
     status: JsonObject = {}
     if capacity is not None:
         status["capacity"] = _capacity_object(capacity)
-    if survival is not None:
-        status["survival"] = _survival_object(survival, capacity)
+    if analysis is not None:
+        status["survival"] = _analysis_object(analysis, capacity)
     spec = {"profile": profile}
     return {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "CapacityPreview", "spec": spec, "status": status}
 
 
-def _capacity_object(found: Capacity) -> JsonObject:
-    told: JsonObject = {"bounded": found.rounds is not None, "rounds": found.rounds, "templates": []}
-    for place, template in enumerate(found.templates):
-        one: JsonObject = {"name": template.name, "namespace": template.pod.namespace}
-        if found.wanted is not None:
-            one |= {"wanted": found.wanted[place], "fit": found.fits[place]}
-        one |= {"perRound": found.share[place], "more": None if found.more is None else found.more[place]}
-        told["templates"].append(one)
-    if found.stop is not None:
-        what, nodes = found.stop.first
-        stop: JsonObject = {"template": found.stop.template, "first": what, "nodes": nodes}
-        if found.stop.rejection:
-            stop["refusal"] = found.stop.rejection
-        stop |= {"lacking": dict(found.stop.lacking), "reasons": dict(found.stop.reasons)}
-        told["stop"] = stop
-    told["usage"] = list(map(_usage_object, found.usage))
-    names = [template.name for template in found.templates]
-    none = (0,) * len(names)
-    told["nodes"] = [
+def _capacity_object(capacity: Capacity) -> JsonObject:
+    obj: JsonObject = {"bounded": capacity.rounds is not None, "rounds": capacity.rounds, "templates": []}
+    for index, template in enumerate(capacity.templates):
+        entry: JsonObject = {"name": template.name, "namespace": template.pod.namespace}
+        if capacity.requested is not None:
+            entry |= {"wanted": capacity.requested[index], "fit": capacity.fits[index]}
+        entry |= {
+            "perRound": capacity.per_round[index],
+            "more": None if capacity.additional_pods is None else capacity.additional_pods[index],
+        }
+        obj["templates"].append(entry)
+    if capacity.stop is not None:
+        factor, nodes = capacity.stop.limiting_factor
+        stop: JsonObject = {"template": capacity.stop.template, "first": factor, "nodes": nodes}
+        if capacity.stop.rejection:
+            stop["refusal"] = capacity.stop.rejection
+        stop |= {"lacking": dict(capacity.stop.shortages), "reasons": dict(capacity.stop.reasons)}
+        obj["stop"] = stop
+    obj["usage"] = list(map(_usage_object, capacity.usage))
+    names = [template.name for template in capacity.templates]
+    zeros = (0,) * len(names)
+    obj["nodes"] = [
         {
             "name": name,
-            "pods": dict(zip(names, found.nodes.get(name, none), strict=True)),
+            "pods": dict(zip(names, capacity.nodes.get(name, zeros), strict=True)),
             "usage": [_usage_object(usage) for usage in usages if usage.capacity],
         }
-        for name, usages in found.by_node.items()
+        for name, usages in capacity.by_node.items()
     ]
-    return told
+    return obj
 
 
 def _usage_object(usage: Usage) -> JsonObject:
-    amounts = {"capacity": usage.capacity, "freeNow": usage.before, "freeThen": usage.after}
+    amounts = {"capacity": usage.capacity, "freeNow": usage.free_before, "freeThen": usage.free_after}
     texts = {name: format_quantity(usage.resource, amount) for name, amount in amounts.items()}
-    return {"resource": usage.resource, **texts, "usedPercent": _percent(usage)}
+    return {"resource": usage.resource, **texts, "usedPercent": _used_percent(usage)}
 
 
-def _survival_object(found: FailureAnalysis, capacity: Capacity | None) -> JsonObject:
-    told: JsonObject = {"of": found.of, "survives": found.survives}
+def _analysis_object(analysis: FailureAnalysis, capacity: Capacity | None) -> JsonObject:
+    obj: JsonObject = {"of": analysis.domain_type, "survives": analysis.survives}
     if capacity is not None:
-        rounds = None if found.unbounded else found.rounds
-        told |= {"bounded": not found.unbounded, "rounds": rounds}
-        told["templates"] = [
-            {"name": template.name, "more": None if rounds is None else rounds * share}
-            for template, share in zip(capacity.templates, capacity.share, strict=True)
+        rounds = None if analysis.unbounded else analysis.rounds
+        obj |= {"bounded": not analysis.unbounded, "rounds": rounds}
+        obj["templates"] = [
+            {"name": template.name, "more": None if rounds is None else rounds * per_round}
+            for template, per_round in zip(capacity.templates, capacity.per_round, strict=True)
         ]
-    if found.unplaced:
-        told["unplaced"] = list(found.unplaced)
-    told["worst"] = None if found.worst is None else _loss_object(found.worst)
-    told["losses"] = list(map(_loss_object, found.losses))
-    return told
+    if analysis.unplaced:
+        obj["unplaced"] = list(analysis.unplaced)
+    obj["worst"] = None if analysis.worst is None else _failure_object(analysis.worst)
+    obj["losses"] = list(map(_failure_object, analysis.failures))
+    return obj
 
 
-def _loss_object(loss: DomainFailure) -> JsonObject:
-    return {"name": loss.domain, "nodes": list(loss.nodes), "moved": loss.moved, "stranded": list(loss.stranded)}
+def _failure_object(failure: DomainFailure) -> JsonObject:
+    return {
+        "name": failure.domain,
+        "nodes": list(failure.nodes),
+        "moved": failure.moved,
+        "stranded": list(failure.stranded),
+    }

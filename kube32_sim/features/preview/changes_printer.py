@@ -1,4 +1,4 @@
-"""What would make a pod fit, as a table, JSON or YAML."""
+"""Format the changes that would make a pod fit as a table, JSON or YAML."""
 
 from __future__ import annotations
 
@@ -10,99 +10,95 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
 from kube32_sim.features.preview.explain import Explanation
 from kube32_sim.features.preview.pod_changes import Change
-from kube32_sim.features.preview.printer import NONE, Row, yaml_text
+from kube32_sim.features.preview.printer import NONE, Row, abbreviate_names, dump_yaml
 from kube32_sim.scheduler.translation.affinity import namespaced_name
 
-MAX_NAMES = 3
-_MAX_WIDTH = 40
-"""Of a value in a table; JSON has it whole."""
+_MAX_WIDTH = 40  # longer values are truncated in tables
 
 
-def render(found: Explanation, output: str) -> str:
-    """What the command prints, ending with one newline.  output: table, wide, json or yaml."""
+def render(explanation: Explanation, output: str) -> str:
+    """Render an explanation as `table`, `wide`, `json` or `yaml`, with a trailing newline."""
     if output == "json":
-        return json.dumps(document(found), indent=4) + "\n"
+        return json.dumps(build_document(explanation), indent=4) + "\n"
     if output == "yaml":
-        return yaml_text(document(found)) + "\n"
-    return "\n".join(_lines(found, wide=output == "wide")) + "\n"
+        return dump_yaml(build_document(explanation)) + "\n"
+    return "\n".join(_format_explanation(explanation, wide=output == "wide")) + "\n"
 
 
-def _lines(found: Explanation, *, wide: bool) -> list[str]:
-    name = escape_unprintable(namespaced_name(found.placement.pod.obj))
-    if found.fits:
-        evicts = f", evicting {_format_names([victim.pod for victim in found.placement.victims])}" * bool(
-            found.placement.victims
+def _format_explanation(explanation: Explanation, *, wide: bool) -> list[str]:
+    name = escape_unprintable(namespaced_name(explanation.placement.pod.obj))
+    if explanation.fits:
+        evicts = f", evicting {abbreviate_names([victim.pod for victim in explanation.placement.victims])}" * bool(
+            explanation.placement.victims
         )
-        return [f"{name} fits on {found.placement.node}{evicts}.", *_limits(found)]
-    lines = [f"{name} does not fit: {escape_unprintable(found.placement.note or found.placement.message)}"]
-    if found.changes:
-        return [*lines, "", *_table(found.changes, wide=wide)]
-    if found.pair:
-        return [*lines, "No single change helps. These two do together:", "", *_table(found.pair, wide=wide)]
-    return [*lines, "No single change helps, and no two were found that do."]
+        return [f"{name} fits on {explanation.placement.node}{evicts}.", *_format_limits(explanation)]
+    lines = [f"{name} does not fit: {escape_unprintable(explanation.placement.note or explanation.placement.message)}"]
+    if explanation.changes:
+        return [*lines, "", *_format_changes(explanation.changes, wide=wide)]
+    if explanation.pair:
+        return [
+            *lines,
+            "No single change helps. The pod fits with both of these changes:",
+            "",
+            *_format_changes(explanation.pair, wide=wide),
+        ]
+    return [*lines, "No single change helps, and no pair of changes was found."]
 
 
-def _limits(found: Explanation) -> list[str]:
-    """Each by itself; where nothing bounds it nothing is said."""
-    if not found.limits:
+def _format_limits(explanation: Explanation) -> list[str]:
+    if not explanation.limits:
         return []
-    rows: list[Row] = [("RESOURCE", "ASKS", "FITS UP TO", "FIELD")]
-    rows += [(limit.resource, limit.now, limit.maximum, limit.field) for limit in found.limits]
+    rows: list[Row] = [("RESOURCE", "REQUESTED", "FITS UP TO", "FIELD")]
+    rows += [(limit.resource, limit.current, limit.maximum, limit.field) for limit in explanation.limits]
     return ["", *format_table(rows)]
 
 
-def _table(changes: Sequence[Change], *, wide: bool) -> list[str]:
+def _format_changes(changes: Sequence[Change], *, wide: bool) -> list[str]:
     rows: list[Row] = [("CHANGE", "FROM", "TO", "FITS ON", *(["OBJECT", "FIELD"] if wide else []))]
     for change in changes:
-        where = ", ".join(change.nodes) if wide else _format_names(change.nodes)
+        nodes = ", ".join(change.nodes) if wide else abbreviate_names(change.nodes)
         if len(change.nodes) > 1 and not wide:
-            where = f"{len(change.nodes)} nodes: {where}"
+            nodes = f"{len(change.nodes)} nodes: {nodes}"
         if change.victims:
-            where += f", evicting {_format_names(change.victims)}"
-        more = [change.of, change.field or NONE] if wide else []
-        rows.append((change.text, _value(change.before), _value(change.after), where, *more))
+            nodes += f", evicting {abbreviate_names(change.victims)}"
+        extra = [change.target, change.field or NONE] if wide else []
+        rows.append((change.text, _format_value(change.before), _format_value(change.after), nodes, *extra))
     return format_table(rows)
 
 
-def _value(value: Any) -> str:
+def _format_value(value: Any) -> str:
     if value is None:
         return NONE
     text = value if isinstance(value, str) else json.dumps(value)
     return text if len(text) <= _MAX_WIDTH else f"{text[: _MAX_WIDTH - 1]}…"
 
 
-def _format_names(names: Sequence[str]) -> str:
-    if len(names) <= MAX_NAMES + 1:
-        return ", ".join(names)
-    return f"{', '.join(names[:MAX_NAMES])} and {len(names) - MAX_NAMES} more"
-
-
-def document(found: Explanation) -> JsonObject:
-    """An object of kind PlacementExplanation: where the pod goes or why nowhere, and what would change that."""
-    placement = found.placement
-    status: JsonObject = {"fits": found.fits, "node": placement.node or None, "message": placement.message}
+def build_document(explanation: Explanation) -> JsonObject:
+    """Build the PlacementExplanation object with the pod's placement and the suggested changes."""
+    placement = explanation.placement
+    status: JsonObject = {"fits": explanation.fits, "node": placement.node or None, "message": placement.message}
     if placement.note:
         status["note"] = placement.note
     if placement.victims:
         status["victims"] = [victim.pod for victim in placement.victims]
-    if found.fits:
+    if explanation.fits:
         status["limits"] = [
-            {"field": limit.field, "resource": limit.resource, "now": limit.now, "most": limit.maximum}
-            for limit in found.limits
+            {"field": limit.field, "resource": limit.resource, "now": limit.current, "most": limit.maximum}
+            for limit in explanation.limits
         ]
     else:
-        status["changes"] = list(map(_change, found.changes))
-        status["pair"] = list(map(_change, found.pair))
+        status["changes"] = list(map(_change_object, explanation.changes))
+        status["pair"] = list(map(_change_object, explanation.pair))
     pod = placement.pod
-    spec = {"profile": found.profile, "pod": pod.name, "namespace": pod.namespace}
+    spec = {"profile": explanation.profile, "pod": pod.name, "namespace": pod.namespace}
     return {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "PlacementExplanation", "spec": spec, "status": status}
 
 
-def _change(change: Change) -> JsonObject:
-    told: JsonObject = {"kind": change.kind, "object": change.of}
+def _change_object(change: Change) -> JsonObject:
+    obj: JsonObject = {"kind": change.kind, "object": change.target}
     if change.field:
-        told["field"] = change.field
-    told |= {"from": change.before, "to": change.after, "nodes": list(change.nodes), "text": change.text}
+        obj["field"] = change.field
+    obj |= {"from": change.before, "to": change.after, "nodes": list(change.nodes), "text": change.text}
     if change.victims:
-        told["victims"] = list(change.victims)
-    return told
+        obj["victims"] = list(change.victims)
+    return obj

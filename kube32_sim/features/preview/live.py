@@ -1,4 +1,4 @@
-"""The state that a server's own previews start from: of what is stored, no more is read than the answer takes."""
+"""Build preview state from the server's store, decoding only the objects that a request needs."""
 
 from __future__ import annotations
 
@@ -34,25 +34,25 @@ PRIORITY_CLASSES, LIMIT_RANGES = ("scheduling.k8s.io", "priorityclasses"), ("", 
 
 
 class StoredObjects(Sequence[JsonObject]):
-    """All objects of a type, in key order, decoded when they are looked at."""
+    """A sequence of a resource's stored objects in key order, decoded on access."""
 
     def __init__(self, store: Store, group_resource: GroupResource) -> None:
         self._store = store
-        self._storage = group_resource
+        self._group_resource = group_resource
 
     @overload
     def __getitem__(self, index: int) -> JsonObject: ...
     @overload
     def __getitem__(self, index: slice) -> Sequence[JsonObject]: ...
     def __getitem__(self, index: int | slice) -> JsonObject | Sequence[JsonObject]:
-        found = self._store.list(self._storage)[index]
-        return [one.object() for one in found] if isinstance(found, Sequence) else found.object()
+        selected = self._store.list(self._group_resource)[index]
+        return [stored.object() for stored in selected] if isinstance(selected, Sequence) else selected.object()
 
     def __len__(self) -> int:
-        return self._store.count(self._storage)
+        return self._store.count(self._group_resource)
 
     def __iter__(self) -> Iterator[JsonObject]:
-        return (stored.object() for stored in self._store.list(self._storage))
+        return (stored.object() for stored in self._store.list(self._group_resource))
 
 
 def read_full_state(store: Store) -> ClusterState:
@@ -60,8 +60,8 @@ def read_full_state(store: Store) -> ClusterState:
 
 
 def read_related_state(store: Store, manifests: Iterable[Manifest]) -> ClusterState:
-    """With those pods only that manifests may replace, or that have names which pods of theirs would get."""
-    pods = [stored.object() for stored in _related(store, manifests).values()]
+    """Read a state with only the pods that the manifests may replace or whose names may collide."""
+    pods = [stored.object() for stored in _find_related_pods(store, manifests).values()]
     return build_state(store, StoredObjects(store, NODES), pods)
 
 
@@ -75,12 +75,12 @@ def build_state(store: Store, nodes: Sequence[JsonObject], pods: Sequence[JsonOb
     )
 
 
-def _related(store: Store, manifests: Iterable[Manifest]) -> dict[str, StoredObject]:
-    found: dict[str, StoredObject] = {}
+def _find_related_pods(store: Store, manifests: Iterable[Manifest]) -> dict[str, StoredObject]:
+    related: dict[str, StoredObject] = {}
     prefixes: dict[str, list[str]] = {}
     for manifest in manifests:
         resource_type = None
-        with suppress(PreviewError):  # told when its pods are made
+        with suppress(PreviewError):  # `expand_manifests` reports the error later
             resource_type = resource_type_for(manifest)
         if resource_type not in WORKLOADS:
             continue
@@ -88,19 +88,19 @@ def _related(store: Store, manifests: Iterable[Manifest]) -> dict[str, StoredObj
         if resource_type is POD and manifest.obj["metadata"].get("name"):
             pod = store.get(PODS, key)
             if pod is not None:
-                found[key] = pod
+                related[key] = pod
             continue
         prefixes.setdefault(manifest.namespace, []).append(key)
         owner = store.get((resource_type.group, resource_type.plural), key)
         if owner is not None:
-            found |= {pod.key: pod for pod in _owned(store, owner.uid)}
+            related |= {pod.key: pod for pod in _find_owned_pods(store, owner.uid)}
     for namespace, keys in prefixes.items():
-        begin = tuple(keys)
-        found |= {pod.key: pod for pod in store.list(PODS, namespace) if pod.key.startswith(begin)}
-    return found
+        key_prefixes = tuple(keys)
+        related |= {pod.key: pod for pod in store.list(PODS, namespace) if pod.key.startswith(key_prefixes)}
+    return related
 
 
-def _owned(store: Store, uid: str) -> Iterator[StoredObject]:
+def _find_owned_pods(store: Store, uid: str) -> Iterator[StoredObject]:
     for stored in store.by_owner(uid):
         if stored.group_resource == PODS:
             yield stored
@@ -111,38 +111,41 @@ def _owned(store: Store, uid: str) -> Iterator[StoredObject]:
 @contextmanager
 def simulate_live(framework: Framework, store: Store, state: ClusterState) -> Iterator[SchedulingSimulation]:
     """Apply a state's added nodes and replaced pods to the live cache, in a transaction that is rolled back."""
-    added = {} if isinstance(state.nodes, StoredObjects) else _added(state.nodes, store)
-    gone = {pod_key(pod) for pod in state.replaced}
+    added = {} if isinstance(state.nodes, StoredObjects) else _find_added_nodes(state.nodes, store)
+    replaced = {pod_key(pod) for pod in state.replaced}
 
-    def node_of(name: str) -> JsonObject | None:
+    def get_node(name: str) -> JsonObject | None:
         stored = store.get(NODES, name)
         return added.get(name) if stored is None else stored.object()
 
     def pods_on(name: str) -> Iterator[JsonObject]:
-        found = store.by_field(PODS, "spec.nodeName", name)
-        return (stored.object() for stored in found if stored.key not in gone)
+        bound = store.by_field(PODS, "spec.nodeName", name)
+        return (stored.object() for stored in bound if stored.key not in replaced)
 
     cache = framework.cache
     with cache.transaction():
         for obj in added.values():
             cache.put_node(obj, 0)
-        for key in gone:
+        for key in replaced:
             cache.drop_pod(key)
         for name, pods in reported_by_node(state.replaced).items():
-            if (node := node_of(name)) is not None and reports_free_resources(node):
+            if (node := get_node(name)) is not None and reports_free_resources(node):
                 # The board's next report is newer than all of its pods.
                 cache.put_node(report_without_pods(node, pods, 0), sys.maxsize)
         warnings = kube32_warnings(state.nodes, sorted(cache.waiting))
-        yield SchedulingSimulation(framework, KubeletAdmission(node_of, pods_on), warnings)
+        yield SchedulingSimulation(framework, KubeletAdmission(get_node, pods_on), warnings)
 
 
-def _added(nodes: Iterable[JsonObject], store: Store) -> dict[str, JsonObject]:
-    named = {node["metadata"]["name"]: node for node in nodes}
-    return {name: node for name, node in named.items() if store.get(NODES, name) is None}
+def _find_added_nodes(nodes: Iterable[JsonObject], store: Store) -> dict[str, JsonObject]:
+    by_name = {node["metadata"]["name"]: node for node in nodes}
+    return {name: node for name, node in by_name.items() if store.get(NODES, name) is None}
 
 
 class TranslationCache(Translator):
-    """pods, nodes: as they are stored now; of boards what they report is put as if no pod ran on them."""
+    """A translator that caches Kestrel translations of stored nodes and pods between previews.
+
+    In `nodes`, boards report their resources as if no pods were running.
+    """
 
     releases_pods = True
 
@@ -150,68 +153,74 @@ class TranslationCache(Translator):
         self._store = store
         self._pods: dict[str, tuple[int, JsonObject]] = {}
         self._nodes: dict[str, tuple[int, JsonObject]] = {}
-        self._relieved: dict[str, tuple[tuple[int, ...], JsonObject]] = {}
-        self._read_pods: dict[int, Translation] = {}
-        self._read_nodes: dict[int, tuple[Node, list[Problem]]] = {}
+        self._empty_nodes: dict[str, tuple[tuple[int, ...], JsonObject]] = {}
+        self._pod_translations: dict[int, Translation] = {}
+        self._node_translations: dict[int, tuple[Node, list[Problem]]] = {}
         self.pods: list[JsonObject] = []
         self.nodes: list[JsonObject] = []
 
     def refresh(self) -> None:
-        """Bring everything up to date."""
-        self._pods = _objects(self._store.list(PODS), self._pods)
-        self._nodes = _objects(self._store.list(NODES), self._nodes)
+        """Reload the pods and nodes from the store and drop stale translations."""
+        self._pods = _decode_changed(self._store.list(PODS), self._pods)
+        self._nodes = _decode_changed(self._store.list(NODES), self._nodes)
         self.pods = [obj for _, obj in self._pods.values()]
         self.nodes = self._release_pods([obj for _, obj in self._nodes.values()])
-        alive = {id(obj) for obj in (*self.pods, *self.nodes)}
-        self._read_pods = {key: read for key, read in self._read_pods.items() if key in alive}
-        self._read_nodes = {key: read for key, read in self._read_nodes.items() if key in alive}
+        live_ids = {id(obj) for obj in (*self.pods, *self.nodes)}
+        self._pod_translations = {
+            key: translation for key, translation in self._pod_translations.items() if key in live_ids
+        }
+        self._node_translations = {
+            key: translation for key, translation in self._node_translations.items() if key in live_ids
+        }
 
     @property
     def size(self) -> int:
-        """How many objects are kept."""
+        """The number of cached pods and nodes."""
         return len(self._pods) + len(self._nodes)
 
     def _release_pods(self, nodes: list[JsonObject]) -> list[JsonObject]:
-        there: dict[str, list[JsonObject]] = {}
+        pods_by_node: dict[str, list[JsonObject]] = {}
         for pod in self.pods:
             if not is_finished(pod):
-                there.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
-        relieved: dict[str, tuple[tuple[int, ...], JsonObject]] = {}
+                pods_by_node.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
+        empty_nodes: dict[str, tuple[tuple[int, ...], JsonObject]] = {}
         for node in nodes:
             name = node["metadata"]["name"]
-            pods = there.get(name, [])
-            made_of = (id(node), *map(id, pods))
-            before = self._relieved.get(name)
-            if before is None or before[0] != made_of:
-                before = made_of, nodes_without_pods([node], pods)[0]
-            relieved[name] = before
-        self._relieved = relieved
-        return [node for _, node in relieved.values()]
+            pods = pods_by_node.get(name, [])
+            input_ids = (id(node), *map(id, pods))
+            cached = self._empty_nodes.get(name)
+            if cached is None or cached[0] != input_ids:
+                cached = input_ids, nodes_without_pods([node], pods)[0]
+            empty_nodes[name] = cached
+        self._empty_nodes = empty_nodes
+        return [node for _, node in empty_nodes.values()]
 
     def node(self, obj: JsonObject) -> tuple[Node, list[Problem]]:
-        found = self._read_nodes.get(id(obj))
-        if found is None:
-            found = translate_node(obj)
-            if obj is self._relieved.get(obj["metadata"]["name"], ((), None))[1]:
-                self._read_nodes[id(obj)] = found
-        return found
+        translation = self._node_translations.get(id(obj))
+        if translation is None:
+            translation = translate_node(obj)
+            if obj is self._empty_nodes.get(obj["metadata"]["name"], ((), None))[1]:
+                self._node_translations[id(obj)] = translation
+        return translation
 
     def pod(self, obj: JsonObject) -> Translation:
-        found = self._read_pods.get(id(obj))
-        if found is None:
-            found = translate_pod(obj)
+        translation = self._pod_translations.get(id(obj))
+        if translation is None:
+            translation = translate_pod(obj)
             metadata = obj["metadata"]
             if obj is self._pods.get(f"{metadata['namespace']}/{metadata['name']}", (0, None))[1]:
-                self._read_pods[id(obj)] = found
-        return found
+                self._pod_translations[id(obj)] = translation
+        return translation
 
 
-def _objects(
-    stored: Iterable[StoredObject], before: dict[str, tuple[int, JsonObject]]
+def _decode_changed(
+    stored: Iterable[StoredObject], previous: dict[str, tuple[int, JsonObject]]
 ) -> dict[str, tuple[int, JsonObject]]:
-    """By key: what was decoded once is the same object as long as it has its revision."""
-    found = {}
-    for one in stored:
-        kept = before.get(one.key)
-        found[one.key] = kept if kept is not None and kept[0] == one.revision else (one.revision, one.object())
-    return found
+    """Decode objects by key, reusing the instance from `previous` if its revision is unchanged."""
+    decoded = {}
+    for entry in stored:
+        cached = previous.get(entry.key)
+        decoded[entry.key] = (
+            cached if cached is not None and cached[0] == entry.revision else (entry.revision, entry.object())
+        )
+    return decoded

@@ -1,4 +1,4 @@
-"""Changes of a cluster that may make a pod fit: a node that takes pods again, a pod less, a board more."""
+"""Propose cluster changes that may make a pod fit: fix a node, delete a pod or add a node."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from kube32_controllers.util.pod_control import get_controller_ref
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.boards import KubeletAdmission
 from kube32_sim.features.preview.placements import ClusterState
-from kube32_sim.features.preview.pod_changes import Change, Edit, pod_changes
+from kube32_sim.features.preview.pod_changes import Change, Edit, propose_pod_changes
 from kube32_sim.features.preview.profiles import PROFILES
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.filters import evaluate, static_reason
@@ -20,42 +20,37 @@ from kube32_sim.scheduler.cache import ZONE_LABEL
 from kube32_sim.scheduler.kestrel import UNSCHEDULABLE
 from kube32_sim.scheduler.translation.affinity import namespaced_name
 
-MAX_REMOVALS = 500
-"""Pods that are taken away on paper to see whether another fits then."""
-_NOT_READY = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
-_ZONES = 5
-_MAX_NODE_FIXES = 20
-"""So many nodes are cured on paper in search of a second change."""
+MAX_REMOVALS = 500  # pod deletions to simulate
+_NOT_READY_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
+_MAX_ZONES = 5
+_MAX_NODE_FIXES = 20  # node fixes to try when searching for a pair of changes
 
 
-# nodes that take nothing
-
-
-def node_fixes(state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
-    """Nodes on which the pod would fit if they took pods, those first that would be chosen."""
-    found = []
+def propose_node_fixes(state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
+    """Yield changes that uncordon a node or make it Ready so that the pod fits, highest score first."""
+    ranked = []
     for obj in state.nodes:
         name = obj["metadata"]["name"]
         for change, fixed in _fixes_for_node(obj):
             scores, _ = simulation.framework.evaluate(simulation.spec(pod), [_with_current_usage(simulation, fixed)])
             if scores:
-                found.append((-scores[name], name, change))
-    yield from (change for _, _, change in sorted(found, key=lambda item: item[:2]))
+                ranked.append((-scores[name], name, change))
+    yield from (change for _, _, change in sorted(ranked, key=lambda item: item[:2]))
 
 
 def _with_current_usage(simulation: SchedulingSimulation, obj: JsonObject) -> Node:
-    """A node as it would be, with what is free on it now."""
+    """Convert a modified Node object, keeping the free resources of the simulated node."""
     record = simulation.cache.model.read_node(obj)
     return replace(record, free=simulation.table.nodes[record.name].free)
 
 
 def _fixes_for_node(obj: JsonObject) -> Iterator[tuple[Change, JsonObject]]:
-    """(change, the node with it)."""
+    """Yield each applicable fix together with the fixed Node object."""
     name, spec = obj["metadata"]["name"], obj.get("spec") or {}
     taints = spec.get("taints") or []
     if spec.get("unschedulable") or any(taint.get("key") == UNSCHEDULABLE.key for taint in taints):
-        kept = [taint for taint in taints if taint.get("key") != UNSCHEDULABLE.key]
-        fixed = {**obj, "spec": {**spec, "unschedulable": False, "taints": kept}}
+        remaining = [taint for taint in taints if taint.get("key") != UNSCHEDULABLE.key]
+        fixed = {**obj, "spec": {**spec, "unschedulable": False, "taints": remaining}}
         edit = _replace_node(name, fixed)
         yield (
             Change("uncordon", f"node/{name}", "spec.unschedulable", True, False, f"uncordon node {name}", edit),
@@ -63,15 +58,15 @@ def _fixes_for_node(obj: JsonObject) -> Iterator[tuple[Change, JsonObject]]:
         )
     status = obj.get("status") or {}
     conditions = status.get("conditions") or []
-    ready = [one.get("status") for one in conditions if one.get("type") == "Ready"]
-    kept = [taint for taint in taints if taint.get("key") not in _NOT_READY]
-    if ready != ["True"] or len(kept) < len(taints):
-        others = [one for one in conditions if one.get("type") != "Ready"]
+    ready = [condition.get("status") for condition in conditions if condition.get("type") == "Ready"]
+    remaining = [taint for taint in taints if taint.get("key") not in _NOT_READY_TAINTS]
+    if ready != ["True"] or len(remaining) < len(taints):
+        others = [condition for condition in conditions if condition.get("type") != "Ready"]
         conditions = [*others, {"type": "Ready", "status": "True"}]
-        fixed = {**obj, "spec": {**spec, "taints": kept}, "status": {**status, "conditions": conditions}}
+        fixed = {**obj, "spec": {**spec, "taints": remaining}, "status": {**status, "conditions": conditions}}
         before = ready[0] if ready else None
         field, edit = "status.conditions[Ready]", _replace_node(name, fixed)
-        yield Change("ready", f"node/{name}", field, before, "True", f"node {name} ready again", edit), fixed
+        yield Change("ready", f"node/{name}", field, before, "True", f"make node {name} Ready", edit), fixed
 
 
 def _replace_node(name: str, fixed: JsonObject) -> Edit:
@@ -82,10 +77,10 @@ def _replace_node(name: str, fixed: JsonObject) -> Edit:
     return edit
 
 
-def paired_node_fixes(
+def propose_paired_fixes(
     state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject
 ) -> Iterator[tuple[Change, Change]]:
-    """Two changes, in the order in which they are made: of a pod and of a node that takes none, or two of the node."""
+    """Yield ordered pairs of changes: a pod change and a node fix, or two fixes to the same node."""
     fixed = ((obj, change, after) for obj in state.nodes for change, after in _fixes_for_node(obj))
     for obj, change, after in islice(fixed, _MAX_NODE_FIXES):
         record = simulation.cache.model.read_node(after)
@@ -96,105 +91,101 @@ def paired_node_fixes(
                 yield change, second
         with simulation.cache.transaction():
             simulation.cache.restrict_node(obj["metadata"]["name"], record.barred, record.taints)
-            for first in pod_changes(simulation, pod):
+            for first in propose_pod_changes(simulation, pod):
                 yield first, change
 
 
-# pods in the way
-
-
-def removals(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
-    """Pods without which the pod fits: those of the lowest priority first, of these the smallest."""
+def propose_pod_deletions(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
+    """Yield single pod deletions that make the pod fit, lowest priority first and then smallest first."""
     candidates = sorted(_blocking_pods(simulation, pod), key=lambda item: item[0])
     for _, bound_pod in candidates[:MAX_REMOVALS]:
         with simulation.cache.transaction():
             simulation.remove(bound_pod)
-            reachable = simulation.can_run(pod)
-        if reachable:
-            yield _removal(bound_pod.obj)
+            fits = simulation.can_run(pod)
+        if fits:
+            yield _build_deletion(bound_pod.obj)
 
 
 def _blocking_pods(
     simulation: SchedulingSimulation, pod: JsonObject
 ) -> Iterator[tuple[tuple[int, float, str], BoundPod]]:
-    """Pods on nodes that would do but for what is on them; who holds too little of what is lacking is left out."""
+    """Yield, with a sort key, each pod on an eligible node whose removal would free enough resources."""
     request = simulation.request(pod)
     for name, bound_pods in simulation.existing_pods.items():
         node = simulation.table.nodes[name]
         if static_reason(simulation.policy, request, node):
             continue
-        lacks = [(check.resource_index, check.minimum - node.free[check.resource_index]) for check in request.checks]
+        shortages = [
+            (check.resource_index, check.minimum - node.free[check.resource_index]) for check in request.checks
+        ]
         for bound_pod in bound_pods:
             amounts = bound_pod.entry.spec.request.amounts
-            if all(amounts[place] >= lack for place, lack in lacks if lack > 0):
+            if all(amounts[index] >= shortage for index, shortage in shortages if shortage > 0):
                 taken = zip(amounts, node.capacity, strict=True)
                 size = sum(amount / capacity for amount, capacity in taken if capacity > 0)
                 yield (bound_pod.obj["spec"].get("priority") or 0, size, namespaced_name(bound_pod.obj)), bound_pod
 
 
-def _removal(victim: JsonObject) -> Change:
+def _build_deletion(victim: JsonObject) -> Change:
     name, owner = namespaced_name(victim), get_controller_ref(victim)
     node = victim["spec"]["nodeName"]
-    whose = f" ({owner.get('kind')} {owner.get('name')} one smaller)" if owner is not None else ""
+    hint = f" (scale down {owner.get('kind')} {owner.get('name')})" if owner is not None else ""
 
     def edit(state: ClusterState, pod: JsonObject) -> tuple[ClusterState, JsonObject]:
-        kept = [one for one in state.pods if one is not victim]
-        return replace(state, pods=kept, replaced=[*state.replaced, victim]), pod
+        remaining = [other for other in state.pods if other is not victim]
+        return replace(state, pods=remaining, replaced=[*state.replaced, victim]), pod
 
-    text = f"without pod {name} on {node}{whose}"
+    text = f"delete pod {name} on {node}{hint}"
     return Change("delete", f"pod/{name}", "", victim["metadata"]["name"], None, text, edit)
 
 
-# one more board
-
-
-def node_additions(state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
-    """The kinds of board on which the pod would fit alone, smallest first; by Kestrel's rules ordinary nodes too."""
+def propose_node_additions(state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
+    """Yield additions of a node that the pod fits on, smallest first. kube32 considers only boards."""
     from kube32_sim.kubelet.node_object import build_node
     from kube32_sim.kubelet.node_types import load_board_types, load_machine_types
 
     models_boards = PROFILES[simulation.framework.plugins.name].models_boards
-    kinds = {**load_board_types(), **({} if models_boards else load_machine_types())}
-    for node_type in sorted(kinds.values(), key=lambda one: _size(one.allocatable())):
-        name = _unused(f"{node_type.name}-new", simulation.table.nodes)
+    node_types = {**load_board_types(), **({} if models_boards else load_machine_types())}
+    for node_type in sorted(node_types.values(), key=lambda item: _size_key(item.allocatable())):
+        name = _unique_name(f"{node_type.name}-new", simulation.table.nodes)
         node = build_node(name, node_type, node_type.allocatable(), 0.0)
-        for zone in _zones(state):
-            added = _in_zone(node, zone)
+        for zone in _candidate_zones(state):
+            added = _with_zone(node, zone)
             fits = not isinstance(
                 evaluate(simulation.policy, simulation.request(pod), simulation.cache.model.read_node(added)), str
             )
             if fits and not (
                 models_boards and KubeletAdmission.from_state(ClusterState([added], ())).rejection(pod, name)
             ):
-                yield _node_addition(added, node_type.name, zone)
+                yield _build_node_addition(added, node_type.name, zone)
 
 
-def _size(amounts: dict[str, int]) -> tuple[int, ...]:
+def _size_key(amounts: dict[str, int]) -> tuple[int, ...]:
     return tuple(amounts.get(name, 0) for name in ("memory", "esp32.io/psram", "cpu", "esp32.io/gpio"))
 
 
-def _unused(name: str, taken: Iterable[str]) -> str:
+def _unique_name(name: str, taken: Iterable[str]) -> str:
     names, number = set(taken), 1
     while (unused := name if number == 1 else f"{name}-{number}") in names:
         number += 1
     return unused
 
 
-def _zones(state: ClusterState) -> list[str]:
-    """Where a node can be put: in no zone, where there are none."""
+def _candidate_zones(state: ClusterState) -> list[str]:
+    """Return the zones to try for a new node, or `[""]` if the cluster has none."""
     labels = (node["metadata"].get("labels") or {} for node in state.nodes)
-    return sorted({each[ZONE_LABEL] for each in labels if ZONE_LABEL in each})[:_ZONES] or [""]
+    return sorted({node_labels[ZONE_LABEL] for node_labels in labels if ZONE_LABEL in node_labels})[:_MAX_ZONES] or [""]
 
 
-def _in_zone(node: JsonObject, zone: str) -> JsonObject:
+def _with_zone(node: JsonObject, zone: str) -> JsonObject:
     labels = {**node["metadata"]["labels"], **({ZONE_LABEL: zone} if zone else {})}
     return {**node, "metadata": {**node["metadata"], "labels": labels}}
 
 
-def _node_addition(node: JsonObject, kind: str, zone: str) -> Change:
+def _build_node_addition(node: JsonObject, kind: str, zone: str) -> Change:
     def edit(state: ClusterState, pod: JsonObject) -> tuple[ClusterState, JsonObject]:
         return replace(state, nodes=[*state.nodes, node]), pod
 
-    what = "board" if "esp32.io/board" in node["metadata"]["labels"] else "node"
-    text = f"one more {kind} {what}" + (f" in zone {zone}" if zone else "")
+    noun = "board" if "esp32.io/board" in node["metadata"]["labels"] else "node"
+    text = f"add one {kind} {noun}" + (f" in zone {zone}" if zone else "")
     return Change("board", f"node/{node['metadata']['name']}", "", None, kind, text, edit)

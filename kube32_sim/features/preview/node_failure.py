@@ -1,11 +1,10 @@
-"""What becomes of pods when a node, or a zone, is lost: do they all fit on the rest?
+"""Check whether all pods can be rescheduled after a node or zone fails.
 
-Of a loss it is computed: the nodes take nothing any more, their pods are placed on the others one after the other,
-highest priority first and of equal ones the oldest, and all other pods stay where they are.  Nobody is evicted.  Pods
-of a DaemonSet, and those that a kubelet runs by itself, are lost with their node.
+The displaced pods are placed one at a time, by priority and then by age, without preemption. All other pods stay where
+they are. DaemonSet pods and static pods are lost with their node.
 
-With a greedy choice fewer pods may have bad luck where more have not, so nothing here searches by halves: numbers are
-tried from the largest down, each against every loss, and the first that survives all of them is the answer.
+Greedy placement is not monotonic: fewer pods can fail where more succeed. The search therefore counts down from the
+largest number of pods instead of bisecting.
 """
 
 from __future__ import annotations
@@ -26,12 +25,12 @@ from kube32_sim.scheduler.translation.affinity import namespaced_name
 from kube32_sim.scheduler.translation.unsupported import pinned_node
 
 NODE, ZONE = "node", "zone"
-_MIRROR = "kubernetes.io/config.mirror"
+_MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 
 
 @dataclass(frozen=True, slots=True)
 class DomainFailure:
-    """domain: a node's name, or a zone's.  moved: how many pods need another place.  stranded: those without one."""
+    """The outcome of losing one node or zone. Of the `moved` pods, the `stranded` ones find no new node."""
 
     domain: str
     nodes: tuple[str, ...]
@@ -41,16 +40,20 @@ class DomainFailure:
 
 @dataclass(frozen=True, slots=True)
 class FailureAnalysis:
-    """of: node or zone.  rounds: the largest number of complete rounds with which every loss is survived; None: not
-    even without new pods, or that nothing was scaled.  unbounded: that no number was found that is not survived.
+    """The outcome of failing each node or zone in turn.
 
-    losses: each of them, with that many new pods (or the wanted ones).  worst: of one round more where that is what
-    fails; else of those losses; the one that strands most pods, then moves most, then by name.
-    unplaced: wanted pods that fit nowhere even before a loss.
+    Attributes:
+        domain_type: `node` or `zone`.
+        worst: The failure that strands, and then moves, the most pods. If failures limit `rounds`, it is computed with
+            one more round.
+        rounds: The most rounds of new pods that survive every failure. None if even zero rounds do not, or if capacity
+            was not estimated.
+        unbounded: No limit on the number of rounds was found.
+        unplaced: Requested pods that do not fit even without a failure.
     """
 
-    of: str
-    losses: tuple[DomainFailure, ...]
+    domain_type: str
+    failures: tuple[DomainFailure, ...]
     worst: DomainFailure | None
     rounds: int | None = None
     unbounded: bool = False
@@ -59,73 +62,82 @@ class FailureAnalysis:
 
     @property
     def survives(self) -> bool:
-        return not self.unplaced and not any(loss.stranded for loss in self.losses)
+        return not self.unplaced and not any(failure.stranded for failure in self.failures)
 
 
-def failure_domains(state: ClusterState, of: str) -> tuple[dict[str, tuple[str, ...]], list[str]]:
-    """(nodes by domain, what to know).  Nodes without a zone are in none and cannot be lost with one.
+def failure_domains(state: ClusterState, domain_type: str) -> tuple[dict[str, tuple[str, ...]], list[str]]:
+    """Return the node names by failure domain, and warnings about nodes without a zone.
 
-    Raises PreviewError where no node is in a zone.
+    Raises:
+        PreviewError: Zones were requested, but no node has a zone label.
     """
-    names = {node["metadata"]["name"]: (node["metadata"].get("labels") or {}).get(ZONE_LABEL) for node in state.nodes}
-    if of == NODE:
-        return {name: (name,) for name in sorted(names)}, []
-    found: dict[str, list[str]] = {}
-    for name, zone in names.items():
+    zones = {node["metadata"]["name"]: (node["metadata"].get("labels") or {}).get(ZONE_LABEL) for node in state.nodes}
+    if domain_type == NODE:
+        return {name: (name,) for name in sorted(zones)}, []
+    by_zone: dict[str, list[str]] = {}
+    for name, zone in zones.items():
         if zone:
-            found.setdefault(zone, []).append(name)
-    if not found:
+            by_zone.setdefault(zone, []).append(name)
+    if not by_zone:
         raise PreviewError(f"--survive zone: no node has the label {ZONE_LABEL}")
-    outside = [name for name, zone in names.items() if not zone]
-    told = [f"no label {ZONE_LABEL} on node {format_names(outside)}: it is lost with no zone"] if outside else []
-    return {zone: tuple(nodes) for zone, nodes in sorted(found.items())}, told
+    unlabeled = [name for name, zone in zones.items() if not zone]
+    warnings = (
+        [f"no label {ZONE_LABEL} on node {format_names(unlabeled)}: excluded from zone failures"] if unlabeled else []
+    )
+    return {zone: tuple(nodes) for zone, nodes in sorted(by_zone.items())}, warnings
 
 
 def estimate_resilient_capacity(
-    planner: CapacityPlanner, of: str, progress: Callable[[int], object] = int
+    planner: CapacityPlanner, domain_type: str, progress: Callable[[int], object] = int
 ) -> FailureAnalysis:
-    """How many of the rounds that fit also survive every loss; planner: after its answer."""
-    domains, told = failure_domains(planner.state, of)
+    """Find the most rounds of pods that survive every failure. The planner must already be filled."""
+    domains, warnings = failure_domains(planner.state, domain_type)
     analyzer = NodeFailureAnalyzer(
         planner.simulation, domains, [bound_pod for bound_pods in planner.rounds for bound_pod in bound_pods]
     )
-    top, last = len(planner.rounds), None
-    while analyzer.fails():
+    max_rounds, last_round = len(planner.rounds), None
+    while analyzer.strands_pods():
         progress(1)
         if not planner.rounds:
-            losses = analyzer.losses()
-            return FailureAnalysis(of, losses, _worst(losses), warnings=(*told, *analyzer.ignored_constraints()))
-        last = planner.rounds.pop()
-        analyzer.remove_pods(last)
-    rounds, losses = len(planner.rounds), analyzer.losses()
-    worst = _worst(losses)
-    if last is not None:
-        analyzer.restore_pods(last)
-        worst = _worst(analyzer.losses())
-        analyzer.remove_pods(last)
-    unbounded = not planner.bounded and rounds == top
-    return FailureAnalysis(of, losses, worst, rounds, unbounded, warnings=(*told, *analyzer.ignored_constraints()))
+            failures = analyzer.simulate_failures()
+            return FailureAnalysis(
+                domain_type, failures, _worst_failure(failures), warnings=(*warnings, *analyzer.ignored_constraints())
+            )
+        last_round = planner.rounds.pop()
+        analyzer.remove_pods(last_round)
+    rounds, failures = len(planner.rounds), analyzer.simulate_failures()
+    worst = _worst_failure(failures)
+    if last_round is not None:
+        analyzer.restore_pods(last_round)
+        worst = _worst_failure(analyzer.simulate_failures())
+        analyzer.remove_pods(last_round)
+    unbounded = not planner.bounded and rounds == max_rounds
+    return FailureAnalysis(
+        domain_type, failures, worst, rounds, unbounded, warnings=(*warnings, *analyzer.ignored_constraints())
+    )
 
 
-def analyze_failures(state: ClusterState, wanted: Sequence[CandidatePod], profile: str, of: str) -> FailureAnalysis:
-    """Whether what is there and what is wanted survives every loss of one node or zone."""
-    domains, told = failure_domains(state, of)
-    simulation = create_simulation(state, profile, wanted)
+def analyze_failures(
+    state: ClusterState, candidates: Sequence[CandidatePod], profile: str, domain_type: str
+) -> FailureAnalysis:
+    """Place the candidate pods, and then simulate the failure of each node or zone."""
+    domains, zone_warnings = failure_domains(state, domain_type)
+    simulation = create_simulation(state, profile, candidates)
     bound_pods, unplaced = list[BoundPod](), []
-    for pod in wanted:
+    for pod in candidates:
         bound_pod = simulation.schedule(pod.obj)
         if isinstance(bound_pod, str):
             unplaced.append(namespaced_name(pod.obj))
         else:
             bound_pods.append(bound_pod)
     analyzer = NodeFailureAnalyzer(simulation, domains, bound_pods)
-    losses = analyzer.losses()
-    warnings = (*simulation.warnings, *told, *analyzer.ignored_constraints())
-    return FailureAnalysis(of, losses, _worst(losses), unplaced=tuple(unplaced), warnings=warnings)
+    failures = analyzer.simulate_failures()
+    warnings = (*simulation.warnings, *zone_warnings, *analyzer.ignored_constraints())
+    return FailureAnalysis(domain_type, failures, _worst_failure(failures), unplaced=tuple(unplaced), warnings=warnings)
 
 
-def _worst(losses: Sequence[DomainFailure]) -> DomainFailure | None:
-    return min(losses, key=lambda loss: (-len(loss.stranded), -loss.moved, loss.domain), default=None)
+def _worst_failure(failures: Sequence[DomainFailure]) -> DomainFailure | None:
+    return min(failures, key=lambda failure: (-len(failure.stranded), -failure.moved, failure.domain), default=None)
 
 
 class NodeFailureAnalyzer:
@@ -135,75 +147,78 @@ class NodeFailureAnalyzer:
         self, simulation: SchedulingSimulation, domains: Mapping[str, tuple[str, ...]], bound_pods: Sequence[BoundPod]
     ) -> None:
         self._simulation, self._domains = simulation, domains
-        self._likely_first = list(domains)
-        self._new: dict[str, list[BoundPod]] = {}
+        self._check_order = list(domains)
+        self._new_pods: dict[str, list[BoundPod]] = {}
         for bound_pod in bound_pods:
-            self._new.setdefault(bound_pod.node, []).append(bound_pod)
-        self._bound = CapacityBound(simulation, bound_pods)
+            self._new_pods.setdefault(bound_pod.node, []).append(bound_pod)
+        self._capacity_check = CapacityPrecheck(simulation, bound_pods)
 
     def remove_pods(self, bound_pods: Sequence[BoundPod]) -> None:
-        """The pods that were placed last."""
+        """Remove new pods. They must be the most recently placed ones."""
         for bound_pod in reversed(bound_pods):
             self._simulation.remove(bound_pod)
-            self._new[bound_pod.node].pop()
-            self._bound.count(bound_pod, -1)
+            self._new_pods[bound_pod.node].pop()
+            self._capacity_check.adjust_count(bound_pod, -1)
 
     def restore_pods(self, bound_pods: Sequence[BoundPod]) -> None:
         for bound_pod in bound_pods:
             self._simulation.add(bound_pod)
-            self._new.setdefault(bound_pod.node, []).append(bound_pod)
-            self._bound.count(bound_pod, 1)
+            self._new_pods.setdefault(bound_pod.node, []).append(bound_pod)
+            self._capacity_check.adjust_count(bound_pod, 1)
 
-    def fails(self) -> bool:
-        """Whether some loss strands a pod; the one that did last is asked first, as it mostly does again."""
-        if any(self._bound.is_short(nodes) for nodes in self._domains.values()):
+    def strands_pods(self) -> bool:
+        """Return whether any failure strands a pod. The domain that last did so is checked first."""
+        if any(self._capacity_check.lacks_capacity(nodes) for nodes in self._domains.values()):
             return True
-        for place, domain in enumerate(self._likely_first):
-            if self._simulate_failure(domain, enough=1).stranded:
-                self._likely_first.insert(0, self._likely_first.pop(place))
+        for index, domain in enumerate(self._check_order):
+            if self._simulate_failure(domain, max_stranded=1).stranded:
+                self._check_order.insert(0, self._check_order.pop(index))
                 return True
         return False
 
-    def losses(self) -> tuple[DomainFailure, ...]:
+    def simulate_failures(self) -> tuple[DomainFailure, ...]:
         return tuple(self._simulate_failure(domain) for domain in self._domains)
 
-    def _simulate_failure(self, domain: str, enough: int = 0) -> DomainFailure:
-        """All is as it was afterwards.  enough: so many stranded pods are all that is asked for; 0: all of them."""
+    def _simulate_failure(self, domain: str, max_stranded: int = 0) -> DomainFailure:
+        """Simulate one failure and roll it back. Stop after `max_stranded` stranded pods unless that is 0."""
         simulation, nodes = self._simulation, self._domains[domain]
-        gone = sorted(self._movable(nodes), key=lambda bound_pod: -(bound_pod.obj["spec"].get("priority") or 0))
+        displaced = sorted(
+            self._movable_pods(nodes), key=lambda bound_pod: -(bound_pod.obj["spec"].get("priority") or 0)
+        )
         stranded = []
         with simulation.cache.transaction():
-            for bound_pod in gone:
+            for bound_pod in displaced:
                 simulation.remove(bound_pod)
             for node in nodes:
                 simulation.cache.restrict_node(node, "node(s) were lost", simulation.table.nodes[node].taints)
-            for bound_pod in gone:
+            for bound_pod in displaced:
                 if isinstance(simulation.schedule(bound_pod.obj), str):
                     stranded.append(namespaced_name(bound_pod.obj))
-                    if len(stranded) == enough:
+                    if len(stranded) == max_stranded:
                         break
-        return DomainFailure(domain, nodes, len(gone), tuple(stranded))
+        return DomainFailure(domain, nodes, len(displaced), tuple(stranded))
 
-    def _movable(self, nodes: Sequence[str]) -> Iterator[BoundPod]:
-        """Those that are there, oldest first, then the new ones."""
+    def _movable_pods(self, nodes: Sequence[str]) -> Iterator[BoundPod]:
+        """Yield the reschedulable pods on these nodes: existing pods, oldest first, and then new pods."""
         for node in nodes:
             yield from filter(_is_movable, self._simulation.existing_pods.get(node, ()))
         for node in nodes:
-            yield from filter(_is_movable, self._new.get(node, ()))
+            yield from filter(_is_movable, self._new_pods.get(node, ()))
 
     def ignored_constraints(self) -> Iterator[str]:
-        """What Kestrel does not look at when it finds new places for pods that are there."""
-        found: dict[str, list[str]] = {}
-        for bound_pod in self._movable([node for nodes in self._domains.values() for node in nodes]):
+        """Yield warnings about constraints that Kestrel ignores when it reschedules existing pods."""
+        by_problem: dict[str, list[str]] = {}
+        for bound_pod in self._movable_pods([node for nodes in self._domains.values() for node in nodes]):
             for problem in map(str, bound_pod.ignored):
-                found.setdefault(problem, []).append(namespaced_name(bound_pod.obj))
-        for problem, names in found.items():
-            yield f"new places of pod {format_names(names)} are found without {problem}"
+                by_problem.setdefault(problem, []).append(namespaced_name(bound_pod.obj))
+        for problem, names in by_problem.items():
+            yield f"rescheduling pod {format_names(names)} ignores {problem}"
 
 
-class CapacityBound:
-    """Tells cheaply of losses that cannot be survived: the new pods of a template ask for more than is free, in all, on
-    the nodes that its selector and tolerations leave.  Says nothing where there is enough: it may lie in pieces.
+class CapacityPrecheck:
+    """A fast check for failures whose displaced new pods exceed the capacity of the remaining nodes.
+
+    Passing the check does not prove that the pods can be rescheduled.
     """
 
     def __init__(self, simulation: SchedulingSimulation, bound_pods: Sequence[BoundPod]) -> None:
@@ -216,24 +231,24 @@ class CapacityBound:
             if key not in self._counts:
                 request = simulation.request(bound_pod.obj)
                 nodes = simulation.table.nodes.values()
-                fit = frozenset(node.name for node in nodes if static_ok(simulation.policy, request, node))
-                self._counts[key], self._eligible[key] = Counter(), fit
+                eligible = frozenset(node.name for node in nodes if static_ok(simulation.policy, request, node))
+                self._counts[key], self._eligible[key] = Counter(), eligible
                 self._amounts[key] = request.amounts
-            self.count(bound_pod, 1)
+            self.adjust_count(bound_pod, 1)
 
-    def count(self, bound_pod: BoundPod, by: int) -> None:
+    def adjust_count(self, bound_pod: BoundPod, delta: int) -> None:
         if id(bound_pod.obj) in self._counts:
-            self._counts[id(bound_pod.obj)][bound_pod.node] += by
+            self._counts[id(bound_pod.obj)][bound_pod.node] += delta
 
-    def is_short(self, lost: Sequence[str]) -> bool:
+    def lacks_capacity(self, lost: Sequence[str]) -> bool:
         nodes = self._simulation.table.nodes
         for key, counts in self._counts.items():
-            number = sum(counts[name] for name in lost)
-            if not number:
+            displaced = sum(counts[name] for name in lost)
+            if not displaced:
                 continue
-            left = [nodes[name].free for name in self._eligible[key].difference(lost)]
-            for place, amount in enumerate(self._amounts[key]):
-                if amount > 0 and sum(free[place] // amount for free in left if free[place] > 0) < number:
+            remaining = [nodes[name].free for name in self._eligible[key].difference(lost)]
+            for index, amount in enumerate(self._amounts[key]):
+                if amount > 0 and sum(free[index] // amount for free in remaining if free[index] > 0) < displaced:
                     return True
         return False
 
@@ -241,8 +256,11 @@ class CapacityBound:
 def _is_movable(bound_pod: BoundPod) -> bool:
     metadata = bound_pod.obj["metadata"]
     owner = get_controller_ref(bound_pod.obj)
-    of_the_node = owner is not None and owner.get("kind") == "DaemonSet"
-    going = "deletionTimestamp" in metadata
+    is_daemon = owner is not None and owner.get("kind") == "DaemonSet"
+    terminating = "deletionTimestamp" in metadata
     return not (
-        of_the_node or going or _MIRROR in (metadata.get("annotations") or {}) or pinned_node(bound_pod.obj["spec"])
+        is_daemon
+        or terminating
+        or _MIRROR_ANNOTATION in (metadata.get("annotations") or {})
+        or pinned_node(bound_pod.obj["spec"])
     )

@@ -1,7 +1,6 @@
-"""What the API server would make of a manifest's object, or why it would refuse it.
+"""Decode, default and validate manifests as the API server would.
 
-The server's own steps, for the kinds that a preview looks at: decoding, defaults, preparation, validation.  Its table
-of all kinds (`apis.builtin`) stays out of this: loading it takes as long as all the rest.
+Only the kinds that affect a preview are covered, because importing `apis.builtin` would double the load time.
 """
 
 from __future__ import annotations
@@ -30,8 +29,7 @@ from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.placements import PreviewError
 
-UID = "00000000-0000-0000-0000-000000000000"
-"""Of every object that owns pods and is only previewed: two previews of a manifest are alike."""
+PLACEHOLDER_UID = "00000000-0000-0000-0000-000000000000"  # fixed, so that previews are reproducible
 
 _STRATEGIES: Mapping[tuple[str, str], Strategy] = {
     **pods.STRATEGIES,
@@ -44,7 +42,7 @@ _STRATEGIES: Mapping[tuple[str, str], Strategy] = {
 _SERVER_FIELDS = ("resourceVersion", "uid", "creationTimestamp", "generation", "managedFields", "selfLink")
 _DELETION_FIELDS = ("deletionTimestamp", "deletionGracePeriodSeconds")
 _QUANTITY_ERRORS = (quantity.INVALID_FORMAT_MSG, quantity.INVALID_SUFFIX_MSG, quantity.INVALID_NUMBER_MSG)
-_SCHEDULING = "scheduling.k8s.io"
+_SCHEDULING_GROUP = "scheduling.k8s.io"
 
 
 def _resource_type(group: str, kind: str, plural: str, *, namespaced: bool = True) -> ResourceType:
@@ -67,7 +65,7 @@ WORKLOADS = (
     _resource_type("", "ReplicationController", "replicationcontrollers"),
 )
 LIMIT_RANGE = _resource_type("", "LimitRange", "limitranges")
-PRIORITY_CLASS = _resource_type(_SCHEDULING, "PriorityClass", "priorityclasses", namespaced=False)
+PRIORITY_CLASS = _resource_type(_SCHEDULING_GROUP, "PriorityClass", "priorityclasses", namespaced=False)
 NODE = _resource_type("", "Node", "nodes", namespaced=False)
 CRON_JOB = _resource_type("batch", "CronJob", "cronjobs")
 RESOURCE_TYPES: Mapping[tuple[str, str, str], ResourceType] = MappingProxyType(
@@ -79,21 +77,22 @@ RESOURCE_TYPES: Mapping[tuple[str, str, str], ResourceType] = MappingProxyType(
 
 
 def resource_type_for(manifest: Manifest) -> ResourceType | None:
-    """The type of an object that matters to a preview; None for other kinds, built in or custom.
+    """Return a manifest's resource type, or None if the kind does not affect a preview.
 
-    Raises PreviewError for a kind that is not there though it looks as if it were meant to make pods.
+    Raises:
+        PreviewError: The kind or version looks like a misspelled built-in one.
     """
     kind = (manifest.group, manifest.version, manifest.kind)
     resource_type = RESOURCE_TYPES.get(kind)
     if resource_type is None and not schema.is_registered(*kind) and _looks_built_in(manifest):
-        what = f'no matches for kind "{manifest.kind}" in version "{manifest.api_version}"'
-        raise PreviewError(f"{manifest.title}: {what}{_suggest_kind(manifest)}")
+        message = f'no matches for kind "{manifest.kind}" in version "{manifest.api_version}"'
+        raise PreviewError(f"{manifest.title}: {message}{_suggest_kind(manifest)}")
     return resource_type
 
 
 def _looks_built_in(manifest: Manifest) -> bool:
-    """Custom resources have a dot in their group; of the other groups these matter, or else the kind does."""
-    if manifest.group in ("", "apps", "batch", _SCHEDULING):
+    """Return whether the group or kind suggests a built-in type. Custom resource groups contain a dot."""
+    if manifest.group in ("", "apps", "batch", _SCHEDULING_GROUP):
         return True
     return "." not in manifest.group and manifest.kind.lower() in (
         resource_type.singular for resource_type in RESOURCE_TYPES.values()
@@ -103,27 +102,26 @@ def _looks_built_in(manifest: Manifest) -> bool:
 def _suggest_kind(manifest: Manifest) -> str:
     from difflib import get_close_matches
 
-    rows = {resource_type.singular: resource_type for resource_type in RESOURCE_TYPES.values()}
-    close = get_close_matches(manifest.kind.lower(), rows, n=1, cutoff=0.8)
-    if not close:
+    by_singular = {resource_type.singular: resource_type for resource_type in RESOURCE_TYPES.values()}
+    matches = get_close_matches(manifest.kind.lower(), by_singular, n=1, cutoff=0.8)
+    if not matches:
         return ""
-    resource_type = rows[close[0]]
-    return f"; there is {resource_type.kind} in {resource_type.api_version}"
+    resource_type = by_singular[matches[0]]
+    return f"; did you mean {resource_type.kind} in {resource_type.api_version}?"
 
 
 def accept_manifest(manifest: Manifest, resource_type: ResourceType, cluster: ObjectReader) -> JsonObject:
-    """The object as it would be stored, with a name, apiVersion and kind; shares nothing that may change.
+    """Return a copy of a manifest's object as the server would store it on creation.
 
-    A Pod is validated but returned unprepared, because `admission.admit` prepares every pod.
-
-    Raises PreviewError with a line for everything that is wrong.
+    A Pod is validated but returned unprepared, because `admission.admit` prepares every pod. Raises PreviewError with
+    one line per problem.
     """
-    obj = _decode(manifest, resource_type)
+    obj = _decode_strict(manifest, resource_type)
     metadata = obj.setdefault("metadata", {})
     stored_uid = metadata.get("uid")  # Set if the manifest was exported from a cluster.
     for name in (*_SERVER_FIELDS, *_DELETION_FIELDS):
         metadata.pop(name, None)
-    if resource_type is not NODE:  # which is registered with what it has
+    if resource_type is not NODE:  # a Node is created with its status
         obj.pop("status", None)
     if resource_type.namespaced:
         metadata["namespace"] = manifest.namespace
@@ -133,9 +131,9 @@ def accept_manifest(manifest: Manifest, resource_type: ResourceType, cluster: Ob
         metadata.pop("generateName", None)
     else:
         metadata["name"] = f"{metadata['generateName']}0"
-    if resource_type is not POD:  # nobody refers to a pod
-        metadata["uid"] = stored_uid or UID  # A stored Job's generated selector contains its UID.
-    elif spec := obj.get("spec"):  # they were added to a running one
+    if resource_type is not POD:  # only owners need a UID
+        metadata["uid"] = stored_uid or PLACEHOLDER_UID  # A stored Job's generated selector contains its UID.
+    elif spec := obj.get("spec"):  # undo changes that were made after the pod's creation
         spec.pop("ephemeralContainers", None)
         if stored_uid:
             unmerge_label_keys(obj)
@@ -144,57 +142,55 @@ def accept_manifest(manifest: Manifest, resource_type: ResourceType, cluster: Ob
     return obj
 
 
-def as_stored(manifest: Manifest, resource_type: ResourceType) -> tuple[JsonObject, list[str]]:
-    """(the object as a server that has it would answer with, what it says that its kind has not).
+def decode_existing(manifest: Manifest, resource_type: ResourceType) -> tuple[JsonObject, list[str]]:
+    """Decode and default an existing object, and return it with warnings about unknown fields.
 
-    Raises PreviewError where it cannot be of its kind, or has a name that none can have.
+    Raises:
+        PreviewError: The object cannot be decoded or has an invalid name.
     """
-    obj, unknown = _typed(manifest, resource_type)
+    obj, unknown = _decode_lenient(manifest, resource_type)
     metadata = obj["metadata"]
     if resource_type.namespaced:
         metadata["namespace"] = manifest.namespace
-    named = {key: metadata[key] for key in ("name", "namespace") if key in metadata}
-    failures = collect_field_errors(lambda: validate_metadata(named, resource_type))
-    if failures:
-        raise _preview_error(manifest.title, map(str, failures))
+    identity = {key: metadata[key] for key in ("name", "namespace") if key in metadata}
+    field_errors = collect_field_errors(lambda: validate_metadata(identity, resource_type))
+    if field_errors:
+        raise _preview_error(manifest.title, map(str, field_errors))
     resource_type.strategy.default(obj)
     return obj, [f"{manifest.title}: {field_validation.unknown_field(field)}" for field in unknown]
 
 
 def prepare_and_validate(obj: JsonObject, resource_type: ResourceType, cluster: ObjectReader, title: str) -> JsonObject:
-    """The object, prepared as a new one.  Raises PreviewError with the failures of its validation."""
-    context = context_of(obj, resource_type, cluster)
+    """Prepare an object for creation in place and validate it. Raise PreviewError with the field errors."""
+    context = build_write_context(obj, resource_type, cluster)
     resource_type.strategy.prepare_create(obj, context)
-    failures = collect_field_errors(
+    field_errors = collect_field_errors(
         lambda: validate_metadata(obj["metadata"], resource_type) + resource_type.strategy.validate(obj, context)
     )
-    if failures:
-        raise _preview_error(title, dict.fromkeys(map(str, failures)))
+    if field_errors:
+        raise _preview_error(title, dict.fromkeys(map(str, field_errors)))
     return obj
 
 
-def context_of(obj: JsonObject, resource_type: ResourceType, cluster: ObjectReader) -> WriteContext:
+def build_write_context(obj: JsonObject, resource_type: ResourceType, cluster: ObjectReader) -> WriteContext:
     metadata = obj["metadata"]
     return WriteContext(resource_type, metadata.get("namespace", ""), metadata["name"], now="", cluster=cluster)
 
 
-def _preview_error(title: str, texts: Iterable[str]) -> PreviewError:
-    return PreviewError("\n".join(f"{title}: {text}" for text in texts))
+def _preview_error(title: str, messages: Iterable[str]) -> PreviewError:
+    return PreviewError("\n".join(f"{title}: {text}" for text in messages))
 
 
-# decoding
-
-
-def _decode(manifest: Manifest, resource_type: ResourceType) -> JsonObject:
-    """The object with the fields that its kind has, typed; an unknown one is refused, as kubectl has it by default."""
-    obj, unknown = _typed(manifest, resource_type)
+def _decode_strict(manifest: Manifest, resource_type: ResourceType) -> JsonObject:
+    """Decode a manifest and reject unknown fields, as kubectl does by default."""
+    obj, unknown = _decode_lenient(manifest, resource_type)
     if unknown:
         raise _preview_error(manifest.title, dict.fromkeys(map(field_validation.unknown_field, unknown)))
     return obj
 
 
-def _typed(manifest: Manifest, resource_type: ResourceType) -> tuple[JsonObject, Sequence[str]]:
-    """(the object, paths of the fields that its kind has not)."""
+def _decode_lenient(manifest: Manifest, resource_type: ResourceType) -> tuple[JsonObject, Sequence[str]]:
+    """Return the decoded object and the paths of its unknown fields."""
     try:
         return decode_value(manifest.obj, resource_type.schema)
     except DecodeError as error:
@@ -202,29 +198,29 @@ def _typed(manifest: Manifest, resource_type: ResourceType) -> tuple[JsonObject,
 
 
 def _describe_decode_error(error: str, obj: JsonObject) -> dict[str, None]:
-    """Go's error, or in its place where the quantities are that it does not tell the place of."""
-    found = dict.fromkeys(_invalid_quantities(obj))
-    return found if found and error in _QUANTITY_ERRORS else {error: None}
+    """Return the messages for a decode error, adding the field paths that Go's quantity errors omit."""
+    messages = dict.fromkeys(_invalid_quantities(obj))
+    return messages if messages and error in _QUANTITY_ERRORS else {error: None}
 
 
 def _invalid_quantities(obj: JsonObject) -> Iterator[str]:
-    """Quantities of a pod's resources that are none, with their paths."""
+    """Yield an error with the field path for each invalid resource quantity in a pod spec."""
     path: tuple[str, ...] = ("spec",) if obj["kind"] == "Pod" else ("spec", "template", "spec")
     spec: Any = obj
     for name in path:
-        spec = _get(spec, name)
+        spec = _get_field(spec, name)
     for kind in ("containers", "initContainers"):
-        containers = _get(spec, kind)
+        containers = _get_field(spec, kind)
         for index, container in enumerate(containers if isinstance(containers, list) else ()):
-            where = f"{'.'.join(path)}.{kind}[{index}].resources"
-            yield from _invalid_amounts(_get(container, "resources"), where)
-    yield from _invalid_amounts({"overhead": _get(spec, "overhead")}, ".".join(path))
-    yield from _invalid_amounts(_get(spec, "resources"), f"{'.'.join(path)}.resources")
+            field = f"{'.'.join(path)}.{kind}[{index}].resources"
+            yield from _invalid_amounts(_get_field(container, "resources"), field)
+    yield from _invalid_amounts({"overhead": _get_field(spec, "overhead")}, ".".join(path))
+    yield from _invalid_amounts(_get_field(spec, "resources"), f"{'.'.join(path)}.resources")
 
 
 def _invalid_amounts(resources: Any, path: str) -> Iterator[str]:
     for kind in ("requests", "limits", "overhead"):
-        amounts = _get(resources, kind)
+        amounts = _get_field(resources, kind)
         for name, amount in amounts.items() if isinstance(amounts, dict) else ():
             try:
                 if amount is not None:
@@ -233,5 +229,5 @@ def _invalid_amounts(resources: Any, path: str) -> Iterator[str]:
                 yield f"{path}.{kind}.{name}: {error}"
 
 
-def _get(value: Any, name: str) -> Any:
+def _get_field(value: Any, name: str) -> Any:
     return value.get(name) if isinstance(value, dict) else None

@@ -1,4 +1,4 @@
-"""The answer of a preview: where each pod would go, and what each node says of it."""
+"""Define the inputs and results of a scheduling preview."""
 
 from __future__ import annotations
 
@@ -9,27 +9,27 @@ from heapq import nsmallest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.options import CommandError
 
-MAX_NAMES = 5
-"""How many objects a message names before it counts the others."""
+MAX_NAMES = 5  # names listed in a message before "and N more"
 
 
 class PreviewError(CommandError):
-    """What keeps a preview from being made; the message may have several lines, one a problem, each naming a field."""
+    """A preview cannot be computed. The message has one line per problem."""
 
 
 @dataclass(frozen=True, slots=True)
 class CandidatePod:
     """A pod to be placed.
 
-    obj: a Pod object with namespace and name.  owner: what it comes from, `Deployment/web`; "" for a pod of its own.
-    source: the file and object it comes from, for messages.  volumes_from: where in the owner each of its volumes
-    stands, where that is not simply the owner's template.
+    Attributes:
+        owner: The workload, such as `Deployment/web`, or "" for a standalone pod.
+        source: The originating file and object, for messages.
+        volume_paths: The field path of each volume in the owner, if not all come from the pod template.
     """
 
     obj: JsonObject
     owner: str = ""
     source: str = ""
-    volumes_from: Sequence[str] = ()
+    volume_paths: Sequence[str] = ()
 
     @property
     def namespace(self) -> str:
@@ -42,10 +42,11 @@ class CandidatePod:
 
 @dataclass(frozen=True, slots=True)
 class ClusterState:
-    """What a preview starts from: objects as the API gives them.
+    """The API objects that a preview starts from.
 
-    warnings: what whoever made the state wants to be told.  replaced: pods that are not among `pods` any more, since
-    wanted ones take their place.  namespaces: their names, None where they are not known.
+    Attributes:
+        replaced: Pods that were removed from `pods` because candidate pods replace them.
+        namespaces: The names of all namespaces, or None if unknown.
     """
 
     nodes: Sequence[JsonObject]
@@ -59,7 +60,7 @@ class ClusterState:
 
 @dataclass(frozen=True, slots=True)
 class Victim:
-    """A pod that would be evicted.  pod: `namespace/name`.  node: where it would go then; "" where it stays pending."""
+    """A preempted pod (`namespace/name`) and its new node, which is "" if the pod stays pending."""
 
     pod: str
     priority: int
@@ -68,11 +69,12 @@ class Victim:
 
 @dataclass(frozen=True, slots=True)
 class NodeResult:
-    """What a node says of a pod.
+    """The filter and score result of one node for one pod.
 
-    reason: of the first filter that fails; "" where it is feasible.  score, percentages: of a feasible node; the
-    percentages are what would be left of the two scored resources, by their name.  detail: more about the reason (which
-    taint, how much is free), may be "".
+    Attributes:
+        reason: The first failing filter's reason, or "" if the node is feasible.
+        percentages: The share of each scored resource that would remain free.
+        detail: Specifics of the reason, such as the taint or the free amount.
     """
 
     node: str
@@ -88,13 +90,16 @@ class NodeResult:
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """Where a pod would go.
+    """The predicted scheduling decision for one pod.
 
-    node: "" where it fits nowhere.  score: of that node; None for a node that has been made free by evictions.
-    message: in kube-scheduler's words.  tied: the nodes of the same best score, sorted, where the name decided (two or
-    more), else empty.  victims: in the order in which they would be evicted.  node_results: of all nodes, by name,
-    before any eviction; empty unless details were asked for.  omitted: how many more there were, where the best were
-    asked for only.  note: what is to be known beside the message, or "".
+    Attributes:
+        node: The selected node, or "" if the pod fits nowhere.
+        score: The node's score, or None if the node was not selected by scoring.
+        tied: The nodes with the best score, if the name had to break a tie.
+        victims: Preempted pods in eviction order.
+        node_results: Per-node results before preemption, if details were requested.
+        note: A kubelet rejection or a later preemption, or "".
+        omitted: Number of node results that `limit_results` dropped.
     """
 
     pod: CandidatePod
@@ -109,17 +114,17 @@ class Placement:
 
 
 def limit_results(placement: Placement, limit: int) -> Placement:
-    """The same with so many verdicts at most, the best first: the chosen node, then by score and name; 0: with all."""
+    """Keep the `limit` best node results, starting with the selected node. A limit of 0 keeps all."""
     if not 0 < limit < len(placement.node_results):
         return placement
 
     def rank(result: NodeResult) -> tuple[bool, bool, int, str]:
         return result.node != placement.node, not result.feasible, -(result.score or 0), result.node
 
-    kept = nsmallest(limit, placement.node_results, key=rank)
-    return replace(placement, node_results=tuple(kept), omitted=len(placement.node_results) - limit)
+    best = nsmallest(limit, placement.node_results, key=rank)
+    return replace(placement, node_results=tuple(best), omitted=len(placement.node_results) - limit)
 
 
 def format_names(names: Collection[str]) -> str:
-    shown = ", ".join(list(names)[:MAX_NAMES])
-    return f"{shown} and {len(names) - MAX_NAMES} more" if len(names) > MAX_NAMES else shown
+    listed = ", ".join(list(names)[:MAX_NAMES])
+    return f"{listed} and {len(names) - MAX_NAMES} more" if len(names) > MAX_NAMES else listed

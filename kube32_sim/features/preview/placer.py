@@ -26,11 +26,10 @@ from kube32_sim.scheduler.framework import Framework
 from kube32_sim.scheduler.kestrel import Translator
 from kube32_sim.scheduler.kube32 import PSRAM
 from kube32_sim.scheduler.translation.affinity import namespaced_name
-from kube32_sim.scheduler.translation.resources import STEPS
+from kube32_sim.scheduler.translation.resources import NANOS_PER_UNIT
 
-MAX_NODE_RESULTS = 250_000
-"""Of nodes about pods, in one answer: each takes some hundred bytes of it, and ten times as much memory."""
-NO_CONTROLLER = frozenset(("StatefulSet", "ReplicaSet", "ReplicationController"))
+MAX_NODE_RESULTS = 250_000  # per response; each takes a few hundred bytes of JSON and ten times that in memory
+KINDS_WITHOUT_CONTROLLER = frozenset(("StatefulSet", "ReplicaSet", "ReplicationController"))
 
 
 class Placer:
@@ -59,7 +58,7 @@ class Placer:
         if skipped := skip_reason(pod.obj):
             node = pod.obj["spec"].get("nodeName", "")
             if node and node not in self._cache.table.nodes:
-                return Placement(pod, "", None, f"spec.nodeName is set, and there is no node {node}")
+                return Placement(pod, "", None, f"spec.nodeName refers to unknown node {node}")
             return Placement(pod, node, None, skipped, note=self._bind(pod, entry, node) if node else "")
         results = self._evaluator.evaluate(spec) if details else ()
         decision = self._framework.decide(spec)
@@ -72,8 +71,8 @@ class Placer:
             self._cache.forget(victim)
         note = self._bind(pod, entry, node)
         for victim in sorted(evicted, key=highest_priority_first):
-            if found := self._framework.select_node(victim.spec):
-                self._cache.assume(victim, found[1].name)
+            if selected := self._framework.select_node(victim.spec):
+                self._cache.assume(victim, selected[1].name)
         victims = tuple(self._record_victim(victim, name) for victim in evicted)
         self._check_pod_limits({node, *(victim.node for victim in victims)})
         message = f"Successfully assigned {name} to {node}"
@@ -90,17 +89,17 @@ class Placer:
         preemptor = self._preemptors.get(pod)
         if preemptor is None:
             return placement
-        now = pod.node.name if pod.node is not None else ""
-        note = f"evicted from {placement.node} for {preemptor}" + ("" if now else ", and pending")
+        node = pod.node.name if pod.node is not None else ""
+        note = f"evicted from {placement.node} for {preemptor}" + ("" if node else ", now pending")
         message = f"Preempted by {preemptor} on node {placement.node}"
-        if now:
-            message = f"Successfully assigned {namespaced_name(placement.pod.obj)} to {now}"
-        return replace(placement, node=now, score=None, message=message, tied=(), note=note)
+        if node:
+            message = f"Successfully assigned {namespaced_name(placement.pod.obj)} to {node}"
+        return replace(placement, node=node, score=None, message=message, tied=(), note=note)
 
     def _register(self, entry: Pod, obj: JsonObject) -> str:
         name = self._names[entry] = namespaced_name(obj)
         if name in self._used_names and self._simulation.policy.preemption:  # Victims are reported by name.
-            self._warn(f"there are several pods {name}: each counts")
+            self._warn(f"multiple pods are named {name}; all of them are counted")
         return name
 
     def _bind(self, pod: CandidatePod, entry: Pod, node: str) -> str:
@@ -116,9 +115,9 @@ class Placer:
     def _record_victim(self, pod: Pod, preemptor: str) -> Victim:
         self._preemptors[pod] = preemptor
         if pod in self._existing:
-            self._warn("there are evictions: Kestrel does not look at PodDisruptionBudgets")
+            self._warn("pods would be preempted, and Kestrel ignores PodDisruptionBudgets")
             for constraint in self._ignored_constraints(self._existing[pod]):
-                self._warn(f"pod {self._names[pod]} is evicted, and its new place is found without {constraint}")
+                self._warn(f"pod {self._names[pod]} is evicted, and rescheduling it ignores {constraint}")
         return Victim(self._names[pod], pod.spec.priority, pod.node.name if pod.node is not None else "")
 
     def _ignored_constraints(self, victim: BoundPod) -> Iterator[str]:
@@ -132,7 +131,7 @@ class Placer:
         for name in sorted(nodes):
             limit = self._simulation.pod_limits.get(name)
             if limit is not None and len(self._cache.bindings.pods_on(name)) > limit:
-                self._warn(f"node {name} gets more pods than the {limit} that it allows: Kestrel does not count pods")
+                self._warn(f"node {name} would exceed its pod limit of {limit}, which Kestrel does not enforce")
 
 
 class NodeEvaluator:
@@ -187,7 +186,7 @@ class NodeEvaluator:
             if required > node.free[index]:
                 amounts = (required, node.free[index], node.capacity[index])
                 requested, free, capacity = (_format_amount(self._model.resources[index], value) for value in amounts)
-                text = f"{requested} asked, {free} free of {capacity}"
+                text = f"{requested} requested, {free} free of {capacity}"
                 shortages.append(text if message == reason else f"{message}: {text}")
         return "; ".join(shortages)
 
@@ -195,51 +194,53 @@ class NodeEvaluator:
 @lru_cache(maxsize=4096)
 def _format_amount(resource: str, amount: int) -> str:
     suffixes = quantity.BINARY_SI if resource in ("memory", PSRAM) else quantity.DECIMAL_SI
-    return quantity.from_nanos(amount * STEPS.get(resource, quantity.NANO), suffixes).text
+    return quantity.from_nanos(amount * NANOS_PER_UNIT.get(resource, quantity.NANO), suffixes).text
 
 
 def skip_reason(pod: JsonObject) -> str:
-    """Why the scheduler does not look for a node for a new pod, or "" (`needs_scheduling`)."""
+    """Return the reason why the scheduler would skip a pod, or "" if it would schedule the pod."""
     if needs_scheduling(pod):
         return ""
     spec = pod["spec"]
     if spec.get("nodeName"):
-        return "spec.nodeName is set: the scheduler is not asked"
+        return "spec.nodeName is set: the pod bypasses the scheduler"
     if spec.get("schedulingGates"):
         return "Scheduling is blocked due to non-empty scheduling gates"
-    return f"left to the scheduler {spec.get('schedulerName', '')!r} (spec.schedulerName)"
+    return f"handled by scheduler {spec.get('schedulerName', '')!r} (spec.schedulerName)"
 
 
 def create_placer(
-    profile: str, state: ClusterState, wanted: Sequence[CandidatePod] = (), translator: Translator | None = None
+    profile: str, state: ClusterState, candidates: Sequence[CandidatePod] = (), translator: Translator | None = None
 ) -> Placer:
     """Create a placer on a new simulation. See `create_simulation` for the arguments and errors."""
-    return Placer(create_simulation(state, profile, wanted, translator))
+    return Placer(create_simulation(state, profile, candidates, translator))
 
 
 def place_all(
     placer: Placer,
-    wanted: Sequence[CandidatePod],
+    candidates: Sequence[CandidatePod],
     *,
     details: bool,
     limit: int = 0,
     progress: Callable[[int], object] = int,
 ) -> list[Placement]:
-    """One after the other, each counting for the next.
+    """Place pods in order, so that each placement affects the following ones.
 
-    limit: with the verdicts of so many nodes at most, of the best; 0: of all.  progress: called with 1 after each.
+    Args:
+        limit: Maximum number of node results per pod, or 0 for all.
+        progress: Called with 1 after each pod.
     """
     placements = []
-    for pod in wanted:
+    for pod in candidates:
         placements.append(limit_results(placer.place(pod, details=details), limit))
         progress(1)
     return list(placer.finalize(placements))
 
 
-def missing_controller_warnings(wanted: Sequence[CandidatePod], profile: str) -> Iterator[str]:
-    """kube32 has no controllers for some kinds, whose pods a preview shows all the same."""
+def missing_controller_warnings(candidates: Sequence[CandidatePod], profile: str) -> Iterator[str]:
+    """Yield a warning for each previewed workload whose kind has no controller in kube32."""
     if not PROFILES[profile].models_boards:
         return
-    owners = {pod.owner: pod.source for pod in wanted if pod.owner.partition("/")[0] in NO_CONTROLLER}
+    owners = {pod.owner: pod.source for pod in candidates if pod.owner.partition("/")[0] in KINDS_WITHOUT_CONTROLLER}
     for source in owners.values():
-        yield f"{source}: kube32 runs no controller for it: on a simulator nothing makes these pods"
+        yield f"{source}: kube32 has no controller for this kind, so the simulator would not create these pods"

@@ -1,7 +1,7 @@
-"""The pods that an object makes, as the controllers of a cluster would, while none of them is there yet.
+"""Build the pods that a controller would create for a new workload.
 
-Their own functions make the pods wherever kube32-sim has the controller; ReplicaSets, StatefulSets and
-ReplicationControllers follow kube-controller-manager.  Names and admission are the business of `workloads`.
+The simulator's controllers are reused if they exist. ReplicaSets, StatefulSets and ReplicationControllers follow
+kube-controller-manager. `workloads` assigns names and runs admission.
 """
 
 from __future__ import annotations
@@ -18,14 +18,13 @@ from kube32_controllers.util.pod_control import pod_from_template, template_hash
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.runtime.controller import object_reference
 
-TEMPLATE_LABEL = HASH_LABEL
-"""What tells the pods of a Deployment's ReplicaSets apart, and ends the names of those."""
+TEMPLATE_LABEL = HASH_LABEL  # its value is also the name suffix of a Deployment's ReplicaSet
 REVISION_LABEL = "controller-revision-hash"
 POD_NAME_LABEL = "statefulset.kubernetes.io/pod-name"
 POD_INDEX_LABEL = "apps.kubernetes.io/pod-index"
 DAEMON_TOLERATIONS = tuple(
-    {"key": f"node.kubernetes.io/{what}", "operator": "Exists", "effect": effect}
-    for what, effect in (
+    {"key": f"node.kubernetes.io/{condition}", "operator": "Exists", "effect": effect}
+    for condition, effect in (
         ("not-ready", "NoExecute"),
         ("unreachable", "NoExecute"),
         ("disk-pressure", "NoSchedule"),
@@ -39,181 +38,186 @@ DAEMON_TOLERATIONS = tuple(
 
 @dataclass(frozen=True, slots=True)
 class PodFactory:
-    """count: of pods.  pod: makes one, 0 the first, without its name.  empty_reason: what a number of 0 comes from.
+    """The recipe for the pods of one workload.
 
-    prefix: of names that are generated.  name: the names where they are not.  alike: all pods are the same but for
-    their names.  volumes_from: as a `CandidatePod`'s.
+    Attributes:
+        build_pod: Builds the unnamed pod with the given index.
+        empty_reason: The explanation to show if `count` is 0.
+        prefix: The prefix of generated names.
+        name: Returns the fixed name for an index. None if names are generated.
+        identical: The pods differ only in their names.
     """
 
     count: int
-    pod: Callable[[int], JsonObject]
+    build_pod: Callable[[int], JsonObject]
     empty_reason: str
     prefix: str = ""
     name: Callable[[int], str] | None = None
-    alike: bool = True
-    volumes_from: Sequence[str] = ()
+    identical: bool = True
+    volume_paths: Sequence[str] = ()
 
 
-def pod_factory(obj: JsonObject, nodes: Sequence[JsonObject], *, upstream: bool = False) -> PodFactory:
-    """What an accepted object of a kind in `objects.WORKLOADS` makes on a cluster of these nodes.
+def create_pod_factory(obj: JsonObject, nodes: Sequence[JsonObject], *, upstream: bool = False) -> PodFactory:
+    """Return the pod factory for a validated workload.
 
-    upstream: where kube-controller-manager does otherwise than kube32 (with DaemonSets), as it does.
+    With `upstream`, DaemonSets and Jobs follow kube-controller-manager instead of kube32.
     """
-    maker = _FACTORIES[obj["kind"]]
-    return (_UPSTREAM_FACTORIES.get(obj["kind"], maker) if upstream else maker)(obj, nodes)
+    builder = _FACTORIES[obj["kind"]]
+    return (_UPSTREAM_FACTORIES.get(obj["kind"], builder) if upstream else builder)(obj, nodes)
 
 
-def _about(obj: JsonObject) -> JsonObject:
+def _reference_to(obj: JsonObject) -> JsonObject:
     return object_reference(obj["apiVersion"], obj["kind"], obj)
 
 
-def _prefix(obj: JsonObject) -> str:
+def _name_prefix(obj: JsonObject) -> str:
     return f"{obj['metadata']['name']}-"
 
 
-def _pod(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+def _single_pod_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     prefix, name = obj["metadata"].get("generateName", ""), obj["metadata"]["name"]
     return PodFactory(1, lambda _: obj, "", prefix, None if prefix else lambda _: name)
 
 
-def _deployment(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    made = _replicated(obj, {TEMPLATE_LABEL: template_hash(obj["spec"]["template"])})
-    return replace(made, count=0, empty_reason="spec.paused is true") if obj["spec"].get("paused") else made
+def _deployment_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+    factory = _replicated_factory(obj, {TEMPLATE_LABEL: template_hash(obj["spec"]["template"])})
+    return replace(factory, count=0, empty_reason="spec.paused is true") if obj["spec"].get("paused") else factory
 
 
-def _replica_set(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    return _replicated(obj, {})
+def _replica_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+    return _replicated_factory(obj, {})
 
 
-def _replicated(obj: JsonObject, labels: dict[str, str]) -> PodFactory:
-    spec, about, prefix = obj["spec"], _about(obj), _prefix(obj)
+def _replicated_factory(obj: JsonObject, labels: dict[str, str]) -> PodFactory:
+    spec, owner, prefix = obj["spec"], _reference_to(obj), _name_prefix(obj)
 
-    def pod(index: int) -> JsonObject:
-        return pod_from_template(spec["template"], about, prefix, labels)
+    def build_pod(index: int) -> JsonObject:
+        return pod_from_template(spec["template"], owner, prefix, labels)
 
-    return PodFactory(spec["replicas"], pod, "spec.replicas is 0", prefix)
+    return PodFactory(spec["replicas"], build_pod, "spec.replicas is 0", prefix)
 
 
-def _stateful_set(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    spec, about, prefix = obj["spec"], _about(obj), _prefix(obj)
+def _stateful_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+    spec, owner, prefix = obj["spec"], _reference_to(obj), _name_prefix(obj)
     start = spec.get("ordinals", {}).get("start", 0)
     revision = f"{prefix}{template_hash(spec['template'])}"
 
-    def pod(index: int) -> JsonObject:
-        return _stateful_pod(obj, about, start + index, revision)
+    def build_pod(index: int) -> JsonObject:
+        return _build_stateful_pod(obj, owner, start + index, revision)
 
     return PodFactory(
         spec["replicas"],
-        pod,
+        build_pod,
         "spec.replicas is 0",
         name=lambda index: f"{prefix}{start + index}",
-        alike=False,
-        volumes_from=_volumes_from(spec),
+        identical=False,
+        volume_paths=_volume_paths(spec),
     )
 
 
-def _stateful_pod(obj: JsonObject, about: JsonObject, ordinal: int, revision: str) -> JsonObject:
-    """A pod with an identity: its name is its hostname, and names the claims that are its own."""
-    name = f"{_prefix(obj)}{ordinal}"
+def _build_stateful_pod(obj: JsonObject, owner: JsonObject, ordinal: int, revision: str) -> JsonObject:
+    """Build a StatefulSet pod with its stable hostname and its own volume claims."""
+    name = f"{_name_prefix(obj)}{ordinal}"
     labels = {REVISION_LABEL: revision, POD_NAME_LABEL: name, POD_INDEX_LABEL: str(ordinal)}
-    pod = pod_from_template(obj["spec"]["template"], about, _prefix(obj), labels)
+    pod = pod_from_template(obj["spec"]["template"], owner, _name_prefix(obj), labels)
     spec = pod["spec"]
     spec["hostname"] = name
     if obj["spec"].get("serviceName"):
         spec["subdomain"] = obj["spec"]["serviceName"]
-    claims = _claims(obj["spec"])
+    claims = _claim_names(obj["spec"])
     if claims:
-        own = [{"name": claim, "persistentVolumeClaim": {"claimName": f"{claim}-{name}"}} for claim in claims]
-        spec["volumes"] = own + [volume for volume in spec.get("volumes") or () if volume["name"] not in claims]
+        from_claims = [{"name": claim, "persistentVolumeClaim": {"claimName": f"{claim}-{name}"}} for claim in claims]
+        spec["volumes"] = from_claims + [volume for volume in spec.get("volumes") or () if volume["name"] not in claims]
     return pod
 
 
-def _claims(spec: JsonObject) -> list[str]:
+def _claim_names(spec: JsonObject) -> list[str]:
     return [claim["metadata"]["name"] for claim in spec.get("volumeClaimTemplates") or ()]
 
 
-def _volumes_from(spec: JsonObject) -> list[str]:
-    """Of the volumes that `_stateful_pod` gives, in their order."""
-    claims, volumes = _claims(spec), spec["template"]["spec"].get("volumes") or ()
-    there = [index for index, volume in enumerate(volumes) if volume["name"] not in claims]
-    own = [f"spec.volumeClaimTemplates[{index}]" for index in range(len(claims))]
-    return own + [f"spec.template.spec.volumes[{index}]" for index in there]
+def _volume_paths(spec: JsonObject) -> list[str]:
+    """Return the StatefulSet field path of each volume of its pods, in order."""
+    claims, volumes = _claim_names(spec), spec["template"]["spec"].get("volumes") or ()
+    indexes = [index for index, volume in enumerate(volumes) if volume["name"] not in claims]
+    from_claims = [f"spec.volumeClaimTemplates[{index}]" for index in range(len(claims))]
+    return from_claims + [f"spec.template.spec.volumes[{index}]" for index in indexes]
 
 
-def _daemon_set(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    about, current = _about(obj), template_hash(obj["spec"]["template"])
-    places = [
+def _daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+    owner, revision = _reference_to(obj), template_hash(obj["spec"]["template"])
+    targets = [
         NodePods(node["metadata"]["name"], get_hostname(node), None, False, (), ())
         for node in eligible_nodes(obj, nodes)
     ]
 
-    def pod(index: int) -> JsonObject:
-        return build_daemon_pod(obj, places[index], current, about)
+    def build_pod(index: int) -> JsonObject:
+        return build_daemon_pod(obj, targets[index], revision, owner)
 
-    return PodFactory(len(places), pod, "the labels of no node match its nodeSelector", _prefix(obj), alike=False)
+    return PodFactory(len(targets), build_pod, "no node matches its nodeSelector", _name_prefix(obj), identical=False)
 
 
-def _upstream_daemon_set(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    """A pod is tied to its node by the node's name, tolerates what the node's condition brings, and is not made for a
-    node with a taint that it does not tolerate."""
+def _upstream_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+    """Follow upstream: pin pods by node name, add default tolerations and skip untolerated nodes."""
     from kube32_sim.kestrel.filters import find_untolerated_taint
     from kube32_sim.scheduler.kestrel import tolerations, translate_node
 
-    about, current = _about(obj), template_hash(obj["spec"]["template"])
+    owner, revision = _reference_to(obj), template_hash(obj["spec"]["template"])
     tolerated = [*(obj["spec"]["template"]["spec"].get("tolerations") or ()), *DAEMON_TOLERATIONS]
-    places = [
+    targets = [
         node["metadata"]["name"]
         for node in eligible_nodes(obj, nodes)
         if find_untolerated_taint(translate_node(node)[0].taints, tuple(tolerations(tolerated))) is None
     ]
 
-    def pod(index: int) -> JsonObject:
-        made = pod_from_template(obj["spec"]["template"], about, _prefix(obj), {REVISION_LABEL: current})
-        spec = made["spec"]
+    def build_pod(index: int) -> JsonObject:
+        pod = pod_from_template(obj["spec"]["template"], owner, _name_prefix(obj), {REVISION_LABEL: revision})
+        spec = pod["spec"]
         spec["tolerations"] = tolerated
-        term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [places[index]]}]}
+        term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [targets[index]]}]}
         node_affinity = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
-        given = spec.get("affinity") or {}
-        if not given.get("nodeAffinity"):  # else it is refused, as it stands in the manifest
-            spec["affinity"] = {**given, "nodeAffinity": node_affinity}
-        return made
+        affinity = spec.get("affinity") or {}
+        if not affinity.get("nodeAffinity"):  # keep the user's own affinity so that validation reports it
+            spec["affinity"] = {**affinity, "nodeAffinity": node_affinity}
+        return pod
 
-    return PodFactory(len(places), pod, "no node matches its nodeSelector and taints", _prefix(obj), alike=False)
-
-
-def _job(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    return _job_of(obj, completions(obj))
+    return PodFactory(
+        len(targets), build_pod, "no node matches its nodeSelector and taints", _name_prefix(obj), identical=False
+    )
 
 
-def _upstream_job(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    """Without completions it is a work queue."""
-    return _job_of(obj, obj["spec"].get("completions", obj["spec"]["parallelism"]))
+def _job_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+    return _build_job_factory(obj, completions(obj))
 
 
-def _job_of(obj: JsonObject, wanted: int) -> PodFactory:
-    spec, about, has_indexes = obj["spec"], _about(obj), is_indexed(obj)
+def _upstream_job_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+    """Follow upstream: a Job without `completions` is a work queue with `parallelism` pods."""
+    return _build_job_factory(obj, obj["spec"].get("completions", obj["spec"]["parallelism"]))
+
+
+def _build_job_factory(obj: JsonObject, completion_count: int) -> PodFactory:
+    spec, owner, has_indexes = obj["spec"], _reference_to(obj), is_indexed(obj)
     annotations = {FAILURE_COUNT_ANNOTATION: "0"} if has_backoff_limit_per_index(obj) else {}
-    number = min(spec["parallelism"], wanted)
+    count = min(spec["parallelism"], completion_count)
     empty_reason = "spec.parallelism or spec.completions is 0"
     if spec.get("suspend"):
-        number, empty_reason = 0, "spec.suspend is true"
+        count, empty_reason = 0, "spec.suspend is true"
 
-    def pod(index: int) -> JsonObject:
-        return build_job_pod(obj, about, index if has_indexes else -1, annotations)
+    def build_pod(index: int) -> JsonObject:
+        return build_job_pod(obj, owner, index if has_indexes else -1, annotations)
 
-    return PodFactory(number, pod, empty_reason, _prefix(obj), alike=not has_indexes)
+    return PodFactory(count, build_pod, empty_reason, _name_prefix(obj), identical=not has_indexes)
 
 
 _UPSTREAM_FACTORIES: Mapping[str, Callable[[JsonObject, Sequence[JsonObject]], PodFactory]] = {
-    "DaemonSet": _upstream_daemon_set,
-    "Job": _upstream_job,
+    "DaemonSet": _upstream_daemon_set_factory,
+    "Job": _upstream_job_factory,
 }
 _FACTORIES: Mapping[str, Callable[[JsonObject, Sequence[JsonObject]], PodFactory]] = {
-    "Pod": _pod,
-    "Deployment": _deployment,
-    "ReplicaSet": _replica_set,
-    "ReplicationController": _replica_set,
-    "StatefulSet": _stateful_set,
-    "DaemonSet": _daemon_set,
-    "Job": _job,
+    "Pod": _single_pod_factory,
+    "Deployment": _deployment_factory,
+    "ReplicaSet": _replica_set_factory,
+    "ReplicationController": _replica_set_factory,
+    "StatefulSet": _stateful_set_factory,
+    "DaemonSet": _daemon_set_factory,
+    "Job": _job_factory,
 }

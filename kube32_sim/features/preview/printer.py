@@ -1,7 +1,6 @@
-"""The answer of a preview as text: a table, a table with every node's verdict, JSON or YAML.
+"""Format placements as a table, a wide table with per-node results, JSON or YAML.
 
-Knows the records of `placements` and nothing of how they were made.  Names and messages come from outside: in tables
-what does not print is escaped, in JSON and YAML whatever is not ASCII.
+Names and messages are untrusted. Tables escape unprintable characters, and JSON and YAML escape all non-ASCII.
 """
 
 from __future__ import annotations
@@ -18,93 +17,97 @@ from kube32_sim.features.preview.placements import NodeResult, Placement
 
 NONE = "<none>"
 PENDING = "<pending>"
-ASSIGNED = "Successfully assigned "
-"""How the message of a placed pod begins where it tells no more than the columns beside it."""
+ASSIGNED_PREFIX = "Successfully assigned "  # such messages only repeat the other columns
 
-MAX_NAMES = 3
-"""How many nodes or pods a message names before it counts the others."""
+MAX_NAMES = 3  # names listed in a message before "and N more"
 
 Row = Sequence[str]
 
 
 def render(placements: Sequence[Placement], profile: str, output: str) -> str:
-    """What the command prints, ending with one newline.
-
-    output: a key of `OUTPUTS`.  `json` and `yaml` are one SchedulingPreview object; tables have a row a pod, in the
-    order given, and no trailing blanks.
-    """
+    """Render placements in the format that `output` selects from `OUTPUTS`, with a trailing newline."""
     return OUTPUTS[output](placements, profile) + "\n"
 
 
-def _table(placements: Sequence[Placement], profile: str) -> str:
-    """A row a pod, with a column of namespaces where there are several."""
+def _format_summary(placements: Sequence[Placement], profile: str) -> str:
+    """Format one row per pod. The namespace column appears only if the pods span several namespaces."""
     rows = [("NAMESPACE", "POD", "NODE", "SCORE", "MESSAGE")]
     for placement in placements:
         pod = placement.pod
-        rows.append((pod.namespace, pod.name, placement.node or NONE, _or_none(placement.score), _note(placement)))
-    several = len({placement.pod.namespace for placement in placements}) > 1
-    return "\n".join(format_table(rows if several else [row[1:] for row in rows]))
+        rows.append(
+            (
+                pod.namespace,
+                pod.name,
+                placement.node or NONE,
+                _format_score(placement.score),
+                _format_message(placement),
+            )
+        )
+    show_namespace = len({placement.pod.namespace for placement in placements}) > 1
+    return "\n".join(format_table(rows if show_namespace else [row[1:] for row in rows]))
 
 
-def _wide(placements: Sequence[Placement], profile: str) -> str:
-    """The table, then a block a pod: every node's verdict and what becomes of the victims."""
-    return "\n\n".join([_table(placements, profile), *filter(None, map(_block, placements))])
+def _format_wide(placements: Sequence[Placement], profile: str) -> str:
+    """Format the table, followed by each pod's node results and victims."""
+    return "\n\n".join([_format_summary(placements, profile), *filter(None, map(_format_details, placements))])
 
 
-def _json(placements: Sequence[Placement], profile: str) -> str:
-    return json.dumps(document(placements, profile), indent=4)
+def _format_json(placements: Sequence[Placement], profile: str) -> str:
+    return json.dumps(build_document(placements, profile), indent=4)
 
 
-def _yaml(placements: Sequence[Placement], profile: str) -> str:
-    return yaml_text(document(placements, profile))
+def _format_yaml(placements: Sequence[Placement], profile: str) -> str:
+    return dump_yaml(build_document(placements, profile))
 
 
-def yaml_text(document: JsonObject) -> str:
-    """Block style, keys in their order; lines are not folded.  Without a newline at the end."""
+def dump_yaml(document: JsonObject) -> str:
+    """Serialize a document as block-style YAML, without sorting keys, folding lines or a trailing newline."""
     import yaml
 
     dumper: Any = type("Dumper", (getattr(yaml, "CSafeDumper", yaml.SafeDumper),), {})
-    dumper.add_representer(str, _yaml_string)
+    dumper.add_representer(str, _represent_string)
     dumper.ignore_aliases = lambda self, data: True
     text = yaml.dump(document, Dumper=dumper, sort_keys=False, default_flow_style=False, width=2**31 - 1)
     return str(text).removesuffix("\n")
 
 
 OUTPUTS: Mapping[str, Callable[[Sequence[Placement], str], str]] = MappingProxyType(
-    {"table": _table, "wide": _wide, "json": _json, "yaml": _yaml}
+    {"table": _format_summary, "wide": _format_wide, "json": _format_json, "yaml": _format_yaml}
 )
-"""The forms of an answer by the name that `-o` gives them."""
+"""Formatters by the value of `-o`."""
 
 
-def _note(placement: Placement) -> str:
-    """Why a pod is on no node, or what is worth knowing about the node it is on; "" where nothing is."""
+def _format_message(placement: Placement) -> str:
+    """Return the MESSAGE column: why the pod has no node, or any ties, evictions and notes."""
     if not placement.node:
         return placement.message
-    notes = [] if placement.message.startswith(ASSIGNED) else [placement.message]
+    notes = [] if placement.message.startswith(ASSIGNED_PREFIX) else [placement.message]
     if placement.tied:
         others = [name for name in placement.tied if name != placement.node]
-        notes.append(f"tied with {_format_names(others)}, first by name")
+        notes.append(f"tied with {abbreviate_names(others)}, first by name")
     if placement.victims:
-        fates = [f"{victim.pod} ({f'to {victim.node}' if victim.node else 'pending'})" for victim in placement.victims]
-        notes.append(f"evicts {len(fates)}: {_format_names(fates)}")
+        victims = [
+            f"{victim.pod} ({f'to {victim.node}' if victim.node else 'pending'})" for victim in placement.victims
+        ]
+        notes.append(f"evicts {len(victims)}: {abbreviate_names(victims)}")
     return "; ".join(filter(None, [*notes, placement.note]))
 
 
-def _format_names(names: Sequence[str]) -> str:
-    """All names, or the first few and a count; the last few are named where the count would only stand for one."""
+def abbreviate_names(names: Sequence[str]) -> str:
+    """Join names, abbreviating a long list with "and N more" if that hides at least two."""
     if len(names) <= MAX_NAMES + 1:
         return ", ".join(names)
     return f"{', '.join(names[:MAX_NAMES])} and {len(names) - MAX_NAMES} more"
 
 
-def _block(placement: Placement) -> str:
-    """A title, the verdicts with the chosen node marked by a star, the victims; "" where there are neither."""
+def _format_details(placement: Placement) -> str:
+    """Format a pod's node results and victims, marking the selected node with `*`. Return "" if it has none."""
     if not placement.node_results and not placement.victims:
         return ""
     pod = placement.pod
     owner = f" ({pod.owner})" if pod.owner else ""
-    fate = "" if placement.node or not placement.note else f" ({placement.note})"
-    lines = [escape_unprintable(f"{pod.namespace}/{pod.name}{owner}: {placement.node or 'no node'}{fate}")]
+    note = "" if placement.node or not placement.note else f" ({placement.note})"
+    lines = [escape_unprintable(f"{pod.namespace}/{pod.name}{owner}: {placement.node or 'no node'}{note}")]
     if placement.node_results:
         marks = [" ", *("*" if result.node == placement.node else " " for result in placement.node_results)]
         lines += [f"{mark} {line}" for mark, line in zip(marks, format_table(_result_rows(placement)), strict=True)]
@@ -118,19 +121,19 @@ def _block(placement: Placement) -> str:
 
 
 def _result_rows(placement: Placement) -> list[Row]:
-    """Headings and a row a node.  Percentages have a column only where some node has them."""
+    """Return the header and one row per node, with a percentage column for each scored resource."""
     resources = list(dict.fromkeys(name for result in placement.node_results for name, _ in result.percentages))
     rows: list[Row] = [("NODE", "SCORE", *(f"{name.upper()}%" for name in resources), "REASON")]
     for result in placement.node_results:
         percentages = dict(result.percentages)
         numbers = [result.score, *map(percentages.get, resources)]
         texts = ["-" if number is None else str(number) for number in numbers]
-        rows.append((result.node, *texts, _reason(result, placement)))
+        rows.append((result.node, *texts, _format_reason(result, placement)))
     return rows
 
 
-def _reason(result: NodeResult, placement: Placement) -> str:
-    """The failing filter and its detail, and what else decided: the name among equals, evictions."""
+def _format_reason(result: NodeResult, placement: Placement) -> str:
+    """Return the REASON column: the failing filter, a tie-break or evictions."""
     reasons = [": ".join(filter(None, (result.reason, result.detail)))]
     chosen = result.node == placement.node
     if result.node in placement.tied:
@@ -142,75 +145,75 @@ def _reason(result: NodeResult, placement: Placement) -> str:
     return "; ".join(filter(None, reasons))
 
 
-def _or_none(score: int | None) -> str:
+def _format_score(score: int | None) -> str:
     return NONE if score is None else str(score)
 
 
-def document(placements: Sequence[Placement], profile: str) -> JsonObject:
-    """The SchedulingPreview object; equal parts of it are the same objects: never change it."""
-    objects = _ResultObjectCache()
+def build_document(placements: Sequence[Placement], profile: str) -> JsonObject:
+    """Build the SchedulingPreview object. Do not modify it, because equal node results share one dict."""
+    cache = _ResultObjectCache()
     return {
         "apiVersion": "sim.kube32.io/v1alpha1",
         "kind": "SchedulingPreview",
         "spec": {"profile": profile},
-        "status": {"placements": [_placement_object(placement, objects) for placement in placements]},
+        "status": {"placements": [_placement_object(placement, cache) for placement in placements]},
     }
 
 
 class _ResultObjectCache(dict[int, JsonObject]):
-    """By the verdict's identity: pods that are alike share most of them."""
+    """Serialized node results by object identity. Identical pods share most of their results."""
 
-    def of(self, result: NodeResult) -> JsonObject:
-        found = self.get(id(result))
-        if found is None:
-            found = self[id(result)] = _result_object(result)
-        return found
+    def serialize(self, result: NodeResult) -> JsonObject:
+        obj = self.get(id(result))
+        if obj is None:
+            obj = self[id(result)] = _result_object(result)
+        return obj
 
 
-def _placement_object(placement: Placement, objects: _ResultObjectCache) -> JsonObject:
-    """What is not known or does not apply is left out, but for node and score: they are null."""
+def _placement_object(placement: Placement, cache: _ResultObjectCache) -> JsonObject:
+    """Serialize a placement. Empty optional fields are omitted, but `node` and `score` become null."""
     pod = placement.pod
-    found: JsonObject = {"pod": pod.name, "namespace": pod.namespace}
+    obj: JsonObject = {"pod": pod.name, "namespace": pod.namespace}
     if pod.owner:
-        found["owner"] = pod.owner
-    found |= {"node": placement.node or None, "score": placement.score, "message": placement.message}
+        obj["owner"] = pod.owner
+    obj |= {"node": placement.node or None, "score": placement.score, "message": placement.message}
     if placement.note:
-        found["note"] = placement.note
+        obj["note"] = placement.note
     if placement.tied:
-        found["tieBreak"] = list(placement.tied)
+        obj["tieBreak"] = list(placement.tied)
     if placement.victims:
-        found["victims"] = [
+        obj["victims"] = [
             {"pod": victim.pod, "priority": victim.priority, "node": victim.node or None}
             | ({} if victim.node else {"phase": "Pending"})
             for victim in placement.victims
         ]
     if placement.node_results:
-        found["nodes"] = list(map(objects.of, placement.node_results))
+        obj["nodes"] = list(map(cache.serialize, placement.node_results))
     if placement.omitted:
-        found["nodesOmitted"] = placement.omitted
-    return found
+        obj["nodesOmitted"] = placement.omitted
+    return obj
 
 
 def _result_object(result: NodeResult) -> JsonObject:
-    found: JsonObject = {
+    obj: JsonObject = {
         "name": result.node,
         "feasible": result.feasible,
         "reason": result.reason,
         "score": result.score,
     }
     if result.feasible:
-        found["percentages"] = dict(result.percentages)
+        obj["percentages"] = dict(result.percentages)
     if result.detail:
-        found["detail"] = result.detail
-    return found
+        obj["detail"] = result.detail
+    return obj
 
 
-# Readers of YAML disagree about what is a number or a boolean: these are strings to ours and not to others.
-_AMBIGUOUS = re.compile(r"[-+]?[.0-9][-+.:\w]*|[yYnN]")
+# PyYAML treats these as strings, but other parsers may read them as numbers or booleans.
+_AMBIGUOUS_SCALAR = re.compile(r"[-+]?[.0-9][-+.:\w]*|[yYnN]")
 
 
-def _yaml_string(dumper: Any, text: str) -> Any:
-    """A scalar that every reader takes for a string; halves of surrogate pairs, which YAML cannot hold, are spelt."""
-    whole = text.encode(errors="backslashreplace").decode()
-    style = "'" if _AMBIGUOUS.fullmatch(whole) else None
-    return dumper.represent_scalar("tag:yaml.org,2002:str", whole, style=style)
+def _represent_string(dumper: Any, text: str) -> Any:
+    """Represent a string, quoting ambiguous values and escaping lone surrogates, which YAML cannot encode."""
+    escaped = text.encode(errors="backslashreplace").decode()
+    style = "'" if _AMBIGUOUS_SCALAR.fullmatch(escaped) else None
+    return dumper.represent_scalar("tag:yaml.org,2002:str", escaped, style=style)

@@ -29,22 +29,18 @@ from kube32_sim.scheduler.translation.affinity import namespaced_name
 from kube32_sim.scheduler.translation.resources import RESOURCES, pod_limit
 from kube32_sim.scheduler.translation.unsupported import Problem
 
-_VOLUME = re.compile(r"spec\.volumes\[(\d+)\]")
+_VOLUME_PATTERN = re.compile(r"spec\.volumes\[(\d+)\]")
 
 
 @dataclass(frozen=True, slots=True)
 class TranslatedPod:
-    """A pod and what Kestrel makes of it.
-
-    source: how messages call what it comes from.  template: where in that the pod is described, "" where it is the pod.
-    volumes_from: where in that its volumes are, where they are not all in the template.
-    """
+    """A pod and its Kestrel translation. The other fields locate the pod in its manifest for messages."""
 
     source: str
     obj: JsonObject
-    read: Translation
-    template: str = ""
-    volumes_from: Sequence[str] = ()
+    translation: Translation
+    template_path: str = ""
+    volume_paths: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,17 +57,19 @@ class PreviewProfile:
 
 
 def create_simulation(
-    state: ClusterState, profile: str, wanted: Sequence[CandidatePod], translator: Translator | None = None
+    state: ClusterState, profile: str, candidates: Sequence[CandidatePod], translator: Translator | None = None
 ) -> SchedulingSimulation:
-    """Load a state for placing the `wanted` pods. Pass `translator` to reuse translations between similar states.
+    """Load a state for placing the `candidates` pods. Pass `translator` to reuse translations between similar states.
 
     Raises:
         PreviewError: The plugin set does not support a node or pod. The message has one line per problem.
     """
-    return PROFILES[profile].load(state, wanted, translator or Translator())
+    return PROFILES[profile].load(state, candidates, translator or Translator())
 
 
-def _load_kube32(state: ClusterState, wanted: Sequence[CandidatePod], translator: Translator) -> SchedulingSimulation:
+def _load_kube32(
+    state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator
+) -> SchedulingSimulation:
     state, framework = release_pods(state, state.replaced), Framework(kube32.PLUGINS)
     cache = framework.cache
     for node in state.nodes:
@@ -88,25 +86,31 @@ def _load_kube32(state: ClusterState, wanted: Sequence[CandidatePod], translator
     return SchedulingSimulation(framework, KubeletAdmission.from_state(state), warnings, list_existing)
 
 
-def _load_kestrel(state: ClusterState, wanted: Sequence[CandidatePod], translator: Translator) -> SchedulingSimulation:
+def _load_kestrel(
+    state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator
+) -> SchedulingSimulation:
     if not translator.releases_pods:
         state = release_pods(state, [*state.pods, *state.replaced])
-    read = [translator.node(node) for node in state.nodes]
-    new = [_translate_candidate(pod, translator) for pod in wanted]
-    there = (_with_priority(pod, state) for pod in sorted(filter(_is_bound, state.pods), key=binding_order))
-    bound = [TranslatedPod(_title(pod), pod, translator.pod(pod)) for pod in there]
+    translated_nodes = [translator.node(node) for node in state.nodes]
+    new = [_translate_candidate(pod, translator) for pod in candidates]
+    bound_objects = (_with_priority(pod, state) for pod in sorted(filter(_is_bound, state.pods), key=binding_order))
+    bound = [TranslatedPod(_describe_bound_pod(pod), pod, translator.pod(pod)) for pod in bound_objects]
     users = _topology_users(new, bound)
-    lines = [f"node {node.name}: {problem}" for node, problems in read for problem in problems]
-    lines += [_line(pod, problem, "; remove it") for pod in new for problem in validate_new_pod(pod.obj, pod.read)]
-    kinds = {pod.read.spec.labels: pod.obj for pod in new}.values()
-    lines += [_line(pod, problem) for pod in bound for problem in _validate_bound_pod(pod, kinds)]
+    lines = [f"node {node.name}: {problem}" for node, problems in translated_nodes for problem in problems]
+    lines += [
+        _format_problem(pod, problem, "; remove it")
+        for pod in new
+        for problem in validate_new_pod(pod.obj, pod.translation)
+    ]
+    distinct_pods = {pod.translation.spec.labels: pod.obj for pod in new}.values()
+    lines += [_format_problem(pod, problem) for pod in bound for problem in _validate_bound_pod(pod, distinct_pods)]
     lines += _validate_topology(state.nodes, users)
     if lines:
         raise PreviewError("\n".join(dict.fromkeys(lines)))
-    nodes = {node.name: node for node, _ in read}
+    nodes = {node.name: node for node, _ in translated_nodes}
     warnings = [
-        *_warnings_about_nodes(state.nodes, nodes.values(), NODE in users),
-        *_warnings_about_pods(new, bound, nodes),
+        *_node_warnings(state.nodes, nodes.values(), NODE in users),
+        *_pod_warnings(new, bound, nodes),
         *pending_pod_warnings([namespaced_name(pod) for pod in state.pods if needs_scheduling(pod)]),
     ]
     framework = Framework(kestrel.PLUGINS)
@@ -128,16 +132,16 @@ DEFAULT_PROFILE = kube32.PLUGINS.name
 def _translate_candidate(pod: CandidatePod, translator: Translator) -> TranslatedPod:
     template = "spec.template" if pod.owner else ""
     return TranslatedPod(
-        pod.source or f"pod {namespaced_name(pod.obj)}", pod.obj, translator.pod(pod.obj), template, pod.volumes_from
+        pod.source or f"pod {namespaced_name(pod.obj)}", pod.obj, translator.pod(pod.obj), template, pod.volume_paths
     )
 
 
 def _with_priority(pod: JsonObject, state: ClusterState) -> JsonObject:
-    """A pod of a file may leave to its class what a server would have written down."""
+    """Resolve `priorityClassName` for a pod without `spec.priority`, as may occur in a file."""
     spec = pod["spec"]
     if spec.get("priority") is not None or not spec.get("priorityClassName"):
         return pod
-    values = {one["metadata"]["name"]: one.get("value", 0) for one in state.priority_classes}
+    values = {obj["metadata"]["name"]: obj.get("value", 0) for obj in state.priority_classes}
     value = values.get(spec["priorityClassName"])
     return pod if value is None else {**pod, "spec": {**spec, "priority": value}}
 
@@ -146,152 +150,142 @@ def _is_bound(pod: JsonObject) -> bool:
     return bool(pod["spec"].get("nodeName")) and not is_finished(pod)
 
 
-def _title(pod: JsonObject) -> str:
+def _describe_bound_pod(pod: JsonObject) -> str:
     return f"pod {namespaced_name(pod)} on node {pod['spec']['nodeName']}"
 
 
-def _line(pod: TranslatedPod, problem: Problem, advice: str = "") -> str:
-    where = _field(pod, problem.field)
-    return f"{pod.source}: {where}: {problem.why}{advice if problem.beyond else ''}"
+def _format_problem(pod: TranslatedPod, problem: Problem, advice: str = "") -> str:
+    field = _manifest_path(pod, problem.field)
+    return f"{pod.source}: {field}: {problem.reason}{advice if problem.unsupported else ''}"
 
 
-def _field(pod: TranslatedPod, field: str) -> str:
-    """The path that a user finds in what the pod comes from."""
-    volume = _VOLUME.match(field)
-    if volume and int(volume[1]) < len(pod.volumes_from):
-        origin = pod.volumes_from[int(volume[1])]
+def _manifest_path(pod: TranslatedPod, field: str) -> str:
+    """Map a field path in a pod to the path in the manifest that produced the pod."""
+    volume = _VOLUME_PATTERN.match(field)
+    if volume and int(volume[1]) < len(pod.volume_paths):
+        origin = pod.volume_paths[int(volume[1])]
         return origin if "volumeClaimTemplates" in origin else origin + field[volume.end() :]
-    return f"{pod.template}.{field}" if pod.template else field
+    return f"{pod.template_path}.{field}" if pod.template_path else field
 
 
-def _without(nodes: Iterable[JsonObject], label: str) -> list[str]:
+def _nodes_without_label(nodes: Iterable[JsonObject], label: str) -> list[str]:
     return [node["metadata"]["name"] for node in nodes if label not in (node["metadata"].get("labels") or {})]
 
 
-# problems
-
-
 def _validate_bound_pod(pod: TranslatedPod, new: Collection[JsonObject]) -> Iterator[Problem]:
-    """What matters while it stays.  An anti-affinity term that Kestrel cannot say does where it is about a new pod."""
-    yield from pod.read.accounting_problems
-    for term in pod.read.unsupported_terms:
-        if any(term.may_select(one) for one in new):
+    """Yield a bound pod's accounting problems, and its unsupported terms that may select a new pod."""
+    yield from pod.translation.accounting_problems
+    for term in pod.translation.unsupported_terms:
+        if any(term.may_select(obj) for obj in new):
             yield from term.problems
 
 
 def _topology_users(new: Iterable[TranslatedPod], bound: Iterable[TranslatedPod]) -> dict[str, str]:
-    """For each topology some pod that has terms about it which count from the start."""
+    """Map each topology that affects the placement to one pod whose affinity terms use it."""
     users: dict[str, str] = {}
     for pod in new:
-        for term in pod.read.terms:
+        for term in pod.translation.terms:
             users.setdefault(term.topology, pod.source)
     for pod in bound:
-        if any(term.topology == NODE for term in pod.read.spec.anti_terms):
+        if any(term.topology == NODE for term in pod.translation.spec.anti_terms):
             users.setdefault(NODE, pod.source)
     return users
 
 
 def _validate_topology(nodes: Sequence[JsonObject], users: Mapping[str, str]) -> Iterator[str]:
-    """Kestrel's domains are each node by itself, and zones: every node is in one."""
-    outside = _without(nodes, ZONE_LABEL)
-    if ZONE in users and outside:
-        yield f"no label {ZONE_LABEL} on node {format_names(outside)}: {users[ZONE]} has affinity terms about zones"
+    """Check Kestrel's assumptions for the topologies in use: every node has a zone and a unique hostname."""
+    zoneless = _nodes_without_label(nodes, ZONE_LABEL)
+    if ZONE in users and zoneless:
+        yield f"no label {ZONE_LABEL} on node {format_names(zoneless)}: {users[ZONE]} has zone affinity terms"
     if NODE in users:
-        for label, names in _by_hostname(nodes).items():
+        for label, names in _group_by_hostname(nodes).items():
             if len(names) > 1:
-                where = f"on nodes {format_names(names)}"
-                yield f"one {HOSTNAME_LABEL}={label} {where}: {users[NODE]} has affinity terms about nodes"
+                location = f"on nodes {format_names(names)}"
+                yield f"duplicate label {HOSTNAME_LABEL}={label} {location}: {users[NODE]} has hostname affinity terms"
 
 
-def _by_hostname(nodes: Iterable[JsonObject]) -> dict[str, list[str]]:
-    found: dict[str, list[str]] = {}
+def _group_by_hostname(nodes: Iterable[JsonObject]) -> dict[str, list[str]]:
+    groups: dict[str, list[str]] = {}
     for node in nodes:
         name = node["metadata"]["name"]
-        found.setdefault((node["metadata"].get("labels") or {}).get(HOSTNAME_LABEL, name), []).append(name)
-    return found
-
-
-# pods that are there
+        groups.setdefault((node["metadata"].get("labels") or {}).get(HOSTNAME_LABEL, name), []).append(name)
+    return groups
 
 
 def _assume_existing(
     cache: SchedulerCache, bound: Iterable[TranslatedPod], objects: Sequence[JsonObject]
 ) -> Iterator[BoundPod]:
-    outside = dict.fromkeys(_without(objects, ZONE_LABEL))
+    zoneless = dict.fromkeys(_nodes_without_label(objects, ZONE_LABEL))
     for pod in bound:
         node = cache.table.nodes.get(pod.obj["spec"]["nodeName"])
         if node is None:
             continue
-        ignored_constraints = [*pod.read.placement_problems, *pod.read.notes]
-        if outside and any(term.topology == ZONE for term in pod.read.terms):
+        ignored_constraints = [*pod.translation.placement_problems, *pod.translation.notes]
+        if zoneless and any(term.topology == ZONE for term in pod.translation.terms):
             ignored_constraints.append(
-                Problem("spec.affinity", f"has terms about zones, and node {format_names(outside)} is in none")
+                Problem("spec.affinity", f"has zone terms, but node {format_names(zoneless)} has no zone")
             )
-        entry = cache.new_pod(effective_spec(pod.read.spec, node))
+        entry = cache.new_pod(effective_spec(pod.translation.spec, node))
         cache.assume(entry, node.name)
-        yield BoundPod(pod.obj, node.name, entry, tuple(ignored_constraints), pod.read.unsupported_terms)
+        yield BoundPod(pod.obj, node.name, entry, tuple(ignored_constraints), pod.translation.unsupported_terms)
 
 
-# warnings
-
-
-def kube32_warnings(nodes: Sequence[JsonObject], waiting: Sequence[str]) -> Iterator[str]:
-    """waiting: the pods that have no node."""
+def kube32_warnings(nodes: Sequence[JsonObject], pending: Sequence[str]) -> Iterator[str]:
+    """Yield warnings about pending pods and about using the kube32 profile without boards."""
     if nodes and not any(map(reports_free_resources, nodes)):
-        yield "no node is a board: cpu, taints and affinity do not count in this profile; they do in --profile kestrel"
-    yield from pending_pod_warnings(waiting)
+        yield "no node is a board: this profile ignores cpu, taints and affinity; use --profile kestrel instead"
+    yield from pending_pod_warnings(pending)
 
 
 def pending_pod_warnings(names: Collection[str]) -> Iterator[str]:
-    """names: of pods of the cluster that have no node."""
+    """Yield a warning that the preview ignores these pending pods, if there are any."""
     if names:
-        yield f"{format_names(names)}: without a node, and left out, but may take a place first"
+        yield f"pending pods are ignored but may be scheduled first: {format_names(names)}"
 
 
-def _warnings_about_nodes(objects: Sequence[JsonObject], nodes: Collection[Node], hostnames: bool) -> Iterator[str]:
-    for taint, names in _by_soft_taint(objects).items():
-        yield f"taint {taint} of node {format_names(names)} does not count: Kestrel has no preferences"
-    for place, resource in enumerate(RESOURCES):
-        empty = [node.name for node in nodes if node.free[place] <= 0]
+def _node_warnings(objects: Sequence[JsonObject], nodes: Collection[Node], uses_hostnames: bool) -> Iterator[str]:
+    for taint, names in _group_by_soft_taint(objects).items():
+        yield f"taint {taint} of node {format_names(names)} is ignored: Kestrel does not support soft taints"
+    for index, resource in enumerate(RESOURCES):
+        empty = [node.name for node in nodes if node.free[index] <= 0]
         if empty:
             yield (
                 f"no allocatable {resource} on node {format_names(empty)}: "
-                f"only pods that ask for none can be placed there"
+                f"only pods that do not request it can be placed there"
             )
-    absent = [node["metadata"]["name"] for node in objects if not _may_be_ready(node)]
-    if absent:
+    not_ready = [node["metadata"]["name"] for node in objects if not _is_ready_or_tainted(node)]
+    if not_ready:
         yield (
-            f"node {format_names(absent)} is not Ready: "
-            f"Kestrel looks at taints only, and places pods there all the same"
+            f"node {format_names(not_ready)} is not Ready: Kestrel checks only taints and may still place pods there"
         )
-    unnamed = _without(objects, HOSTNAME_LABEL)
-    if hostnames and unnamed:
-        yield f"no label {HOSTNAME_LABEL} on node {format_names(unnamed)}: its name stands for it in affinity terms"
+    unlabeled = _nodes_without_label(objects, HOSTNAME_LABEL)
+    if uses_hostnames and unlabeled:
+        yield f"no label {HOSTNAME_LABEL} on node {format_names(unlabeled)}: affinity terms use the node name instead"
 
 
-def _may_be_ready(node: JsonObject) -> bool:
-    """Or has a taint that says what it is; a file of nodes need not tell conditions."""
+def _is_ready_or_tainted(node: JsonObject) -> bool:
+    """Return whether a node is Ready, has no Ready condition, or has a taint that reflects its condition."""
     conditions = (node.get("status") or {}).get("conditions") or ()
-    ready = [one.get("status") for one in conditions if one.get("type") == "Ready"]
+    ready = [condition.get("status") for condition in conditions if condition.get("type") == "Ready"]
     taints = (node.get("spec") or {}).get("taints") or ()
     return ready in ([], ["True"]) or any(taint.get("key", "").startswith("node.kubernetes.io/") for taint in taints)
 
 
-def _by_soft_taint(nodes: Iterable[JsonObject]) -> dict[str, list[str]]:
-    found: dict[str, list[str]] = {}
+def _group_by_soft_taint(nodes: Iterable[JsonObject]) -> dict[str, list[str]]:
+    groups: dict[str, list[str]] = {}
     for node in nodes:
         for key, value, effect in soft_taints(node):
             text = f"{key}={value}:{effect}" if value else f"{key}:{effect}"
-            found.setdefault(text, []).append(node["metadata"]["name"])
-    return found
+            groups.setdefault(text, []).append(node["metadata"]["name"])
+    return groups
 
 
-def _warnings_about_pods(
+def _pod_warnings(
     new: Iterable[TranslatedPod], bound: Iterable[TranslatedPod], nodes: Collection[str]
 ) -> Iterator[str]:
     for pod in new:
-        for note in pod.read.notes:
+        for note in pod.translation.notes:
             yield f"{pod.source}: {note}"
     for pod in bound:
         if pod.obj["spec"]["nodeName"] not in nodes:
-            yield f"{pod.source}: there is no such node, and the pod does not count"
+            yield f"{pod.source}: the node does not exist, so the pod is ignored"

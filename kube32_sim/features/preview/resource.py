@@ -1,7 +1,7 @@
-"""`POST /apis/sim.kube32.io/v1alpha1/schedulingpreviews`: where pods would go, as the server sees it now.
+"""Serve SchedulingPreview requests from the server's current state.
 
-By the profile of the server's scheduler, if that is `kube32`, its own picture is asked, so the answer is what a create
-would come to.  It is made without a turn for anybody else, and is bounded for that.
+If the request and the scheduler both use the kube32 profile, the preview runs on the live scheduler cache and matches
+what a create would do. A preview never yields to the event loop, so its size is limited.
 """
 
 from __future__ import annotations
@@ -38,29 +38,25 @@ from kube32_sim.features.preview.placer import (
     missing_controller_warnings,
     place_all,
 )
-from kube32_sim.features.preview.printer import document
+from kube32_sim.features.preview.printer import build_document
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES
 from kube32_sim.features.preview.workloads import expand_manifests
 from kube32_sim.storage.gc_pause import pause_gc
 
 KIND = "SchedulingPreview"
-MAX_PODS = 5_000
-"""Of one request: those of a StatefulSet take half a millisecond each, in which nobody else has a turn."""
-MAX_CACHED_OBJECTS = 20_000
-"""Nodes and pods of which it is remembered what Kestrel makes of them, while previews follow each other."""
-CACHE_TTL = 60.0
-"""Seconds, of the time outside, until that is forgotten after the last one."""
-MAX_CAUSES = 50
-"""Told of one request."""
+MAX_PODS = 5_000  # per request; each StatefulSet pod blocks the event loop for about 0.5 ms
+MAX_CACHED_OBJECTS = 20_000  # Kestrel translations are not cached for more nodes and pods than this
+CACHE_TTL = 60.0  # real seconds that translations stay cached after the last preview
+MAX_CAUSES = 50  # field errors per response
 
-_PLACE = re.compile(r"(spec\.(?:pods|objects)\[\d+\])((?:, items\[\d+\])*)")
-_NAMED = r"(?:metadata|spec|status|apiVersion|kind|items|value)\b[\w.\[\]/()-]*"
-_FIELD = re.compile(rf"({_NAMED})(?:: (?=.)| (?=not set|must))")
+_LOCATION_PATTERN = re.compile(r"(spec\.(?:pods|objects)\[\d+\])((?:, items\[\d+\])*)")
+_FIELD_PATH = r"(?:metadata|spec|status|apiVersion|kind|items|value)\b[\w.\[\]/()-]*"
+_FIELD_PATTERN = re.compile(rf"({_FIELD_PATH})(?:: (?=.)| (?=not set|must))")
 
 
 @dataclass(frozen=True, slots=True)
-class _Request:
-    """What is asked, checked as far as it can be by itself."""
+class _PreviewRequest:
+    """A parsed SchedulingPreview spec."""
 
     profile: str
     limit: int
@@ -68,101 +64,106 @@ class _Request:
 
 
 class PreviewResource:
-    """Answers what is posted.
-
-    scheduler: None where it is switched off.  Then, and where it goes by other rules than the preview, the picture is
-    made of what is stored.
-    """
+    """The handler for SchedulingPreview requests. `scheduler` is None if the scheduler is disabled."""
 
     def __init__(self, registry: Registry, scheduler: Scheduler | None) -> None:
         self._registry = registry
         self._scheduler = scheduler
         self._translations: TranslationCache | None = None
-        self._real = RealClock()
+        self._real_clock = RealClock()
         self._cancel_expiry: Callable[[], object] = lambda: None
 
-    def answer(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
-        """The object with its status, apiVersion and kind.  Raises ApiError 403 and 422."""
+    def preview(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
+        """Compute a preview and return the object with its status. Raise ApiError (403 or 422) on failure."""
         for plural in ("nodes", "pods"):
-            authorize_read(self._registry.authorizer, asked, Attributes("list", "", "v1", plural), "a preview")
+            authorize_read(self._registry.authorizer, request, Attributes("list", "", "v1", plural), "a preview")
         metadata, spec = obj.setdefault("metadata", {}), obj.get("spec") or {}
-        ensure_namespace_matches(asked, metadata)
+        ensure_namespace_matches(request, metadata)
         name = metadata.get("name", "")
-        request = _read(name, spec)
+        preview_request = _parse_request(name, spec)
         try:
             with pause_gc():
-                status = self._status(request)
+                status = self._compute_status(preview_request)
         except PreviewError as error:
-            raise errors.invalid(GROUP, KIND, name, list(_causes(error, request))[:MAX_CAUSES]) from None
-        named = {key: metadata[key] for key in ("name", "labels", "annotations") if metadata.get(key)}
-        found = document((), request.profile)
-        return {**found, "metadata": named, "spec": {**spec, "profile": request.profile}, "status": status}
+            raise errors.invalid(
+                GROUP, KIND, name, list(_to_field_errors(error, preview_request))[:MAX_CAUSES]
+            ) from None
+        echoed = {key: metadata[key] for key in ("name", "labels", "annotations") if metadata.get(key)}
+        envelope = build_document((), preview_request.profile)
+        return {**envelope, "metadata": echoed, "spec": {**spec, "profile": preview_request.profile}, "status": status}
 
-    def _status(self, request: _Request) -> JsonObject:
+    def _compute_status(self, request: _PreviewRequest) -> JsonObject:
         store, scheduler = self._registry.store, self._scheduler
         if not PROFILES[request.profile].models_boards:
             translations = self._refresh_translations()
-            wanted, state = self._candidates(request, build_state(store, translations.nodes, translations.pods))
-            return _build_status(create_placer(request.profile, state, wanted, translations), wanted, state, request)
+            candidates, state = self._expand_manifests(
+                request, build_state(store, translations.nodes, translations.pods)
+            )
+            return _build_status(
+                create_placer(request.profile, state, candidates, translations), candidates, state, request
+            )
         if scheduler is None or scheduler.framework.plugins.name != request.profile:
-            wanted, state = self._candidates(request, read_full_state(store))
-            return _build_status(create_placer(request.profile, state, wanted), wanted, state, request)
-        wanted, state = self._candidates(request, read_related_state(store, request.manifests))
+            candidates, state = self._expand_manifests(request, read_full_state(store))
+            return _build_status(create_placer(request.profile, state, candidates), candidates, state, request)
+        candidates, state = self._expand_manifests(request, read_related_state(store, request.manifests))
         with simulate_live(scheduler.framework, store, state) as simulation:
-            return _build_status(Placer(simulation), wanted, state, request)
+            return _build_status(Placer(simulation), candidates, state, request)
 
-    def _candidates(self, request: _Request, state: ClusterState) -> tuple[list[CandidatePod], ClusterState]:
-        maximum = min(MAX_PODS, MAX_NODE_RESULTS // max(1, len(state.nodes)))
+    def _expand_manifests(
+        self, request: _PreviewRequest, state: ClusterState
+    ) -> tuple[list[CandidatePod], ClusterState]:
+        max_pods = min(MAX_PODS, MAX_NODE_RESULTS // max(1, len(state.nodes)))
         upstream = not PROFILES[request.profile].models_boards
-        return expand_manifests(request.manifests, state, upstream=upstream, most=maximum)
+        return expand_manifests(request.manifests, state, upstream=upstream, max_pods=max_pods)
 
     def _refresh_translations(self) -> TranslationCache:
-        """What there is, in Kestrel's terms; kept for a while, unless it is much."""
+        """Return up-to-date Kestrel translations, and cache them for `CACHE_TTL` unless they are too large."""
         translations = self._translations or TranslationCache(self._registry.store)
         translations.refresh()
-        self._forget()
+        self._drop_translations()
         if translations.size <= MAX_CACHED_OBJECTS:
             self._translations = translations
-            self._cancel_expiry = self._real.call_at(self._real.now() + CACHE_TTL, self._forget)
+            self._cancel_expiry = self._real_clock.call_at(self._real_clock.now() + CACHE_TTL, self._drop_translations)
         return translations
 
-    def _forget(self) -> None:
+    def _drop_translations(self) -> None:
         self._translations = None
         self._cancel_expiry()
 
 
-def _build_status(placer: Placer, wanted: Sequence[CandidatePod], state: ClusterState, request: _Request) -> JsonObject:
-    placements = place_all(placer, wanted, details=True, limit=request.limit)
-    status: JsonObject = document(placements, placer.profile)["status"]
-    warnings = dict.fromkeys((*state.warnings, *missing_controller_warnings(wanted, placer.profile), *placer.warnings))
+def _build_status(
+    placer: Placer, candidates: Sequence[CandidatePod], state: ClusterState, request: _PreviewRequest
+) -> JsonObject:
+    placements = place_all(placer, candidates, details=True, limit=request.limit)
+    status: JsonObject = build_document(placements, placer.profile)["status"]
+    warnings = dict.fromkeys(
+        (*state.warnings, *missing_controller_warnings(candidates, placer.profile), *placer.warnings)
+    )
     return {**status, "warnings": list(warnings)} if warnings else status
 
 
-# reading
-
-
-def _read(name: str, spec: JsonObject) -> _Request:
-    """Raises ApiError 422 with a cause for everything that is wrong with the request itself."""
+def _parse_request(name: str, spec: JsonObject) -> _PreviewRequest:
+    """Parse and validate a spec. Raise ApiError (422) with one cause per invalid field."""
     profile, limit = spec.get("profile") or DEFAULT_PROFILE, spec.get("limit") or 0
-    failures = []
+    field_errors = []
     if profile not in PROFILES:
-        failures.append(errors.not_supported("spec.profile", profile, sorted(PROFILES)))
+        field_errors.append(errors.not_supported("spec.profile", profile, sorted(PROFILES)))
     if limit < 0:
-        failures.append(errors.invalid_value("spec.limit", limit, "must be greater than or equal to 0"))
+        field_errors.append(errors.invalid_value("spec.limit", limit, "must be greater than or equal to 0"))
     pods, objects = spec.get("pods") or [], spec.get("objects") or []
     if not pods and not objects:
-        failures.append(errors.required("spec.pods", "pods to place, or manifests in spec.objects"))
+        field_errors.append(errors.required("spec.pods", "must specify spec.pods or spec.objects"))
     for index, pod in enumerate(pods):
-        failures += _validate_pod(pod, f"spec.pods[{index}]")
-    if failures:
-        raise errors.invalid(GROUP, KIND, name, failures[:MAX_CAUSES])
+        field_errors += _validate_pod(pod, f"spec.pods[{index}]")
+    if field_errors:
+        raise errors.invalid(GROUP, KIND, name, field_errors[:MAX_CAUSES])
     values = [({**pod, "apiVersion": "v1", "kind": "Pod"}, f"spec.pods[{index}]") for index, pod in enumerate(pods)]
     values += [(obj, f"spec.objects[{index}]") for index, obj in enumerate(objects)]
     try:
-        return _Request(profile, limit, parse_manifests(values))
+        return _PreviewRequest(profile, limit, parse_manifests(values))
     except ManifestError as error:
-        found = list(_causes(error, _Request(profile, limit, ())))
-        raise errors.invalid(GROUP, KIND, name, found[:MAX_CAUSES]) from None
+        causes = list(_to_field_errors(error, _PreviewRequest(profile, limit, ())))
+        raise errors.invalid(GROUP, KIND, name, causes[:MAX_CAUSES]) from None
 
 
 def _validate_pod(pod: JsonObject, field: str) -> Iterator[FieldError]:
@@ -174,25 +175,22 @@ def _validate_pod(pod: JsonObject, field: str) -> Iterator[FieldError]:
         yield errors.required(f"{field}.metadata.name", "name or generateName is required")
 
 
-# what is wrong, by field
+def _to_field_errors(error: PreviewError | ManifestError, request: _PreviewRequest) -> Iterator[FieldError]:
+    """Convert each line of an error to a field error.
 
-
-def _causes(error: PreviewError | ManifestError, request: _Request) -> Iterator[FieldError]:
-    """A line of a preview's error begins with what it is about: the title of a manifest, or its source alone.
-
-    Else it is about the cluster, which a profile may not be able to express.
+    A line that starts with a manifest's location is attributed to that manifest. Other lines concern the cluster.
     """
     titles = {manifest.source: manifest.title for manifest in request.manifests}
-    elsewhere = "spec" if PROFILES[request.profile].models_boards else "spec.profile"
+    default_field = "spec" if PROFILES[request.profile].models_boards else "spec.profile"
     for line in str(error).split("\n"):
-        place = _PLACE.match(line)
-        if place is None:
-            yield FieldError("FieldValueInvalid", elsewhere, line)
+        location = _LOCATION_PATTERN.match(line)
+        if location is None:
+            yield FieldError("FieldValueInvalid", default_field, line)
             continue
-        title = titles.get(place[0], "")
-        told = line.removeprefix(title if title and line.startswith(title) else place[0]).removeprefix(": ")
-        field = place[1] + place[2].replace(", ", ".")
-        found = _FIELD.match(told)
-        if found is not None:
-            field, told = f"{field}.{found[1]}", told[found.end() :]
-        yield FieldError("FieldValueInvalid", field, told)
+        title = titles.get(location[0], "")
+        detail = line.removeprefix(title if title and line.startswith(title) else location[0]).removeprefix(": ")
+        field = location[1] + location[2].replace(", ", ".")
+        match = _FIELD_PATTERN.match(detail)
+        if match is not None:
+            field, detail = f"{field}.{match[1]}", detail[match.end() :]
+        yield FieldError("FieldValueInvalid", field, detail)

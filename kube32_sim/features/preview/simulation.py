@@ -117,24 +117,21 @@ class SchedulingSimulation:
 
 
 def count_shortages(simulation: SchedulingSimulation, obj: JsonObject) -> dict[str, int]:
-    """On how many nodes that would do otherwise a pod finds too little, by the resource; a node may lack several."""
-    request, found = simulation.request(obj), Counter[str]()
+    """Count, per resource, the otherwise eligible nodes that have too little of it for a pod."""
+    request, shortages = simulation.request(obj), Counter[str]()
     for node in simulation.table.nodes.values():
         if not static_reason(simulation.policy, request, node):
-            short = {place for place, minimum, _ in request.checks if minimum > node.free[place]}
-            found.update(simulation.resources[place] for place in short)
-    return dict(found.most_common())
+            insufficient = {index for index, minimum, _ in request.checks if minimum > node.free[index]}
+            shortages.update(simulation.resources[index] for index in insufficient)
+    return dict(shortages.most_common())
 
 
 def resource_totals(simulation: SchedulingSimulation, names: Collection[str] | None = None) -> tuple[Amounts, Amounts]:
-    """(what nodes have, what is free of it) of each fitted resource; names: of these nodes only.
-
-    What a node has is what scores are percentages of.  Nodes that take no pods do not count.
-    """
+    """Return the total capacity and free amount of each resource on schedulable nodes, or those in `names`."""
     nodes = [
         node for node in simulation.table.nodes.values() if not node.barred and (names is None or node.name in names)
     ]
-    places = range(len(simulation.resources))
-    capacity = tuple(sum(node.capacity[place] for node in nodes) for place in places)
-    free = tuple(sum(max(0, node.free[place]) for node in nodes) for place in places)
+    indexes = range(len(simulation.resources))
+    capacity = tuple(sum(node.capacity[index] for node in nodes) for index in indexes)
+    free = tuple(sum(max(0, node.free[index]) for node in nodes) for index in indexes)
     return capacity, free

@@ -1,4 +1,4 @@
-"""Where a preview starts: the nodes and pods of a running cluster, or of a file."""
+"""Load the initial state of a preview from a running cluster or a file."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ LIMIT_RANGES = Resource("", "v1", "limitranges")
 
 
 async def read_cluster(access: Access) -> ClusterState:
-    """What a server has now.  Nodes and pods are read as of one moment; nothing is written."""
+    """Read the state from an API server, listing nodes and pods at the same resourceVersion."""
     from kube32_sim.client.http import HttpClient
 
     async with HttpClient(access) as client:
@@ -42,64 +42,64 @@ async def read_cluster(access: Access) -> ClusterState:
         pods.items,
         priority_classes=classes[0],
         limit_ranges=ranges[0],
-        namespaces=None if namespaces[1] else [one["metadata"]["name"] for one in namespaces[0]],
+        namespaces=None if namespaces[1] else [namespace["metadata"]["name"] for namespace in namespaces[0]],
         warnings=[warning for _, warning in (classes, ranges) if warning],
     )
 
 
 async def _read_if_allowed(client: HttpClient, resource: Resource) -> tuple[list[JsonObject], str]:
-    """(objects, warning): who may read nodes and pods may not be allowed to read these."""
+    """List an optional resource. Return its objects and a warning, which is "" unless the request failed."""
     try:
         return (await client.list(resource)).items, ""
     except ApiError as error:
-        return [], f"{resource.plural} cannot be read and do not count: {error.message}"
+        return [], f"{resource.plural} cannot be read and are ignored: {error.message}"
 
 
 def read_file(path: str) -> ClusterState:
-    """Nodes, and the pods they have already, of a file such as `kubectl get nodes,pods -A -o yaml` writes.
+    """Read the state from a file such as the output of `kubectl get nodes,pods -A -o yaml`.
 
     Raises ManifestError or PreviewError with one line per problem. Unknown fields produce warnings.
     """
     from kube32_sim.client.manifests import read_manifests
 
-    found = _Objects()
+    collector = _StateCollector()
     for manifest in read_manifests([path]):
         try:
-            found.add(manifest)
+            collector.add(manifest)
         except PreviewError as error:
-            found.problems.append(str(error))
-    if found.problems:
-        raise PreviewError("\n".join(found.problems))
-    if not found.of["Node"]:
-        raise PreviewError(f"{path}: there is no Node in it")
+            collector.problems.append(str(error))
+    if collector.problems:
+        raise PreviewError("\n".join(collector.problems))
+    if not collector.by_kind["Node"]:
+        raise PreviewError(f"{path}: the file contains no Node")
     return ClusterState(
-        found.of["Node"],
-        found.of["Pod"],
-        priority_classes=found.of["PriorityClass"],
-        limit_ranges=found.of["LimitRange"],
-        warnings=found.warnings,
+        collector.by_kind["Node"],
+        collector.by_kind["Pod"],
+        priority_classes=collector.by_kind["PriorityClass"],
+        limit_ranges=collector.by_kind["LimitRange"],
+        warnings=collector.warnings,
     )
 
 
-class _Objects:
-    """The objects of a file, by kind, each as a server would hold it."""
+class _StateCollector:
+    """The decoded and defaulted objects of a state file, grouped by kind."""
 
     def __init__(self) -> None:
-        self.of: dict[str, list[JsonObject]] = {"Node": [], "Pod": [], "PriorityClass": [], "LimitRange": []}
+        self.by_kind: dict[str, list[JsonObject]] = {"Node": [], "Pod": [], "PriorityClass": [], "LimitRange": []}
         self.warnings: list[str] = []
         self.problems: list[str] = []
         self._seen: dict[tuple[str, str, str], str] = {}
 
     def add(self, manifest: Manifest) -> None:
-        from kube32_sim.features.preview.objects import as_stored, resource_type_for
+        from kube32_sim.features.preview.objects import decode_existing, resource_type_for
 
         resource_type = resource_type_for(manifest)
-        if resource_type is None or manifest.kind not in self.of:
-            raise PreviewError(f"{manifest.title}: --nodes takes objects of the kinds {', '.join(self.of)} only")
-        obj, warnings = as_stored(manifest, resource_type)
+        if resource_type is None or manifest.kind not in self.by_kind:
+            raise PreviewError(f"{manifest.title}: --nodes accepts only these kinds: {', '.join(self.by_kind)}")
+        obj, warnings = decode_existing(manifest, resource_type)
         self.warnings += warnings
         key = (manifest.kind, manifest.namespace if resource_type.namespaced else "", manifest.name)
         if key in self._seen:
-            raise PreviewError(f"{manifest.title}: the same object as in {self._seen[key]}")
+            raise PreviewError(f"{manifest.title}: duplicate of the object in {self._seen[key]}")
         self._seen[key] = manifest.source
-        self.of[manifest.kind].append(obj)
+        self.by_kind[manifest.kind].append(obj)

@@ -1,11 +1,7 @@
-"""The pods that manifests come to, in the order in which a cluster would make them.
+"""Expand manifests into named, admitted pods in the order in which a cluster would create them.
 
-`objects` reads the objects, `pod_templates` makes their pods, `admission` changes them; here they get their names, and
-what the cluster already runs of the same objects is set aside.
-
-A preview answers for all pods of an object, also where the cluster has it already: its pods that are there are left
-out of the state, as if they were replaced.  That is where a rollout ends; on its way old and new pods are there at the
-same time, and a preview that kept both would miss room that there will be.
+If a workload already exists, its current pods are removed from the state and all of its pods are placed again. The
+preview therefore shows the end of a rollout, not the period in which old and new pods overlap.
 """
 
 from __future__ import annotations
@@ -41,22 +37,18 @@ from kube32_sim.features.preview.objects import (
     resource_type_for,
 )
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
-from kube32_sim.features.preview.pod_templates import TEMPLATE_LABEL, PodFactory, pod_factory
+from kube32_sim.features.preview.pod_templates import TEMPLATE_LABEL, PodFactory, create_pod_factory
 
-THERE = "is on a node already, and counts as replaced: it is placed anew"
-MAX_PODS = 50_000
-"""Of one preview: `replicas: 2000000000` is to be an error and not an endless wait."""
+_POD_REPLACED_WARNING = "is already bound to a node; the preview replaces it"
+MAX_PODS = 50_000  # makes a huge replica count fail instead of hang
 
-_NO_CRON_JOB = (
-    "makes Jobs in its own time, and they make pods, which do not count; preview its spec.jobTemplate as a Job"
-)
-_KINDS = ", ".join(resource_type.kind for resource_type in WORKLOADS)
-_Key = tuple[str, str, str, str]
-"""Group, kind, namespace and name of an object."""
+_CRON_JOB_WARNING = "CronJobs are skipped; preview its spec.jobTemplate as a Job"
+_WORKLOAD_KINDS = ", ".join(resource_type.kind for resource_type in WORKLOADS)
+_ObjectKey = tuple[str, str, str, str]  # group, kind, namespace, name
 
 
 class _Workload(NamedTuple):
-    """An accepted object that makes pods."""
+    """A validated Pod or workload object."""
 
     manifest: Manifest
     resource_type: ResourceType
@@ -67,8 +59,8 @@ class _Workload(NamedTuple):
         return str(self.obj["metadata"]["namespace"])
 
     @property
-    def key(self) -> _Key | None:
-        """None where the name is generated: such an object is a new one every time."""
+    def key(self) -> _ObjectKey | None:
+        """The object's identity, or None if its name is generated, which always makes it a new object."""
         metadata = self.obj["metadata"]
         return (
             None
@@ -82,75 +74,77 @@ class _Workload(NamedTuple):
 
 
 def expand_manifests(
-    manifests: Sequence[Manifest], state: ClusterState, *, upstream: bool = False, most: int = MAX_PODS
+    manifests: Sequence[Manifest], state: ClusterState, *, upstream: bool = False, max_pods: int = MAX_PODS
 ) -> tuple[list[CandidatePod], ClusterState]:
-    """The pods of Pods, Deployments, ReplicaSets, StatefulSets, DaemonSets, Jobs and ReplicationControllers.
+    """Expand Pod and workload manifests into candidate pods.
 
-    With them the state that they are placed on: it has the manifests' Nodes, PriorityClasses and LimitRanges, which
-    count for all pods wherever they stand, lacks the pods that are replaced, and warns of that and more.  Other kinds
-    are passed over.  Names that a cluster would generate end in a number.  Pods of an object share what is the same in
-    them: never change it.  upstream: as Kubernetes' controllers make them, where those are not like kube32's.
-    most: more pods than that are an error.
+    Generated names end in a sequence number. Do not modify the pods, because replicas share data.
 
-    Raises PreviewError with a line for everything that is wrong, and where no pods come out.
+    Args:
+        upstream: Follow kube-controller-manager in the cases in which kube32 differs.
+
+    Returns:
+        The pods and the state to place them on. The state includes warnings and the manifests' Nodes, PriorityClasses
+            and LimitRanges, and excludes replaced pods. Other kinds are ignored.
+
+    Raises:
+        PreviewError: A manifest is invalid, or the result has no pods or more than `max_pods`.
     """
-    state, workloads, passed_over = _accepted(manifests, with_system_classes(state))
-    state, replaced = _without_own_pods(state, workloads)
-    factories = [pod_factory(workload.obj, state.nodes, upstream=upstream) for workload in workloads]
-    _check_number(workloads, factories, most)
-    none = [
-        f"{workload.manifest.title}: makes no pods: {made.empty_reason}"
-        for workload, made in zip(workloads, factories, strict=True)
-        if not made.count
+    state, workloads, skipped = _collect_manifests(manifests, with_system_classes(state))
+    state, replaced = _remove_replaced_pods(state, workloads)
+    factories = [create_pod_factory(workload.obj, state.nodes, upstream=upstream) for workload in workloads]
+    _check_pod_count(workloads, factories, max_pods)
+    empty = [
+        f"{workload.manifest.title}: creates no pods: {factory.empty_reason}"
+        for workload, factory in zip(workloads, factories, strict=True)
+        if not factory.count
     ]
     pods = _build_pods(workloads, factories, state)
     if not pods:
-        why = [*passed_over, *none] or [f"no pods to place: pods are made by {_KINDS}"]
-        raise PreviewError("\n".join(why))
-    read = [f"{manifest.source}: {text}" for manifest in manifests for text in manifest.warnings]
-    missing = _missing_namespaces(manifests, workloads, state)
-    order = _uncertain_order(pods)
-    return pods, replace(state, warnings=[*state.warnings, *read, *passed_over, *replaced, *none, *missing, *order])
+        reasons = [*skipped, *empty] or [f"no pods to place: the manifests must contain one of {_WORKLOAD_KINDS}"]
+        raise PreviewError("\n".join(reasons))
+    parse_warnings = [f"{manifest.source}: {text}" for manifest in manifests for text in manifest.warnings]
+    missing = _namespace_warnings(manifests, workloads, state)
+    order = _order_warnings(pods)
+    return pods, replace(
+        state, warnings=[*state.warnings, *parse_warnings, *skipped, *replaced, *empty, *missing, *order]
+    )
 
 
-def _uncertain_order(pods: Iterable[CandidatePod]) -> Iterator[str]:
-    """Controllers do not wait for each other."""
+def _order_warnings(pods: Iterable[CandidatePod]) -> Iterator[str]:
+    """Warn if several controllers create the pods, because they run in no fixed order."""
     kinds = list(dict.fromkeys(pod.owner.partition("/")[0] for pod in pods if pod.owner))
     if len(kinds) > 1:
-        yield f"which controller makes its pods first is not certain; here: {', '.join(kinds)}"
+        yield f"controllers may create pods in any order; this preview assumes: {', '.join(kinds)}"
 
 
-def _missing_namespaces(
+def _namespace_warnings(
     manifests: Iterable[Manifest], workloads: Iterable[_Workload], state: ClusterState
 ) -> Iterator[str]:
-    """Nothing can be created in them."""
+    """Warn about workload namespaces that are in neither the cluster nor the manifests."""
     if state.namespaces is None:
         return
-    there = {*state.namespaces, *(manifest.name for manifest in manifests if manifest.kind == "Namespace")}
+    existing = {*state.namespaces, *(manifest.name for manifest in manifests if manifest.kind == "Namespace")}
     for name in dict.fromkeys(workload.namespace for workload in workloads):
-        if name not in there:
+        if name not in existing:
             yield f'namespaces "{name}" not found: create it before these manifests'
 
 
 @dataclass(slots=True)
 class _ManifestCollector:
-    """The manifests that have been accepted so far.
-
-    state: with their nodes, classes and ranges.  workloads: those that make pods.  seen: where each named one of them
-    stands.  skipped: why some that could have made pods do not count.
-    """
+    """Validates manifests, collecting workloads and adding other relevant objects to `state`."""
 
     state: ClusterState
     workloads: list[_Workload] = field(default_factory=list)
     skipped: list[str] = field(default_factory=list)
-    seen: dict[_Key, str] = field(default_factory=dict)
+    seen: dict[_ObjectKey, str] = field(default_factory=dict)
 
-    def take(self, manifest: Manifest, cluster: StateLookup) -> None:
+    def add_manifest(self, manifest: Manifest, cluster: StateLookup) -> None:
         resource_type = resource_type_for(manifest)
         if resource_type is None:
             return
         if resource_type is CRON_JOB:
-            self.skipped.append(f"{manifest.title}: {_NO_CRON_JOB}")
+            self.skipped.append(f"{manifest.title}: {_CRON_JOB_WARNING}")
             return
         obj = accept_manifest(manifest, resource_type, cluster)
         if resource_type is NODE:
@@ -160,60 +154,59 @@ class _ManifestCollector:
         elif resource_type is LIMIT_RANGE:
             self.state = with_limit_range(self.state, obj)
         else:
-            self._add(_Workload(manifest, resource_type, obj))
+            self._add_workload(_Workload(manifest, resource_type, obj))
 
-    def _add(self, workload: _Workload) -> None:
+    def _add_workload(self, workload: _Workload) -> None:
         key, manifest = workload.key, workload.manifest
         if key is not None:
             if key in self.seen:
-                raise PreviewError(f"{manifest.title}: the same object as in {self.seen[key]}")
+                raise PreviewError(f"{manifest.title}: duplicate of the object in {self.seen[key]}")
             self.seen[key] = manifest.source
         self.workloads.append(workload)
 
 
-def _accepted(
+def _collect_manifests(
     manifests: Iterable[Manifest], state: ClusterState
 ) -> tuple[ClusterState, list[_Workload], Sequence[str]]:
-    """(the state with what counts from now on, the objects that make pods, what is passed over)."""
-    accepting, problems = _ManifestCollector(state), list[str]()
+    """Validate manifests, and return the updated state, the workloads and warnings about skipped ones."""
+    collector, problems = _ManifestCollector(state), list[str]()
     cluster = StateLookup(state)
     for manifest in manifests:
         try:
-            accepting.take(manifest, cluster)
+            collector.add_manifest(manifest, cluster)
         except PreviewError as error:
             problems.append(str(error))
     if problems:
         raise PreviewError("\n".join(problems))
-    return accepting.state, accepting.workloads, accepting.skipped
+    return collector.state, collector.workloads, collector.skipped
 
 
-# what is there already
-
-
-def _without_own_pods(state: ClusterState, workloads: Iterable[_Workload]) -> tuple[ClusterState, list[str]]:
-    """The state without the pods that the objects have in it, and what to say about that."""
-    by_key: dict[_Key, list[JsonObject]] = defaultdict(list)
+def _remove_replaced_pods(state: ClusterState, workloads: Iterable[_Workload]) -> tuple[ClusterState, list[str]]:
+    """Remove the workloads' existing pods from the state. Return the new state and warnings."""
+    by_key: dict[_ObjectKey, list[JsonObject]] = defaultdict(list)
     for pod in state.pods:
-        for key in _keys(pod):
+        for key in _workload_keys(pod):
             by_key[key].append(pod)
-    gone: set[int] = set()
-    told = []
+    replaced_ids: set[int] = set()
+    warnings = []
     for workload in workloads:
-        if workload.key is None or workload.obj["spec"].get("paused"):  # a rollout that is held changes nothing
+        if workload.key is None or workload.obj["spec"].get("paused"):  # a paused rollout replaces no pods
             continue
-        own = by_key.get(workload.key, [])
-        gone.update(map(id, own))
-        placed = sum(bool(pod["spec"].get("nodeName")) and not is_finished(pod) for pod in own)
+        owned = by_key.get(workload.key, [])
+        replaced_ids.update(map(id, owned))
+        placed = sum(bool(pod["spec"].get("nodeName")) and not is_finished(pod) for pod in owned)
         if placed:
-            pods = "1 pod, which counts" if placed == 1 else f"{placed} pods, which count"
-            text = f"is in the cluster already, with {pods} as replaced; all its pods are placed anew"
-            told.append(f"{workload.manifest.title}: {text if workload.resource_type is not POD else THERE}")
-    left = [pod for pod in state.pods if id(pod) not in gone]
-    return replace(state, pods=left, replaced=[pod for pod in state.pods if id(pod) in gone]), told
+            pods = "1 pod" if placed == 1 else f"{placed} pods"
+            text = f"already exists with {pods}; the preview replaces all of its pods"
+            warnings.append(
+                f"{workload.manifest.title}: {text if workload.resource_type is not POD else _POD_REPLACED_WARNING}"
+            )
+    remaining = [pod for pod in state.pods if id(pod) not in replaced_ids]
+    return replace(state, pods=remaining, replaced=[pod for pod in state.pods if id(pod) in replaced_ids]), warnings
 
 
-def _keys(pod: JsonObject) -> Iterator[_Key]:
-    """The objects that a pod may be part of: itself, its owner, and the Deployment of a ReplicaSet that owns it."""
+def _workload_keys(pod: JsonObject) -> Iterator[_ObjectKey]:
+    """Yield the keys of a pod, its controller, and the Deployment behind an owning ReplicaSet."""
     metadata = pod["metadata"]
     namespace, owner = metadata["namespace"], get_controller_ref(pod)
     yield "", "Pod", namespace, metadata["name"]
@@ -227,54 +220,51 @@ def _keys(pod: JsonObject) -> Iterator[_Key]:
         yield group, "Deployment", namespace, name.removesuffix(suffix)
 
 
-# making the pods
-
-
-def _check_number(workloads: Sequence[_Workload], factories: Sequence[PodFactory], maximum: int) -> None:
-    total = sum(made.count for made in factories)
-    if total > maximum:
+def _check_pod_count(workloads: Sequence[_Workload], factories: Sequence[PodFactory], max_pods: int) -> None:
+    total = sum(factory.count for factory in factories)
+    if total > max_pods:
         largest = max(range(len(factories)), key=lambda index: factories[index].count)
         number, title = factories[largest].count, workloads[largest].manifest.title
-        raise PreviewError(f"{title}: makes {number} of {total} pods; a preview places {maximum} at most")
+        raise PreviewError(f"{title}: creates {number} of {total} pods; the limit for a preview is {max_pods}")
 
 
 class _NameAllocator:
-    """The names of pods, each given once."""
+    """An allocator of pod names that are unique within a namespace."""
 
     def __init__(self, pods: Iterable[JsonObject]) -> None:
         self._taken = {(pod["metadata"]["namespace"], pod["metadata"]["name"]) for pod in pods}
         self._numbers: dict[tuple[str, str], count[int]] = defaultdict(count)
 
-    def take(self, namespace: str, name: str) -> bool:
-        """Whether the name was free."""
+    def reserve(self, namespace: str, name: str) -> bool:
+        """Reserve a name, and return whether it was available."""
         free = (namespace, name) not in self._taken
         self._taken.add((namespace, name))
         return free
 
     def generate(self, namespace: str, prefix: str) -> str:
         names = (f"{prefix}{number}" for number in self._numbers[namespace, prefix])
-        return next(name for name in names if self.take(namespace, name))
+        return next(name for name in names if self.reserve(namespace, name))
 
 
 def _build_pods(
     workloads: Sequence[_Workload], factories: Sequence[PodFactory], state: ClusterState
 ) -> list[CandidatePod]:
-    """All pods.  Names that are not generated are taken first: the others have a choice."""
+    """Build the pods of all workloads, reserving fixed names before generating any."""
     names, cluster = _NameAllocator(state.pods), StateLookup(state)
     pods, problems = list[CandidatePod](), list[str]()
-    for workload, made in zip(workloads, factories, strict=True):
-        fixed = [made.name(index) for index in range(made.count)] if made.name is not None else []
-        clashes = [name for name in fixed if not names.take(workload.namespace, name)]
-        problems += [f'{workload.manifest.title}: pods "{name}" already exists' for name in clashes]
-    # Pods by themselves are bound before any controller looks; then each kind's loop makes all of its pods.
-    turns = list(dict.fromkeys([POD, *(workload.resource_type for workload in workloads)]))
-    for workload, made in sorted(
-        zip(workloads, factories, strict=True), key=lambda pair: turns.index(pair[0].resource_type)
+    for workload, factory in zip(workloads, factories, strict=True):
+        fixed = [factory.name(index) for index in range(factory.count)] if factory.name is not None else []
+        conflicts = [name for name in fixed if not names.reserve(workload.namespace, name)]
+        problems += [f'{workload.manifest.title}: pods "{name}" already exists' for name in conflicts]
+    # Standalone pods are bound before any controller runs. Then each controller creates all of its pods.
+    kind_order = list(dict.fromkeys([POD, *(workload.resource_type for workload in workloads)]))
+    for workload, factory in sorted(
+        zip(workloads, factories, strict=True), key=lambda pair: kind_order.index(pair[0].resource_type)
     ):
         title = workload.manifest.title
         try:
-            objects = _pods_of(workload, made, names, cluster)
-            pods += [CandidatePod(pod, workload.owner, title, made.volumes_from) for pod in objects]
+            objects = _build_workload_pods(workload, factory, names, cluster)
+            pods += [CandidatePod(pod, workload.owner, title, factory.volume_paths) for pod in objects]
         except PreviewError as error:
             problems.append(str(error))
     if problems:
@@ -282,17 +272,17 @@ def _build_pods(
     return pods
 
 
-def _pods_of(
-    workload: _Workload, made: PodFactory, names: _NameAllocator, cluster: StateLookup
+def _build_workload_pods(
+    workload: _Workload, factory: PodFactory, names: _NameAllocator, cluster: StateLookup
 ) -> Iterator[JsonObject]:
-    """Pods as they are when the scheduler sees them; where all are alike only the first one is looked at."""
+    """Yield a workload's named and admitted pods. Identical replicas go through admission only once."""
     first: JsonObject | None = None
-    for index in range(made.count):
-        name = made.name(index) if made.name is not None else names.generate(workload.namespace, made.prefix)
-        if first is not None and made.alike:
+    for index in range(factory.count):
+        name = factory.name(index) if factory.name is not None else names.generate(workload.namespace, factory.prefix)
+        if first is not None and factory.identical:
             yield {**first, "metadata": {**first["metadata"], "name": name}}
             continue
-        pod = first = made.pod(index)
+        pod = first = factory.build_pod(index)
         pod["metadata"]["name"] = name
         admit(pod, cluster, workload.manifest.title)
         yield pod

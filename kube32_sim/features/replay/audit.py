@@ -1,4 +1,7 @@
-"""Requests as entries of an audit log: https://kubernetes.io/docs/reference/config-api/apiserver-audit.v1/."""
+"""Convert write requests to and from Kubernetes audit events.
+
+See https://kubernetes.io/docs/reference/config-api/apiserver-audit.v1/.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ API_VERSION = "audit.k8s.io/v1"
 CONTENT_TYPE_ANNOTATION, REVISION_ANNOTATION, CREATED_NAME_ANNOTATION = (
     f"sim.kube32.io/{name}" for name in ("content-type", "revision", "name")
 )
-"""Annotations of ours: how a patch is meant, the store's revision after the write, the name that a new object got."""
+"""Annotations for the `AuditEntry` fields that an audit event lacks."""
 WRITE_VERBS = frozenset(("create", "update", "patch", "delete", "deletecollection"))
 _PATCH_CONTENT_TYPES = {
     "json": "application/json-patch+json",
@@ -30,16 +33,18 @@ _BUILTIN_PREFIXES = ("/api/", "/apis/apps/", "/apis/batch/", "/apis/policy/", "/
 
 
 class InvalidAuditEntryError(ValueError):
-    """What cannot be read as an entry; the message names the field."""
+    """An audit event is malformed. The message names the invalid field."""
 
 
 @dataclass(frozen=True, slots=True)
 class AuditEntry:
-    """A write that was answered.
+    """A completed write request.
 
-    time: when it came, seconds since 1970 on the cluster's clock.  uri: path and query.  body: None where there was
-    none.  content_type: of the body.  code: of the answer.  created_name: the name that was generated for a new object.
-    revision: the store's newest afterwards; 0 where that is not known.
+    Attributes:
+        time: Unix time on the cluster's clock.
+        uri: The request path and query.
+        created_name: The name of the created object, which may have been generated.
+        revision: The store's revision after the request, or 0 if unknown.
     """
 
     time: float
@@ -65,7 +70,7 @@ class AuditEntry:
 
     @property
     def succeeded(self) -> bool:
-        """Whether it changed something, or would have but for a dry run."""
+        """Whether the server accepted the request, which may have been a dry run."""
         return self.code < 400
 
 
@@ -73,9 +78,9 @@ METHODS = {"create": "POST", "update": "PUT", "patch": "PATCH", "delete": "DELET
 
 
 def to_json(entry: AuditEntry) -> JsonObject:
-    """As an Event of audit.k8s.io/v1."""
-    info, when = entry.info, rfc3339_micro(entry.time)
-    ours = {
+    """Convert an entry to an `audit.k8s.io/v1` Event."""
+    info, timestamp = entry.info, rfc3339_micro(entry.time)
+    annotations = {
         CONTENT_TYPE_ANNOTATION: entry.content_type,
         REVISION_ANNOTATION: str(entry.revision or ""),
         CREATED_NAME_ANNOTATION: entry.created_name,
@@ -100,9 +105,9 @@ def to_json(entry: AuditEntry) -> JsonObject:
         "userAgent": entry.agent,
         "objectRef": {key: value for key, value in reference.items() if value},
         "responseStatus": {"metadata": {}, "code": entry.code},
-        "requestReceivedTimestamp": when,
-        "stageTimestamp": when,
-        "annotations": {key: value for key, value in ours.items() if value},
+        "requestReceivedTimestamp": timestamp,
+        "stageTimestamp": timestamp,
+        "annotations": {key: value for key, value in annotations.items() if value},
     }
     if entry.body is not None:
         event["requestObject"] = entry.body
@@ -110,21 +115,21 @@ def to_json(entry: AuditEntry) -> JsonObject:
 
 
 def from_json(event: Mapping[str, Any]) -> AuditEntry | None:
-    """The entry of an audit event; None for what is no finished write.  Raises InvalidAuditEntryError."""
+    """Parse an audit event, or return None if it is not a completed write. Raises InvalidAuditEntryError."""
     verb, uri = _get_str(event, "verb"), _get_str(event, "requestURI")
     if event.get("stage") != "ResponseComplete" or verb not in WRITE_VERBS:
         return None
     if not uri.startswith("/"):
-        raise InvalidAuditEntryError(f"requestURI: {uri!r} is no path")
-    when = _get_str(event, "requestReceivedTimestamp") or _get_str(event, "stageTimestamp")
+        raise InvalidAuditEntryError(f"requestURI: {uri!r} is not an absolute path")
+    timestamp = _get_str(event, "requestReceivedTimestamp") or _get_str(event, "stageTimestamp")
     try:
-        time = parse_time(when)
+        time = parse_time(timestamp)
     except ValueError:
-        raise InvalidAuditEntryError(f"requestReceivedTimestamp: {when!r} is no time as RFC 3339 has it") from None
-    notes, status = _get_object(event, "annotations"), _get_object(event, "responseStatus")
+        raise InvalidAuditEntryError(f"requestReceivedTimestamp: {timestamp!r} is not a valid RFC 3339 time") from None
+    annotations, status = _get_object(event, "annotations"), _get_object(event, "responseStatus")
     body = event.get("requestObject")
     code = status.get("code", 200)
-    revision = str(notes.get(REVISION_ANNOTATION) or "0")
+    revision = str(annotations.get(REVISION_ANNOTATION) or "0")
     return AuditEntry(
         time,
         verb,
@@ -132,9 +137,9 @@ def from_json(event: Mapping[str, Any]) -> AuditEntry | None:
         user=dict(_get_object(event, "user")),
         agent=_get_str(event, "userAgent"),
         body=body,
-        content_type=str(notes.get(CONTENT_TYPE_ANNOTATION) or _guess_content_type(verb, uri, body)),
+        content_type=str(annotations.get(CONTENT_TYPE_ANNOTATION) or _guess_content_type(verb, uri, body)),
         code=code if isinstance(code, int) else 200,
-        created_name=str(notes.get(CREATED_NAME_ANNOTATION) or _created_name(event)),
+        created_name=str(annotations.get(CREATED_NAME_ANNOTATION) or _created_name(event)),
         revision=int(revision) if revision.isdecimal() else 0,
         uid=_get_str(event, "auditID"),
     )
@@ -143,28 +148,28 @@ def from_json(event: Mapping[str, Any]) -> AuditEntry | None:
 def _get_str(event: Mapping[str, Any], name: str) -> str:
     value = event.get(name, "")
     if not isinstance(value, str):
-        raise InvalidAuditEntryError(f"{name}: {value!r} is no text")
+        raise InvalidAuditEntryError(f"{name}: {value!r} is not a string")
     return value
 
 
 def _get_object(event: Mapping[str, Any], name: str) -> Mapping[str, Any]:
     value = event.get(name) or {}
     if not isinstance(value, dict):
-        raise InvalidAuditEntryError(f"{name}: {value!r} is no object")
+        raise InvalidAuditEntryError(f"{name}: {value!r} is not an object")
     return value
 
 
 def _created_name(event: Mapping[str, Any]) -> str:
-    """The name of a new object, where the level of the log is RequestResponse."""
+    """Return the name of the created object. It is logged only at the RequestResponse audit level."""
     metadata = _get_object(_get_object(event, "responseObject"), "metadata")
     return str(metadata.get("name") or "") if event.get("verb") == "create" else ""
 
 
 def _guess_content_type(verb: str, uri: str, body: Any) -> str:
-    """A real server's log does not say how a patch is meant.  What it is most probably:
+    """Infer a request's content type, which a real audit log omits.
 
-    a list is a JSON patch; with a field manager and an identity it is a configuration that was applied; anything else
-    is what kubectl sends, which custom resources take as a merge patch.
+    A list is a JSON patch. A typed object that is forced or comes from kubectl is a server-side apply. Other patches
+    are taken to be strategic merge patches, or merge patches for custom resources.
     """
     if verb != "patch":
         return negotiation.JSON

@@ -1,7 +1,7 @@
-"""Records what outside clients write, and where pods go, for those who ask: `POST …/recordings`.
+"""Buffer client writes and pod placements for the `recordings` API.
 
-A recording begins with the first POST under a name, which tells as of which revision its state is to be read, and goes
-on as long as somebody asks for what comes next.  While nobody records nothing is kept.
+The first POST with a name starts a recording and returns the revision of its initial state. The recording continues
+while the client polls. Nothing is buffered unless a recording is active.
 """
 
 from __future__ import annotations
@@ -26,10 +26,8 @@ from kube32_sim.storage.objects import Event
 if TYPE_CHECKING:
     from kube32_sim.apiserver.registry.interfaces import WriteRequest
 
-IDLE_TIMEOUT = 60.0
-"""Seconds of real time after which who does not ask any more records no more."""
-MAX_BYTES = 64 << 20
-"""Of what is kept for readers who are behind; beyond it the oldest is lost, and they are told."""
+IDLE_TIMEOUT = 60.0  # real seconds without a poll before a recording expires
+MAX_BYTES = 64 << 20  # above this size, the oldest lines are dropped and reported as lost
 PAGE_SIZE, PAGE_BYTES = 1000, 4 << 20
 MAX_RECORDINGS = 8
 PODS = ("", "pods")
@@ -41,18 +39,18 @@ class _Line(NamedTuple):
 
 
 class _Cursor:
-    """One recording.  after: the number up to which it was read; asked: when it last asked."""
+    """The number of the last line that a recording has read, and the time of its last poll."""
 
     __slots__ = ("after", "polled_at")
 
-    def __init__(self, after: int, asked: float) -> None:
-        self.after, self.polled_at = after, asked
+    def __init__(self, after: int, polled_at: float) -> None:
+        self.after, self.polled_at = after, polled_at
 
 
 class RecordingBuffer:
-    """on: whether somebody records, which is looked at with every write.
+    """A bounded log that all active recordings read from.
 
-    options: those of the server that decide where pods go, as `serve` has them.
+    `enabled` is true while a recording is active. `options` returns the server options that affect placement.
     """
 
     def __init__(
@@ -60,94 +58,90 @@ class RecordingBuffer:
     ) -> None:
         self.enabled = False
         self._store, self._clock, self._authorizer, self._options = store, clock, authorizer, options
-        self._real = RealClock()
+        self._real_clock = RealClock()
         self._readers: dict[str, _Cursor] = {}
         self._lines: deque[_Line] = deque()
-        self._bytes = self._last = self._start_revision = 0
+        self._bytes = self._last_number = self._start_revision = 0
         self._placements: PlacementTracker | None = None
         self._unsubscribe: Callable[[], None] = lambda: None
         self._cancel_timer: Callable[[], object] = lambda: None
 
-    # what happens
-
     def record(self, entry: AuditEntry) -> None:
-        """A request of somebody outside was answered."""
-        self._add({**to_json(entry)})
+        """Append a completed client request."""
+        self._append({**to_json(entry)})
 
     def _on_event(self, event: Event) -> None:
-        if self._placements is None or event.revision <= self._start_revision:  # it was kept later than it was done
+        if self._placements is None or event.revision <= self._start_revision:  # written before the start
             return
-        gone = event.type == "DELETED"
-        step = self._placements.changed(event.stored.object(), event.time, gone=gone)
+        deleted = event.type == "DELETED"
+        step = self._placements.observe(event.stored.object(), event.time, deleted=deleted)
         if step is not None:
-            self._add({"apiVersion": API_VERSION, "kind": "PlacementStep", "spec": step.to_json()})
+            self._append({"apiVersion": API_VERSION, "kind": "PlacementStep", "spec": step.to_json()})
 
-    def _add(self, line: JsonObject) -> None:
+    def _append(self, line: JsonObject) -> None:
         raw = orjson.dumps(line)
-        self._last += 1
-        self._lines.append(_Line(self._last, raw))
+        self._last_number += 1
+        self._lines.append(_Line(self._last_number, raw))
         self._bytes += len(raw)
         while self._bytes > MAX_BYTES:
             self._bytes -= len(self._lines.popleft().raw)
-        if self._last % PAGE_SIZE == 0:
+        if self._last_number % PAGE_SIZE == 0:
             self._expire_readers()
 
-    # who asks
-
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
-        """Begin, or tell what has come since; a dry run tells what it would, and begins nothing.
+        """Start, poll or end a recording. A dry run returns the same status without starting or ending one.
 
-        Raises ApiError 403, 422, 429, and StoreUnavailableError.
+        Raises ApiError (403, 422 or 429) or StoreUnavailableError.
         """
         authorize_read(self._authorizer, request, Attributes("list", "", "v1", "secrets"), "a recording")
         name = (obj.get("metadata") or {}).get("name") or ""
         spec = obj.get("spec") or {}
         if not name:
-            wrong = errors.required("metadata.name", "any name, by which what comes next is asked for")
-            raise errors.invalid(GROUP, "Recording", name, [wrong])
-        await self._store.wait_until_durable(self._store.revision)  # steps are heard of then
+            field_error = errors.required("metadata.name", "identifies the recording in later requests")
+            raise errors.invalid(GROUP, "Recording", name, [field_error])
+        await self._store.wait_until_durable(self._store.revision)  # pod events arrive once they are durable
         self._expire_readers()
-        known = self._readers.get(name)
-        reader = _Cursor(self._resolve_cursor(name, spec.get("after") or 0, known), self._real.now())
-        if known is None and len(self._readers) >= MAX_RECORDINGS:
-            raise errors.too_many_requests(f"{MAX_RECORDINGS} recordings are under way; end one of them")
+        existing = self._readers.get(name)
+        reader = _Cursor(self._resolve_cursor(name, spec.get("after") or 0, existing), self._real_clock.now())
+        if existing is None and len(self._readers) >= MAX_RECORDINGS:
+            raise errors.too_many_requests(f"{MAX_RECORDINGS} recordings are already active; stop one first")
         if not request.dry_run:
             self._start()
             self._readers[name] = reader
-        status = self._status(reader, begins=known is None)
+        status = self._build_status(reader, is_new=existing is None)
         if spec.get("end") and not request.dry_run:
             del self._readers[name]
             self._expire_readers()
         metadata = {"name": name, "creationTimestamp": self._clock.timestamp()}
         return {"kind": "Recording", "apiVersion": API_VERSION, "metadata": metadata, "spec": spec, "status": status}
 
-    def _resolve_cursor(self, name: str, after: int, known: _Cursor | None) -> int:
-        """Up to which number a recording was read.  Raises ApiError 422 for one that cannot be."""
-        if known is None and not after:
-            return self._last
-        if known is None or not 0 <= after <= self._last:
-            reason = f"must be between 0 and {self._last}" if known else "nobody records under this name any more"
+    def _resolve_cursor(self, name: str, after: int, existing: _Cursor | None) -> int:
+        """Return the number of the last line that the client has read. Raise ApiError (422) if it is invalid."""
+        if existing is None and not after:
+            return self._last_number
+        if existing is None or not 0 <= after <= self._last_number:
+            reason = f"must be between 0 and {self._last_number}" if existing else "no active recording has this name"
             raise errors.invalid(GROUP, "Recording", name, [errors.invalid_value("spec.after", after, reason)])
-        return after or known.after
+        return after or existing.after
 
-    def _status(self, reader: _Cursor, *, begins: bool) -> JsonObject:
+    def _build_status(self, reader: _Cursor, *, is_new: bool) -> JsonObject:
         self._trim()
-        first = self._lines[0].number if self._lines else self._last + 1
+        first = self._lines[0].number if self._lines else self._last_number + 1
         lost = max(0, first - 1 - reader.after)
-        lines = self._page(reader.after)
+        lines = self._read_page(reader.after)
         status: JsonObject = {
             "now": rfc3339_micro(self._clock.now()),
             "lines": b"\n".join(line.raw for line in lines).decode(),
-            "next": lines[-1].number if lines else self._last,
-            "more": bool(lines) and lines[-1].number < self._last,
+            "next": lines[-1].number if lines else self._last_number,
+            "more": bool(lines) and lines[-1].number < self._last_number,
             "lost": lost,
         }
-        if begins:
+        if is_new:
             status |= {"resourceVersion": str(self._store.revision), "options": dict(self._options())}
         return status
 
-    def _page(self, after: int) -> list[_Line]:
-        """The next lines: so many that an answer of them is no trouble to anybody, and one at least."""
+    def _read_page(self, after: int) -> list[_Line]:
+        """Return the next page of lines. A single line may exceed `PAGE_BYTES`."""
         lines: list[_Line] = []
         size = 0
         for line in self._lines:
@@ -167,12 +161,14 @@ class RecordingBuffer:
         self._placements, self._start_revision = PlacementTracker(self._clock.now()), self._store.revision
         for pod in sorted((stored.object() for stored in self._store.list(PODS)), key=creation_order):
             self._placements.add_existing(pod)
-        self._unsubscribe = self._store.subscribe(self._on_event, [PODS], kept=True)
+        self._unsubscribe = self._store.subscribe(self._on_event, [PODS], durable_only=True)
 
     def _expire_readers(self) -> None:
-        """Who has not asked for long records no more; without anybody nothing is kept."""
-        now = self._real.now()
-        self._readers = {name: one for name, one in self._readers.items() if now - one.polled_at < IDLE_TIMEOUT}
+        """Expire idle recordings, and stop buffering if none remain."""
+        now = self._real_clock.now()
+        self._readers = {
+            name: reader for name, reader in self._readers.items() if now - reader.polled_at < IDLE_TIMEOUT
+        }
         if not self._readers and self.enabled:
             self.enabled = False
             self._cancel_timer()
@@ -182,7 +178,7 @@ class RecordingBuffer:
             self._bytes = 0
 
     def _schedule_expiry(self) -> None:
-        self._cancel_timer = self._real.call_at(self._real.now() + IDLE_TIMEOUT, self._on_expiry_timer)
+        self._cancel_timer = self._real_clock.call_at(self._real_clock.now() + IDLE_TIMEOUT, self._on_expiry_timer)
 
     def _on_expiry_timer(self) -> None:
         self._expire_readers()
@@ -194,13 +190,13 @@ class RecordingBuffer:
         self._expire_readers()
 
     def _trim(self) -> None:
-        """What everybody has read."""
-        read = min((one.after for one in self._readers.values()), default=self._last)
-        while self._lines and self._lines[0].number <= read:
+        """Drop the lines that all recordings have read."""
+        consumed = min((reader.after for reader in self._readers.values()), default=self._last_number)
+        while self._lines and self._lines[0].number <= consumed:
             self._bytes -= len(self._lines.popleft().raw)
 
 
 def creation_order(pod: JsonObject) -> tuple[str, str, str]:
-    """Order in which pods that are there are numbered."""
+    """Return the sort key that determines how existing pods are numbered."""
     metadata = pod["metadata"]
     return metadata.get("creationTimestamp") or "", metadata["namespace"], metadata["name"]

@@ -1,4 +1,4 @@
-"""Records a running simulator: its state as of one moment, then what happens, until told to stop."""
+"""Record a running simulator: save its initial state, then poll for writes and placements."""
 
 from __future__ import annotations
 
@@ -14,14 +14,13 @@ from kube32_sim.features.replay.audit import REVISION_ANNOTATION
 from kube32_sim.features.replay.files import END_KIND, RECORDING_KIND, STEP_KIND
 from kube32_sim.features.snapshot.save import RestClient, SnapshotSaver
 
-POLL_INTERVAL = 0.5
-"""Seconds between two questions for what has happened."""
+POLL_INTERVAL = 0.5  # seconds
 _PATH = f"/apis/{GROUP}/{VERSION}/recordings"
 
 
 @dataclass(slots=True)
 class RecordingStats:
-    """requests, steps: how many were written.  lost: how many lines were not asked for in time."""
+    """Counts of recorded items. `lost` counts lines that the server dropped before they were polled."""
 
     requests: int = 0
     steps: int = 0
@@ -31,39 +30,42 @@ class RecordingStats:
 
 
 class RecordingClient:
-    """One recording.  name: by which the simulator knows it.  write: takes each object of the file."""
+    """The client side of one named recording. It passes each object of the output file to `write`."""
 
     def __init__(self, client: RestClient, name: str, write: Callable[[JsonObject], None]) -> None:
         self._client, self._name, self._write = client, name, write
         self.stats = RecordingStats()
-        self._next = 0
-        self._since = 0
+        self._cursor = 0
+        self._start_revision = 0
 
     async def start(self) -> None:
-        """The header and the state; raises ApiError, Unreachable, `saving.Expired`."""
+        """Start the recording, and write its header and the initial state.
+
+        Raises ApiError, UnreachableError or RevisionExpiredError.
+        """
         status = await self._request()
-        self._since = int(status["resourceVersion"])
+        self._start_revision = int(status["resourceVersion"])
         self._write(_sim_object(RECORDING_KIND, {"options": status["options"], "begin": status["now"]}))
         saver = SnapshotSaver(self._client)
         saved, types, _ = await saver.prepare()
-        saved.header["spec"] |= {"time": status["now"], "resourceVersion": str(self._since)}
+        saved.header["spec"] |= {"time": status["now"], "resourceVersion": str(self._start_revision)}
         self._write(saved.header)
-        for one in types:
-            async for page in saver.objects(one, str(self._since)):
+        for resource_type in types:
+            async for page in saver.objects(resource_type, str(self._start_revision)):
                 for obj in page:
                     self._write(obj)
                 self.stats.objects += len(page)
         self.stats.warnings = saved.warnings
 
     async def poll_until(self, stopped: Callable[[], bool]) -> None:
-        """Write what happens until `stopped` is true."""
-        real = RealClock()
+        """Poll and write new entries until `stopped` returns true."""
+        clock = RealClock()
         while not stopped():
-            await real.sleep(POLL_INTERVAL)
+            await clock.sleep(POLL_INTERVAL)
             await self._poll()
 
     async def finish(self) -> None:
-        """The last lines."""
+        """Write the remaining entries and the end marker, and stop the recording."""
         status = await self._poll(end=True)
         self._write(_sim_object(END_KIND, {"end": status["now"], "lost": self.stats.lost}))
 
@@ -75,24 +77,24 @@ class RecordingClient:
                 return await self._request(end=True) if end else status
 
     def _write_page(self, status: JsonObject) -> None:
-        self._next = status["next"]
+        self._cursor = status["next"]
         self.stats.lost += status.get("lost") or 0
-        for line in filter(None, status["lines"].split("\n")):  # what else ends a line may be in a text
+        for line in filter(None, status["lines"].split("\n")):  # splitlines() would also split inside strings
             obj = orjson.loads(line)
             if obj["kind"] == STEP_KIND:
                 self.stats.steps += 1
                 self._write(_sim_object(STEP_KIND, obj["spec"]))
-            elif int(obj["annotations"].get(REVISION_ANNOTATION) or self._since + 1) > self._since:
+            elif int(obj["annotations"].get(REVISION_ANNOTATION) or self._start_revision + 1) > self._start_revision:
                 self.stats.requests += 1
                 self._write(obj)
 
     async def _request(self, *, end: bool = False) -> JsonObject:
-        spec: JsonObject = {"after": self._next} if self._next else {}
+        spec: JsonObject = {"after": self._cursor} if self._cursor else {}
         if end:
             spec["end"] = True
         body = {"apiVersion": API_VERSION, "kind": RECORDING_KIND, "metadata": {"name": self._name}, "spec": spec}
-        answer = await self._client.ask("POST", _PATH, body=body)
-        status: JsonObject = answer["status"]
+        response = await self._client.request("POST", _PATH, body=body)
+        status: JsonObject = response["status"]
         return status
 
 

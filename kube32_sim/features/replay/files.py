@@ -1,8 +1,7 @@
-"""Files of recordings: JSON lines, of which the first tells what it is.
+"""Read recording files, which are in JSON Lines format.
 
-First `Recording`, with the server's options; then the state that it began with, as `snapshot save` writes it; then what
-happened, in order: events of audit.k8s.io/v1 and `PlacementStep`s; last `RecordingEnd`, with the time when it ended.
-An audit log of a real cluster has events only, and is read all the same.
+A file has a `Recording` header, the initial state as a snapshot, audit events and `PlacementStep` objects in order, and
+a `RecordingEnd`. A real cluster's audit log, which contains only events, is also accepted.
 """
 
 from __future__ import annotations
@@ -28,9 +27,13 @@ MAX_ERRORS = 20
 
 @dataclass(slots=True)
 class Recording:
-    """options: of the recorded server, as texts by the names of `ServeOptions`.  state: with which it began.
+    """The contents of a recording file.
 
-    entries: in the order of time.  start, end: seconds since 1970 on the recorded cluster's clock.
+    Attributes:
+        options: The recorded server's options, by `ServeOptions` field name.
+        state: The initial cluster state.
+        entries: Write requests in time order.
+        start, end: Unix times on the recorded cluster's clock.
     """
 
     options: Mapping[str, str] = field(default_factory=dict)
@@ -43,56 +46,56 @@ class Recording:
 
     @property
     def is_audit_log(self) -> bool:
-        """Whether it is an audit log: nobody has noted where pods went."""
+        """Whether the file is a plain audit log, which has no placement history."""
         return not self.options
 
 
 def read_recording(file: str) -> Recording:
-    """Raises CommandError with a line for everything that cannot be read."""
-    called = "stdin" if file == STDIO else file
-    reading = _RecordingParser(called)
+    """Read a recording or an audit log. Raise CommandError with one line per problem."""
+    filename = "stdin" if file == STDIO else file
+    parser = _RecordingParser(filename)
     for number, line in enumerate(read_file(file).split(b"\n"), 1):
         if line.strip():
-            reading.take(number, line)
-    if reading.non_json_lines == reading.lines > 1:
-        raise CommandError(f"{called}: it is no recording, and no audit log: none of its lines is JSON")
-    if reading.problems:
-        more = len(reading.problems) - MAX_ERRORS
-        told = [*reading.problems[:MAX_ERRORS], *([f"and {more} more"] if more > 0 else [])]
-        raise CommandError("\n".join(told))
-    return reading.result()
+            parser.parse_line(number, line)
+    if parser.non_json_lines == parser.lines > 1:
+        raise CommandError(f"{filename}: not a recording or an audit log: no line is valid JSON")
+    if parser.problems:
+        omitted = len(parser.problems) - MAX_ERRORS
+        messages = [*parser.problems[:MAX_ERRORS], *([f"and {omitted} more"] if omitted > 0 else [])]
+        raise CommandError("\n".join(messages))
+    return parser.result()
 
 
 def read_steps(file: str) -> Sequence[PlacementStep]:
-    """The placement history in a file: what `replay --write-golden` wrote, or a recording."""
+    """Read the placement history from a recording or from the output of `replay --write-golden`."""
     return read_recording(file).steps
 
 
 class _RecordingParser:
-    def __init__(self, called: str) -> None:
+    def __init__(self, filename: str) -> None:
         self.problems: list[str] = []
         self.lines = self.non_json_lines = 0
-        self._filename = called
+        self._filename = filename
         self._recording = Recording()
         self._definitions: list[tuple[bytes, SourceLocation]] = []
         self._objects: list[tuple[bytes, SourceLocation]] = []
 
-    def take(self, number: int, line: bytes) -> None:
-        where = f"{self._filename}, line {number}"
+    def parse_line(self, number: int, line: bytes) -> None:
+        location = f"{self._filename}, line {number}"
         self.lines += 1
         try:
             obj = orjson.loads(line)
         except orjson.JSONDecodeError as error:
             self.non_json_lines += 1
-            self.problems.append(f"{where}: it is no JSON: {error}")
+            self.problems.append(f"{location}: invalid JSON: {error}")
             return
         if not isinstance(obj, dict):
-            self.problems.append(f"{where}: it is no object")
+            self.problems.append(f"{location}: expected a JSON object")
             return
         try:
             self._add_object(obj, line, SourceLocation(self._filename, number))
         except ValueError as error:
-            self.problems.append(f"{where}: {error}")
+            self.problems.append(f"{location}: {error}")
 
     def _add_object(self, obj: JsonObject, line: bytes, source: SourceLocation) -> None:
         kind, spec = obj.get("kind"), obj.get("spec")
@@ -108,7 +111,7 @@ class _RecordingParser:
 
     def _add_event(self, obj: JsonObject) -> None:
         if obj.get("kind") == "EventList":
-            raise ValueError("kind: EventList; write one Event a line (jq -c '.items[]')")
+            raise ValueError("kind: EventList is not supported; write one Event per line (jq -c '.items[]')")
         entry = audit.from_json(obj)
         if entry is not None:
             self._recording.entries.append(entry)
@@ -128,9 +131,9 @@ class _RecordingParser:
             recording.state.header = spec
 
     def result(self) -> Recording:
-        recording, both = self._recording, self._definitions + self._objects
-        recording.state.lines = [line for line, _ in both]
-        recording.state.sources = [source for _, source in both]
+        recording, objects = self._recording, self._definitions + self._objects
+        recording.state.lines = [line for line, _ in objects]
+        recording.state.sources = [source for _, source in objects]
         recording.entries.sort(key=lambda entry: entry.time)
         times = [entry.time for entry in recording.entries]
         recording.start = recording.start or (times[0] if times else 0.0)
@@ -143,7 +146,7 @@ def _parse_time_field(spec: JsonObject, name: str) -> float:
     try:
         return parse_time(str(text))
     except ValueError:
-        raise ValueError(f"spec.{name}: {text!r} is no time as RFC 3339 has it") from None
+        raise ValueError(f"spec.{name}: {text!r} is not a valid RFC 3339 time") from None
 
 
 def encode_step(step: PlacementStep) -> JsonObject:

@@ -1,7 +1,7 @@
-"""Where pods went: a history that two runs can be compared by.
+"""Track pod placements so that two runs can be compared.
 
-Generated names are others in every run, so a pod is known by who made it and the how-manieth of his it is:
-`default/Deployment/web#3`.  A pod by itself is known by its name.
+Generated names differ between runs, so a pod's key is its owner and a sequence number, such as
+`default/Deployment/web#3`. A standalone pod with a fixed name is keyed by that name.
 """
 
 from __future__ import annotations
@@ -13,16 +13,20 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 
-BOUND, EVICTED, GONE, WAITS = "Bound", "Evicted", "Gone", "Waits"
-"""It got a node; lost it again; was deleted, or ended; fits nowhere."""
+BOUND, EVICTED, GONE, WAITS = "Bound", "Evicted", "Gone", "Waits"  # GONE: deleted or finished; WAITS: unschedulable
 _TERMINAL_PHASES = ("Succeeded", "Failed")
 
 
 @dataclass(frozen=True, slots=True)
 class PlacementStep:
-    """after: seconds since the beginning.  pod: see above.  name: `namespace/name` in that run.  node: "" where none.
+    """One change in a pod's placement. The field names are keys in recording files.
 
-    why: what the cluster says of it.
+    Attributes:
+        after: Seconds since the start of the run.
+        pod: The pod's key, which is stable across runs.
+        what: The type of step, such as `BOUND`.
+        name: The pod's `namespace/name` in this run.
+        why: The reason from the pod's status.
     """
 
     after: float
@@ -37,68 +41,70 @@ class PlacementStep:
 
 
 def from_json(obj: Mapping[str, Any]) -> PlacementStep:
-    """Raises ValueError, which names what is wrong."""
-    after, pod, what = obj.get("after"), obj.get("pod"), obj.get("what")
-    if not isinstance(after, int | float) or not isinstance(pod, str) or what not in (BOUND, EVICTED, GONE, WAITS):
-        raise ValueError(f"no step of a placement history: {dict(obj)!r}")
-    return PlacementStep(float(after), pod, str(what), *(str(obj.get(key) or "") for key in ("node", "name", "why")))
+    """Parse a placement step. Raise ValueError if it is invalid."""
+    after, pod, step_type = obj.get("after"), obj.get("pod"), obj.get("what")
+    if not isinstance(after, int | float) or not isinstance(pod, str) or step_type not in (BOUND, EVICTED, GONE, WAITS):
+        raise ValueError(f"invalid placement step: {dict(obj)!r}")
+    return PlacementStep(
+        float(after), pod, str(step_type), *(str(obj.get(key) or "") for key in ("node", "name", "why"))
+    )
 
 
 class PlacementTracker:
-    """Follows pods, as they were and as they are now, and tells each step."""
+    """Converts pod changes into placement steps."""
 
-    def __init__(self, begin: float) -> None:
-        self._start_time = begin
-        self._numbers: Counter[str] = Counter()
-        self._known: dict[str, str] = {}
+    def __init__(self, start_time: float) -> None:
+        self._start_time = start_time
+        self._sequence_numbers: Counter[str] = Counter()
+        self._keys_by_uid: dict[str, str] = {}
         self._names: dict[str, str] = {}
         self._states: dict[str, tuple[str, str]] = {}
 
     def add_existing(self, pod: JsonObject) -> None:
-        """A pod that was there at the beginning."""
+        """Register a pod that existed before the run started."""
         self._states[pod["metadata"]["uid"]] = _placement_state(pod)
-        self._key(pod)
+        self._assign_key(pod)
 
-    def changed(self, pod: JsonObject, now: float, *, gone: bool = False) -> PlacementStep | None:
-        """A pod was added, changed or deleted.  Answers the step, if it is one."""
+    def observe(self, pod: JsonObject, now: float, *, deleted: bool = False) -> PlacementStep | None:
+        """Process a pod's creation, update or deletion. Return a step if its placement changed."""
         metadata = pod["metadata"]
-        uid, key = metadata["uid"], self._key(pod)
-        before, after = self._states.get(uid, ("", "")), (GONE, "") if gone else _placement_state(pod)
+        uid, key = metadata["uid"], self._assign_key(pod)
+        before, after = self._states.get(uid, ("", "")), (GONE, "") if deleted else _placement_state(pod)
         if before == after or before[0] == GONE:
             return None
         self._states[uid] = after
-        what, node = after
-        if not what:
+        step_type, node = after
+        if not step_type:
             if before[0] != BOUND:
                 return None
-            what = EVICTED
+            step_type = EVICTED
         name = f"{metadata['namespace']}/{metadata['name']}"
-        return PlacementStep(round(now - self._start_time, 6), key, what, node, name, _step_reason(pod, what))
+        return PlacementStep(round(now - self._start_time, 6), key, step_type, node, name, _step_reason(pod, step_type))
 
-    def _key(self, pod: JsonObject) -> str:
+    def _assign_key(self, pod: JsonObject) -> str:
         uid = pod["metadata"]["uid"]
-        key = self._known.get(uid)
+        key = self._keys_by_uid.get(uid)
         if key is None:
             owner = pod_identity(pod)
             if owner.endswith("#"):
-                self._numbers[owner] += 1
-                owner += str(self._numbers[owner])
-            key = self._known[uid] = owner
+                self._sequence_numbers[owner] += 1
+                owner += str(self._sequence_numbers[owner])
+            key = self._keys_by_uid[uid] = owner
             self._names[key] = pod["metadata"]["name"]
         return key
 
     def next_key(self, pod: JsonObject) -> str:
-        """By what a pod would be known that is made now."""
+        """Return the key that a pod would get if it were created now."""
         owner = pod_identity(pod)
-        return f"{owner}{self._numbers[owner] + 1}" if owner.endswith("#") else owner
+        return f"{owner}{self._sequence_numbers[owner] + 1}" if owner.endswith("#") else owner
 
     def name_of(self, key: str) -> str | None:
-        """What a pod is called in this run, as far as it was seen."""
+        """Return the name of a pod in this run, or None if its key has not been seen."""
         return self._names.get(key)
 
 
 def pod_identity(pod: JsonObject) -> str:
-    """What a pod is known by; ends in `#` where a number has to follow."""
+    """Return a pod's key, or a key prefix ending in `#` if the pod needs a sequence number."""
     metadata = pod["metadata"]
     for owner in metadata.get("ownerReferences") or ():
         if owner.get("controller"):
@@ -109,7 +115,7 @@ def pod_identity(pod: JsonObject) -> str:
 
 
 def _placement_state(pod: JsonObject) -> tuple[str, str]:
-    """(what it does, its node): bound, waiting, ended, or ("", "")."""
+    """Return a pod's step type and node. Both are "" while the pod awaits a scheduling attempt."""
     status = pod.get("status") or {}
     if status.get("phase") in _TERMINAL_PHASES:
         return GONE, ""
@@ -119,30 +125,30 @@ def _placement_state(pod: JsonObject) -> tuple[str, str]:
     return (WAITS, "") if _condition(status, "PodScheduled").get("reason") == "Unschedulable" else ("", "")
 
 
-def _step_reason(pod: JsonObject, what: str) -> str:
+def _step_reason(pod: JsonObject, step_type: str) -> str:
     status = pod.get("status") or {}
-    if what == WAITS:
+    if step_type == WAITS:
         return str(_condition(status, "PodScheduled").get("message") or "")
-    if what == EVICTED:
+    if step_type == EVICTED:
         return str(_condition(status, "DisruptionTarget").get("message") or "")
     if status.get("reason"):
         return str(status["reason"])
-    ended = what == GONE and "deletionTimestamp" not in pod["metadata"] and status.get("phase") in _TERMINAL_PHASES
-    return f"its phase is {status['phase']}" if ended else ""
+    finished = (
+        step_type == GONE and "deletionTimestamp" not in pod["metadata"] and status.get("phase") in _TERMINAL_PHASES
+    )
+    return f"its phase is {status['phase']}" if finished else ""
 
 
 def _condition(status: JsonObject, kind: str) -> JsonObject:
-    return next((one for one in status.get("conditions") or () if one.get("type") == kind), {})
-
-
-# comparing
+    return next((condition for condition in status.get("conditions") or () if condition.get("type") == kind), {})
 
 
 @dataclass(frozen=True, slots=True)
 class Difference:
-    """Of one pod: the first step in which two runs differ.  before, now: None where that run has no such step.
+    """The first step at which one pod's history differs between two runs.
 
-    last: where `now` is None the last step of the pod in that run, None where it took none.
+    `before` or `now` is None if that run has no such step. If `now` is None, `last` is the pod's final step in the new
+    run.
     """
 
     pod: str
@@ -151,53 +157,52 @@ class Difference:
     last: PlacementStep | None = None
 
     def lines(self) -> Iterator[str]:
-        """What is told of it."""
+        """Yield the lines that describe the difference."""
         if self.before is None and self.now is not None:
-            yield f"{self.pod}: there was no such step before: {_format_step(self.now)}"
+            yield f"{self.pod}: unexpected step: {_format_step(self.now)}"
         elif self.now is None and self.before is not None:
-            yield f"{self.pod}: no more: {_format_step(self.before)}"
+            yield f"{self.pod}: missing step: {_format_step(self.before)}"
             if self.last is not None:
-                yield f"{' ' * len(self.pod)}  now its last step is {_format_step(self.last)}"
+                yield f"{' ' * len(self.pod)}  last step in this run: {_format_step(self.last)}"
         elif self.before is not None and self.now is not None:
             yield f"{self.pod}: {_format_step(self.before)}"
             yield f"{' ' * len(self.pod)}  now {_format_step(self.now)}"
 
 
 def _format_step(step: PlacementStep) -> str:
-    where = {BOUND: f"to {step.node}", EVICTED: "evicted", GONE: "gone", WAITS: "waits"}[step.what]
+    label = {BOUND: f"bound to {step.node}", EVICTED: "evicted", GONE: "gone", WAITS: "unschedulable"}[step.what]
     reason = f": {step.why}" if step.why else ""
-    return f"{where} at +{step.after:.3f}s{reason}"
+    return f"{label} at +{step.after:.3f}s{reason}"
 
 
 def compare(before: Iterable[PlacementStep], now: Iterable[PlacementStep]) -> Sequence[Difference]:
-    """Of each pod the first step that is another one, in the order of time.
+    """Return the first differing step of each pod, in time order.
 
-    When a step was taken does not count, for a recording on a real clock never comes to the same moments; nor does it
-    count that a pod waited before it was bound: that is a matter of moments, too.
+    Step times are ignored, as is a pending period before a binding, because real-time runs never repeat them exactly.
     """
-    found = []
-    ours, theirs = _group_by_pod(before), _group_by_pod(now)
-    for pod in dict.fromkeys((*ours, *theirs)):
-        difference = _first_difference(pod, ours.get(pod, []), theirs.get(pod, []))
+    differences = []
+    old_steps, new_steps = _group_by_pod(before), _group_by_pod(now)
+    for pod in dict.fromkeys((*old_steps, *new_steps)):
+        difference = _first_difference(pod, old_steps.get(pod, []), new_steps.get(pod, []))
         if difference is not None:
-            found.append(difference)
-    return sorted(found, key=lambda one: min(step.after for step in (one.before, one.now) if step is not None))
+            differences.append(difference)
+    return sorted(differences, key=lambda item: min(step.after for step in (item.before, item.now) if step is not None))
 
 
 def _group_by_pod(steps: Iterable[PlacementStep]) -> Mapping[str, list[PlacementStep]]:
-    found: dict[str, list[PlacementStep]] = defaultdict(list)
+    by_pod: dict[str, list[PlacementStep]] = defaultdict(list)
     for step in steps:
-        mine = found[step.pod]
-        if mine and mine[-1].what == WAITS and step.what in (BOUND, WAITS):
-            mine.pop()
-        mine.append(step)
-    return found
+        pod_steps = by_pod[step.pod]
+        if pod_steps and pod_steps[-1].what == WAITS and step.what in (BOUND, WAITS):
+            pod_steps.pop()
+        pod_steps.append(step)
+    return by_pod
 
 
 def _first_difference(pod: str, before: Sequence[PlacementStep], now: Sequence[PlacementStep]) -> Difference | None:
-    for one, other in zip(before, now, strict=False):
-        if (one.what, one.node) != (other.what, other.node):
-            return Difference(pod, one, other)
+    for old, new in zip(before, now, strict=False):
+        if (old.what, old.node) != (new.what, new.node):
+            return Difference(pod, old, new)
     if len(before) > len(now):
         return Difference(pod, before[len(now)], None, now[-1] if now else None)
     return Difference(pod, None, now[len(before)]) if len(now) > len(before) else None

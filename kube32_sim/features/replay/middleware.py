@@ -1,4 +1,4 @@
-"""Requests on their way into a recording."""
+"""Convert completed HTTP write requests into recording entries."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ from kube32_sim.features.replay.buffer import RecordingBuffer
 
 
 async def record(
-    buffer: RecordingBuffer, context: RequestContext, code: int, answer: object, now: float, revision: int
+    buffer: RecordingBuffer, context: RequestContext, code: int, response: object, now: float, revision: int
 ) -> None:
-    """Note a write that was answered.  What is about the simulator itself (group `sim.kube32.io`) is no part of it."""
+    """Record a completed write, unless it targets `sim.kube32.io` or a resource that is not stored."""
     info = context.info
     if info.verb not in METHODS or info.group == GROUP or not context.resource_type.stored:
         return
@@ -34,14 +34,14 @@ async def record(
             body=body,
             content_type=content_type,
             code=code,
-            created_name=_created_name(answer) if info.verb == "create" and code == 201 and not info.name else "",
+            created_name=_created_name(response) if info.verb == "create" and code == 201 and not info.name else "",
             revision=revision,
         )
     )
 
 
 async def _read_body(context: RequestContext) -> tuple[Any, str]:
-    """(the body as JSON has it, how it was meant): it was read before, so it is at hand."""
+    """Return the request body as a JSON value, and the content type to replay it with."""
     data = await context.request.read()
     if not data:
         return None, ""
@@ -49,23 +49,23 @@ async def _read_body(context: RequestContext) -> tuple[Any, str]:
     try:
         if context.info.verb == "patch":
             return _decode_patch(data), content_type.partition(";")[0].strip()
-        kind = negotiation.body_encoding(content_type)
-        if kind == "protobuf" and context.info.verb in ("create", "update"):
-            sub = context.resource_type.subresource(context.info.subresource)
+        encoding = negotiation.body_encoding(content_type)
+        if encoding == "protobuf" and context.info.verb in ("create", "update"):
+            subresource = context.resource_type.subresource(context.info.subresource)
             resource_type = (
                 context.resource_type
-                if sub is None
-                else bodies.get_subresource_body_type(context.resource_type, sub, data)
+                if subresource is None
+                else bodies.get_subresource_body_type(context.resource_type, subresource, data)
             )
-            obj, _ = bodies.decode_body(data, kind, resource_type, field_validation.IGNORE)
+            obj, _ = bodies.decode_body(data, encoding, resource_type, field_validation.IGNORE)
             return {"apiVersion": resource_type.api_version, "kind": resource_type.kind, **obj}, negotiation.JSON
-        return bodies.decode_untyped(data, kind), negotiation.JSON
-    except (ApiError, ValueError):  # which was refused for that
+        return bodies.decode_untyped(data, encoding), negotiation.JSON
+    except (ApiError, ValueError):  # the server rejected the malformed body too
         return None, ""
 
 
 def _decode_patch(data: bytes) -> Any:
-    """A patch as a value that can be written as JSON.  Raises JsonError, YamlError."""
+    """Decode a JSON or YAML patch into a JSON-serializable value. Raises JsonError or YamlError."""
     try:
         value = jsontext.loads(data)
     except jsontext.JsonError:
@@ -74,9 +74,8 @@ def _decode_patch(data: bytes) -> Any:
     return value
 
 
-def _created_name(answer: object) -> str:
-    """The name of what was created."""
-    body = answer.body if isinstance(answer, web.Response) else None
+def _created_name(response: object) -> str:
+    body = response.body if isinstance(response, web.Response) else None
     try:
         obj = orjson.loads(body) if isinstance(body, bytes) else {}
     except orjson.JSONDecodeError:

@@ -31,47 +31,47 @@ from kube32_sim.storage.objects import Event
 
 
 class ObservedStep(NamedTuple):
-    """A step, the uid of the pod that took it, and the revision of the write that it was taken with."""
+    """A placement step, with the pod's UID and the revision of the write that caused the step."""
 
     step: PlacementStep
     uid: str
     revision: int
 
 
-def add_reasons(taken: Sequence[ObservedStep], journal: Iterable[JournalEntry]) -> list[PlacementStep]:
-    """The steps, with why they were taken where neither the pod nor the journal is silent about it."""
+def add_reasons(observed: Sequence[ObservedStep], journal: Iterable[JournalEntry]) -> list[PlacementStep]:
+    """Return the steps with missing reasons filled in from the journal."""
     index = JournalIndex(journal)
-    return [one.step if one.step.why else replace(one.step, why=_find_reason(index, one)) for one in taken]
+    return [item.step if item.step.why else replace(item.step, why=_find_reason(index, item)) for item in observed]
 
 
-def _find_reason(index: JournalIndex, taken: ObservedStep) -> str:
-    mine = index.by_uid(taken.uid)
-    placed = next((one for one in mine if one.entry.revision == taken.revision), None)
-    if taken.step.what == GONE and (placed is None or not placed.entry.first):  # it was asked for before
-        placed = next((one for one in mine if one.entry.first), placed)
-    if placed is None:
+def _find_reason(index: JournalIndex, observed: ObservedStep) -> str:
+    history = index.by_uid(observed.uid)
+    write = next((item for item in history if item.entry.revision == observed.revision), None)
+    # Use the write that started the deletion.
+    if observed.step.what == GONE and (write is None or not write.entry.starts_deletion):
+        write = next((item for item in history if item.entry.starts_deletion), write)
+    if write is None:
         return ""
-    entry = placed.entry
+    entry = write.entry
     placement = entry.placement or (entry.cause.placement if entry.cause is not None else None)
-    if taken.step.what == BOUND and placement is not None:
+    if observed.step.what == BOUND and placement is not None:
         return causal_chain.format_score(placement)
-    told = (
+    describe = (
         causal_chain.describe_placement
         if entry.action == CREATED
         else partial(causal_chain.describe_write, predecessor=None)
     )
-    return told(entry)[2]
+    return describe(entry)[2]
 
 
 PODS = ("", "pods")
 PROGRAM = "kube32-sim-replay"
-_EXPECTED_NOTES = ("they are computed from Services and Pods", "run by the simulator from now on")
-"""How what a load tells ends that is so with every recording."""
+_EXPECTED_NOTES = ("they are computed from Services and Pods", "are now run by simulated kubelets")
+"""Suffixes of the import notes that every recording produces, which are not worth printing."""
 _KUBELET_AGENT_PREFIX = "kubelet/"
-_SIM_AGENT_SUFFIX = "(kube32-sim)"
-"""What the user agents of our own programs end with."""
+_SIM_AGENT_SUFFIX = "(kube32-sim)"  # ends the user agent of this project's clients
 _SERVER_SET_FIELDS = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "selfLink")
-"""Metadata that is of the recorded cluster alone."""
+"""Metadata fields that are only valid in the recorded cluster."""
 
 
 class ReplayTarget(Protocol):
@@ -93,26 +93,28 @@ C = TypeVar("C", bound=ReplayTarget)
 
 @dataclass(slots=True)
 class ReplayResult:
-    """What became of it.  refused: requests that were answered well when they were recorded, and are not now.
+    """The outcome of a replay.
 
-    skipped: how many requests are no part of a replay: refused ones, and those of boards, which are run here.
+    Attributes:
+        skipped: Number of requests not replayed: failed ones, dry runs and writes by simulated kubelets.
+        rejected: A message for each request that succeeded in the recording but failed in the replay.
     """
 
     steps: list[PlacementStep] = field(default_factory=list)
     requests: int = 0
     skipped: int = 0
-    refused: list[str] = field(default_factory=list)
+    rejected: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
 
 
-def replay_options(recording: Recording, **more: Any) -> ServeOptions:
-    """Those of the private cluster: the recorded server's, but for those that are given.  Raises OptionError."""
-    found: dict[str, Any] = {"port": 0, "nodes": 0, "clock": "virtual"}
+def replay_options(recording: Recording, **overrides: Any) -> ServeOptions:
+    """Return the recorded server's options with `overrides` applied. Raises OptionError if invalid."""
+    values: dict[str, Any] = {"port": 0, "nodes": 0, "clock": "virtual"}
     for name, text in recording.options.items():
         if name not in ServeOptions.__dataclass_fields__:
-            raise OptionError(f"the recording has an option {name!r}, which this version does not know")
-        found[name] = _parse_option(str(ServeOptions.__dataclass_fields__[name].type), text)
-    return ServeOptions(**{**found, **{key: value for key, value in more.items() if value is not None}})
+            raise OptionError(f"the recording uses option {name!r}, which this version does not support")
+        values[name] = _parse_option(str(ServeOptions.__dataclass_fields__[name].type), text)
+    return ServeOptions(**{**values, **{key: value for key, value in overrides.items() if value is not None}})
 
 
 def _parse_option(kind: str, text: str) -> Any:
@@ -125,7 +127,7 @@ async def replay_recording(
     *,
     speed: float = 0.0,
     progress: Callable[[int], object] = int,
-    look: Callable[[C], object] = id,
+    inspect: Callable[[C], object] = id,
 ) -> ReplayResult:
     """Replay a recording in a new cluster.
 
@@ -134,45 +136,45 @@ async def replay_recording(
         target: A cluster that is configured by `replay_options` and not yet started. It is stopped after the replay.
         speed: Multiple of the recorded speed, or 0 to replay without delays.
         progress: Called after each request.
-        look: Called with the cluster in its final state.
+        inspect: Called with the cluster in its final state.
 
     Raises:
         CommandError: The initial state cannot be loaded.
     """
-    result, real = ReplayResult(), RealClock()
+    result, real_clock = ReplayResult(), RealClock()
     async with target as cluster, HttpClient(cluster.access, timeout=None, program=PROGRAM) as client:
         if recording.state.lines:
             loaded = await load.load(client, "replay", recording.state, load.LoadOptions("Replace"), lambda _: None)
             result.notes += [note for note in loaded.notes if not note.endswith(_EXPECTED_NOTES)]
         await cluster.settle()
-        follower = _PodWatcher(cluster)
-        cluster.ids.called = _RecordedNames(recording.steps, follower.placements).pop_name
-        player = _Player(client, follower.placements, recording.steps)
-        begin, origin = cluster.clock.now(), recording.start
+        watcher = _PodWatcher(cluster)
+        cluster.ids.name_override = _RecordedNames(recording.steps, watcher.placements).pop_name
+        player = _Player(client, watcher.placements, recording.steps)
+        replay_start, recording_start = cluster.clock.now(), recording.start
         for entry in recording.entries:
-            behind = entry.time - origin - (cluster.clock.now() - begin)
-            if behind > 0:
+            delay = entry.time - recording_start - (cluster.clock.now() - replay_start)
+            if delay > 0:
                 if speed:
-                    await real.sleep(behind / speed)
-                await cluster.advance(behind)
+                    await real_clock.sleep(delay / speed)
+                await cluster.advance(delay)
             if _should_replay(entry):
                 result.requests += 1
-                result.refused += await player.send(entry)
+                result.rejected += await player.send(entry)
             else:
                 result.skipped += 1
             progress(1)
-        left = recording.end - origin - (cluster.clock.now() - begin)
-        if left > 0:
-            await cluster.advance(left)
+        remaining = recording.end - recording_start - (cluster.clock.now() - replay_start)
+        if remaining > 0:
+            await cluster.advance(remaining)
         await cluster.settle()
-        follower.stop()
-        result.steps = add_reasons(follower.steps, cluster.journal)
-        look(cluster)
+        watcher.stop()
+        result.steps = add_reasons(watcher.steps, cluster.journal)
+        inspect(cluster)
     return result
 
 
 class _PodWatcher:
-    """Follows the pods of a cluster from now on."""
+    """Collector of the placement steps of a cluster's pods."""
 
     def __init__(self, cluster: ReplayTarget) -> None:
         self._cluster = cluster
@@ -183,21 +185,21 @@ class _PodWatcher:
         self.stop = cluster.store.subscribe(self._on_event, [PODS])
 
     def _on_event(self, event: Event) -> None:
-        gone, stored = event.type == "DELETED", event.stored
-        step = self.placements.changed(stored.object(), self._cluster.clock.now(), gone=gone)
+        deleted, stored = event.type == "DELETED", event.stored
+        step = self.placements.observe(stored.object(), self._cluster.clock.now(), deleted=deleted)
         if step is not None:
             self.steps.append(ObservedStep(step, stored.uid, stored.revision))
 
 
 class _RecordedNames:
-    """New pods are called as they were: of pods that are alike, loops take the first by name."""
+    """Source of recorded names for generated pods. Controllers break ties by name, so names must match."""
 
     def __init__(self, recorded: Iterable[PlacementStep], placements: PlacementTracker) -> None:
         self._names = {step.pod: step.name for step in recorded if step.pod[-1:].isdigit() and "#" in step.pod}
         self._placements = placements
 
     def pop_name(self, group_resource: tuple[str, str], obj: JsonObject) -> str:
-        """Each name is told once."""
+        """Remove and return the recorded name for a new pod, or "" if there is none."""
         if group_resource != PODS:
             return ""
         _, _, name = self._names.pop(self._placements.next_key(obj), "").partition("/")
@@ -205,12 +207,12 @@ class _RecordedNames:
 
 
 def _should_replay(entry: AuditEntry) -> bool:
-    """Boards are run by the replay itself: what they wrote is not sent, but for the nodes that they made."""
+    """Return whether to resend a request. The replay runs its own kubelets, which only need their Nodes."""
     return entry.succeeded and "dryRun=" not in entry.uri and (not _is_from_kubelet(entry) or _creates_node(entry))
 
 
 def _is_from_kubelet(entry: AuditEntry) -> bool:
-    """Whether one of our own boards wrote it, in a process of its own."""
+    """Return whether a separate `kube32-sim kubelet` process sent the request."""
     return entry.agent.startswith(_KUBELET_AGENT_PREFIX) and entry.agent.endswith(_SIM_AGENT_SUFFIX)
 
 
@@ -219,22 +221,22 @@ def _creates_node(entry: AuditEntry) -> bool:
 
 
 class _Player:
-    """Sends what was recorded.  Names that were generated are others now, also those of pods that loops made."""
+    """Sender of recorded requests, which maps recorded generated names to those of the replay."""
 
     def __init__(self, client: HttpClient, placements: PlacementTracker, recorded: Iterable[PlacementStep]) -> None:
         self._client = client
         self._placements = placements
         self._pods = {step.name: step.pod for step in recorded}
         self._generated_names: dict[tuple[str, str, str], str] = {}
-        """(plural, namespace, name as recorded) -> name now."""
+        """Maps (plural, namespace, recorded name) to the name in the replay."""
 
     async def send(self, entry: AuditEntry) -> Sequence[str]:
-        """Answers what is to be told where it is refused now."""
+        """Send a recorded request and return its error messages, which are empty on success."""
         info = entry.info
         try:
             name = self._resolve_name(info)
-            body = self._body(entry, info, name)
-            answer = await self._client.ask(
+            body = self._rewrite_body(entry, info, name)
+            response = await self._client.request(
                 METHODS[entry.verb],
                 _rewrite_path(info, name),
                 _query_params(entry),
@@ -242,27 +244,27 @@ class _Player:
                 media=entry.content_type or None,
             )
         except ApiError as error:
-            told = f"it was answered {entry.code}, and now {error.code}: {error.message}"
-            return [f"{METHODS[entry.verb]} {entry.path}: {told}"]
+            message = f"returned {entry.code} when recorded, but now returns {error.code}: {error.message}"
+            return [f"{METHODS[entry.verb]} {entry.path}: {message}"]
         if entry.created_name and not info.name:
             self._generated_names[info.plural, info.namespace, entry.created_name] = str(
-                (answer.get("metadata") or {}).get("name") or ""
+                (response.get("metadata") or {}).get("name") or ""
             )
         return ()
 
     def _resolve_name(self, info: RequestInfo) -> str:
         if not info.name:
             return ""
-        made = self._generated_names.get((info.plural, info.namespace, info.name))
-        if made is None and info.plural == "pods":
+        name = self._generated_names.get((info.plural, info.namespace, info.name))
+        if name is None and info.plural == "pods":
             key = self._pods.get(f"{info.namespace}/{info.name}", "")
-            made = self._placements.name_of(key) if key else None
-        return made or info.name
+            name = self._placements.name_of(key) if key else None
+        return name or info.name
 
-    def _body(self, entry: AuditEntry, info: RequestInfo, name: str) -> Any:
+    def _rewrite_body(self, entry: AuditEntry, info: RequestInfo, name: str) -> Any:
         body = entry.body
         if isinstance(body, list):
-            return [one for one in body if not _is_precondition(one)]
+            return [operation for operation in body if not _is_precondition(operation)]
         if not isinstance(body, dict):
             return body
         metadata = body.get("metadata")
@@ -276,14 +278,14 @@ class _Player:
         return _with_runs_as(body) if _creates_node(entry) and _is_from_kubelet(entry) else body
 
 
-def _is_precondition(step: object) -> bool:
-    """Whether a step of a JSON patch, as kubectl makes them, is about the state that an object was in."""
-    path = step.get("path") if isinstance(step, dict) else None
+def _is_precondition(operation: object) -> bool:
+    """Return whether a JSON patch operation refers to the object's resourceVersion or UID."""
+    path = operation.get("path") if isinstance(operation, dict) else None
     return path in ("/metadata/resourceVersion", "/metadata/uid")
 
 
 def _with_runs_as(node: JsonObject) -> JsonObject:
-    """A node that a board has made is run by the replay."""
+    """Add the runs-as annotation so that the replay starts a kubelet for the node."""
     metadata = node["metadata"]
     annotations = {RUNS_AS: format_runs_as(node), **(metadata.get("annotations") or {})}
     return {**node, "metadata": {**metadata, "annotations": annotations}}
@@ -292,13 +294,13 @@ def _with_runs_as(node: JsonObject) -> JsonObject:
 def _rewrite_path(info: RequestInfo, name: str) -> str:
     parts = info.path.split("/")
     if info.name and name != info.name:
-        place = max(index for index, part in enumerate(parts) if unquote(part) == info.name)
-        parts[place] = quote(name, safe="")
+        name_index = max(index for index, part in enumerate(parts) if unquote(part) == info.name)
+        parts[name_index] = quote(name, safe="")
     return "/".join(parts)
 
 
 def _query_params(entry: AuditEntry) -> dict[str, str] | None:
-    """What was asked beside: of several values of one key, which no write has, the last."""
+    """Return the request's query parameters except `timeout`. The last value of a repeated key wins."""
     pairs = dict(parse_qsl(entry.uri.partition("?")[2], keep_blank_values=True))
     pairs.pop("timeout", None)
     return pairs or None

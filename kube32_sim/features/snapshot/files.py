@@ -1,4 +1,4 @@
-"""Where snapshots are kept: files that only their owner can read, `-` for the standard streams, compressed or not."""
+"""Read and write snapshot files, optionally gzip-compressed. `-` means stdin or stdout."""
 
 from __future__ import annotations
 
@@ -20,16 +20,17 @@ from kube32_sim.options import CommandError
 STDIO = "-"
 _GZIP_MAGIC = b"\x1f\x8b"
 _YAML_SUFFIXES = (".yaml", ".yml")
-_COMPRESS_LEVEL = 1
-"""Level of compression: what is slower makes files hardly smaller."""
+_COMPRESS_LEVEL = 1  # higher levels are slower and save little space
 
 
 class Sink(Protocol):
+    """A destination for bytes."""
+
     def write(self, data: bytes, /) -> object: ...
 
 
 class ObjectWriter:
-    """Writes objects: each a line of JSON, or a YAML document."""
+    """Writer that encodes each object as a JSON line or a YAML document."""
 
     def __init__(self, sink: Sink, *, as_yaml: bool) -> None:
         self._sink = sink
@@ -49,28 +50,28 @@ def _encode_yaml(obj: object) -> bytes:
 
 @contextmanager
 def open_writer(file: str) -> Iterator[ObjectWriter]:
-    """What is written is there, as a whole, when the block ends; nothing is where it fails.  Raises CommandError.
+    """Open a snapshot file for writing. Raises CommandError on I/O errors.
 
-    What is no ordinary file is written to as it is, piece by piece.
+    A regular file is replaced atomically when the block succeeds. Pipes and devices are written to directly.
     """
-    plain = file.removesuffix(".gz")
-    as_yaml = plain.endswith(_YAML_SUFFIXES)
+    base_name = file.removesuffix(".gz")
+    as_yaml = base_name.endswith(_YAML_SUFFIXES)
     if file == STDIO:
         if sys.stdout is None:
-            raise CommandError("standard output is closed: there is nowhere to save to")
+            raise CommandError("cannot save the snapshot: standard output is closed")
         yield ObjectWriter(sys.stdout.buffer, as_yaml=False)
         sys.stdout.buffer.flush()
         return
-    opening = _open_direct if is_stream(file) else _open_atomic
+    open_file = _open_direct if is_stream(file) else _open_atomic
     try:
-        with opening(_path(file)) as opened, _maybe_gzip(opened, packed=plain != file) as sink:
+        with open_file(_path(file)) as stream, _maybe_gzip(stream, compress=base_name != file) as sink:
             yield ObjectWriter(sink, as_yaml=as_yaml)
     except OSError as error:
         raise CommandError(f"{file}: {error.strerror or error}") from None
 
 
 def is_stream(file: str) -> bool:
-    """Whether what is written there cannot be taken back: the standard stream, a pipe, a device."""
+    """Return whether the file is stdout, a pipe or a device, to which writes cannot be rolled back."""
     return file == STDIO or bool(special_file_type(_path(file)))
 
 
@@ -80,21 +81,21 @@ def _path(file: str) -> Path:
 
 @contextmanager
 def _open_direct(path: Path) -> Iterator[BinaryIO]:
-    with open_for_writing(path) as opened:
-        yield opened
+    with open_for_writing(path) as stream:
+        yield stream
 
 
 @contextmanager
 def _open_atomic(path: Path) -> Iterator[BinaryIO]:
-    """It takes the place of the file (to which a link leads) when the block ends, and only where that ends well."""
+    """Open a temporary file that replaces `path` (or its symlink target) if the block succeeds."""
     path = Path(os.path.realpath(path))
-    # mkstemp makes it 0600: Secrets are in it
+    # mkstemp uses mode 0600, which protects the Secrets in the snapshot.
     handle, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
     try:
-        with os.fdopen(handle, "wb") as opened:
-            yield opened
-            opened.flush()
-            os.fsync(opened.fileno())
+        with os.fdopen(handle, "wb") as stream:
+            yield stream
+            stream.flush()
+            os.fsync(stream.fileno())
         os.replace(temporary, path)
     except BaseException:
         os.unlink(temporary)
@@ -102,29 +103,29 @@ def _open_atomic(path: Path) -> Iterator[BinaryIO]:
 
 
 @contextmanager
-def _maybe_gzip(opened: BinaryIO, *, packed: bool) -> Iterator[IO[bytes] | gzip.GzipFile]:
-    if not packed:
-        yield opened
+def _maybe_gzip(stream: BinaryIO, *, compress: bool) -> Iterator[IO[bytes] | gzip.GzipFile]:
+    if not compress:
+        yield stream
         return
-    with gzip.GzipFile(fileobj=opened, mode="wb", compresslevel=_COMPRESS_LEVEL, mtime=0) as compressed:
+    with gzip.GzipFile(fileobj=stream, mode="wb", compresslevel=_COMPRESS_LEVEL, mtime=0) as compressed:
         yield compressed
 
 
 def read_file(file: str) -> bytes:
-    """What is in a file, unpacked where it is compressed.  Raises CommandError."""
-    called = "stdin" if file == STDIO else file
+    """Return the contents of a file, decompressed if necessary. Raises CommandError on failure."""
+    display_name = "stdin" if file == STDIO else file
     try:
         if file == STDIO:
             if sys.stdin is None:
-                raise CommandError("standard input is closed: there is nothing to load")
+                raise CommandError("cannot read the snapshot: standard input is closed")
             data = sys.stdin.buffer.read()
         else:
             data = Path(file).expanduser().read_bytes()
-    except (OSError, ValueError) as error:  # a ValueError: NUL in a path
-        raise CommandError(f"{called}: {getattr(error, 'strerror', None) or error}") from None
+    except (OSError, ValueError) as error:  # ValueError: the path contains NUL.
+        raise CommandError(f"{display_name}: {getattr(error, 'strerror', None) or error}") from None
     if not data.startswith(_GZIP_MAGIC):
         return data
     try:
         return gzip.decompress(data)
     except (OSError, EOFError, zlib.error) as error:
-        raise CommandError(f"{called}: the compressed file is damaged: {error}") from None
+        raise CommandError(f"{display_name}: the gzip data is corrupt: {error}") from None

@@ -1,4 +1,4 @@
-"""Sending objects to a simulator: in parts that a request can hold, all under one name."""
+"""Upload a snapshot to a simulator, split into parts that fit the request size limit."""
 
 from __future__ import annotations
 
@@ -16,15 +16,16 @@ from kube32_sim.features.snapshot.reader import MAX_ERRORS, SnapshotContents
 from kube32_sim.features.snapshot.save import RestClient
 from kube32_sim.options import CommandError
 
-MAX_PART_BYTES = 2_500_000
-"""Bytes of a part, as JSON has them: a body may have some more."""
-CONFLICT_HINT = "--on-conflict skip leaves what is there, --on-conflict replace takes the snapshot's instead"
+MAX_PART_BYTES = 2_500_000  # after JSON escaping; leaves room for the rest of the request body
+CONFLICT_HINT = "use --on-conflict skip to keep existing objects, or --on-conflict replace to overwrite them"
 _LINE_PATH_PATTERN = re.compile(r"spec\.lines\[(\d+)\](?:\.(.*))?", re.DOTALL)
 _PATH = f"/apis/{GROUP}/{VERSION}/snapshots"
 
 
 @dataclass(frozen=True, slots=True)
 class LoadOptions:
+    """Options of `snapshot load`."""
+
     on_conflict: str = "Fail"
     strict: bool = False
     leave_nodes: bool = False
@@ -33,6 +34,8 @@ class LoadOptions:
 
 @dataclass(slots=True)
 class LoadResult:
+    """Object counts and notes that the server reports for an import."""
+
     loaded: int = 0
     replaced: int = 0
     notes: list[str] = field(default_factory=list)
@@ -41,65 +44,68 @@ class LoadResult:
 async def load(
     client: RestClient, name: str, objects: SnapshotContents, options: LoadOptions, progress: Callable[[int], None]
 ) -> LoadResult:
-    """name: under which the parts belong together.  progress: told how many objects more were sent.
+    """Upload and import a snapshot under `name`, calling `progress` with each part's object count.
 
-    Raises CommandError, which tells of every object with a problem, ApiError and Unreachable.
+    Raises:
+        CommandError: Objects are invalid or conflict. The message lists their source locations.
+        ApiError: The server rejected the request for another reason.
+        UnreachableError: The server cannot be reached.
     """
     problems: list[str] = []
-    advice = ""
-    answer: JsonObject = {}
+    hint = ""
+    response: JsonObject = {}
     parts = _split_parts(objects, options)
     part = next(parts, None)
     while part is not None:
         spec = part.spec | {"more": part.spec["more"] or bool(problems)}
         body = {"apiVersion": API_VERSION, "kind": "Snapshot", "metadata": {"name": name}, "spec": spec}
-        asking = client.ask("POST", _PATH, {"dryRun": "All"} if options.dry_run else None, body=body)
-        # while the simulator looks at a part the next one is made
-        outcome, following = await asyncio.gather(_result_or_error(asking), asyncio.to_thread(next, parts, None))
+        request = client.request("POST", _PATH, {"dryRun": "All"} if options.dry_run else None, body=body)
+        # Build the next part while the server validates this one.
+        outcome, next_part = await asyncio.gather(_result_or_error(request), asyncio.to_thread(next, parts, None))
         if isinstance(outcome, ApiError):
-            found = list(_format_errors(outcome, objects))
-            if not found:
+            messages = list(_format_errors(outcome, objects))
+            if not messages:
                 raise outcome
-            problems += found
+            problems += messages
             if outcome.code != 422:
-                advice = f"; {CONFLICT_HINT}" if outcome.code == 409 else ""
+                hint = f"; {CONFLICT_HINT}" if outcome.code == 409 else ""
                 break
         else:
-            answer = outcome
+            response = outcome
         progress(part.lines)
-        part = following
+        part = next_part
     if problems:
-        more = len(problems) - MAX_ERRORS
-        told = [*problems[:MAX_ERRORS], *([f"and {more} more"] if more > 0 else []), f"nothing was loaded{advice}"]
-        raise CommandError("\n".join(told))
-    status = answer["status"]
+        omitted = len(problems) - MAX_ERRORS
+        lines = [*problems[:MAX_ERRORS], *([f"and {omitted} more"] if omitted > 0 else []), f"nothing was loaded{hint}"]
+        raise CommandError("\n".join(lines))
+    status = response["status"]
     return LoadResult(status.get("loaded", 0), status.get("replaced", 0), list(status.get("notes") or ()))
 
 
 class _Part(NamedTuple):
-    """lines: how many are in it."""
+    """The spec of one request and the number of objects in it."""
 
     spec: JsonObject
     lines: int
 
 
 def _split_parts(objects: SnapshotContents, options: LoadOptions) -> Iterator[_Part]:
-    """At least one.  Each is made when it is asked for, in a thread: it is much that has to be gone through."""
+    """Split a snapshot lazily into at least one part."""
     ends = _part_boundaries(objects.lines)
     start, end = 0, next(ends)
     for number in count():
-        following = next(ends, None)
+        next_end = next(ends, None)
         lines = b"\n".join(objects.lines[start:end]).decode()
-        spec: JsonObject = {"part": number, "more": following is not None, "lines": lines}
-        if following is None:
+        spec: JsonObject = {"part": number, "more": next_end is not None, "lines": lines}
+        if next_end is None:
             yield _Part(spec | _final_part_spec(objects, options), end - start)
             return
         yield _Part(spec, end - start)
-        start, end = end, following
+        start, end = end, next_end
 
 
 def _final_part_spec(objects: SnapshotContents, options: LoadOptions) -> JsonObject:
-    """What the last part says of all of them."""
+    """Return the spec fields that apply to the whole import, which are sent with the last part."""
     return {
         "time": objects.time,
         "complete": objects.complete,
@@ -111,31 +117,31 @@ def _final_part_spec(objects: SnapshotContents, options: LoadOptions) -> JsonObj
 
 
 def _part_boundaries(lines: Sequence[bytes]) -> Iterator[int]:
-    """Up to which line the parts go."""
+    """Yield the exclusive end index of each part."""
     size = 0
     for number, line in enumerate(lines):
-        room = len(line) + line.count(b'"') + line.count(b"\\") + 2  # as a text within JSON
-        if size and size + room > MAX_PART_BYTES:
+        escaped_size = len(line) + line.count(b'"') + line.count(b"\\") + 2  # JSON escapes quotes and backslashes.
+        if size and size + escaped_size > MAX_PART_BYTES:
             yield number
             size = 0
-        size += room
+        size += escaped_size
     yield len(lines)
 
 
-async def _result_or_error(asking: Awaitable[JsonObject]) -> JsonObject | ApiError:
+async def _result_or_error(request: Awaitable[JsonObject]) -> JsonObject | ApiError:
     try:
-        return await asking
+        return await request
     except ApiError as error:
         return error
 
 
 def _format_errors(error: ApiError, objects: SnapshotContents) -> Iterator[str]:
-    """What is wrong with which objects, by where they stand in their files."""
+    """Yield a message for each cause of an error, prefixed with the object's source location."""
     for cause in (error.details or {}).get("causes") or ():
-        place = _LINE_PATH_PATTERN.fullmatch(cause.get("field", ""))
+        match = _LINE_PATH_PATTERN.fullmatch(cause.get("field", ""))
         message = cause.get("message", "")
-        if place is None:
+        if match is None:
             yield message
-        elif int(place[1]) < len(objects.sources):
-            path = f": {place[2]}" if place[2] else ""
-            yield f"{objects.sources[int(place[1])]}{path}: {message}"
+        elif int(match[1]) < len(objects.sources):
+            path = f": {match[2]}" if match[2] else ""
+            yield f"{objects.sources[int(match[1])]}{path}: {message}"

@@ -1,6 +1,6 @@
-"""Files of objects, taken apart: JSON lines as `snapshot save` writes them, and whatever kubectl prints.
+"""Parse snapshot files: the JSON lines of `snapshot save`, or kubectl's JSON and YAML output.
 
-Lists of any kind are taken apart too.  CustomResourceDefinitions come first, so that it is known what the others are.
+Lists are flattened. CustomResourceDefinitions are moved to the front so that custom resources can be validated.
 """
 
 from __future__ import annotations
@@ -21,19 +21,19 @@ from kube32_sim.storage.gc_pause import pause_gc
 
 _HEADER_KIND = "Snapshot"
 _TYPE_META_PATTERN = re.compile(rb'\{"apiVersion":"([a-z0-9./-]+)","kind":"([A-Za-z0-9]+)",')
-"""How lines begin that are an object and nothing else: the server looks into them, so that once is enough."""
+"""Prefix of a line that can be forwarded unparsed, since the server parses it anyway."""
 _TIMESTAMP_PATTERN = re.compile(
     rb'"(?:creationTimestamp|renewTime|lastHeartbeatTime)":"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)[.\d]*Z"'
 )
 _SIM_PROVIDER_ID = b'"providerID":"kube32-sim://'
 _YAML_MARKERS = (b"---", b"...", b"#")
-"""How lines begin that only YAML has."""
+"""Line prefixes that cannot occur in JSON."""
 _CRD_KIND = "CustomResourceDefinition"
 MAX_ERRORS = 20
 
 
 class SourceLocation(NamedTuple):
-    """Where an object stood: `cluster.jsonl, line 7`, `state.yaml, document 1, items[3]`."""
+    """An object's position, such as `cluster.jsonl, line 7` or `state.yaml, document 1, items[3]`."""
 
     file: str
     line: int = 0
@@ -41,16 +41,13 @@ class SourceLocation(NamedTuple):
     item: int = -1
 
     def __str__(self) -> str:
-        where = f"line {self.line}" if self.line else f"document {self.document}"
-        return f"{self.file}, {where}" + (f", items[{self.item}]" if self.item >= 0 else "")
+        position = f"line {self.line}" if self.line else f"document {self.document}"
+        return f"{self.file}, {position}" + (f", items[{self.item}]" if self.item >= 0 else "")
 
 
 @dataclass(slots=True)
 class SnapshotContents:
-    """What files hold.  lines: an object each, in JSON; sources: where each of them stood.
-
-    header: what a snapshot says of itself, {} where there is none.
-    """
+    """Objects as JSON lines, their source locations, and the snapshot header (empty if absent)."""
 
     lines: list[bytes] = field(default_factory=list)
     sources: list[SourceLocation] = field(default_factory=list)
@@ -63,42 +60,44 @@ class SnapshotContents:
 
     @property
     def foreign(self) -> bool:
-        """Whether it is of a cluster that is no simulator."""
-        said = self.header.get("foreign")
-        return bool(said) if said is not None else not any(_SIM_PROVIDER_ID in line for line in self.lines)
+        """Whether the snapshot comes from a real cluster rather than a simulator."""
+        declared = self.header.get("foreign")
+        return bool(declared) if declared is not None else not any(_SIM_PROVIDER_ID in line for line in self.lines)
 
     @property
     def time(self) -> str:
-        """When it was taken, as it says, or as far as can be told by its objects; "" where it cannot."""
-        said = self.header.get("time")
-        if isinstance(said, str):
-            return said
+        """The time from the header, otherwise the newest object timestamp, or "" if there is none."""
+        declared = self.header.get("time")
+        if isinstance(declared, str):
+            return declared
         latest = max((time for line in self.lines for time in _TIMESTAMP_PATTERN.findall(line)), default=b"")
         return f"{latest.decode()}Z" if latest else ""
 
 
 def read_snapshot(files: Sequence[str]) -> SnapshotContents:
-    """The objects of files, `-` for stdin.  Raises CommandError with a line for everything that cannot be read."""
+    """Read objects from files (`-` is stdin). Raises CommandError with one line for each problem."""
     if list(files).count(STDIO) > 1:
         raise CommandError("stdin can be read only once")
-    reading = _SnapshotParser()
+    parser = _SnapshotParser()
     with pause_gc():
         for file in files:
-            reading.take(file)
-    if reading.problems:
-        more = len(reading.problems) - MAX_ERRORS
-        raise CommandError("\n".join([*reading.problems[:MAX_ERRORS], *([f"and {more} more"] if more > 0 else [])]))
-    reading.headers(len(files))
-    return reading.result()
+            parser.add_file(file)
+    if parser.problems:
+        omitted = len(parser.problems) - MAX_ERRORS
+        raise CommandError(
+            "\n".join([*parser.problems[:MAX_ERRORS], *([f"and {omitted} more"] if omitted > 0 else [])])
+        )
+    parser.merge_headers(len(files))
+    return parser.result()
 
 
 class _KindCache(dict[bytes, str]):
-    """Kinds by their bytes; "" for those that have to be looked into."""
+    """Cache of decoded kind names. Lists and the header map to "" because they must be parsed."""
 
     def __missing__(self, name: bytes) -> str:
         kind = name.decode()
-        found = self[name] = "" if kind.endswith("List") or kind == _HEADER_KIND else kind
-        return found
+        result = self[name] = "" if kind.endswith("List") or kind == _HEADER_KIND else kind
+        return result
 
 
 class _SnapshotParser:
@@ -109,64 +108,66 @@ class _SnapshotParser:
         self._headers: list[JsonObject] = []
         self._warnings: list[str] = []
 
-    def take(self, file: str) -> None:
+    def add_file(self, file: str) -> None:
         try:
             data = read_file(file)
         except CommandError as error:
             self.problems.append(str(error))
             return
-        called = "stdin" if file == STDIO else file
+        display_name = "stdin" if file == STDIO else file
         lines = _split_json_lines(data)
         if lines is not None:
-            self._parse_lines(lines, called)
+            self._parse_lines(lines, display_name)
         else:
-            self._parse_documents(data, called)
+            self._parse_documents(data, display_name)
 
-    def headers(self, files: int) -> None:
-        """Several files say together less than each of them says of itself."""
-        if len(self._headers) != 1 or files != 1:
+    def merge_headers(self, file_count: int) -> None:
+        """Keep only the latest header time, unless there is exactly one file with one header."""
+        if len(self._headers) != 1 or file_count != 1:
             self._headers = [
                 {"time": max(times)} for times in [[s["time"] for s in self._headers if s.get("time")]] if times
             ]
 
     def result(self) -> SnapshotContents:
-        both = self._crds + self._objects
+        entries = self._crds + self._objects
         header = self._headers[0] if self._headers else {}
-        return SnapshotContents([line for line, _ in both], [source for _, source in both], header, self._warnings)
+        return SnapshotContents(
+            [line for line, _ in entries], [source for _, source in entries], header, self._warnings
+        )
 
-    def _parse_lines(self, lines: Sequence[bytes], called: str) -> None:
+    def _parse_lines(self, lines: Sequence[bytes], display_name: str) -> None:
         kinds = _KindCache()
         for number, line in enumerate(lines, 1):
             if not line or line.isspace():
                 continue
-            source = SourceLocation(called, number)
-            plain = _TYPE_META_PATTERN.match(line)
-            kind = kinds[plain[2]] if plain is not None else ""
+            source = SourceLocation(display_name, number)
+            type_meta = _TYPE_META_PATTERN.match(line)
+            kind = kinds[type_meta[2]] if type_meta is not None else ""
             if kind:
                 self._put(line, kind, source)
                 continue
             try:
                 value = orjson.loads(line)
             except orjson.JSONDecodeError as error:
-                self.problems.append(f"{source}: it is no JSON: {error}")
+                self.problems.append(f"{source}: invalid JSON: {error}")
             else:
                 self._add_value(value, source)
 
-    def _parse_documents(self, data: bytes, called: str) -> None:
+    def _parse_documents(self, data: bytes, display_name: str) -> None:
         number = 0
         for number, document in enumerate(parse_documents(data), 1):
-            source = SourceLocation(called, document=number)
+            source = SourceLocation(display_name, document=number)
             self._warnings += [f"{source}: {text}" for text in document.warnings]
             if document.problem:
                 self.problems.append(f"{source}: {document.problem}")
             else:
                 self._add_value(document.value, source)
         if not number:
-            self.problems.append(f"{called}: there is nothing in it")
+            self.problems.append(f"{display_name}: the file is empty")
 
     def _add_value(self, value: Any, source: SourceLocation) -> None:
         if not isinstance(value, dict):
-            self.problems.append(f"{source}: it is no object")
+            self.problems.append(f"{source}: expected an object")
             return
         kind, api_version = value.get("kind"), value.get("apiVersion")
         if kind == _HEADER_KIND and api_version == sim.API_VERSION:
@@ -195,13 +196,13 @@ class _SnapshotParser:
             try:
                 line.decode()
             except UnicodeDecodeError as error:
-                self.problems.append(f"{source}: it is no UTF-8: {error.reason}")
+                self.problems.append(f"{source}: invalid UTF-8: {error.reason}")
                 return
         (self._crds if kind == _CRD_KIND else self._objects).append((line, source))
 
 
 def _split_json_lines(data: bytes) -> list[bytes] | None:
-    """All lines, where each is a JSON text: kubectl breaks its objects into many lines, YAML has some between them."""
+    """Split data in JSON lines format. Return None for YAML or multi-line JSON."""
     if not _is_json_line(next(_nonblank_lines(data), b"")):
         return None
     lines = data.split(b"\n")
@@ -209,7 +210,7 @@ def _split_json_lines(data: bytes) -> list[bytes] | None:
 
 
 def _is_json_line(first: bytes) -> bool:
-    """Whether a file whose first line is this one may have a JSON text a line."""
+    """Return whether a file's first line indicates the JSON lines format."""
     if not first.startswith(b"{") or not first.rstrip().endswith(b"}"):
         return _TYPE_META_PATTERN.match(first) is not None
     try:
@@ -220,7 +221,6 @@ def _is_json_line(first: bytes) -> bool:
 
 
 def _nonblank_lines(data: bytes) -> Iterator[bytes]:
-    """Those with content, stripped."""
     start = 0
     while start < len(data):
         end = data.find(b"\n", start)

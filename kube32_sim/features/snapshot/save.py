@@ -1,6 +1,6 @@
-"""Reading a whole cluster, a simulator or any other: all objects of all types, as of one revision.
+"""Read all objects of a simulated or real cluster at one revision.
 
-Nothing but the ordinary API is used: discovery, and lists in pages at an exact resourceVersion.
+Only standard API calls are used: discovery, and paginated lists at an exact resourceVersion.
 """
 
 from __future__ import annotations
@@ -16,29 +16,26 @@ from kube32_sim.apis import sim
 from kube32_sim.client import CLOCKS, Resource, UnreachableError
 
 PAGE_SIZE = 500
-MAX_ATTEMPTS = 3
-"""How often it is begun anew where the server forgets the revision meanwhile."""
+MAX_ATTEMPTS = 3  # a save restarts if the server compacts its revision
 SECRETS = Resource("", "v1", "secrets")
 _SIM_VERSION_SUFFIX = "+kube32-sim"
-_REQUIRED_VERBS = frozenset(("list", "watch"))
-"""What can be watched is stored; what can only be listed is made when somebody looks."""
-_ALIASED_RESOURCES = frozenset((("events.k8s.io", "events"),))
-"""The same objects as of another group."""
+_REQUIRED_VERBS = frozenset(("list", "watch"))  # resources without watch are computed, not stored
+_ALIASED_RESOURCES = frozenset((("events.k8s.io", "events"),))  # also served by another group
 _COMPUTED_RESOURCES = (Resource("", "v1", "endpoints"), Resource("discovery.k8s.io", "v1", "endpointslices"))
-"""A simulator brings them up to date when they are read, which makes new revisions."""
+"""The simulator refreshes these on read, which creates new revisions."""
 
 
 class RestClient(Protocol):
-    """`HttpClient.ask`."""
+    """The part of `HttpClient` that snapshots use."""
 
-    async def ask(
+    async def request(
         self, method: str, path: str, query: Mapping[str, str] | None = None, *, body: JsonObject | None = None
     ) -> JsonObject: ...
 
 
 @dataclass(slots=True)
 class SaveResult:
-    """objects: how many were written.  warnings: what could not be read."""
+    """The snapshot header, the number of saved objects, and warnings about unreadable API groups."""
 
     header: JsonObject
     objects: int = 0
@@ -47,6 +44,8 @@ class SaveResult:
 
 @dataclass(frozen=True, slots=True)
 class DiscoveredResource:
+    """A resource type found through discovery."""
+
     resource: Resource
     kind: str
 
@@ -61,31 +60,31 @@ class DiscoveredResource:
 
 
 class RevisionExpiredError(Exception):
-    """The server has forgotten the revision that is being read."""
+    """The server compacted the revision while it was being read."""
 
 
 class SnapshotSaver:
-    """One reading of a cluster.  without: types that are left out."""
+    """Reader of all objects in a cluster, except those of the `excluded` resources."""
 
-    def __init__(self, client: RestClient, without: frozenset[Resource] = frozenset()) -> None:
+    def __init__(self, client: RestClient, excluded: frozenset[Resource] = frozenset()) -> None:
         self._client = client
-        self._excluded = without
+        self._excluded = excluded
         self._warnings: list[str] = []
 
     async def prepare(self) -> tuple[SaveResult, list[DiscoveredResource], str]:
-        """(what there is to say of it, the types in the order in which they are to be written, the revision)."""
+        """Return a result holding the header, the resource types in save order, and the revision to read."""
         self._warnings = []
-        version = (await self._client.ask("GET", "/version")).get("gitVersion")
+        version = (await self._client.request("GET", "/version")).get("gitVersion")
         if not isinstance(version, str):
-            raise UnreachableError("GET /version: the answer says no version, so it is no API server")
-        types = [one for one in await self._discover() if one.resource not in self._excluded]
-        for one in types:
-            if one.resource in _COMPUTED_RESOURCES:
-                await self._page(one, {"limit": "1"})
-        first = await self._client.ask("GET", "/api/v1/namespaces", {"limit": "1"})
-        revision = str(first["metadata"]["resourceVersion"])
+            raise UnreachableError("GET /version: the response has no gitVersion; this is not a Kubernetes API server")
+        types = [discovered for discovered in await self._discover() if discovered.resource not in self._excluded]
+        for discovered in types:
+            if discovered.resource in _COMPUTED_RESOURCES:
+                await self._get_page(discovered, {"limit": "1"})
+        namespaces = await self._client.request("GET", "/api/v1/namespaces", {"limit": "1"})
+        revision = str(namespaces["metadata"]["resourceVersion"])
         spec = {
-            "time": await self._time(),
+            "time": await self._get_cluster_time(),
             "server": version,
             "resourceVersion": revision,
             "foreign": _SIM_VERSION_SUFFIX not in version,
@@ -94,73 +93,71 @@ class SnapshotSaver:
         header = {"apiVersion": sim.API_VERSION, "kind": "Snapshot", "spec": spec}
         return SaveResult(header, warnings=self._warnings), types, revision
 
-    async def _time(self) -> str:
+    async def _get_cluster_time(self) -> str:
         try:
-            clock = await self._client.ask("GET", f"/apis/{CLOCKS.group}/{CLOCKS.version}/{CLOCKS.plural}/cluster")
+            clock = await self._client.request("GET", f"/apis/{CLOCKS.group}/{CLOCKS.version}/{CLOCKS.plural}/cluster")
         except ApiError:
-            return rfc3339(RealClock().now())  # no simulator: its time is everybody's
+            return rfc3339(RealClock().now())  # The server is not a simulator, so it uses real time.
         return str(clock["status"]["now"])
 
-    async def objects(self, one: DiscoveredResource, revision: str) -> AsyncIterator[list[JsonObject]]:
-        """The objects of a type, page by page; raises Expired."""
+    async def objects(self, discovered: DiscoveredResource, revision: str) -> AsyncIterator[list[JsonObject]]:
+        """Yield pages of a type's objects at `revision`. Raises RevisionExpiredError if it is compacted."""
         query = {"limit": str(PAGE_SIZE), "resourceVersion": revision, "resourceVersionMatch": "Exact"}
         while True:
-            page = await self._page(one, query)
-            head = {"apiVersion": one.api_version, "kind": one.kind}
-            yield [{**head, **item} for item in page.get("items") or ()]
+            page = await self._get_page(discovered, query)
+            type_meta = {"apiVersion": discovered.api_version, "kind": discovered.kind}
+            yield [{**type_meta, **item} for item in page.get("items") or ()]
             token = (page.get("metadata") or {}).get("continue")
             if not token:
                 return
             query = {"limit": str(PAGE_SIZE), "continue": token}
 
-    async def _page(self, one: DiscoveredResource, query: Mapping[str, str]) -> JsonObject:
+    async def _get_page(self, discovered: DiscoveredResource, query: Mapping[str, str]) -> JsonObject:
         try:
-            return await self._client.ask("GET", one.path, query)
+            return await self._client.request("GET", discovered.path, query)
         except ApiError as error:
             if error.code == 410:
                 raise RevisionExpiredError from error
             raise
 
-    # which types there are
-
     async def _discover(self) -> list[DiscoveredResource]:
-        found = await self._discover_version("", "v1", set())
-        groups = await self._client.ask("GET", "/apis")
+        resources = await self._discover_version("", "v1", set())
+        groups = await self._client.request("GET", "/apis")
         for group in groups.get("groups") or ():
             preferred = group["preferredVersion"]["version"]
-            versions = [preferred, *(one["version"] for one in group["versions"] if one["version"] != preferred)]
+            versions = [preferred, *(entry["version"] for entry in group["versions"] if entry["version"] != preferred)]
             seen: set[str] = set()
             for version in versions:
-                found += await self._discover_version(group["name"], version, seen)
-        return sorted(found, key=_save_order)
+                resources += await self._discover_version(group["name"], version, seen)
+        return sorted(resources, key=_save_order)
 
     async def _discover_version(self, group: str, version: str, seen: set[str]) -> list[DiscoveredResource]:
         path = f"/apis/{group}/{version}" if group else f"/api/{version}"
         try:
-            answer = await self._client.ask("GET", path)
-        except ApiError as error:  # what serves it is away, as may be with aggregated APIs
+            response = await self._client.request("GET", path)
+        except ApiError as error:  # An aggregated API server may be unavailable.
             self._warnings.append(f"{path} cannot be read: {error.message}")
             return []
-        found = []
-        for one in answer.get("resources") or ():
-            name = one["name"]
+        resources = []
+        for entry in response.get("resources") or ():
+            name = entry["name"]
             if (
                 "/" in name
                 or name in seen
-                or not _REQUIRED_VERBS.issubset(one.get("verbs") or ())
+                or not _REQUIRED_VERBS.issubset(entry.get("verbs") or ())
                 or (group, name) in _ALIASED_RESOURCES
             ):
                 continue
             seen.add(name)
-            found.append(DiscoveredResource(Resource(group, version, name), one["kind"]))
-        return found
+            resources.append(DiscoveredResource(Resource(group, version, name), entry["kind"]))
+        return resources
 
 
-def _save_order(one: DiscoveredResource) -> int:
-    """As a reader likes it: what others need comes before them."""
+def _save_order(discovered: DiscoveredResource) -> int:
+    """Return a sort key that puts dependencies first, and pods and events last."""
     first = ("namespaces", "customresourcedefinitions", "nodes")
     last = ("pods", "events")
-    plural = one.resource.plural
+    plural = discovered.resource.plural
     if plural in first:
         return first.index(plural)
     return 100 + last.index(plural) if plural in last else 50
@@ -169,15 +166,15 @@ def _save_order(one: DiscoveredResource) -> int:
 async def save(
     saver: SnapshotSaver, write: Callable[[JsonObject], None], progress: Callable[[int, int], None]
 ) -> SaveResult:
-    """Write the header and every object; answers what was saved.  progress: told (types in all, types done).
+    """Write the header and every object, calling `progress(total_types, finished_types)`.
 
-    Raises RevisionExpiredError, when a part may have been written; ApiError; UnreachableError.
+    Output may be partial after a RevisionExpiredError, ApiError or UnreachableError.
     """
     saved, types, revision = await saver.prepare()
     write(saved.header)
-    for done, one in enumerate(types):
+    for done, discovered in enumerate(types):
         progress(len(types), done)
-        async for page in saver.objects(one, revision):
+        async for page in saver.objects(discovered, revision):
             for obj in page:
                 write(obj)
             saved.objects += len(page)

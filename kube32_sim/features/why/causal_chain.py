@@ -1,7 +1,7 @@
 """Build a pod's causal chain from the journal, and describe each write in it.
 
-A link is what one write did, or where a pod was put in it.  The chain has the links of the pod, their causes, and the
-causes of those, in the order in which it all happened.
+A link is a write, or the scheduling decision made during a create. The chain contains the pod's own links and their
+transitive causes in chronological order.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ Description = tuple[str, str, str]
 
 
 def get_actor(entry: JournalEntry) -> str:
-    """The component that decided, or the user who asked."""
+    """Return the controller that made the write, or else the requesting user."""
     return entry.cause.by if entry.cause is not None else entry.user
 
 
@@ -35,13 +35,13 @@ def format_client(entry: JournalEntry) -> str:
 
 
 def describe_write(entry: JournalEntry, predecessor: JournalEntry | None) -> Description:
-    """predecessor: of a new pod, the end of the one whose place it takes."""
+    """Return a write's actor, reason and message. `predecessor` is the deletion of a replaced pod."""
     actor = get_actor(entry)
     if entry.action == CREATED:
         return actor, *_describe_create(entry, predecessor)
     if entry.action in (DELETED, REMOVED):
         return actor, *_describe_delete(entry)
-    if entry.group_resource == PODS and entry.node != entry.before:
+    if entry.group_resource == PODS and entry.node != entry.previous_node:
         return actor, *(_describe_bind(entry) if entry.node else _describe_unbind(entry))
     if entry.cause is not None:
         reason, message = entry.cause.reason, entry.cause.message
@@ -54,25 +54,25 @@ def describe_write(entry: JournalEntry, predecessor: JournalEntry | None) -> Des
 def _describe_create(entry: JournalEntry, predecessor: JournalEntry | None) -> tuple[str, str]:
     if entry.cause is None:
         return "Created", f"created by {format_client(entry)}"
-    instead = ""
+    suffix = ""
     if predecessor is not None and entry.group_resource == PODS:
-        instead = f"; it takes the place of {predecessor.name}"
-    return entry.cause.reason, f"{entry.cause.message}{instead}"
+        suffix = f"; replaces {predecessor.name}"
+    return entry.cause.reason, f"{entry.cause.message}{suffix}"
 
 
 def _describe_delete(entry: JournalEntry) -> tuple[str, str]:
     if entry.cause is not None:
         return entry.cause.reason, entry.cause.message
-    if entry.action == REMOVED and not entry.first:
+    if entry.action == REMOVED and not entry.starts_deletion:
         if entry.manager == KUBELET:
-            return "Removed", f"removed by the kubelet of {entry.node}, where its containers have stopped"
-        return "Removed", f"removed: {format_client(entry)} took away what held it"
+            return "Removed", f"removed by the kubelet of {entry.node} after its containers stopped"
+        return "Removed", f"removed after {format_client(entry)} cleared its finalizers or grace period"
     if entry.via == "eviction":
-        return "EvictionRequested", f"evicted, through the eviction API, by {format_client(entry)}"
+        return "EvictionRequested", f"evicted through the eviction API by {format_client(entry)}"
     if entry.manager == KUBELET and entry.group_resource == PODS:
-        return "Terminated", f"deleted by the kubelet of {entry.node}, whose board has lost it"
-    how = ", at once" if entry.action == REMOVED and entry.group_resource == PODS and entry.node else ""
-    return "Deleted", f"deleted{how} by {format_client(entry)}"
+        return "Terminated", f"deleted by the kubelet of {entry.node} after the node lost the pod"
+    suffix = " immediately" if entry.action == REMOVED and entry.group_resource == PODS and entry.node else ""
+    return "Deleted", f"deleted{suffix} by {format_client(entry)}"
 
 
 def _describe_bind(entry: JournalEntry) -> tuple[str, str]:
@@ -85,7 +85,7 @@ def _describe_bind(entry: JournalEntry) -> tuple[str, str]:
 def _describe_unbind(entry: JournalEntry) -> tuple[str, str]:
     if entry.cause is not None:
         return entry.cause.reason, entry.cause.message
-    return "Unbound", f"taken off {entry.before} by {format_client(entry)}"
+    return "Unbound", f"unbound from {entry.previous_node} by {format_client(entry)}"
 
 
 _REASON_BY_FIELD = {
@@ -101,52 +101,51 @@ def _describe_update(entry: JournalEntry) -> tuple[str, str]:
     reason = next((_REASON_BY_FIELD[field] for field in fields if field in _REASON_BY_FIELD), "Changed")
     if any(field.startswith(TEMPLATE) for field in fields):
         reason = "TemplateChanged"
-    told = ", ".join(f"{one.field} {one.before or '(none)'} -> {one.after or '(none)'}" for one in entry.details)
-    return reason, f"changed by {format_client(entry)}: {told}"
-
-
-# where to
+    changes = ", ".join(
+        f"{change.field} {change.before or '(none)'} -> {change.after or '(none)'}" for change in entry.details
+    )
+    return reason, f"changed by {format_client(entry)}: {changes}"
 
 
 def describe_placement(entry: JournalEntry) -> Description:
-    """Of a pod that was put somewhere in its create request."""
+    """Return the actor, reason and message for the placement decided during a pod's creation."""
     if entry.placement is None:
-        return get_actor(entry), "NodeNamed", f"its spec names the node {entry.node}"
+        return get_actor(entry), "NodeNamed", f"spec.nodeName assigns the pod to {entry.node}"
     reason = "Scheduled" if entry.placement.node else "FailedScheduling"
     return entry.placement.by, reason, format_placement(entry.placement)
 
 
 def format_placement(placement: Placement) -> str:
     if not placement.node:
-        return f"no node for it: {placement.message}".removesuffix(".")
-    told = format_score(placement)
-    return f"bound to {placement.node} with {told}" if told else f"bound to {placement.node}"
+        return f"unschedulable: {placement.message}".removesuffix(".")
+    score = format_score(placement)
+    return f"bound to {placement.node} with {score}" if score else f"bound to {placement.node}"
 
 
 def format_score(placement: Placement) -> str:
-    """Why this node and no other; "" where no score is known."""
-    score, second = placement.score, placement.second
+    """Compare the selected node's score with the runner-up's. Return "" if the score is unknown."""
+    score, runner_up = placement.score, placement.second
     if score is None:
         return ""
-    if second is None:
-        return f"score {score}: it fits on no other node"
-    if second[0] == score:
-        return f"score {score}, as {second[1]} has: the first by name"
-    return f"score {score}, before {second[1]} with {second[0]}"
+    if runner_up is None:
+        return f"score {score}, the only feasible node"
+    if runner_up[0] == score:
+        return f"score {score}, tied with {runner_up[1]} and first by name"
+    return f"score {score}, ahead of {runner_up[1]} with {runner_up[0]}"
 
 
-RECORDED, EVENT, OBJECT = "Recorded", "Event", "Object"
-"""Where a link is from: the journal, an event, or what the pod itself says."""
+RECORDED, EVENT, OBJECT = "Recorded", "Event", "Object"  # link sources: journal, Event, Pod object
 
 
 @dataclass(frozen=True, slots=True)
 class CausalLink:
-    """One thing that happened.
+    """One step in a causal chain.
 
-    at: seconds since 1970.  revision: the resourceVersion that it made, 0 where that is not known.  actor: a component
-    or a user; manager: the field manager it wrote as.  cause_indexes: places of its causes in the chain, all of them
-    earlier.
-    node: the one that a pod was bound to by it.
+    Attributes:
+        at: Unix time in seconds.
+        revision: The resourceVersion of the write, or 0 if unknown.
+        node: The node to which this step bound a pod, if any.
+        cause_indexes: Positions of the step's causes, all earlier in the chain.
     """
 
     at: float
@@ -162,51 +161,55 @@ class CausalLink:
 
 
 class _LinkKey(NamedTuple):
-    """A write (0), or where a pod was put in it (1)."""
+    """A journal position and its part: 0 for the write, 1 for the placement made during it."""
 
     position: int
     part: int
 
 
 def build_causal_chain(index: JournalIndex, uid: str) -> list[CausalLink]:
-    """The chain of the pod with this uid, as far as it was noted; empty where nothing was.
+    """Return the recorded history of a pod and all of its causes, oldest first.
 
-    Its own links tell of it, by `about.uid`; a creation comes first among them, unless it was not noted.
+    The pod's own links have `about.uid == uid`. The result is empty if the journal has no entry for the pod.
     """
     parts: dict[_LinkKey, IndexedEntry] = {}
-    waiting = list(index.by_uid(uid))
+    stack = list(index.by_uid(uid))
     seen: set[int] = set()
-    while waiting:
-        placed = waiting.pop()
-        if placed.position in seen:
+    while stack:
+        indexed = stack.pop()
+        if indexed.position in seen:
             continue
-        seen.add(placed.position)
-        for part in _part_indexes(placed.entry):
-            parts[_LinkKey(placed.position, part)] = placed
-        waiting += index.causes(placed)
+        seen.add(indexed.position)
+        for part in _part_indexes(indexed.entry):
+            parts[_LinkKey(indexed.position, part)] = indexed
+        stack += index.causes(indexed)
     order = {part: number for number, part in enumerate(sorted(parts))}
     return [_build_link(index, parts[part], part, order) for part in order]
 
 
 def _part_indexes(entry: JournalEntry) -> Sequence[int]:
-    put = entry.action == CREATED and (entry.placement is not None or (entry.group_resource == PODS and entry.node))
-    return (0, 1) if put else (0,)
+    has_placement = entry.action == CREATED and (
+        entry.placement is not None or (entry.group_resource == PODS and entry.node)
+    )
+    return (0, 1) if has_placement else (0,)
 
 
-def _build_link(index: JournalIndex, placed: IndexedEntry, part: _LinkKey, order: dict[_LinkKey, int]) -> CausalLink:
-    entry = placed.entry
+def _build_link(index: JournalIndex, indexed: IndexedEntry, part: _LinkKey, order: dict[_LinkKey, int]) -> CausalLink:
+    entry = indexed.entry
     about = ObjectRef(KIND_BY_RESOURCE[entry.group_resource], entry.namespace, entry.name, entry.uid, entry.revision)
     if part.part:
-        because: tuple[int, ...] = (order[_LinkKey(part.position, 0)],)
+        cause_indexes: tuple[int, ...] = (order[_LinkKey(part.position, 0)],)
         actor, reason, message = describe_placement(entry)
-        return CausalLink(entry.at, actor, reason, message, about, entry.revision, "", entry.node, because)
-    causes = index.causes(placed)
-    because = tuple(order[_LinkKey(one.position, len(_part_indexes(one.entry)) - 1)] for one in causes)
+        return CausalLink(entry.at, actor, reason, message, about, entry.revision, "", entry.node, cause_indexes)
+    causes = index.causes(indexed)
+    cause_indexes = tuple(order[_LinkKey(cause.position, len(_part_indexes(cause.entry)) - 1)] for cause in causes)
     predecessor = next(
-        (one.entry for one in causes if one.entry.group_resource == PODS and one.entry.uid != entry.uid), None
+        (cause.entry for cause in causes if cause.entry.group_resource == PODS and cause.entry.uid != entry.uid), None
     )
     actor, reason, message = describe_write(entry, predecessor)
     bound = (
-        entry.node if entry.group_resource == PODS and entry.action == CHANGED and entry.node != entry.before else ""
+        entry.node
+        if entry.group_resource == PODS and entry.action == CHANGED and entry.node != entry.previous_node
+        else ""
     )
-    return CausalLink(entry.at, actor, reason, message, about, entry.revision, entry.manager, bound, because)
+    return CausalLink(entry.at, actor, reason, message, about, entry.revision, entry.manager, bound, cause_indexes)

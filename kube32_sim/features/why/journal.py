@@ -1,7 +1,6 @@
-"""Which writes of the last while mattered to pods, who made them and why: what explanations are made of.
+"""Record recent writes that affect pods, with their authors and causes.
 
-Kept in memory, in the order in which they were made, the newest `MAX_ENTRIES` of them: another process, or the same
-after a restart, begins with nothing.  A write costs a look at its type, and one of those that matter a small record.
+The journal holds the newest `MAX_ENTRIES` writes in memory. It is neither persisted nor shared between replicas.
 """
 
 from __future__ import annotations
@@ -18,18 +17,16 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.storage.interface import Change
 from kube32_sim.storage.objects import StoredObject
 
-MAX_ENTRIES = 20_000
-"""Writes that are remembered: 5 to 15 MB when full, most where each has another pod and a cause of its own."""
+MAX_ENTRIES = 20_000  # 5 to 15 MB when full
 PODS = ("", "pods")
 NODE_NAME = "spec.nodeName"
 
 CREATED, CHANGED, DELETED, REMOVED = "created", "changed", "deleted", "removed"
-"""What was done.  Deleted: its deletion was asked for, it is still there.  Removed: it has gone, asked for before or
-not."""
+"""Journal actions. DELETED means that graceful deletion started, and REMOVED that the object left the store."""
 
 
 class FieldChange(NamedTuple):
-    """What of an object became another.  field: its path, or what part it is.  Both values as they are read."""
+    """A changed field's path, with its old and new values formatted for display."""
 
     field: str
     before: str
@@ -37,11 +34,14 @@ class FieldChange(NamedTuple):
 
 
 class JournalEntry(NamedTuple):
-    """One write.
+    """One recorded write.
 
-    at: seconds since 1970.  revision: the resourceVersion that it made.  first: whether it is what began the deletion.
-    via: the subresource that was asked for it, such as binding or eviction.  node: of a pod, after the write; before:
-    the node that it had.  owners: the uids of its ownerReferences.  cause: None where no loop did it.
+    Attributes:
+        at: Unix time in seconds.
+        via: The requested subresource, such as binding or eviction.
+        cause: The controller's reason for the write, or None if a client made it.
+        owners: UIDs of the object's owners.
+        node: A pod's node after the write.
     """
 
     at: float
@@ -57,51 +57,53 @@ class JournalEntry(NamedTuple):
     cause: Cause | None
     owners: tuple[str, ...] = ()
     node: str = ""
-    before: str = ""
-    first: bool = False
+    previous_node: str = ""
+    starts_deletion: bool = False
     placement: Placement | None = None
     details: tuple[FieldChange, ...] = ()
 
 
 class Journal:
-    """began: when it did (seconds since 1970)."""
+    """A size-limited log of the writes that can explain a pod's placement or deletion."""
 
     def __init__(
-        self, clock: Clock, most: int = MAX_ENTRIES, was_undone: Callable[[int], bool] = lambda revision: False
+        self,
+        clock: Clock,
+        max_entries: int = MAX_ENTRIES,
+        was_rolled_back: Callable[[int], bool] = lambda revision: False,
     ) -> None:
-        """was_undone: the store's."""
         self._clock = clock
-        self._was_rolled_back = was_undone
-        self._entries: deque[JournalEntry] = deque(maxlen=most)
+        self._was_rolled_back = was_rolled_back
+        self._entries: deque[JournalEntry] = deque(maxlen=max_entries)
         self.started_at = clock.now()
 
     def __len__(self) -> int:
         return len(self._entries)
 
     def __iter__(self) -> Iterator[JournalEntry]:
-        """The oldest first, without what the store has taken back."""
-        return (one for one in self._entries if not self._was_rolled_back(one.revision))
+        """Iterate from oldest to newest, skipping writes that the store rolled back."""
+        return (entry for entry in self._entries if not self._was_rolled_back(entry.revision))
 
     @property
     def since(self) -> float:
-        """From when on everything is in it (seconds since 1970)."""
+        """The Unix time from which the journal is complete."""
         full = len(self._entries) == self._entries.maxlen
         return self._entries[0].at if full else self.started_at
 
     def fork(self, clock: Clock) -> Journal:
-        """One that knows as much, and goes on by itself."""
-        made = Journal(clock, self._entries.maxlen or MAX_ENTRIES)
-        made._entries.extend(self)
-        made.started_at = self.started_at
-        return made
+        """Return an independent copy that uses `clock`."""
+        copy = Journal(clock, self._entries.maxlen or MAX_ENTRIES)
+        copy._entries.extend(self)
+        copy.started_at = self.started_at
+        return copy
 
     def clear(self) -> None:
-        """Begin anew."""
+        """Discard all entries and restart recording from the current time."""
         self._entries.clear()
         self.started_at = self._clock.now()
 
     def after_create(self, request: WriteRequest, stored: StoredObject) -> None:
-        """Take note of a new object, of any type."""
+        """Record the creation of an object if its type is tracked."""
         if stored.group_resource not in TRACKED_RESOURCES:
             return
         node, placement = "", None
@@ -111,31 +113,28 @@ class Journal:
             if placed is not None and placed[0] == stored.uid:
                 placement = placed[1]
         at, cause, owners = self._clock.now(), CURRENT_CAUSE.get(), stored.owners
-        what = stored.group_resource, stored.namespace, stored.name, stored.uid
-        who = request.user.name, request.manager, request.subresource
+        identity = stored.group_resource, stored.namespace, stored.name, stored.uid
+        requester = request.user.name, request.manager, request.subresource
         self._entries.append(
-            JournalEntry(at, stored.revision, CREATED, *what, *who, cause, owners, node, "", False, placement)
+            JournalEntry(at, stored.revision, CREATED, *identity, *requester, cause, owners, node, "", False, placement)
         )
 
     def changed(self, request: WriteRequest, change: Change, *, removed: bool) -> None:
-        """Take note of an update, a deletion, or a write to a subresource, if it did anything that matters.
-
-        removed: the object has gone with it.
-        """
+        """Record a relevant update, deletion or subresource write. `removed` means the object left the store."""
         stored, previous = change.stored, change.previous
         if stored.group_resource not in TRACKED_RESOURCES or not change.changed:
             return
         was_deleting = previous is not None and previous.deleting
-        first = not was_deleting and (stored.deleting or removed)
-        if removed or first:
+        starts_deletion = not was_deleting and (stored.deleting or removed)
+        if removed or starts_deletion:
             node = stored.value(NODE_NAME) if stored.group_resource == PODS else ""
-            self._append(request, REMOVED if removed else DELETED, stored, node=node, first=first)
+            self._append(request, REMOVED if removed else DELETED, stored, node=node, starts_deletion=starts_deletion)
             return
         cause = CURRENT_CAUSE.get()
         if previous is None or (request.subresource == "status" and cause is None):
             return
         if stored.group_resource == PODS:
-            self._pod_changed(request, stored, previous, cause)
+            self._record_pod_update(request, stored, previous, cause)
             return
         details = (
             TRACKED_RESOURCES[stored.group_resource](previous.object(), stored.object())
@@ -145,28 +144,24 @@ class Journal:
         if details or cause is not None:
             self._append(request, CHANGED, stored, details=details)
 
-    def _pod_changed(
+    def _record_pod_update(
         self, request: WriteRequest, stored: StoredObject, previous: StoredObject, cause: Cause | None
     ) -> None:
-        node, before = stored.value(NODE_NAME), previous.value(NODE_NAME)
+        node, previous_node = stored.value(NODE_NAME), previous.value(NODE_NAME)
         details: tuple[FieldChange, ...] = ()
-        if node == before and cause is None:
+        if node == previous_node and cause is None:
             if request.subresource in ("binding", "eviction"):
                 return
             details = _diff_spec(previous.object(), stored.object())
             if not details:
                 return
-        self._append(request, CHANGED, stored, node=node, before=before, details=details)
+        self._append(request, CHANGED, stored, node=node, previous_node=previous_node, details=details)
 
-    def _append(self, request: WriteRequest, did: str, stored: StoredObject, **more: Any) -> None:
-        """more: fields of `JournalEntry` that are not always told."""
+    def _append(self, request: WriteRequest, action: str, stored: StoredObject, **fields: Any) -> None:
         at, cause, owners = self._clock.now(), CURRENT_CAUSE.get(), stored.owners
-        what = stored.group_resource, stored.namespace, stored.name, stored.uid
-        who = request.user.name, request.manager, request.subresource
-        self._entries.append(JournalEntry(at, stored.revision, did, *what, *who, cause, owners, **more))
-
-
-# what of an object matters
+        identity = stored.group_resource, stored.namespace, stored.name, stored.uid
+        requester = request.user.name, request.manager, request.subresource
+        self._entries.append(JournalEntry(at, stored.revision, action, *identity, *requester, cause, owners, **fields))
 
 
 def _diff_spec(old: JsonObject, new: JsonObject) -> tuple[FieldChange, ...]:
@@ -175,18 +170,18 @@ def _diff_spec(old: JsonObject, new: JsonObject) -> tuple[FieldChange, ...]:
 
 
 def _diff_node(old: JsonObject, new: JsonObject) -> tuple[FieldChange, ...]:
-    found = []
-    faults = [(one["metadata"].get("annotations") or {}).get(FAULT, "") for one in (old, new)]
+    changes = []
+    faults = [(node["metadata"].get("annotations") or {}).get(FAULT, "") for node in (old, new)]
     if faults[0] != faults[1]:
-        found.append(FieldChange(FAULT, *faults))
-    specs = [one.get("spec") or {} for one in (old, new)]
+        changes.append(FieldChange(FAULT, *faults))
+    specs = [node.get("spec") or {} for node in (old, new)]
     cordoned = [bool(spec.get("unschedulable")) for spec in specs]
     if cordoned[0] != cordoned[1]:
-        found.append(FieldChange("spec.unschedulable", _format_value(cordoned[0]), _format_value(cordoned[1])))
+        changes.append(FieldChange("spec.unschedulable", _format_value(cordoned[0]), _format_value(cordoned[1])))
     taints = [", ".join(map(_format_taint, spec.get("taints") or ())) for spec in specs]
     if taints[0] != taints[1]:
-        found.append(FieldChange("spec.taints", *taints))
-    return tuple(found)
+        changes.append(FieldChange("spec.taints", *taints))
+    return tuple(changes)
 
 
 def _format_taint(taint: Mapping[str, Any]) -> str:
@@ -208,19 +203,19 @@ TRACKED_RESOURCES = {
     ("apps", "statefulsets"): _diff_spec,
     ("batch", "jobs"): _diff_spec,
 }
-"""The types that are noted, each with what tells how two states differ in what matters."""
+"""Maps each tracked resource to a function that returns the relevant changes between two object versions."""
 
 MAX_FIELD_CHANGES = 6
 MAX_VALUE_LENGTH = 60
 
 
 def _diff_fields(path: str, old: Any, new: Any) -> Iterator[FieldChange]:
-    """The leaves in which two JSON values differ, in their order, the first few of them."""
-    left = MAX_FIELD_CHANGES
+    """Yield up to `MAX_FIELD_CHANGES` leaf differences between two JSON values."""
+    remaining = MAX_FIELD_CHANGES
     for detail in _diff_leaves(path, old, new):
         yield detail
-        left -= 1
-        if not left:
+        remaining -= 1
+        if not remaining:
             return
 
 
@@ -229,7 +224,7 @@ def _diff_leaves(path: str, old: Any, new: Any) -> Iterator[FieldChange]:
         return
     if isinstance(old, dict) and isinstance(new, dict):
         keys = [*old, *(key for key in new if key not in old)]
-        keys.sort(key=lambda key: isinstance(new.get(key, old.get(key)), dict | list))  # such as replicas, before all
+        keys.sort(key=lambda key: isinstance(new.get(key, old.get(key)), dict | list))  # Scalars first.
         for key in keys:
             yield from _diff_leaves(f"{path}.{key}", old.get(key), new.get(key))
     elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new) and _have_same_names(old, new):
@@ -240,12 +235,12 @@ def _diff_leaves(path: str, old: Any, new: Any) -> Iterator[FieldChange]:
 
 
 def _have_same_names(old: list[Any], new: list[Any]) -> bool:
-    names = [[one.get("name") if isinstance(one, dict) else None for one in items] for items in (old, new)]
+    names = [[item.get("name") if isinstance(item, dict) else None for item in items] for items in (old, new)]
     return names[0] == names[1] and None not in names[0]
 
 
 def _format_value(value: Any) -> str:
-    """As people read it, and not for long."""
+    """Format a JSON value for display, truncated to `MAX_VALUE_LENGTH`."""
     if value is None or isinstance(value, str):
         text = value or ""
     elif isinstance(value, bool):

@@ -1,4 +1,4 @@
-"""The journal, by object: which earlier write was the cause of another.  Pure."""
+"""Index the journal by object, and find the earlier writes that caused a write."""
 
 from __future__ import annotations
 
@@ -12,8 +12,7 @@ from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, PODS, REMOVED, JournalEntry
 
 NODES = ("", "nodes")
-KUBELET = "kubelet"
-"""The field manager of boards."""
+KUBELET = "kubelet"  # field manager of simulated kubelets
 RESOURCE_BY_KIND: dict[str, GroupResource] = {
     "Pod": PODS,
     "Node": NODES,
@@ -24,16 +23,16 @@ RESOURCE_BY_KIND: dict[str, GroupResource] = {
     "StatefulSet": ("apps", "statefulsets"),
     "Job": ("batch", "jobs"),
 }
-KIND_BY_RESOURCE = {storage: kind for kind, storage in RESOURCE_BY_KIND.items()}
+KIND_BY_RESOURCE = {resource: kind for kind, resource in RESOURCE_BY_KIND.items()}
 _NO_REPLACEMENT_REASONS = frozenset(
     ("ScaledDown", "TooMany", "Cleared", "NotWanted", "JobEnded", "Suspended", "OwnerGone", "NamespaceDeleted")
 )
-"""Reasons of deletions after which nobody makes another pod."""
+"""Deletion reasons after which no replacement pod is created."""
 REPLICAS, TEMPLATE = "spec.replicas", "spec.template"
 
 
 class IndexedEntry(NamedTuple):
-    """A write, and where in the journal it stands."""
+    """A journal entry and its position in the journal."""
 
     position: int
     entry: JournalEntry
@@ -43,61 +42,61 @@ EntryPredicate = Callable[[JournalEntry], bool]
 
 
 class JournalIndex:
-    """What a journal says, indexed; made for one explanation, or for many at the same moment."""
+    """A point-in-time index of journal entries by UID, name and owner."""
 
     def __init__(self, journal: Iterable[JournalEntry]) -> None:
         self._by_uid: dict[str, list[IndexedEntry]] = {}
         self._by_name: dict[tuple[GroupResource, str, str], list[IndexedEntry]] = {}
         self._owned: dict[str, list[IndexedEntry]] = {}
         self._pairs: dict[str, dict[int, IndexedEntry]] = {}
-        for place, entry in enumerate(journal):
-            placed = IndexedEntry(place, entry)
-            self._by_uid.setdefault(entry.uid, []).append(placed)
-            self._by_name.setdefault((entry.group_resource, entry.namespace, entry.name), []).append(placed)
-            if entry.group_resource == PODS and (entry.action == CREATED or entry.first):
+        for position, entry in enumerate(journal):
+            indexed = IndexedEntry(position, entry)
+            self._by_uid.setdefault(entry.uid, []).append(indexed)
+            self._by_name.setdefault((entry.group_resource, entry.namespace, entry.name), []).append(indexed)
+            if entry.group_resource == PODS and (entry.action == CREATED or entry.starts_deletion):
                 for uid in entry.owners:
-                    self._owned.setdefault(uid, []).append(placed)
+                    self._owned.setdefault(uid, []).append(indexed)
 
     def by_uid(self, uid: str) -> Sequence[IndexedEntry]:
         return self._by_uid.get(uid, ())
 
     def by_pod_name(self, namespace: str, name: str) -> Sequence[IndexedEntry]:
-        """Of all pods that have had this name."""
+        """Return the entries of all pods that have had this name."""
         return self._by_name.get((PODS, namespace, name), ())
 
-    def names(self, namespace: str) -> set[str]:
-        """Of pods."""
-        return {name for group_resource, space, name in self._by_name if group_resource == PODS and space == namespace}
+    def pod_names(self, namespace: str) -> set[str]:
+        """Return the names of all recorded pods in a namespace."""
+        return {name for group_resource, ns, name in self._by_name if group_resource == PODS and ns == namespace}
 
-    # causes
-
-    def causes(self, of: IndexedEntry) -> list[IndexedEntry]:
-        """The earlier writes that were the direct causes of one."""
-        entry = of.entry
-        if entry.action == REMOVED and not entry.first:
+    def causes(self, write: IndexedEntry) -> list[IndexedEntry]:
+        """Return the earlier writes that directly caused `write`."""
+        entry = write.entry
+        if entry.action == REMOVED and not entry.starts_deletion:
             return self._as_list(
-                self._last(self.by_uid(entry.uid), of.position, lambda one: one.action == DELETED and one.first)
+                self._find_last(
+                    self.by_uid(entry.uid), write.position, lambda item: item.action == DELETED and item.starts_deletion
+                )
             )
-        if entry.group_resource == PODS and entry.action == CHANGED and entry.node and not entry.before:
-            return self._as_list(self._last(self.by_uid(entry.uid), of.position, lambda one: True))
-        if entry.first and entry.manager == KUBELET:  # its board was off
-            board = self._by_name.get((NODES, "", entry.node), ())
-            return self._as_list(self._last(board, of.position, _changes_fault))
+        if entry.group_resource == PODS and entry.action == CHANGED and entry.node and not entry.previous_node:
+            return self._as_list(self._find_last(self.by_uid(entry.uid), write.position, lambda item: True))
+        if entry.starts_deletion and entry.manager == KUBELET:  # The node was powered off.
+            node_history = self._by_name.get((NODES, "", entry.node), ())
+            return self._as_list(self._find_last(node_history, write.position, _changes_fault))
         if entry.group_resource == NODES and entry.cause is not None:
-            return self._as_list(self._find_node_failure(of, entry.cause))
+            return self._as_list(self._find_node_failure(write, entry.cause))
         if entry.cause is None or entry.cause.about is None:
             return []
         if entry.group_resource == PODS and entry.action == CREATED:
-            return self._creation_causes(of, entry.cause, entry.cause.about)
-        return self._as_list(self._find_trigger(entry.cause, entry.cause.about, of.position))
+            return self._creation_causes(write, entry.cause, entry.cause.about)
+        return self._as_list(self._find_trigger(entry.cause, entry.cause.about, write.position))
 
     @staticmethod
     def _as_list(found: IndexedEntry | None) -> list[IndexedEntry]:
         return [] if found is None else [found]
 
     @staticmethod
-    def _last(notes: Sequence[IndexedEntry], before: int, matching: EntryPredicate) -> IndexedEntry | None:
-        return next((one for one in reversed(notes) if one.position < before and matching(one.entry)), None)
+    def _find_last(history: Sequence[IndexedEntry], before: int, predicate: EntryPredicate) -> IndexedEntry | None:
+        return next((item for item in reversed(history) if item.position < before and predicate(item.entry)), None)
 
     def _by_ref(self, about: ObjectRef) -> Sequence[IndexedEntry]:
         if about.uid:
@@ -105,69 +104,73 @@ class JournalIndex:
         return self._by_name.get((RESOURCE_BY_KIND.get(about.kind, PODS), about.namespace, about.name), ())
 
     def _find_trigger(self, cause: Cause, about: ObjectRef, before: int) -> IndexedEntry | None:
-        """What happened to the object on account of which a loop acted."""
-        notes, wanted = self._by_ref(about), _PREDICATE_BY_REASON.get(cause.reason, _is_create_or_update)
-        return self._last(notes, before, wanted)
+        """Return the write to `about` that made a controller act."""
+        history, predicate = self._by_ref(about), _PREDICATE_BY_REASON.get(cause.reason, _is_create_or_update)
+        return self._find_last(history, before, predicate)
 
-    def _creation_causes(self, of: IndexedEntry, cause: Cause, about: ObjectRef) -> list[IndexedEntry]:
-        """A pod takes the place of another, or its owner wants more, or there is a new node for it."""
-        owner = self._find_trigger(cause, about, of.position)
-        predecessor = self.predecessor(of)
+    def _creation_causes(self, write: IndexedEntry, cause: Cause, about: ObjectRef) -> list[IndexedEntry]:
+        """Return the causes of a pod's creation: a replaced pod, a change to its owner, or a new node."""
+        owner = self._find_trigger(cause, about, write.position)
+        predecessor = self.find_predecessor(write)
         if predecessor is not None:
             return sorted({predecessor, owner} if owner and cause.reason == "RolledOut" else {predecessor})
-        found = [owner, *(self._last(self._by_ref(also), of.position, _is_create) for also in cause.also)]
-        return sorted(one for one in found if one is not None)[-1:]
+        candidates = [owner, *(self._find_last(self._by_ref(ref), write.position, _is_create) for ref in cause.also)]
+        return sorted(item for item in candidates if item is not None)[-1:]
 
-    def predecessor(self, of: IndexedEntry) -> IndexedEntry | None:
-        """The end of the pod whose place a new one takes: the first to go that had no successor yet."""
-        cause = of.entry.cause
+    def find_predecessor(self, write: IndexedEntry) -> IndexedEntry | None:
+        """Return the deletion of the pod that a new pod replaces: the oldest one not yet replaced."""
+        cause = write.entry.cause
         if cause is None or cause.about is None:
             return None
         owner = cause.about.uid
         if owner not in self._pairs:
             self._pairs[owner] = self._pair_replacements(owner)
-        return self._pairs[owner].get(of.position)
+        return self._pairs[owner].get(write.position)
 
     def _pair_replacements(self, owner: str) -> dict[int, IndexedEntry]:
-        """Of the new pods of an owner, by their places, those that went before them."""
+        """Map the journal position of each pod created for `owner` to the deletion of the pod it replaces."""
         pairs: dict[int, IndexedEntry] = {}
-        left: deque[IndexedEntry] = deque()
-        resized = [one.position for one in self.by_uid(owner) if _is_scale(one.entry)]
-        for one in self._owned.get(owner, ()):
-            if one.entry.action != CREATED:
-                if _reason(one.entry) not in _NO_REPLACEMENT_REASONS:
-                    left.append(one)
+        deletions: deque[IndexedEntry] = deque()
+        scale_positions = [item.position for item in self.by_uid(owner) if _is_scale(item.entry)]
+        for item in self._owned.get(owner, ()):
+            if item.entry.action != CREATED:
+                if _reason(item.entry) not in _NO_REPLACEMENT_REASONS:
+                    deletions.append(item)
                 continue
-            found = _pop_predecessor(left, one, resized)
-            if found is not None:
-                pairs[one.position] = found
+            predecessor = _pop_predecessor(deletions, item, scale_positions)
+            if predecessor is not None:
+                pairs[item.position] = predecessor
         return pairs
 
-    def _find_node_failure(self, of: IndexedEntry, cause: Cause) -> IndexedEntry | None:
-        notes = self.by_uid(of.entry.uid)
+    def _find_node_failure(self, write: IndexedEntry, cause: Cause) -> IndexedEntry | None:
+        history = self.by_uid(write.entry.uid)
         if cause.reason == "Tainted":
-            return self._last(notes, of.position, lambda one: _reason(one) == "LeaseExpired")
+            return self._find_last(history, write.position, lambda item: _reason(item) == "LeaseExpired")
         if cause.reason != "LeaseExpired":
             return None
-        fault = self._last(notes, of.position, _changes_fault)
+        fault = self._find_last(history, write.position, _changes_fault)
         return (
-            fault if fault is not None and any(one.after for one in fault.entry.details if one.field == FAULT) else None
+            fault
+            if fault is not None and any(item.after for item in fault.entry.details if item.field == FAULT)
+            else None
         )
 
 
-def _pop_predecessor(left: deque[IndexedEntry], new: IndexedEntry, resized: Sequence[int]) -> IndexedEntry | None:
-    """Take from those that have gone the one whose place a new pod takes."""
+def _pop_predecessor(
+    deletions: deque[IndexedEntry], new: IndexedEntry, scale_positions: Sequence[int]
+) -> IndexedEntry | None:
+    """Remove and return the deletion that `new` replaces, discarding deletions followed by scaling."""
     cause = new.entry.cause
     if cause is None or cause.reason == "ScaledUp":
         return None
-    nodes = {also.name for also in cause.also if also.kind == "Node"}
+    nodes = {ref.name for ref in cause.also if ref.kind == "Node"}
     while True:
-        one = next((one for one in left if not nodes or one.entry.node in nodes), None)
-        if one is None:
+        item = next((item for item in deletions if not nodes or item.entry.node in nodes), None)
+        if item is None:
             return None
-        left.remove(one)
-        if not any(one.position < place < new.position for place in resized):
-            return one
+        deletions.remove(item)
+        if not any(item.position < position < new.position for position in scale_positions):
+            return item
 
 
 def _reason(entry: JournalEntry) -> str:
@@ -199,7 +202,7 @@ def _is_create_or_rollout(entry: JournalEntry) -> bool:
 
 
 def _starts_deletion(entry: JournalEntry) -> bool:
-    return entry.action in (DELETED, REMOVED) and entry.first
+    return entry.action in (DELETED, REMOVED) and entry.starts_deletion
 
 
 def _is_node_failure(entry: JournalEntry) -> bool:
@@ -217,4 +220,4 @@ _PREDICATE_BY_REASON: dict[str, EntryPredicate] = {
     "Evicted": _is_node_failure,
     "NodeUnreachable": _is_node_failure,
 }
-"""By the reason of a cause what is looked for in the history of the object that it is about."""
+"""Maps a cause's reason to a predicate that recognizes the triggering write."""

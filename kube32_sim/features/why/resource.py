@@ -26,20 +26,26 @@ from kube32_sim.storage.objects import StoredObject
 RELEVANT_REASONS = frozenset(
     ("Scheduled", "FailedScheduling", "Evicted", "NodeNotReady", "Preempted", "Killing", "Terminated")
 )
-"""Reasons of events that tell why a pod is where it is, or is not."""
+"""Event reasons that explain a pod's placement or deletion."""
 INITIAL_REASONS = ("Created", "Scheduled", "Bound")
 
 
 def links_from_pod(pod: JsonObject, scheduled: bool) -> Iterator[CausalLink]:
-    """What the pod itself says.  scheduled: that it was bound is told by somebody else."""
+    """Derive links from a pod's metadata and conditions. Omit the binding if `scheduled` already covers it."""
     metadata, about = pod["metadata"], object_ref("Pod", pod)
     created = parse_optional_time(metadata.get("creationTimestamp"))
     manager = _first_manager(metadata)
-    by = f" by {manager}" if manager else ""
-    owner = next((one for one in metadata.get("ownerReferences") or () if one.get("controller")), None)
-    of = f" for {owner['kind']} {owner['name']}, which owns it" if owner else ""
+    creator = f" by {manager}" if manager else ""
+    owner = next((ref for ref in metadata.get("ownerReferences") or () if ref.get("controller")), None)
+    owned_by = f" for {owner['kind']} {owner['name']}, which owns it" if owner else ""
     yield CausalLink(
-        created or 0.0, manager or "unknown", "Created", f"created{by}{of}", about, manager=manager, source=OBJECT
+        created or 0.0,
+        manager or "unknown",
+        "Created",
+        f"created{creator}{owned_by}",
+        about,
+        manager=manager,
+        source=OBJECT,
     )
     node = pod.get("spec", {}).get("nodeName", "")
     for condition in pod.get("status", {}).get("conditions") or ():
@@ -49,25 +55,25 @@ def links_from_pod(pod: JsonObject, scheduled: bool) -> Iterator[CausalLink]:
             yield CausalLink(at, "unknown", "Bound", f"bound to {node}", about, node=node, source=OBJECT)
         elif kind == "PodScheduled" and status == "False" and condition.get("message"):
             yield CausalLink(
-                at, "unknown", "FailedScheduling", f"no node for it: {condition['message']}", about, source=OBJECT
+                at, "unknown", "FailedScheduling", f"unschedulable: {condition['message']}", about, source=OBJECT
             )
         elif kind == "DisruptionTarget" and status == "True":
             reason, message = condition.get("reason") or "DisruptionTarget", condition.get("message") or ""
-            yield CausalLink(at, "unknown", reason, message or "it was to be disrupted", about, source=OBJECT)
+            yield CausalLink(at, "unknown", reason, message or "marked as a disruption target", about, source=OBJECT)
     deleted = parse_optional_time(metadata.get("deletionTimestamp"))
     if deleted is not None:
         since = deleted - (metadata.get("deletionGracePeriodSeconds") or 0)
-        yield CausalLink(since, "unknown", "Deleted", "its deletion was asked for", about, source=OBJECT)
+        yield CausalLink(since, "unknown", "Deleted", "deletion was requested", about, source=OBJECT)
 
 
 def _first_manager(metadata: JsonObject) -> str:
-    entries = [one for one in metadata.get("managedFields") or () if not one.get("subresource")]
-    entries.sort(key=lambda one: one.get("time") or "")
+    entries = [entry for entry in metadata.get("managedFields") or () if not entry.get("subresource")]
+    entries.sort(key=lambda entry: entry.get("time") or "")
     return str(entries[0].get("manager", "")) if entries else ""
 
 
 def links_from_events(events: Iterable[JsonObject], about: ObjectRef) -> Iterator[CausalLink]:
-    """about: the pod of these events."""
+    """Derive links from the Events of the pod `about`."""
     for event in events:
         if event.get("reason") not in RELEVANT_REASONS:
             continue
@@ -80,42 +86,42 @@ def links_from_events(events: Iterable[JsonObject], about: ObjectRef) -> Iterato
         yield CausalLink(at, actor, event["reason"], message.removesuffix("."), about, node=node, source=EVENT)
 
 
-def merge_chains(earlier: Sequence[CausalLink], noted: Sequence[CausalLink]) -> list[CausalLink]:
-    """One chain: what is told of before the first of the noted links, in the order of the times, then those.
+def merge_chains(inferred: Sequence[CausalLink], recorded: Sequence[CausalLink]) -> list[CausalLink]:
+    """Prepend the inferred links that precede the first recorded link, in chronological order.
 
-    Objects and events tell whole seconds: of what seems to be of the same one, all but the beginning was noted.
+    Objects and Events have one-second precision. Within that link's second, only creation and binding are prepended.
     """
-    first = min((link.at for link in noted), default=inf)
-    whole = floor(first) if noted else inf
-    told = (link for link in earlier if link.at < whole or (link.at <= first and link.reason in INITIAL_REASONS))
-    before = sorted(told, key=lambda link: link.at)
-    moved = len(before)
-    after = [_shift_causes(link, moved) for link in noted]
+    first = min((link.at for link in recorded), default=inf)
+    first_second = floor(first) if recorded else inf
+    older = (
+        link for link in inferred if link.at < first_second or (link.at <= first and link.reason in INITIAL_REASONS)
+    )
+    before = sorted(older, key=lambda link: link.at)
+    offset = len(before)
+    after = [_shift_causes(link, offset) for link in recorded]
     return [*before, *after]
 
 
-def _shift_causes(link: CausalLink, by: int) -> CausalLink:
-    return replace(link, cause_indexes=tuple(place + by for place in link.cause_indexes)) if by else link
+def _shift_causes(link: CausalLink, offset: int) -> CausalLink:
+    return replace(link, cause_indexes=tuple(index + offset for index in link.cause_indexes)) if offset else link
 
 
 EVENTS = ("", "events")
 KIND = "Explanation"
-MAX_NODES = 200
-"""Nodes that are told of by name, where a pod waits for one."""
-MAX_SUGGESTIONS, MAX_COMPARED_NAMES = 3, 2000
-"""Names that are told where one is not known; among how many they are looked for, which takes time."""
+MAX_NODES = 200  # nodes listed for a pending pod
+MAX_SUGGESTIONS, MAX_COMPARED_NAMES = 3, 2000  # for "did you mean"; fuzzy matching is slow
 SCHEDULER_NAMES = ("", "default-scheduler")
 
 
 class Scheduler(Protocol):
-    """The part of it that knows why a pod fits on no node."""
+    """The part of the scheduler that explains why a pod is unschedulable."""
 
     def node_results(self, pod: JsonObject) -> dict[str, str]:
-        """Of each node by its name why the pod does not fit there now; "" where it does."""
+        """Map each node name to its reason for rejecting the pod, or "" if the pod fits."""
 
 
 class ExplanationResource:
-    """scheduler: None where it is switched off."""
+    """Handler of the `explanations` resource. `scheduler` is None if scheduling is disabled."""
 
     def __init__(self, registry: Registry, journal: Journal, scheduler: Scheduler | None) -> None:
         self._registry = registry
@@ -123,20 +129,20 @@ class ExplanationResource:
         self._scheduler = scheduler
 
     def explain(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
-        """The Explanation with its status.
+        """Return the Explanation with its status filled in.
 
-        ApiError 422 for what names no pod, 403 for one that who asks may not get, 404 for one that nobody knows.
+        Raises ApiError 422 if the pod name is missing, 403 if the user may not get the pod, and 404 if it is unknown.
         """
-        wanted = self._parse_pod_ref(obj)
-        pod_read = Attributes("get", "", "v1", "pods", "", wanted.namespace, wanted.name)
+        target = self._parse_pod_ref(obj)
+        pod_read = Attributes("get", "", "v1", "pods", "", target.namespace, target.name)
         authorize_read(self._registry.authorizer, request, pod_read, "an explanation")
         index = JournalIndex(self._journal)
-        about, stored = self._find_pod(request.user, wanted, index)
+        about, stored = self._find_pod(request.user, target, index)
         pod = stored.object() if stored is not None else None
-        links, notices = self._links(about, pod, index)
+        links, notices = self._build_links(about, pod, index)
         now = self._registry.clock.now()
         may_list = self._may_list(request.user, "nodes")
-        nodes, left_out = self._node_results(pod) if pod is not None and may_list else ([], 0)
+        nodes, omitted = self._node_results(pod) if pod is not None and may_list else ([], 0)
         status: JsonObject = {
             "now": rfc3339_micro(now),
             "recordedSince": rfc3339_micro(self._journal.since),
@@ -146,126 +152,125 @@ class ExplanationResource:
         }
         if nodes:
             status["nodes"] = nodes
-        if left_out:
-            status["nodesLeftOut"] = left_out
-        notices += self._notices(pod)
+        if omitted:
+            status["nodesLeftOut"] = omitted
+        notices += self._build_notices(pod)
         if not may_list and pod is not None and self._is_pending(pod):
-            notices.append("what the nodes say is told to those only who may list nodes")
+            notices.append("per-node results require permission to list nodes")
         if notices:
             status["notes"] = notices
         metadata = {"creationTimestamp": rfc3339(now)}
-        spec = {"pod": {key: value for key, value in wanted._asdict().items() if value and key in _IDENTITY_FIELDS}}
+        spec = {"pod": {key: value for key, value in target._asdict().items() if value and key in _IDENTITY_FIELDS}}
         return {"kind": KIND, "apiVersion": API_VERSION, "metadata": metadata, "spec": spec, "status": status}
 
     def _parse_pod_ref(self, obj: JsonObject) -> ObjectRef:
         pod = (obj.get("spec") or {}).get("pod") or {}
         name, uid = pod.get("name") or "", pod.get("uid") or ""
         if not name:
-            wrong = errors.required("spec.pod.name", "which pod is to be explained")
-            raise errors.invalid(GROUP, KIND, "", [wrong])
+            error = errors.required("spec.pod.name", "the name of the pod to explain")
+            raise errors.invalid(GROUP, KIND, "", [error])
         return ObjectRef("Pod", pod.get("namespace") or "default", name, uid)
 
-    # which pod
+    def _find_pod(self, user: User, target: ObjectRef, index: JournalIndex) -> tuple[ObjectRef, StoredObject | None]:
+        """Resolve a pod's UID, and return its reference and its stored object (None if deleted)."""
+        stored = self._registry.store.get(PODS, f"{target.namespace}/{target.name}")
+        if stored is not None and target.uid in ("", stored.uid):
+            return target._replace(uid=stored.uid), stored
+        journal_uids = [item.entry.uid for item in index.by_pod_name(target.namespace, target.name)]
+        event_uids = [item.value("involvedObject.uid") for item in self._list_events(target)]
+        for uid in reversed([*event_uids, *journal_uids]):
+            if uid and target.uid in ("", uid):
+                return target._replace(uid=uid), None
+        raise self._not_found(user, target, index)
 
-    def _find_pod(self, user: User, wanted: ObjectRef, index: JournalIndex) -> tuple[ObjectRef, StoredObject | None]:
-        """The pod, with its uid, and what is stored of it."""
-        stored = self._registry.store.get(PODS, f"{wanted.namespace}/{wanted.name}")
-        if stored is not None and wanted.uid in ("", stored.uid):
-            return wanted._replace(uid=stored.uid), stored
-        noted = [one.entry.uid for one in index.by_pod_name(wanted.namespace, wanted.name)]
-        told = [one.value("involvedObject.uid") for one in self._events(wanted)]
-        for uid in reversed([*told, *noted]):
-            if uid and wanted.uid in ("", uid):
-                return wanted._replace(uid=uid), None
-        raise self._not_found(user, wanted, index)
-
-    def _events(self, about: ObjectRef) -> list[StoredObject]:
-        """About pods of this name; of this one, where it has a uid."""
+    def _list_events(self, about: ObjectRef) -> list[StoredObject]:
+        """Return the Events for a pod name, narrowed by UID if the reference has one."""
         events = self._registry.store.list(EVENTS, about.namespace)
-        named = [one for one in events if one.value("involvedObject.name") == about.name]
+        named = [event for event in events if event.value("involvedObject.name") == about.name]
         uids = ("", about.uid)
         return [
-            one
-            for one in named
-            if one.value("involvedObject.kind") == "Pod" and (not about.uid or one.value("involvedObject.uid") in uids)
+            event
+            for event in named
+            if event.value("involvedObject.kind") == "Pod"
+            and (not about.uid or event.value("involvedObject.uid") in uids)
         ]
 
     def _may_list(self, user: User, plural: str, namespace: str = "") -> bool:
         return self._registry.authorizer.decide(user, Attributes("list", "", "v1", plural, "", namespace)).allowed
 
-    def _not_found(self, user: User, wanted: ObjectRef, index: JournalIndex) -> errors.ApiError:
-        """With the nearest names: of pods that are there, and of those that were; of those that the user may list."""
+    def _not_found(self, user: User, target: ObjectRef, index: JournalIndex) -> errors.ApiError:
+        """Build a 404 error that suggests similar names among the pods that the user may list."""
         names: list[str] = []
-        if self._may_list(user, "pods", wanted.namespace):
-            there = [stored.name for stored in self._registry.store.list(PODS, wanted.namespace)]
-            names = sorted({*there, *index.names(wanted.namespace)})
-        near = [name for name in names if name.startswith(f"{wanted.name}-")]
+        if self._may_list(user, "pods", target.namespace):
+            existing = [stored.name for stored in self._registry.store.list(PODS, target.namespace)]
+            names = sorted({*existing, *index.pod_names(target.namespace)})
+        similar = [name for name in names if name.startswith(f"{target.name}-")]
         if len(names) <= MAX_COMPARED_NAMES:
-            near += [
-                name for name in difflib.get_close_matches(wanted.name, names, MAX_SUGGESTIONS) if name not in near
+            similar += [
+                name for name in difflib.get_close_matches(target.name, names, MAX_SUGGESTIONS) if name not in similar
             ]
-        elsewhere = self._registry.store.list(PODS) if self._may_list(user, "pods") else ()
-        others = sorted({one.namespace for one in elsewhere if one.name == wanted.name})
-        error = errors.not_found("", "pods", wanted.name)
-        error.message += f" in namespace {wanted.namespace}, nor is anything recorded of it"
-        if wanted.uid:
-            error.message += f" under uid {wanted.uid}"
-        elif others:
-            error.message += f"; there is one in namespace {others[0]}"
-        elif near:
-            error.message += f"; did you mean {' or '.join(near[:MAX_SUGGESTIONS])}?"
+        all_pods = self._registry.store.list(PODS) if self._may_list(user, "pods") else ()
+        namespaces = sorted({item.namespace for item in all_pods if item.name == target.name})
+        error = errors.not_found("", "pods", target.name)
+        error.message += f" in namespace {target.namespace} or in the recorded history"
+        if target.uid:
+            error.message += f" with UID {target.uid}"
+        elif namespaces:
+            error.message += f"; a pod with this name exists in namespace {namespaces[0]}"
+        elif similar:
+            error.message += f"; did you mean {' or '.join(similar[:MAX_SUGGESTIONS])}?"
         return error
 
-    # why
-
-    def _links(
+    def _build_links(
         self, about: ObjectRef, pod: JsonObject | None, index: JournalIndex
     ) -> tuple[list[CausalLink], list[str]]:
         links = build_causal_chain(index, about.uid)
-        made = next((one for one in index.by_uid(about.uid) if one.entry.action == CREATED), None)
-        if made is not None:
-            cause, since = made.entry.cause, rfc3339(self._journal.since)
-            if cause is None or cause.about is None or index.causes(made):
+        creation = next((item for item in index.by_uid(about.uid) if item.entry.action == CREATED), None)
+        if creation is not None:
+            cause, since = creation.entry.cause, rfc3339(self._journal.since)
+            if cause is None or cause.about is None or index.causes(creation):
                 return links, []
             owner = f"{cause.about.kind} {cause.about.name}"
-            return links, [f"causes are recorded since {since} by this process: why {owner} wanted it was before that"]
-        told = list(links_from_events((one.object() for one in self._events(about)), about))
-        scheduled = any(link.node for link in told) or any(link.node for link in links if link.about.uid == about.uid)
-        said = list(links_from_pod(pod, scheduled)) if pod is not None else []
+            return links, [f"recorded history starts at {since}, after the change to {owner} that led to this pod"]
+        event_links = list(links_from_events((item.object() for item in self._list_events(about)), about))
+        scheduled = any(link.node for link in event_links) or any(
+            link.node for link in links if link.about.uid == about.uid
+        )
+        pod_links = list(links_from_pod(pod, scheduled)) if pod is not None else []
         since = rfc3339(self._journal.since)
-        notice = f"causes are recorded since {since} by this process: what was before is told by what is left of it"
-        return merge_chains([*said, *told], links), [notice]
+        notice = f"recorded history starts at {since}; earlier steps are inferred from the pod and its events"
+        return merge_chains([*pod_links, *event_links], links), [notice]
 
-    def _notices(self, pod: JsonObject | None) -> list[str]:
-        found = []
+    def _build_notices(self, pod: JsonObject | None) -> list[str]:
+        notices = []
         if self._registry.store.optimistic:
-            found.append("each replica records what goes through it: the one that leads knows most")
+            notices.append("each replica records only its own writes; query the leader for the most complete history")
         spec = pod["spec"] if pod is not None else {}
         if pod is None or spec.get("nodeName") or "deletionTimestamp" in pod["metadata"]:
-            return found
+            return notices
         gates = [gate.get("name", "") for gate in spec.get("schedulingGates") or ()]
         if gates:
-            found.append(f"it waits for its scheduling gates to be taken away: {', '.join(gates)}")
+            notices.append(f"the pod is blocked by scheduling gates: {', '.join(gates)}")
         if spec.get("schedulerName", "") not in SCHEDULER_NAMES:
-            found.append(f"it is left to the scheduler {spec['schedulerName']}, which spec.schedulerName names")
+            notices.append(f"the pod is waiting for scheduler {spec['schedulerName']} (spec.schedulerName)")
         elif self._scheduler is None:
-            found.append("no scheduler runs (--controllers)")
-        return found
+            notices.append("the scheduler is disabled (--controllers)")
+        return notices
 
     def _is_pending(self, pod: JsonObject) -> bool:
-        """For a node that our scheduler is to find."""
+        """Return whether the pod is waiting for the built-in scheduler."""
         spec = pod["spec"]
         waits = not spec.get("nodeName") and not spec.get("schedulingGates") and self._scheduler is not None
         return waits and spec.get("schedulerName", "") in SCHEDULER_NAMES and "deletionTimestamp" not in pod["metadata"]
 
     def _node_results(self, pod: JsonObject) -> tuple[list[JsonObject], int]:
-        """What the nodes say of a pod that waits for one, and of how many more that is left out."""
+        """Return the per-node results for a pending pod, and the number of nodes omitted."""
         if self._scheduler is None or not self._is_pending(pod):
             return [], 0
-        verdicts = self._scheduler.node_results(pod)
-        shown = list(verdicts.items())[:MAX_NODES]
-        fits = "fits now: it is bound at the scheduler's next try"
-        return [{"name": name, "reason": reason or fits} for name, reason in shown], len(verdicts) - len(shown)
+        results = self._scheduler.node_results(pod)
+        listed = list(results.items())[:MAX_NODES]
+        fits = "fits now; the next scheduling attempt will bind the pod"
+        return [{"name": name, "reason": reason or fits} for name, reason in listed], len(results) - len(listed)
 
 
 _IDENTITY_FIELDS = ("namespace", "name", "uid")
@@ -286,17 +291,17 @@ def _pod_state(about: ObjectRef, pod: JsonObject | None) -> JsonObject:
 def _summarize(pod: JsonObject | None, links: Sequence[CausalLink]) -> str:
     if pod is None:
         node = next((link.node for link in reversed(links) if link.node and link.about.kind == "Pod"), "")
-        return f"it has gone; it was on {node}" if node else "it has gone"
+        return f"deleted; last ran on {node}" if node else "deleted"
     node, phase = pod["spec"].get("nodeName", ""), pod.get("status", {}).get("phase", "Pending")
-    where = f"on {node}" if node else "without a node"
+    location = f"on {node}" if node else "without a node"
     if "deletionTimestamp" in pod["metadata"]:
-        return f"it is being deleted, {phase} {where}"
-    return f"{phase} {where}"
+        return f"being deleted, {phase} {location}"
+    return f"{phase} {location}"
 
 
 def _link_to_json(link: CausalLink) -> JsonObject:
     about = {key: value for key, value in link.about._asdict().items() if value and key != "revision"}
-    shown: dict[str, Any] = {
+    fields: dict[str, Any] = {
         "time": rfc3339_micro(link.at),
         "revision": str(link.revision or ""),
         "actor": link.actor,
@@ -308,4 +313,4 @@ def _link_to_json(link: CausalLink) -> JsonObject:
         "because": list(link.cause_indexes),
         "source": link.source,
     }
-    return {key: value for key, value in shown.items() if value}
+    return {key: value for key, value in fields.items() if value}

@@ -1,7 +1,6 @@
-"""What stands in the way of a snapshot: objects that there are already, under the same key or with the same uid.
+"""Resolve conflicts between a snapshot's objects and existing objects with the same key.
 
-What every simulator makes for itself at its start is in nobody's way: it gives way to what the snapshot has instead.
-So do Events, and the nodes that the simulator's own boards run, who go on with those of the snapshot.
+Bootstrap objects, Events, and the Nodes and Leases of running simulated kubelets are always replaced.
 """
 
 from __future__ import annotations
@@ -19,23 +18,24 @@ from kube32_sim.storage.objects import StoredObject
 
 
 class OnConflict(StrEnum):
+    """The user's policy for objects that already exist."""
+
     FAIL = "Fail"
     SKIP = "Skip"
     REPLACE = "Replace"
 
 
 class ConflictResolution(StrEnum):
-    """What becomes of an object for which there is another one."""
+    """The action to take for one imported object that already exists."""
 
     FAIL = "fail"
     SKIP = "skip"
     REPLACE = "replace"
-    SAME = "same"
-    """It is there already."""
+    SAME = "same"  # an equivalent object exists
 
 
 _BOOTSTRAP_GROUPS = frozenset(("flowcontrol.apiserver.k8s.io", "apiregistration.k8s.io"))
-"""Groups of which every object may be the server's own."""
+"""API groups in which every object is treated as a bootstrap object."""
 _BOOTSTRAP_KEYS: Mapping[GroupResource, Collection[str]] = {
     ("", "namespaces"): SYSTEM_NAMESPACES,
     ("", "services"): ("default/kubernetes",),
@@ -48,7 +48,7 @@ _BOOTSTRAP_NAMES: Mapping[GroupResource, str] = {
     ("", "serviceaccounts"): "default",
     ("", "configmaps"): "kube-root-ca.crt",
 }
-"""In every namespace."""
+"""Created in every namespace."""
 _RBAC_BOOTSTRAP_LABEL = ("rbac.authorization.k8s.io", "kubernetes.io/bootstrapping", "rbac-defaults")
 _ADDRESSES, _EVENTS, _NODES, _LEASES = (
     ("networking.k8s.io", "ipaddresses"),
@@ -60,24 +60,24 @@ _LEASE_NAMESPACE = "kube-node-lease"
 
 
 def resolve_conflict(
-    new: ValidatedObject, existing: StoredObject, policy: OnConflict, played: Collection[str]
+    new: ValidatedObject, existing: StoredObject, policy: OnConflict, simulated_nodes: Collection[str]
 ) -> ConflictResolution:
-    """played: names of the nodes that the simulator's boards run."""
+    """Decide whether an imported object replaces the existing one, is skipped, or fails the import."""
     if new.resource_type.group_resource == CRD_RESOURCE and _same_spec(new, existing):
         return ConflictResolution.SAME
-    if _is_replaceable(existing, played):
+    if _is_replaceable(existing, simulated_nodes):
         return ConflictResolution.REPLACE
     return ConflictResolution(policy.value.lower())
 
 
-def _is_replaceable(existing: StoredObject, played: Collection[str]) -> bool:
+def _is_replaceable(existing: StoredObject, simulated_nodes: Collection[str]) -> bool:
     group_resource = existing.group_resource
     if group_resource[0] in _BOOTSTRAP_GROUPS or group_resource == _EVENTS:
         return True
     if existing.key in _BOOTSTRAP_KEYS.get(group_resource, ()) or _BOOTSTRAP_NAMES.get(group_resource) == existing.name:
         return True
     if group_resource == _NODES or (group_resource == _LEASES and existing.namespace == _LEASE_NAMESPACE):
-        return existing.name in played
+        return existing.name in simulated_nodes
     if group_resource == _ADDRESSES:
         parent = existing.object()["spec"].get("parentRef") or {}
         return (parent.get("namespace"), parent.get("name")) == ("default", "kubernetes")

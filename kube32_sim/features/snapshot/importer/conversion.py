@@ -1,10 +1,8 @@
-"""What a real cluster's objects are changed into, so that the simulator's loops go on with them as they are.
+"""Convert a real cluster's objects so that the simulator's controllers adopt them.
 
-kube32 has no ReplicaSets: a Deployment owns its pods, and the label `pod-template-hash` tells the template by a hash of
-its own; so do the pods of a DaemonSet by `controller-revision-hash`.  Without a translation every Deployment would make
-all its pods anew.  ReplicaSets and ControllerRevisions stay, as objects that nothing acts on.
-
-Nodes of a real cluster have no board behind them: an annotation says as what they run here (`kubelet/imported_nodes`).
+kube32 has no ReplicaSet controller: a Deployment owns its pods directly. It also computes the `pod-template-hash` and
+`controller-revision-hash` labels differently. Without conversion, every workload would recreate its pods. ReplicaSets
+and ControllerRevisions are stored but not reconciled. Nodes get the annotation that `kubelet.imported_nodes` reads.
 """
 
 from __future__ import annotations
@@ -33,104 +31,101 @@ REPLICA_SETS, REVISIONS = ("apps", "replicasets"), ("apps", "controllerrevisions
 
 @dataclass(frozen=True, slots=True)
 class _TemplateRef:
-    """Which template a pod was made of: the owner it is to have, and what its hash label is to be."""
+    """The owner reference and template hash to set on a pod."""
 
     owner: JsonObject
     hash: str
 
 
 class WorkloadConverter:
-    """Of one load: `observe` every object of the kinds it goes by, then `translate` each."""
+    """Converter for the workloads of one import. Call `observe` for every object before `convert`."""
 
     def __init__(self) -> None:
         self._deployments: dict[str, _TemplateRef] = {}
         self._by_name: dict[tuple[str, str], _TemplateRef] = {}
-        self._replica_sets: dict[str, tuple[str, str]] = {}
-        """(uid of the Deployment, hash of the template), by uid."""
-        self._daemon_sets: dict[str, str] = {}
-        """The hash of the template, by uid."""
-        self._newest: dict[str, tuple[int, str]] = {}
-        """Number and hash label of the newest ControllerRevision, by the owner's uid."""
-        self.moved = 0
-        """Pods that their Deployment owns now."""
+        self._replica_sets: dict[str, tuple[str, str]] = {}  # UID -> (Deployment UID, template hash)
+        self._daemon_sets: dict[str, str] = {}  # UID -> template hash
+        self._latest_revisions: dict[str, tuple[int, str]] = {}  # owner UID -> (revision, hash label)
+        self.reparented_pods = 0
 
     def observe(self, resource_type: ResourceType, obj: JsonObject) -> None:
+        """Record the template hash of a Deployment, ReplicaSet, DaemonSet or ControllerRevision."""
         metadata = obj["metadata"]
         uid = metadata.get("uid", "")
         if resource_type.group_resource == DEPLOYMENTS:
             owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": metadata["name"], "uid": uid}
-            found = _TemplateRef(owner, template_hash(obj["spec"]["template"]))
-            self._deployments[uid] = self._by_name[metadata["namespace"], metadata["name"]] = found
+            template = _TemplateRef(owner, template_hash(obj["spec"]["template"]))
+            self._deployments[uid] = self._by_name[metadata["namespace"], metadata["name"]] = template
         elif resource_type.group_resource == REPLICA_SETS:
-            above = get_controller_ref(obj)
-            if above is not None and above["kind"] == "Deployment":
-                self._replica_sets[uid] = above["uid"], template_hash(_without_hash(obj["spec"]["template"]))
+            controller = get_controller_ref(obj)
+            if controller is not None and controller["kind"] == "Deployment":
+                self._replica_sets[uid] = controller["uid"], template_hash(_without_hash(obj["spec"]["template"]))
         elif resource_type.group_resource == DAEMON_SETS:
             self._daemon_sets[uid] = template_hash(obj["spec"]["template"])
         elif resource_type.group_resource == REVISIONS:
-            above = get_controller_ref(obj)
-            if above is not None:
+            controller = get_controller_ref(obj)
+            if controller is not None:
                 label = (metadata.get("labels") or {}).get(DAEMON_HASH, "")
-                known = self._newest.get(above["uid"], (-1, ""))
-                self._newest[above["uid"]] = max(known, (int(obj.get("revision") or 0), label))
+                latest = self._latest_revisions.get(controller["uid"], (-1, ""))
+                self._latest_revisions[controller["uid"]] = max(latest, (int(obj.get("revision") or 0), label))
 
-    def changes(self, resource_type: ResourceType, *, owned: bool) -> bool:
-        """Whether `translate` may change an object of the type."""
+    def may_change(self, resource_type: ResourceType, *, owned: bool) -> bool:
+        """Return whether `convert` may change an object of this type."""
         return resource_type.group_resource == DEPLOYMENTS or (owned and resource_type.group_resource == PODS)
 
-    def translate(self, resource_type: ResourceType, obj: JsonObject) -> None:
-        """Change an object in place."""
+    def convert(self, resource_type: ResourceType, obj: JsonObject) -> None:
+        """Convert a pod or Deployment in place."""
         if resource_type.group_resource == PODS:
-            above = get_controller_ref(obj)
-            if above is not None and above["kind"] == "ReplicaSet":
-                self._reparent(obj, above)
-            elif above is not None and above["kind"] == "DaemonSet":
-                self._label_daemon_pod(obj, above["uid"])
+            controller = get_controller_ref(obj)
+            if controller is not None and controller["kind"] == "ReplicaSet":
+                self._reparent(obj, controller)
+            elif controller is not None and controller["kind"] == "DaemonSet":
+                self._label_daemon_pod(obj, controller["uid"])
         elif resource_type.group_resource == DEPLOYMENTS:
             self._annotate_rollout(obj)
 
-    def _reparent(self, pod: JsonObject, above: JsonObject) -> None:
-        found = self._template_of(pod, above)
-        if found is None:
+    def _reparent(self, pod: JsonObject, controller: JsonObject) -> None:
+        template = self._find_template(pod, controller)
+        if template is None:
             return
         metadata = pod["metadata"]
-        others = [owner for owner in metadata["ownerReferences"] if owner is not above]
-        metadata["ownerReferences"] = [{**found.owner, "controller": True, "blockOwnerDeletion": True}, *others]
-        metadata["labels"] = {**(metadata.get("labels") or {}), DEPLOYMENT_HASH: found.hash}
-        self.moved += 1
+        others = [owner for owner in metadata["ownerReferences"] if owner is not controller]
+        metadata["ownerReferences"] = [{**template.owner, "controller": True, "blockOwnerDeletion": True}, *others]
+        metadata["labels"] = {**(metadata.get("labels") or {}), DEPLOYMENT_HASH: template.hash}
+        self.reparented_pods += 1
 
-    def _template_of(self, pod: JsonObject, above: JsonObject) -> _TemplateRef | None:
-        known = self._replica_sets.get(above["uid"])
-        if known is not None:
-            deployment = self._deployments.get(known[0])
-            return None if deployment is None else _TemplateRef(deployment.owner, known[1])
-        # Without the ReplicaSet: it is named after its Deployment, and has what is the current template.
-        return self._by_name.get((pod["metadata"]["namespace"], above["name"].rpartition("-")[0]))
+    def _find_template(self, pod: JsonObject, controller: JsonObject) -> _TemplateRef | None:
+        replica_set = self._replica_sets.get(controller["uid"])
+        if replica_set is not None:
+            deployment = self._deployments.get(replica_set[0])
+            return None if deployment is None else _TemplateRef(deployment.owner, replica_set[1])
+        # The ReplicaSet is missing. Derive the Deployment from its name and assume the current template.
+        return self._by_name.get((pod["metadata"]["namespace"], controller["name"].rpartition("-")[0]))
 
     def _label_daemon_pod(self, pod: JsonObject, uid: str) -> None:
-        wanted = self._daemon_sets.get(uid)
+        desired_hash = self._daemon_sets.get(uid)
         labels = pod["metadata"].get("labels") or {}
-        newest = self._newest.get(uid, (0, labels.get(DAEMON_HASH, "")))[1]
-        if wanted is not None and labels.get(DAEMON_HASH) == newest != wanted:
-            pod["metadata"]["labels"] = {**labels, DAEMON_HASH: wanted}
+        newest = self._latest_revisions.get(uid, (0, labels.get(DAEMON_HASH, "")))[1]
+        if desired_hash is not None and labels.get(DAEMON_HASH) == newest != desired_hash:
+            pod["metadata"]["labels"] = {**labels, DAEMON_HASH: desired_hash}
 
     def _annotate_rollout(self, deployment: JsonObject) -> None:
-        """What its controller has seen has its revision already."""
+        """Mark an already observed template as current, so that the controller creates no new revision."""
         metadata = deployment["metadata"]
         annotations = metadata.get("annotations") or {}
-        seen = (deployment.get("status") or {}).get("observedGeneration", 0)
-        known = self._deployments.get(metadata.get("uid", ""))
+        observed = (deployment.get("status") or {}).get("observedGeneration", 0)
+        template = self._deployments.get(metadata.get("uid", ""))
         if (
-            known is not None
+            template is not None
             and TEMPLATE_HASH_ANNOTATION not in annotations
-            and seen
-            and seen >= metadata.get("generation", 0)
+            and observed
+            and observed >= metadata.get("generation", 0)
         ):
-            metadata["annotations"] = {**annotations, TEMPLATE_HASH_ANNOTATION: known.hash}
+            metadata["annotations"] = {**annotations, TEMPLATE_HASH_ANNOTATION: template.hash}
 
 
 def _without_hash(template: JsonObject) -> JsonObject:
-    """The Deployment's template that a ReplicaSet's was made of."""
+    """Return a ReplicaSet's pod template without the `pod-template-hash` label."""
     metadata = template.get("metadata") or {}
     labels = {key: value for key, value in (metadata.get("labels") or {}).items() if key != DEPLOYMENT_HASH}
     return {**template, "metadata": {**metadata, "labels": labels}}
@@ -138,30 +133,34 @@ def _without_hash(template: JsonObject) -> JsonObject:
 
 def index_external_board_pods(objects: Sequence[ValidatedObject]) -> dict[str, list[bytes]]:
     """Group the encoded pods of non-simulated boards by node name. Pods are decoded only if there is such a board."""
-    nodes = (orjson.loads(one.raw) for one in objects if one.resource_type.group_resource == NODES)
+    nodes = (orjson.loads(item.raw) for item in objects if item.resource_type.group_resource == NODES)
     pods = {
         node["metadata"]["name"]: list[bytes]()
         for node in nodes
         if reports_free_resources(node) and not simulated_node_type(node)
     }
-    for one in objects if pods else ():
-        if one.resource_type.group_resource == PODS and (name := orjson.loads(one.raw)["spec"].get("nodeName")) in pods:
-            pods[name].append(one.raw)
+    for item in objects if pods else ():
+        if (
+            item.resource_type.group_resource == PODS
+            and (name := orjson.loads(item.raw)["spec"].get("nodeName")) in pods
+        ):
+            pods[name].append(item.raw)
     return pods
 
 
-def adopt_node(node: JsonObject, played: Iterable[str], pods: Iterable[JsonObject]) -> bool:
-    """Say in a node's annotations as what it is run; answers whether it is off, as it was when it was saved.
+def adopt_node(node: JsonObject, simulated_nodes: Iterable[str], pods: Iterable[JsonObject]) -> bool:
+    """Annotate an imported node so that a simulated kubelet runs it, unless one already does.
 
-    played: the names of the nodes that boards run already.  pods: the pods bound to the node.
+    Returns:
+        Whether the node was given the `stopped` fault because it is not Ready.
     """
     metadata = node["metadata"]
-    if metadata["name"] in played:
+    if metadata["name"] in simulated_nodes:
         return False
     annotations = dict(metadata.get("annotations") or {})
-    off = not is_ready(node) and FAULT not in annotations
-    if off:
+    stopped = not is_ready(node) and FAULT not in annotations
+    if stopped:
         annotations[FAULT] = "stopped"
     annotations.setdefault(RUNS_AS, format_runs_as(node, pods))
     metadata["annotations"] = annotations
-    return off
+    return stopped

@@ -1,8 +1,7 @@
-"""`POST /apis/sim.kube32.io/v1alpha1/snapshots`: a snapshot is loaded, in parts that a request can hold.
+"""Serve `POST /apis/sim.kube32.io/v1alpha1/snapshots`, which imports a snapshot in parts.
 
-The parts of one load have the same name.  Each is looked at when it comes, and kept aside; nothing is stored before the
-last one is here, and nothing at all where one has a problem.  A load that nobody goes on with is forgotten after a
-while, or when others begin.
+The parts of one import share a name. Each is validated and staged on arrival. Nothing is stored until the last part
+arrives, and only if all parts are valid. An abandoned import times out or is evicted by newer ones.
 """
 
 from __future__ import annotations
@@ -41,31 +40,24 @@ from kube32_sim.storage.objects import EncodedObject
 
 KIND, PLURAL = "Snapshot", "snapshots"
 ExclusiveRunner = Callable[[Callable[[], Awaitable[ImportResult]]], Awaitable[ImportResult]]
-MAX_SESSIONS = 4
-"""Begun at a time: another one takes the place of the longest begun."""
-MAX_BYTES = 1 << 30
-"""Kept aside for all of them."""
-KEY_OVERHEAD_BYTES = 400
-"""That Python needs to know an object by its key and its uid, besides their letters."""
-STRING_OVERHEAD_BYTES = 100
-"""That Python needs for a label or a field, besides its letters."""
-SESSION_TIMEOUT = 600.0
-"""Seconds, of the time outside, until a load of which no part has come meanwhile is forgotten."""
+MAX_SESSIONS = 4  # concurrent imports; a further one evicts the oldest
+MAX_BYTES = 1 << 30  # staged data of all imports together
+KEY_OVERHEAD_BYTES = 400  # memory to index an object by key and UID, excluding the strings
+STRING_OVERHEAD_BYTES = 100  # memory per label or field, excluding its characters
+SESSION_TIMEOUT = 600.0  # real seconds without a new part after which an import is discarded
 
 
 @dataclass(slots=True)
 class _ImportSession:
-    """What has come of one load.  failed: it had a problem, and is only looked at to the end."""
+    """The staged state of one import. Once `failed` is set, further parts are only validated."""
 
     validator: ImportValidator
-    translator: WorkloadConverter = field(default_factory=WorkloadConverter)
+    converter: WorkloadConverter = field(default_factory=WorkloadConverter)
     objects: list[ValidatedObject] = field(default_factory=list)
     lines: int = 0
     parts: int = 0
-    object_bytes: int = 0
-    """Bytes of the objects, and of what is known of them."""
-    known: int = 0
-    """Bytes of what they are known by."""
+    object_bytes: int = 0  # estimated size of `objects`
+    index_bytes: int = 0  # estimated size of `keys` and `uids`
     failed: bool = False
     digest: int = 0
     keys: set[tuple[GroupResource, str]] = field(default_factory=set)
@@ -73,15 +65,14 @@ class _ImportSession:
     skipped: Counter[tuple[str, str]] = field(default_factory=Counter)
 
     cancel_timer: Callable[[], object] = lambda: None
-    """That it is forgotten."""
 
     @property
     def size(self) -> int:
-        return self.object_bytes + self.known
+        return self.object_bytes + self.index_bytes
 
-    def take(self, data: bytes) -> list[FieldError]:
-        """Look at a part; answers what is wrong with it, by `spec.lines[N]`, where N counts through all parts."""
-        failures: list[FieldError] = []
+    def add_part(self, data: bytes) -> list[FieldError]:
+        """Validate and stage a part. Errors have the path `spec.lines[N]`, counting across all parts."""
+        field_errors: list[FieldError] = []
         for line in data.split(b"\n"):
             if not line.strip():
                 continue
@@ -89,27 +80,27 @@ class _ImportSession:
             try:
                 validated, obj = self.validator.validate(line, number)
                 self._add_object(validated, obj)
-            except SkippedObjectError as left:
-                self.skipped[left.kind, left.why] += 1
-            except InvalidObjectError as problem:
-                failures += [_with_line_path(number, failure) for failure in problem.failures]
-        if failures:
+            except SkippedObjectError as skipped:
+                self.skipped[skipped.kind, skipped.reason] += 1
+            except InvalidObjectError as invalid:
+                field_errors += [_with_line_path(number, field_error) for field_error in invalid.field_errors]
+        if field_errors:
             self.failed = True
             self.objects, self.object_bytes = [], 0
-        return failures
+        return field_errors
 
     def _add_object(self, validated: ValidatedObject, obj: JsonObject) -> None:
-        place = (validated.resource_type.group_resource, validated.key)
-        if place in self.keys:
+        identity = (validated.resource_type.group_resource, validated.key)
+        if identity in self.keys:
             raise InvalidObjectError(
-                [FieldError("FieldValueDuplicate", "metadata.name", f"{validated.title} is there twice")]
+                [FieldError("FieldValueDuplicate", "metadata.name", f"{validated.title} appears more than once")]
             )
         if validated.uid and validated.uid in self.uids:
             raise InvalidObjectError([errors.duplicate("metadata.uid", validated.uid)])
-        self.keys.add(place)
+        self.keys.add(identity)
         self.uids.add(validated.uid)
-        self.known += len(validated.key) + len(validated.uid) + KEY_OVERHEAD_BYTES
-        self.translator.observe(validated.resource_type, obj)
+        self.index_bytes += len(validated.key) + len(validated.uid) + KEY_OVERHEAD_BYTES
+        self.converter.observe(validated.resource_type, obj)
         if not self.failed:
             self.objects.append(validated)
             self.digest = zlib.crc32(validated.raw, self.digest)
@@ -118,66 +109,74 @@ class _ImportSession:
             )
 
     def notes(self) -> list[str]:
-        notes = [f"{what}: {number} left out: {reason}" for (what, reason), number in self.skipped.items()]
-        unknown = self.validator.unknown
-        notes += [f"{told} in {number} objects, left out" for told, number in list(unknown.items())[:MAX_REPORTED]]
+        notes = [f"{kind}: {count} skipped: {reason}" for (kind, reason), count in self.skipped.items()]
+        unknown = self.validator.unknown_fields
+        notes += [
+            f"{warning} in {count} objects was dropped" for warning, count in list(unknown.items())[:MAX_REPORTED]
+        ]
         if len(unknown) > MAX_REPORTED:
-            notes.append(f"{len(unknown) - MAX_REPORTED} other unknown fields were left out")
+            notes.append(f"{len(unknown) - MAX_REPORTED} other unknown fields were dropped")
         return notes
 
 
 class SnapshotResource:
-    """Answers what is posted.  played: the nodes that the simulator has boards for anyway.
+    """Handler of the `snapshots` resource.
 
-    alone: does something while no loops run that could see it half done.
+    Args:
+        run_exclusive: Runs the import while the controllers are stopped, so that they never see partial state.
+        computed: Resources that the server derives from others, which are not imported.
+        simulated_nodes: Names of the nodes that already have a simulated kubelet.
     """
 
     def __init__(
         self,
         registry: Registry,
         hooks: RegistryHooks,
-        alone: ExclusiveRunner,
+        run_exclusive: ExclusiveRunner,
         computed: Collection[GroupResource],
-        played: Collection[str] = (),
+        simulated_nodes: Collection[str] = (),
         max_bytes: int = DEFAULT_LIMITS.max_object_bytes,
     ) -> None:
         self._registry = registry
         self._hooks = hooks
-        self._run_exclusive = alone
+        self._run_exclusive = run_exclusive
         self._computed = frozenset(computed)
-        self._simulated_nodes = frozenset(played)
+        self._simulated_nodes = frozenset(simulated_nodes)
         self._max_bytes = max_bytes
         self._sessions: dict[str, _ImportSession] = {}
-        self._real = RealClock()
+        self._real_clock = RealClock()
         self._in_flight: set[asyncio.Task[JsonObject]] = set()
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
+        """Stage one part of a snapshot, and import the snapshot if this is the last part."""
         metadata, spec = obj.get("metadata") or {}, obj.get("spec") or {}
         name = metadata.get("name", "")
         if not name:
-            raise errors.invalid(GROUP, KIND, "", [errors.required("metadata.name", "it tells the parts of a load")])
+            raise errors.invalid(
+                GROUP, KIND, "", [errors.required("metadata.name", "identifies the parts of one snapshot")]
+            )
         request = request._replace(name=name)
         policy, time = _parse_conflict_policy(name, spec), _parse_snapshot_time(name, spec)
-        load = self._get_session(name, spec)
+        session = self._get_session(name, spec)
         with pause_gc():
-            failures = load.take(spec.get("lines", "").encode("utf-8", "surrogatepass"))
-        if failures:
-            raise _invalid(failures)
+            field_errors = session.add_part(spec.get("lines", "").encode("utf-8", "surrogatepass"))
+        if field_errors:
+            raise _invalid(field_errors)
         if sum(other.size for other in self._sessions.values()) > MAX_BYTES:
             self._drop_session(name)
-            raise errors.too_large(f"loads together have more than {MAX_BYTES} bytes; load less at a time")
+            raise errors.too_large(f"staged snapshots exceed {MAX_BYTES} bytes; load fewer objects at a time")
         if spec.get("more"):
             return _build_response(name, "Staged", ImportResult())
         self._drop_session(name)
-        if load.failed:
-            raise errors.conflict(GROUP, PLURAL, name, "a part of it had a problem; nothing was loaded")
-        if spec.get("strict") and (load.skipped or load.validator.unknown):
-            raise _invalid([FieldError("FieldValueNotSupported", "spec.strict", note) for note in load.notes()])
-        # A task of its own: it is done to the end, whether or not anybody waits for the answer.
-        work = asyncio.get_running_loop().create_task(self._finish(request, spec, load, policy, time), name="load")
-        self._in_flight.add(work)
-        work.add_done_callback(self._in_flight.discard)
-        return await asyncio.shield(work)
+        if session.failed:
+            raise errors.conflict(GROUP, PLURAL, name, "an earlier part was invalid; nothing was loaded")
+        if spec.get("strict") and (session.skipped or session.validator.unknown_fields):
+            raise _invalid([FieldError("FieldValueNotSupported", "spec.strict", note) for note in session.notes()])
+        # Shield the import so that it completes even if the client disconnects.
+        task = asyncio.get_running_loop().create_task(self._finish(request, spec, session, policy, time), name="load")
+        self._in_flight.add(task)
+        task.add_done_callback(self._in_flight.discard)
+        return await asyncio.shield(task)
 
     def _get_session(self, name: str, spec: JsonObject) -> _ImportSession:
         part = spec.get("part", 0)
@@ -186,27 +185,29 @@ class SnapshotResource:
             while len(self._sessions) >= MAX_SESSIONS:
                 self._drop_session(next(iter(self._sessions)))
             registry = self._registry
-            judge = ImportValidator(
+            validator = ImportValidator(
                 registry.table, registry.lookup, registry.clock.timestamp(), self._computed, self._max_bytes
             )
-            self._sessions[name] = _ImportSession(judge)
-        load = self._sessions.get(name)
-        if load is None or load.parts != part:
-            expected = 0 if load is None else load.parts
-            reason = f"part {part} of it came, and part {expected} was expected; begin anew with part 0"
+            self._sessions[name] = _ImportSession(validator)
+        session = self._sessions.get(name)
+        if session is None or session.parts != part:
+            expected = 0 if session is None else session.parts
+            reason = f"received part {part} but expected part {expected}; restart from part 0"
             raise errors.conflict(GROUP, PLURAL, name, reason)
-        load.parts += 1
-        load.cancel_timer()
-        load.cancel_timer = self._real.call_at(self._real.now() + SESSION_TIMEOUT, lambda: self._drop_session(name))
-        return load
+        session.parts += 1
+        session.cancel_timer()
+        session.cancel_timer = self._real_clock.call_at(
+            self._real_clock.now() + SESSION_TIMEOUT, lambda: self._drop_session(name)
+        )
+        return session
 
     def _drop_session(self, name: str) -> None:
-        load = self._sessions.pop(name, None)
-        if load is not None:
-            load.cancel_timer()
+        session = self._sessions.pop(name, None)
+        if session is not None:
+            session.cancel_timer()
 
     async def _finish(
-        self, request: WriteRequest, spec: JsonObject, load: _ImportSession, policy: OnConflict, time: float | None
+        self, request: WriteRequest, spec: JsonObject, session: _ImportSession, policy: OnConflict, time: float | None
     ) -> JsonObject:
         options = ImportOptions(
             policy,
@@ -216,30 +217,30 @@ class SnapshotResource:
             dry_run=request.dry_run,
             simulated_nodes=self._simulated_nodes,
         )
-        notes = load.notes()
+        notes = session.notes()
         if not request.dry_run:
             notes += await self._set_clock(time)
-            self._registry.ids.reseed(load.digest)  # the snapshot may be of a simulator with the same seed
-        storing = ImportTransaction(self._registry, self._hooks, load.objects, load.translator, options)
-        load.objects = []
+            self._registry.ids.reseed(session.digest)  # The snapshot may come from the same seed.
+        transaction = ImportTransaction(self._registry, self._hooks, session.objects, session.converter, options)
+        session.objects = []
         try:
-            outcome = await (storing.run() if request.dry_run else self._run_exclusive(storing.run))
+            result = await (transaction.run() if request.dry_run else self._run_exclusive(transaction.run))
         except ApiError as error:
-            error.message += storing.recovery_hint()
+            error.message += transaction.recovery_hint()
             raise
-        outcome.notes = notes + outcome.notes
+        result.notes = notes + result.notes
         if request.dry_run:
-            return _build_response(request.name, "Checked", outcome)
-        if outcome.nodes:
-            outcome.notes.append(f"{len(outcome.nodes)} nodes are run by the simulator from now on")
-        return _build_response(request.name, "Loaded", outcome)
+            return _build_response(request.name, "Checked", result)
+        if result.nodes:
+            result.notes.append(f"{len(result.nodes)} nodes are now run by simulated kubelets")
+        return _build_response(request.name, "Loaded", result)
 
     async def _set_clock(self, time: float | None) -> list[str]:
-        """Ages and time-outs are to go on where they were."""
+        """Move a virtual clock forward to the snapshot's time, so that ages and timeouts carry over."""
         clock = self._registry.clock
         if time is None or not isinstance(clock, VirtualClock) or time <= clock.now():
             return []
-        clock.jump_forward(ceil(time))  # loops and leases count in whole seconds from here, as from a fresh clock
+        clock.jump_forward(ceil(time))  # Keep timers on whole seconds, as on a new clock.
         await self._registry.store.persist_time(clock.now())
         return [f"the virtual clock was set to {clock.timestamp()}, the time of the snapshot"]
 
@@ -248,13 +249,13 @@ def _estimate_size(encoded: EncodedObject) -> int:
     return STRING_OVERHEAD_BYTES * (len(encoded.labels) + len(encoded.values)) + len("".join(encoded.values))
 
 
-def _with_line_path(number: int, failure: FieldError) -> FieldError:
-    where = f"spec.lines[{number}]" + (f".{failure.field}" if failure.field else "")
-    return FieldError(failure.reason, where, failure.message)
+def _with_line_path(number: int, field_error: FieldError) -> FieldError:
+    path = f"spec.lines[{number}]" + (f".{field_error.field}" if field_error.field else "")
+    return FieldError(field_error.reason, path, field_error.message)
 
 
-def _invalid(failures: list[FieldError]) -> ApiError:
-    error = errors.invalid(GROUP, KIND, "", failures[:MAX_REPORTED])
+def _invalid(field_errors: list[FieldError]) -> ApiError:
+    error = errors.invalid(GROUP, KIND, "", field_errors[:MAX_REPORTED])
     error.message = error.message.replace('"" ', "", 1)
     return error
 
@@ -264,8 +265,8 @@ def _parse_conflict_policy(name: str, spec: JsonObject) -> OnConflict:
     try:
         return OnConflict(text)
     except ValueError:
-        failure = errors.not_supported("spec.onConflict", text, [one.value for one in OnConflict])
-        raise errors.invalid(GROUP, KIND, name, [failure]) from None
+        field_error = errors.not_supported("spec.onConflict", text, [policy.value for policy in OnConflict])
+        raise errors.invalid(GROUP, KIND, name, [field_error]) from None
 
 
 def _parse_snapshot_time(name: str, spec: JsonObject) -> float | None:
@@ -281,6 +282,6 @@ def _parse_snapshot_time(name: str, spec: JsonObject) -> float | None:
     return time
 
 
-def _build_response(name: str, phase: str, outcome: ImportResult) -> JsonObject:
-    status = {"phase": phase, "loaded": outcome.loaded, "replaced": outcome.replaced, "notes": outcome.notes}
+def _build_response(name: str, phase: str, result: ImportResult) -> JsonObject:
+    status = {"phase": phase, "loaded": result.loaded, "replaced": result.replaced, "notes": result.notes}
     return {"kind": KIND, "apiVersion": API_VERSION, "metadata": {"name": name}, "status": status}

@@ -1,8 +1,7 @@
-"""One object of a snapshot: whether it can be stored, and in which form.
+"""Validate and encode the objects of a snapshot.
 
-Admission, most validation and everything that changes a new object are left out: what a snapshot holds was accepted
-once, and is to be again what it was.  What must hold for the store and for the loops is looked at: that the object is
-of a type that is served and fits its schema, its metadata is valid, and it has what everybody takes for granted.
+The source cluster already accepted these objects, so admission and most validation are skipped. Only the invariants of
+the store and controllers are checked: a served type, the schema, valid metadata, and named containers.
 """
 
 from __future__ import annotations
@@ -37,20 +36,21 @@ _SPEC_PATH_BY_KIND: Mapping[tuple[str, str], tuple[str, ...]] = {
     ("batch", "Job"): _TEMPLATE_SPEC_PATH,
     ("batch", "CronJob"): ("spec", "jobTemplate", "spec", "template", "spec"),
 }
-"""Where containers are: without any, or without names, nobody knows what to do with a pod."""
-_MAX_ERRORS = 20
-"""Problems of one object that are told."""
+"""Path of the pod spec in each kind that has one."""
+_MAX_ERRORS = 20  # reported per object
 
 
-MAX_INTERNED_LABELS, MAX_INTERNED_SETS = 16, 4096
-"""Of an object whose labels others may have; and sets of labels that are known."""
+MAX_INTERNED_LABELS, MAX_INTERNED_SETS = 16, 4096  # labels per interned set; number of interned sets
 
 
 class ValidatedObject(NamedTuple):
-    """An object as it is going to be stored, but for what follows from others.
+    """A validated object whose references to other objects are not yet resolved.
 
-    raw: its JSON without apiVersion, kind and resourceVersion.  line: where it stood in the snapshot, from 0.
-    owners: their uids.  encoded: it can be stored like that, where nothing follows from others.
+    Attributes:
+        raw: The object's JSON without apiVersion, kind and resourceVersion.
+        line: Zero-based position in the snapshot.
+        owners: UIDs of the object's owners.
+        encoded: The storage form, usable if the import changes nothing. None for custom resources.
     """
 
     resource_type: ResourceType
@@ -67,25 +67,25 @@ class ValidatedObject(NamedTuple):
 
 
 class InvalidObjectError(Exception):
-    """What keeps an object from being stored: failures whose fields are its own."""
+    """An object failed validation. The paths in `field_errors` are relative to the object."""
 
-    def __init__(self, failures: list[FieldError]) -> None:
-        super().__init__("; ".join(map(str, failures)))
-        self.failures = failures
+    def __init__(self, field_errors: list[FieldError]) -> None:
+        super().__init__("; ".join(map(str, field_errors)))
+        self.field_errors = field_errors
 
 
 class SkippedObjectError(Exception):
-    """An object that is not stored, and no problem.  what: of which kind it is; why: so that it is told once a kind."""
+    """An object's type cannot be imported. The import continues and reports a count for each kind."""
 
-    def __init__(self, what: str, reason: str) -> None:
-        super().__init__(f"{what}: {reason}")
-        self.kind = what
-        self.why = reason
+    def __init__(self, kind: str, reason: str) -> None:
+        super().__init__(f"{kind}: {reason}")
+        self.kind = kind
+        self.reason = reason
 
 
 @dataclass(slots=True)
 class ImportValidator:
-    """Of one load.  now: RFC 3339, for what has no time.  computed: types that follow from others."""
+    """Validator for one import. `now` is the default creationTimestamp; `computed` resources are skipped."""
 
     table: ResourceTable
     cluster: ObjectReader
@@ -93,17 +93,19 @@ class ImportValidator:
     computed: frozenset[GroupResource] = frozenset()
     max_bytes: int = DEFAULT_LIMITS.max_object_bytes
     custom: dict[GroupVersionKind, ResourceType] = field(default_factory=dict)
-    """Rows of the definitions in the snapshot itself, which are served only when it is stored."""
-    _types: dict[tuple[str, str], ResourceType] = field(default_factory=dict)
-    """Those that were found, by apiVersion and kind."""
-    _readers: dict[GroupResource, Callable[[JsonObject], tuple[str, ...]]] = field(default_factory=dict)
-    """Of the selectable fields."""
+    """Resource types of the snapshot's own CRDs, which are not served yet."""
+    _types: dict[tuple[str, str], ResourceType] = field(default_factory=dict)  # cache by (apiVersion, kind)
+    _field_readers: dict[GroupResource, Callable[[JsonObject], tuple[str, ...]]] = field(default_factory=dict)
     _interned_labels: dict[tuple[tuple[str, str], ...], dict[str, str]] = field(default_factory=dict)
-    unknown: dict[str, int] = field(default_factory=dict)
-    """Fields that a kind does not have, and how often they occurred; they are not stored."""
+    unknown_fields: dict[str, int] = field(default_factory=dict)  # occurrences of each dropped unknown field
 
     def validate(self, data: bytes, line: int) -> tuple[ValidatedObject, JsonObject]:
-        """(what is stored, the same decoded) of a line of JSON; raises Problem and SkippedObjectError."""
+        """Validate a JSON line and return it encoded and decoded.
+
+        Raises:
+            InvalidObjectError: The object is invalid.
+            SkippedObjectError: Objects of this type are not imported.
+        """
         try:
             value = jsontext.loads(data)
         except jsontext.JsonError as error:
@@ -122,14 +124,14 @@ class ImportValidator:
         self._check(obj, metadata, resource_type)
         if resource_type.group_resource == CRD_RESOURCE:
             self._register_crd(obj)
-        stored = (
+        storage_type = (
             self.table.by_group_resource(resource_type.group_resource)
             if resource_type.custom is None
             else resource_type
         )
         try:
             labels = self._intern_labels(metadata.get("labels"))
-            encoded = encode_object(obj, labels, self._values(stored, obj), jsontext.check_limits)
+            encoded = encode_object(obj, labels, self._selectable_values(storage_type, obj), jsontext.check_limits)
         except jsontext.JsonError as error:
             raise InvalidObjectError([FieldError("FieldValueInvalid", "", str(error))]) from None
         raw = encoded.content
@@ -137,19 +139,18 @@ class ImportValidator:
             reason = f"the object has {len(raw)} bytes, more than {self.max_bytes} (--max-object-bytes)"
             raise InvalidObjectError([FieldError("FieldValueTooLong", "", reason)])
         key = object_key(resource_type, metadata.get("namespace", ""), metadata["name"])
-        whole = (
-            encoded if resource_type.custom is None else None
-        )  # of a custom type others say which fields can be selected
-        return ValidatedObject(stored, key, encoded.uid, raw, line, encoded.owners, whole), obj
+        # The selectable fields of a custom resource depend on the CRD that ends up being served.
+        reusable = encoded if resource_type.custom is None else None
+        return ValidatedObject(storage_type, key, encoded.uid, raw, line, encoded.owners, reusable), obj
 
-    def _values(self, resource_type: ResourceType, obj: JsonObject) -> tuple[str, ...]:
-        read = self._readers.get(resource_type.group_resource)
+    def _selectable_values(self, resource_type: ResourceType, obj: JsonObject) -> tuple[str, ...]:
+        read = self._field_readers.get(resource_type.group_resource)
         if read is None:
-            read = self._readers[resource_type.group_resource] = field_reader(resource_type)
+            read = self._field_readers[resource_type.group_resource] = field_reader(resource_type)
         return tuple(map(intern, read(obj)))
 
     def _intern_labels(self, labels: dict[str, str] | None) -> dict[str, str]:
-        """The same ones, in the dict of others that have them too: it is kept for each object."""
+        """Return a shared dict for equal label sets, to save memory."""
         if not labels or len(labels) > MAX_INTERNED_LABELS:
             return labels or NO_LABELS
         if len(self._interned_labels) > MAX_INTERNED_SETS:
@@ -164,18 +165,18 @@ class ImportValidator:
 
     def _resolve_type(self, api_version: str, kind: str) -> ResourceType:
         group, _, version = api_version.rpartition("/")
-        known = (group, version, kind)
-        resource_type = self.custom.get(known) or self.table.by_kind(*known)
+        gvk = (group, version, kind)
+        resource_type = self.custom.get(gvk) or self.table.by_kind(*gvk)
         if resource_type is None:
-            others = [
+            versions = [
                 resource_type.version
                 for resource_type in self.table.resource_types(group)
                 if resource_type.kind == kind
             ]
-            more = f", only in {' and '.join(others)}" if others else ""
-            raise SkippedObjectError(f"{kind} ({api_version})", f"the simulator does not serve this type{more}")
+            hint = f", only in {' and '.join(versions)}" if versions else ""
+            raise SkippedObjectError(f"{kind} ({api_version})", f"the simulator does not serve this type{hint}")
         if not resource_type.stored:
-            raise SkippedObjectError(f"{kind} ({api_version})", "nothing of this type is stored")
+            raise SkippedObjectError(f"{kind} ({api_version})", "objects of this type are not persisted")
         if resource_type.group_resource in self.computed:
             raise SkippedObjectError(f"{kind} ({api_version})", "they are computed from Services and Pods")
         return resource_type
@@ -195,24 +196,24 @@ class ImportValidator:
                 [FieldError("FieldValueInvalid", "", f"{_display_name(kind, value)}: {error.message}")]
             ) from None
         for path in unknown:
-            told = f"{resource_type.kind} ({resource_type.api_version}): {field_validation.unknown_field(path)}"
-            self.unknown[told] = self.unknown.get(told, 0) + 1
+            warning = f"{resource_type.kind} ({resource_type.api_version}): {field_validation.unknown_field(path)}"
+            self.unknown_fields[warning] = self.unknown_fields.get(warning, 0) + 1
         return conversion.to_storage_version(resource_type, obj)
 
     def _check(self, obj: JsonObject, metadata: JsonObject, resource_type: ResourceType) -> None:
-        """What the store and the loops take for granted."""
-        failures = validate_metadata(metadata, resource_type)
+        """Check the invariants that the store and the controllers rely on."""
+        field_errors = validate_metadata(metadata, resource_type)
         path = _SPEC_PATH_BY_KIND.get((resource_type.group, resource_type.kind))
         if path is not None:
-            failures += _validate_containers(obj, path)
-        if resource_type.group_resource == CRD_RESOURCE and not failures:
+            field_errors += _validate_containers(obj, path)
+        if resource_type.group_resource == CRD_RESOURCE and not field_errors:
             context = WriteContext(resource_type, "", metadata["name"], self.now, self.cluster)
-            failures = errors.collect_field_errors(lambda: resource_type.strategy.validate(obj, context))
-        if failures:
-            raise InvalidObjectError(failures[:_MAX_ERRORS])
+            field_errors = errors.collect_field_errors(lambda: resource_type.strategy.validate(obj, context))
+        if field_errors:
+            raise InvalidObjectError(field_errors[:_MAX_ERRORS])
 
     def _register_crd(self, crd: JsonObject) -> None:
-        from kube32_sim.apis.apiextensions.resource_types import build_resource_types  # with all that knows schemas
+        from kube32_sim.apis.apiextensions.resource_types import build_resource_types  # Slow to import.
         from kube32_sim.apis.apiextensions.version import CustomType
 
         for resource_type in build_resource_types(crd, CustomType(crd["metadata"]["name"])):
@@ -222,27 +223,27 @@ class ImportValidator:
 
 def _parse_type_meta(value: Any) -> tuple[str, str]:
     if not isinstance(value, dict):
-        raise InvalidObjectError([FieldError("FieldValueInvalid", "", "it is no object")])
+        raise InvalidObjectError([FieldError("FieldValueInvalid", "", "expected an object")])
     api_version, kind = value.get("apiVersion"), value.get("kind")
     named = isinstance(api_version, str) and isinstance(kind, str) and api_version and kind
     if named and isinstance(value.get("metadata"), dict):
         return str(api_version), str(kind)
-    failures = [errors.required(name) for name in ("apiVersion", "kind") if not value.get(name)]
-    failures += [
+    field_errors = [errors.required(name) for name in ("apiVersion", "kind") if not value.get(name)]
+    field_errors += [
         errors.invalid_value(name, value[name], "must be a string")
         for name in ("apiVersion", "kind")
         if value.get(name) and not isinstance(value[name], str)
     ]
     metadata = value.get("metadata")
     if metadata is not None and not isinstance(metadata, dict):
-        failures.append(errors.invalid_value("metadata", metadata, "must be an object"))
-    if failures:
-        raise InvalidObjectError(failures)
+        field_errors.append(errors.invalid_value("metadata", metadata, "must be an object"))
+    if field_errors:
+        raise InvalidObjectError(field_errors)
     return value["apiVersion"], value["kind"]
 
 
 def _display_name(kind: str, value: JsonObject) -> str:
-    """What an object that cannot be decoded is called, as far as it says."""
+    """Return the kind and name of an undecodable object for an error message."""
     metadata = value.get("metadata") or {}
     names = [metadata[name] for name in ("namespace", "name") if isinstance(metadata.get(name), str)]
     return f"{kind} {'/'.join(names)}"
@@ -253,8 +254,8 @@ def _validate_containers(obj: JsonObject, path: tuple[str, ...]) -> list[FieldEr
     for name in path:
         spec = spec.get(name) or {}
     containers = spec.get("containers") or ()
-    where = f"{'.'.join(path)}.containers"
+    field_path = f"{'.'.join(path)}.containers"
     if not containers:
-        return [errors.required(where)]
+        return [errors.required(field_path)]
     unnamed = (number for number, container in enumerate(containers) if not container.get("name"))
-    return [errors.required(f"{where}[{number}].name") for number in unnamed]
+    return [errors.required(f"{field_path}[{number}].name") for number in unnamed]
