@@ -1,11 +1,4 @@
-"""A whole simulated cluster: store, registry, loops, boards and server, put together from `ServeOptions`.
-
-async with Cluster(nodes=2, clock="virtual") as cluster:
-    await cluster.advance("330s")
-    pods = await cluster.client.list(PODS, "default")
-
-Without `async` it runs in a thread of its own, and what is answered (`kube32_sim.cluster.sync`) needs no `await`.
-"""
+"""Assemble a cluster's store, registry, controllers, kubelets and API server from `ServeOptions`."""
 
 from __future__ import annotations
 
@@ -98,9 +91,16 @@ T = TypeVar("T")
 
 
 class Cluster:
-    """Not started until entered (or `start`).  clock, store, registry and client are there from then on.
+    """A simulated Kubernetes cluster.
 
-    Options are `ServeOptions`, or its fields by name: `Cluster(nodes=10, clock="virtual")`.
+    Configure it with a `ServeOptions` or with that class's fields as keyword arguments. The `clock`, `store`,
+    `registry` and `client` attributes are available once it has started::
+
+        async with Cluster(nodes=2, clock="virtual") as cluster:
+            await cluster.advance("330s")
+            pods = await cluster.client.list(PODS, "default")
+
+    A plain `with` statement runs the cluster in a background thread and returns a `BlockingCluster`.
     """
 
     def __init__(
@@ -113,49 +113,63 @@ class Cluster:
         self.port = 0
         self.candidate: LeaderCandidate | None = None
         self._ready = False
-        self._stack: list[Stoppable] = []
+        self._stop_stack: list[Stoppable] = []
         self._blocking: BlockingCluster | None = None
 
     async def start(self) -> None:
-        """Build and start everything, or raise and leave nothing running.
+        """Build and start all components. On failure, nothing is left running.
 
-        OSError, OptionError: it cannot be so.  StoreError, Unavailable: the store cannot be opened, or written.
+        Raises:
+            OptionError: An option is invalid.
+            OSError: A file cannot be accessed or the port cannot be bound.
+            StoreError: The store cannot be opened or written.
         """
         try:
             await self._build()
         except StoreUnavailableError as error:
             await self.stop()
-            raise startup_error(error, self.options.store_place) from error
+            raise startup_error(error, self.options.store_config) from error
         except BaseException:
             await self.stop()
             raise
 
     async def _build(self) -> None:
         options, fork_state = self.options, self._fork_state
-        stands = await build_dependencies(options) if fork_state is None else fork_dependencies(fork_state)
-        self._stack += stands.closers
-        self.clock, self.store, self.ids, table = stands.clock, stands.store, stands.ids, stands.table
-        self._users_by_token, self._token = stands.known, stands.token
-        self.hub = WatchBroadcaster(self.store, self.clock.task_counter)
-        shown = WatchBroadcaster(self.store, self.clock.task_counter, kept=True) if self.store.deferred else self.hub
-        scheduler = await create_scheduler(options, self.profile, self.store, still=fork_state is not None)
-        self._meters = ClusterMetrics(scheduler)
+        deps = await build_dependencies(options) if fork_state is None else fork_dependencies(fork_state)
+        self._stop_stack += deps.closers
+        self.clock, self.store, self.ids, table = deps.clock, deps.store, deps.ids, deps.table
+        self._users_by_token, self._token = deps.users_by_token, deps.token
+        self.broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
+        external_broadcaster = (
+            WatchBroadcaster(self.store, self.clock.task_counter, durable_only=True)
+            if self.store.deferred
+            else self.broadcaster
+        )
+        scheduler = await create_scheduler(options, self.profile, self.store, may_yield=fork_state is not None)
+        self._metrics = ClusterMetrics(scheduler)
         binder = None
         if scheduler is not None and self.profile.api.bind_on_create:
-            binder = MeteredBinder(scheduler, self._meters.scheduling)
+            binder = MeteredBinder(scheduler, self._metrics.scheduling)
         low, high = options.node_ports.start, options.node_ports.stop - 1
         allocators = ServiceAllocators(self.ids, str(options.service_network), (low, high))
-        announce = self._record_scheduling_events if binder is not None else None
+        record_events = self._record_scheduling_events if binder is not None else None
         self.journal = (
-            Journal(self.clock, was_undone=self.store.was_rolled_back) if fork_state is None else fork_state.journal
+            Journal(self.clock, was_rolled_back=self.store.was_rolled_back)
+            if fork_state is None
+            else fork_state.journal
         )
         hooks = WriteHooks(
-            allocators, binder, announce, self.ids, [self.journal], charges_quotas=self.profile.api.quota_in_admission
+            allocators,
+            binder,
+            record_events,
+            self.ids,
+            [self.journal],
+            charges_quotas=self.profile.api.quota_in_admission,
         )
         self.hooks = hooks
         computed = None
         if self.profile.api.computed_endpoints:
-            computed = ComputedEndpoints(self.store, {self.hub, shown}, self.clock, self.ids)
+            computed = ComputedEndpoints(self.store, {self.broadcaster, external_broadcaster}, self.clock, self.ids)
         self.registry = Registry(
             table,
             self.store,
@@ -166,47 +180,47 @@ class Cluster:
             collects_garbage="garbage-collector" in self.profile.controllers,
             counts_reports=scheduler is not None,
             computed=computed,
-            authorizer=self._authorizer(),
+            authorizer=self._build_authorizer(),
         )
-        place = options.store_place
-        self._forks = LazyForkResource(self._fork, self.registry, fork_state.quota if fork_state else None)
+        store_config = options.store_config
+        self._forks = LazyForkResource(self._create_fork, self.registry, fork_state.quota if fork_state else None)
         self.registry.signing_key = (
-            fork_state.credentials.key if fork_state else await ensure_signing_key(self.store, place)
+            fork_state.credentials.key if fork_state else await ensure_signing_key(self.store, store_config)
         )
         self._recording_buffer = RecordingBuffer(
             self.store, self.clock, self.registry.authorizer, lambda: placement_options(options)
         )
         self.faults = load_faults(options, self.clock)
-        about = options, self.registry, hooks, scheduler
-        own = register_virtual_resources(
+        components = options, self.registry, hooks, scheduler
+        virtual_resources = register_virtual_resources(
             SimApiDependencies(
-                *about, self._run_exclusive, self._recording_buffer, self._forks, self.faults, self.journal
+                *components, self._run_exclusive, self._recording_buffer, self._forks, self.faults, self.journal
             )
         )
         hooks.watch(self.store, self.clock)
         self._set_up_dynamic_admission(table)
-        self.client = LocalClient(self.registry, self.hub)
+        self.client = LocalClient(self.registry, self.broadcaster)
         self.recorder = create_recorder(self.client, self.clock)
-        await self._start_server(shown)
+        await self._start_server(external_broadcaster)
         await self._bootstrap()
-        collector = self.client.with_identity(
+        aggregation_client = self.client.with_identity(
             AGGREGATION_MANAGER, service_account_user("kube-system", AGGREGATION_MANAGER)
         )
-        self._aggregation = ClusterRoleAggregator(self.store, create_rules_writer(collector))
+        self._aggregation = ClusterRoleAggregator(self.store, create_rules_writer(aggregation_client))
         if self.profile.controllers:
             hooks.add_post_write_hook(CLUSTER_ROLES, self._aggregation.sync)
         await self._repair()
         self.recorder.start()
-        self._stack.append(self.recorder)
+        self._stop_stack.append(self.recorder)
         await self._start_components(scheduler, table)
-        self._stack += [self._server, *own]  # clients go before loops and boards: these have much to do for them
-        await self.store.persist_time(self.clock.now())  # and with it all that was written so far
+        self._stop_stack += [self._server, *virtual_resources]  # stop clients before the controllers and kubelets
+        await self.store.persist_time(self.clock.now())  # also makes all earlier writes durable
         if options.kubeconfig is not None:
             write_kubeconfig(options.kubeconfig, self.access)
         self._ready = True
 
     async def _bootstrap(self) -> None:
-        """What every cluster has, from its start on; a fork has what its original had."""
+        """Create the default objects. A fork inherits them and only updates the server address."""
         options = self.options
         if self._fork_state is not None:
             await update_server_address(
@@ -224,7 +238,7 @@ class Cluster:
         registry.dynamic_admission.register(policies, webhooks=webhooks)
         if self.profile.controllers:
             self.hooks.add_post_write_hook(POLICIES, create_status_updater(registry))
-        self._stack.append(webhooks)
+        self._stop_stack.append(webhooks)
 
     def _record_scheduling_events(self, pod: dict[str, object]) -> None:
         from kube32_controllers.scheduler import creation_events
@@ -233,22 +247,22 @@ class Cluster:
             self.recorder.record(event)
 
     async def _start_server(self, broadcaster: WatchBroadcaster) -> None:
-        """broadcaster: of the watchers outside."""
+        """Build the handler chain and start serving. `broadcaster` feeds the watches of HTTP clients."""
         options, fork_state = self.options, self._fork_state
         context, ca = (
             await build_server_tls(options, self.store)
             if fork_state is None
             else (fork_state.credentials.context, fork_state.credentials.ca)
         )
-        self._context = context
+        self._tls_context = context
         rejections = RejectionCounter() if fork_state is None else fork_state.handler.rejections
-        traffic, inflight = RequestMetrics(), InflightLimiter(options.limits)
-        told = self._is_leader, rejections.counts, inflight.counts
-        metrics = MetricsCollector(self.store, broadcaster, self.clock, traffic, self._meters, *told)
+        request_metrics, inflight = RequestMetrics(), InflightLimiter(options.limits)
+        sources = self._is_leader, rejections.counts, inflight.counts
+        metrics = MetricsCollector(self.store, broadcaster, self.clock, request_metrics, self._metrics, *sources)
         computed = COMPUTED_RESOURCES if self.profile.api.computed_endpoints else ()
-        definitions, trouble = StoreCRDSource(self.store), lambda: self.store.health_error
-        parts = self.registry.table, metrics.text, lambda: self._ready, definitions, computed, trouble
-        documents = NonResourceHandler(*parts, needs_store=self.store.optimistic)
+        crds, health_error = StoreCRDSource(self.store), lambda: self.store.health_error
+        parts = self.registry.table, metrics.text, lambda: self._ready, crds, computed, health_error
+        non_resource_handler = NonResourceHandler(*parts, needs_store=self.store.optimistic)
         tokens = BearerTokenAuthenticator(
             self._users_by_token, self.clock.now, self.registry.lookup, self.registry.signing_key
         )
@@ -258,28 +272,28 @@ class Cluster:
             self.registry,
             broadcaster,
             authenticator,
-            documents,
+            non_resource_handler,
             options.limits,
             rejections,
-            traffic,
+            request_metrics,
             inflight,
             middleware=[partial(with_faults, self.faults)],
             audit=RecordingSink(self._recording_buffer, self.registry),
         )
         self._streams = handler.streams
-        self._custom_types = CRDController(self.registry, self._streams.stop_for_resource)
-        self.hooks.add_post_write_hook(CRD_RESOURCE, self._custom_types.sync)
+        self._crd_controller = CRDController(self.registry, self._streams.stop_for_resource)
+        self.hooks.add_post_write_hook(CRD_RESOURCE, self._crd_controller.sync)
         if self.store.optimistic:
-            self.store.subscribe(self._custom_types.handle_event, [CRD_RESOURCE])
-        self._unfinished = CRDRecovery(self.store, self.clock, self._custom_types.resume)
+            self.store.subscribe(self._crd_controller.handle_event, [CRD_RESOURCE])
+        self._crd_recovery = CRDRecovery(self.store, self.clock, self._crd_controller.resume)
         if self.store.deferred:
-            self.store.subscribe(self._unfinished.handle_event, [CRD_RESOURCE])
-        self._stack.append(self._unfinished)
-        await self._custom_types.start()
+            self.store.subscribe(self._crd_recovery.handle_event, [CRD_RESOURCE])
+        self._stop_stack.append(self._crd_recovery)
+        await self._crd_controller.start()
         server = self._server = (
             ApiServer(handler, self.clock, options.limits) if fork_state is None else fork_state.server
         )
-        self._stack.append(server)
+        self._stop_stack.append(server)
         if fork_state is None:
             await server.start(options.host, options.port, context)
         else:
@@ -289,130 +303,149 @@ class Cluster:
         scheme = "https" if context is not None else "http"
         host = format_url_host(options.host)
         self.url = f"{scheme}://{host}:{self.port}"
-        documents.discovery.address = f"{host}:{self.port}"
+        non_resource_handler.discovery.address = f"{host}:{self.port}"
         self.access = Access(f"{scheme}://{client_host(options.host)}:{self.port}", self._token, ca)
 
-    def _authorizer(self) -> Authorizer:
-        """Who has a token or a certificate may do everything, whatever roles say, unless it is asked what he may do."""
+    def _build_authorizer(self) -> Authorizer:
+        """Build the authorizer. Without `--authorization-mode`, static tokens and certificates grant full access."""
         options = self.options
-        all_may = not options.authorization_mode
-        known = [user.name for user in (self._users_by_token or {}).values()] if all_may else []
-        return build_authorizer(options.authorization_modes, self.store, known, certified=all_may)
+        allow_all = not options.authorization_mode
+        superusers = [user.name for user in (self._users_by_token or {}).values()] if allow_all else []
+        return build_authorizer(options.authorization_modes, self.store, superusers, certified=allow_all)
 
     async def _start_components(self, scheduler: Scheduler | None, table: ResourceTable) -> None:
-        """Loops and boards: now, or when this process leads."""
+        """Start the controllers and kubelets, or defer them until this replica leads or this fork is used."""
         options, ca = self.options, (self.access.ca or b"").decode()
         key = self.registry.signing_key
 
-        def make(recorder: EventRecorder) -> tuple[ControllerManager, LocalKubelets]:
+        def create_components(recorder: EventRecorder) -> tuple[ControllerManager, LocalKubelets]:
             parts = options, scheduler, table, self.store, self.client, recorder, self.clock
-            manager = ControllerManager(*parts, ca, key, self._meters)
-            resumes = self._fork_state is not None
-            return manager, LocalKubelets(options, self.store, self.client, self.clock, self.ids, resumes=resumes)
+            manager = ControllerManager(*parts, ca, key, self._metrics)
+            is_fork = self._fork_state is not None
+            return manager, LocalKubelets(options, self.store, self.client, self.clock, self.ids, resume=is_fork)
 
-        if options.elects:
+        if options.leader_election_enabled:
             parts = self.store, self.client, self.clock, self.ids, self.recorder, self.port
             self.candidate = LeaderCandidate(
-                options.election, *parts, self._on_started_leading, self._unfinished.run, make
+                options.election, *parts, self._on_started_leading, self._crd_recovery.run, create_components
             )
             self.candidate.start()
-            self._stack.append(self.candidate)
+            self._stop_stack.append(self.candidate)
             return
-        self.loops, kubelets = make(self.recorder)
+        self.controller_manager, kubelets = create_components(self.recorder)
         if self._fork_state is not None:
-            dormant = LazyComponents(self.loops, kubelets, self.store, self.clock)
-            self._stack.append(dormant)
-            dormant.start()
+            lazy_components = LazyComponents(self.controller_manager, kubelets, self.store, self.clock)
+            self._stop_stack.append(lazy_components)
+            lazy_components.start()
             return
-        self.loops.start()
-        self._stack.append(self.loops)
-        self._stack.append(kubelets)
+        self.controller_manager.start()
+        self._stop_stack.append(self.controller_manager)
+        self._stop_stack.append(kubelets)
         await kubelets.start()
 
     async def _run_exclusive(self, work: Callable[[], Awaitable[T]]) -> T:
-        """Where others share the store, no loops may see half of a snapshot; here there is no turn for them."""
-        return await (work() if self.candidate is None else self.candidate.alone(work))
+        """Run `work`, pausing the controllers of all replicas if the store is shared."""
+        return await (work() if self.candidate is None else self.candidate.run_exclusive(work))
 
     def _is_leader(self) -> bool | None:
         return None if self.candidate is None else self.candidate.elector.is_leader
 
     async def _on_started_leading(self) -> None:
-        """The beginning of a term."""
-        await self._custom_types.start()
+        await self._crd_controller.start()
         await bootstrap(
             self.client.with_identity(API_SERVER_MANAGER), self.store, self.options.service_network, self.port
         )
         await self._repair()
 
     async def _repair(self) -> None:
-        """What an earlier run, or another process, has left half done; and where the API server is from now on."""
+        """Complete work that an earlier process left unfinished, and publish the API server's endpoints."""
         if self.profile.controllers:
             await self._aggregation.start()
-            await sync_all(self.registry)  # it knows the custom types now
+            await sync_all(self.registry)  # custom resource types are registered by now
         now = self.clock.timestamp()
         await self.hooks.repair(now)
         await ensure_endpoints(self.store, self.ids, now, self.options.host, self.port)
 
-    async def _fork(self, port: int) -> Fork[Cluster]:
-        """A branch that has not begun."""
+    async def _create_fork(self, port: int) -> Fork[Cluster]:
+        """Create a fork that listens on `port` but has not started yet."""
         from kube32_sim.features.fork.fork import Credentials, create_fork
 
         credentials = Credentials(
-            self._users_by_token, self._token, self.registry.signing_key, self._context, self.access.ca
+            self._users_by_token, self._token, self.registry.signing_key, self._tls_context, self.access.ca
         )
         parts = self.options, self.store, self.clock, self.ids, self.journal, credentials, self._forks.quota, port
         return await create_fork(*parts, lambda options, fork_state: Cluster(options, fork_state=fork_state))
 
     @asynccontextmanager
     async def fork(self, name: str = "", port: int = 0) -> AsyncIterator[Cluster]:
-        """A branch of this cluster from now on, on a virtual clock of its own; it ends with the block.
+        """Copy the cluster into an independent fork with its own virtual clock, and delete the fork on exit.
 
-        name: by which it is listed, or a generated one.  Raises ApiError for one that cannot be.
+        Args:
+            name: Name of the Fork object. Generated if empty.
+            port: Port to listen on. 0 selects a free port.
+
+        Raises:
+            ApiError: The name or port is invalid or in use, or the fork limit is reached.
         """
-        async with self._forks.temporary_fork(name, port) as branch:
-            yield await branch.ensure_started()
+        async with self._forks.temporary_fork(name, port) as handle:
+            yield await handle.ensure_started()
 
     async def stop(self) -> None:
-        """Stop everything, the last started first."""
-        while self._stack:
-            await self._stack.pop().stop()
+        """Stop all components in reverse start order."""
+        while self._stop_stack:
+            await self._stop_stack.pop().stop()
 
     def watchers(self, group_resource: GroupResource | None = None) -> int:
-        """How many watches and followed logs clients outside have open: of a type, or in all."""
-        return len(self._streams) if group_resource is None else self._streams.about(group_resource)
-
-    # time
+        """Return the number of open HTTP watches and log streams, in total or for one resource."""
+        return len(self._streams) if group_resource is None else self._streams.count_for(group_resource)
 
     async def settle(self) -> None:
-        """Run until nothing more is due now."""
+        """Run until no more work is due at the current time."""
         await self.clock.settle()
 
     async def advance(self, duration: str | float | timedelta) -> None:
-        """Move a virtual clock on; answers when everything due by then has run.
+        """Advance the virtual clock and run all work that becomes due.
 
-        duration: Go's (`"330s"`), a number of seconds, or a timedelta.  Raises ClockNotVirtualError on a real clock,
-        ValueError.
+        Args:
+            duration: A Go duration such as `"330s"`, a number of seconds, or a timedelta.
+
+        Raises:
+            ClockNotVirtualError: The cluster uses the real clock.
+            ValueError: The duration is invalid.
         """
         await self.store.persist_time(await self.clock.advance(to_seconds(duration)))
 
     async def run_until(
-        self, condition: Callable[[], T | Awaitable[T]], limit: str | float | timedelta, what: str = "the condition"
+        self,
+        condition: Callable[[], T | Awaitable[T]],
+        limit: str | float | timedelta,
+        description: str = "the condition",
     ) -> T:
-        """Let time pass until the condition's answer is true (any true value), and answer that.
+        """Run until `condition` returns a truthy value, and return that value.
 
-        On a virtual clock time stands at the moment when it became true.  Raises TimeoutError, which names `what`, when
-        it is not true by the limit.
+        A virtual clock stops at the time when the condition is first met.
+
+        Args:
+            condition: A regular or async function without arguments.
+            limit: Maximum duration on the cluster's clock.
+            description: Names the condition in the error message.
+
+        Raises:
+            TimeoutError: The condition is not met within `limit`.
         """
-        until = self.clock.now() + to_seconds(limit)
+        deadline = self.clock.now() + to_seconds(limit)
         await self.settle()
         while True:
-            answer = condition()
-            found = await answer if isawaitable(answer) else answer
-            if found:
+            result = condition()
+            value = await result if isawaitable(result) else result
+            if value:
                 await self.store.persist_time(self.clock.now())
-                return found
-            if not await self.clock.step(until):
-                raise TimeoutError(f"{what} is not true within {format_duration(to_seconds(limit))}; it is {found!r}")
+                return value
+            if not await self.clock.step(deadline):
+                raise TimeoutError(
+                    f"timed out after {format_duration(to_seconds(limit))} waiting for {description}; "
+                    f"last value: {value!r}"
+                )
 
     async def __aenter__(self) -> Cluster:
         await self.start()

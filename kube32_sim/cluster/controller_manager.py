@@ -1,4 +1,4 @@
-"""Which control loops run, and how each is started."""
+"""Create and run the enabled controllers."""
 
 from __future__ import annotations
 
@@ -34,12 +34,9 @@ from kube32_sim.cluster.profile import Profile, resolve_profile
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store
 
-EVENT_TTL_INTERVAL = 60.0
-"""Seconds between two looks for events that have been kept long enough."""
-LOAD_BATCH_SIZE = 128
-"""Pods that the scheduler takes note of before others have their turn."""
-CONTROLLER_MANAGER, SCHEDULER = "kube-controller-manager", "kube-scheduler"
-"""The programs that loops are parts of: the field managers of what they write."""
+EVENT_TTL_INTERVAL = 60.0  # seconds between checks for expired events
+LOAD_BATCH_SIZE = 128  # pods loaded into the scheduler cache between yields to the event loop
+CONTROLLER_MANAGER, SCHEDULER = "kube-controller-manager", "kube-scheduler"  # field manager names
 _SERVICE_ACCOUNTS = {
     "deployment": "deployment-controller",
     "daemonset": "daemon-set-controller",
@@ -53,35 +50,35 @@ _SERVICE_ACCOUNTS = {
     "resourcequota": "resourcequota-controller",
     "volume-protection": "pvc-protection-controller",
 }
-"""The ServiceAccounts (of kube-system) as which Kubernetes runs the loops: webhooks and policies go by who writes."""
+"""Upstream's kube-system ServiceAccount for each controller. Webhooks and policies can match on the user."""
 
 
-def _system_user(program: str) -> User:
-    return User(f"system:{program}", "", ("system:authenticated",))
+def _system_user(component: str) -> User:
+    return User(f"system:{component}", "", ("system:authenticated",))
 
 
-def controller_user(loop: str) -> User:
-    """As whom a loop writes; those without an account of their own as the program that they are a part of."""
-    if loop == "scheduler":
+def controller_user(controller_name: str) -> User:
+    """Return the user that a controller writes as: its ServiceAccount, or else its component's system user."""
+    if controller_name == "scheduler":
         return _system_user(SCHEDULER)
     return (
-        service_account_user("kube-system", _SERVICE_ACCOUNTS[loop])
-        if loop in _SERVICE_ACCOUNTS
+        service_account_user("kube-system", _SERVICE_ACCOUNTS[controller_name])
+        if controller_name in _SERVICE_ACCOUNTS
         else _system_user(CONTROLLER_MANAGER)
     )
 
 
 async def create_scheduler(
-    options: ServeOptions, profile: Profile, store: Store, *, still: bool = False
+    options: ServeOptions, profile: Profile, store: Store, *, may_yield: bool = False
 ) -> Scheduler | None:
-    """The scheduler, following the store; None where it is switched off.
+    """Create the scheduler and subscribe it to the store. Return None if the scheduler is disabled.
 
-    still: nobody writes yet, so others may have their turns while it looks at what there is.
+    Set `may_yield` only if the store has no writers yet. It lets the initial load yield to the event loop.
     """
     if "scheduler" not in profile.controllers:
         return None
     scheduler = Scheduler(profile.scheduler_plugins, options.reconcile_interval)
-    if still and scheduler.cache.model.load_order is None:  # Sorted pods cannot be loaded in batches.
+    if may_yield and scheduler.cache.model.load_order is None:  # Sorted pods cannot be loaded in batches.
         scheduler.cache.load(store.list(("", "nodes")), ())
         pods = store.list(("", "pods"))
         for start in range(0, len(pods), LOAD_BATCH_SIZE):
@@ -94,11 +91,12 @@ async def create_scheduler(
 
 
 def create_recorder(client: LocalClient, clock: Clock) -> EventRecorder:
-    """What writes the events of all loops, each as the program that it is a part of."""
-    programs = {
-        program: client.with_identity(program, _system_user(program)) for program in (CONTROLLER_MANAGER, SCHEDULER)
+    """Create the shared event recorder, which writes as kube-controller-manager or kube-scheduler."""
+    clients = {
+        component: client.with_identity(component, _system_user(component))
+        for component in (CONTROLLER_MANAGER, SCHEDULER)
     }
-    return EventRecorder(programs[CONTROLLER_MANAGER], clock, others={SCHEDULING: programs[SCHEDULER]})
+    return EventRecorder(clients[CONTROLLER_MANAGER], clock, component_clients={SCHEDULING: clients[SCHEDULER]})
 
 
 def node_timeouts(options: ServeOptions) -> NodeTimeouts:
@@ -106,24 +104,24 @@ def node_timeouts(options: ServeOptions) -> NodeTimeouts:
 
 
 class MeteredBinder:
-    """The scheduler inside the create request, with its attempts counted (a `hooks.Binder`)."""
+    """A `hooks.Binder` that records metrics for scheduling attempts made during pod creation."""
 
-    def __init__(self, scheduler: Scheduler, meter: SchedulingMetrics) -> None:
-        self._scheduler, self._meter = scheduler, meter
+    def __init__(self, scheduler: Scheduler, metrics: SchedulingMetrics) -> None:
+        self._scheduler, self._metrics = scheduler, metrics
 
     def bind_on_create(self, pod: dict[str, object], now: str) -> object:
-        begun = stopwatch()
+        started = stopwatch()
         events = self._scheduler.bind_on_create(pod, now)
         if events:
-            self._meter.record("scheduled" if events[0].type == "Normal" else "unschedulable", stopwatch() - begun)
+            self._metrics.record("scheduled" if events[0].type == "Normal" else "unschedulable", stopwatch() - started)
         return events
 
     def check_fit(self, pod: dict[str, object], node: str) -> str:
         return self._scheduler.check_fit(pod, node)
 
 
-class RetryMeter(ControllerMetrics):
-    """The scheduler's loop: its work is attempts."""
+class SchedulerControllerMetrics(ControllerMetrics):
+    """Controller metrics for the scheduler that also count its reconciles as scheduling attempts."""
 
     __slots__ = ("_scheduling",)
 
@@ -134,12 +132,12 @@ class RetryMeter(ControllerMetrics):
     def record(self, actions: Sequence[object], seconds: float, *, done: bool) -> None:
         super().record(actions, seconds, done=done)
         if actions:
-            binds = any(isinstance(one, Create) for one in actions)
+            binds = any(isinstance(action, Create) for action in actions)
             self._scheduling.record("error" if not done else "scheduled" if binds else "unschedulable", seconds)
 
 
 class ControllerManager:
-    """The runners of all loops that are switched on."""
+    """The runners of all enabled controllers."""
 
     def __init__(
         self,
@@ -152,52 +150,55 @@ class ControllerManager:
         clock: Clock,
         ca: str = "",
         key: SigningKey = PROCESS_SIGNING_KEY,
-        meters: ClusterMetrics | None = None,
+        cluster_metrics: ClusterMetrics | None = None,
     ) -> None:
-        """ca: the certificate by which clients know the server, PEM; "" for none.  key: signs tokens.
-
-        meters: of the loops' work.
-        """
+        """Create the runners. `ca` (PEM, or empty) and `key` are used to populate ServiceAccount token Secrets."""
         lister, profile = StoreLister(store), resolve_profile(options)
         computed = ComputedEndpoints.group_resources if profile.api.computed_endpoints else ()
-        every, at_once = options.reconcile_interval, None
-        meters = meters or ClusterMetrics()
+        periodic, immediate = options.reconcile_interval, None
+        cluster_metrics = cluster_metrics or ClusterMetrics()
 
         def runner(controller: Controller, interval: float | None, source: Informer = lister) -> ControllerRunner:
             writer = client.with_identity(
                 SCHEDULER if controller is scheduler else CONTROLLER_MANAGER, controller_user(controller.name)
             )
-            meter = meters.loops.get(controller.name)
-            if meter is None:
-                meter = RetryMeter(meters.scheduling) if controller is scheduler else ControllerMetrics()
-                meters.loops[controller.name] = meter
-            return ControllerRunner(controller, source, writer, recorder, clock, interval, meter)
+            metrics = cluster_metrics.controllers.get(controller.name)
+            if metrics is None:
+                metrics = (
+                    SchedulerControllerMetrics(cluster_metrics.scheduling)
+                    if controller is scheduler
+                    else ControllerMetrics()
+                )
+                cluster_metrics.controllers[controller.name] = metrics
+            return ControllerRunner(controller, source, writer, recorder, clock, interval, metrics)
 
-        def sweeping(controller: NamespaceController | GarbageCollector | ResourceQuotaController) -> ControllerRunner:
-            return runner(controller, at_once, controller.source)
+        def sweeping_runner(
+            controller: NamespaceController | GarbageCollector | ResourceQuotaController,
+        ) -> ControllerRunner:
+            return runner(controller, immediate, controller.source)
 
-        makers: dict[str, Callable[[], ControllerRunner]] = {
-            "deployment": lambda: runner(DeploymentController(), every),
-            "daemonset": lambda: runner(DaemonSetController(), every),
-            "job": lambda: runner(JobController(), every),
+        factories: dict[str, Callable[[], ControllerRunner]] = {
+            "deployment": lambda: runner(DeploymentController(), periodic),
+            "daemonset": lambda: runner(DaemonSetController(), periodic),
+            "job": lambda: runner(JobController(), periodic),
             "node-lifecycle": lambda: runner(
                 NodeLifecycleController(clock.now, node_timeouts(options)), options.lease_check_interval
             ),
-            "serviceaccount": lambda: runner(ServiceAccountController(), at_once),
+            "serviceaccount": lambda: runner(ServiceAccountController(), immediate),
             "pod-garbage-collector": lambda: runner(PodGarbageCollector(), CHECK_PERIOD),
-            "namespace": lambda: sweeping(NamespaceController(store, table, computed)),
-            "garbage-collector": lambda: sweeping(GarbageCollector(store, table, computed)),
+            "namespace": lambda: sweeping_runner(NamespaceController(store, table, computed)),
+            "garbage-collector": lambda: sweeping_runner(GarbageCollector(store, table, computed)),
         }
         self._runners = [runner(EventTTLController(), EVENT_TTL_INTERVAL)]
         if scheduler is not None:
-            self._runners.append(runner(scheduler, every))
-        if profile.controllers:  # with others to act, what only tells of it or clears up is not to be missing either
-            self._runners.append(runner(DisruptionController(table), at_once))
-            self._runners.append(sweeping(ResourceQuotaController(store, table)))
-            self._runners.append(runner(VolumeProtectionController(), at_once))
+            self._runners.append(runner(scheduler, periodic))
+        if profile.controllers:  # these auxiliary controllers run whenever any controller is enabled
+            self._runners.append(runner(DisruptionController(table), immediate))
+            self._runners.append(sweeping_runner(ResourceQuotaController(store, table)))
+            self._runners.append(runner(VolumeProtectionController(), immediate))
         if "serviceaccount" in profile.controllers:
-            self._runners.append(runner(ServiceAccountTokenController(ca, key), at_once))
-        self._runners += [make() for name, make in makers.items() if name in profile.controllers]
+            self._runners.append(runner(ServiceAccountTokenController(ca, key), immediate))
+        self._runners += [factory() for name, factory in factories.items() if name in profile.controllers]
 
     def start(self) -> None:
         for runner in self._runners:

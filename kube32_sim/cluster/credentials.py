@@ -1,6 +1,6 @@
-"""What a cluster keeps in its store beside the objects, so that what was handed out goes on to be good after a restart:
-the key that signs the tokens of ServiceAccounts, the certificate authority of `--tls-self-signed`, and the made-up
-administrator's token.  A store in memory forgets them with all the rest.
+"""Persist credentials in the store so that issued tokens and certificates stay valid after a restart.
+
+These are the ServiceAccount signing key, the CA for `--tls-self-signed` and the generated admin token.
 """
 
 from __future__ import annotations
@@ -17,33 +17,33 @@ if TYPE_CHECKING:
     from kube32_sim.apiserver.server.certificate_authority import CertificateAuthority
 
 
-async def ensure_signing_key(store: Store, place: StoreConfig) -> SigningKey:
-    """Where nothing is kept, the process's own, which is made when it is needed."""
+async def ensure_signing_key(store: Store, config: StoreConfig) -> SigningKey:
+    """Load or create the token signing key. In-memory stores share one lazily generated key per process."""
     return (
         PROCESS_SIGNING_KEY
-        if place.kind == "memory"
+        if config.kind == "memory"
         else SigningKey(await store.get_or_create_private("account-tokens", new_key))
     )
 
 
 async def ensure_ca(store: Store, now: float) -> CertificateAuthority:
-    """now: of the real clock, by which clients go.
+    """Load or create the certificate authority. `now` must be real time, which clients validate against.
 
-    Its certificate is renewed in good time before it ends, for the same key: who has the one before is served for as
-    long as that one is good.
+    The CA certificate is renewed before it expires. The key stays the same, so clients can use the previous certificate
+    until it expires.
     """
     from kube32_sim.apiserver.server import certificate_authority
 
     key = await store.get_or_create_private("authority", certificate_authority.generate_key)
-    for number in count(1):
+    for generation in count(1):
         certificate = await store.get_or_create_private(
-            f"authority-certificate-{number}", lambda: certificate_authority.create_ca_certificate(key, now)
+            f"authority-certificate-{generation}", lambda: certificate_authority.create_ca_certificate(key, now)
         )
         if certificate_authority.outlives_server_certificate(certificate, now) and certificate_authority.has_key_usage(
             certificate
         ):
             return certificate_authority.CertificateAuthority(certificate, key)
-    raise AssertionError("counting has no end")
+    raise AssertionError("unreachable")
 
 
 async def ensure_admin_token(store: Store) -> str:
@@ -51,5 +51,5 @@ async def ensure_admin_token(store: Store) -> str:
 
 
 def last_revision(store: Store) -> int:
-    """The revision to which earlier runs came; 0 where there were none."""
+    """Return the revision that earlier runs reached, or 0 if the store is empty."""
     return store.revision if any(map(store.count, store.group_resources())) else 0

@@ -1,7 +1,4 @@
-"""What a cluster stands on: its store, clock and ids, and who it lets in.
-
-An ordinary cluster makes that of its options; a fork is given what its original had at one moment.
-"""
+"""Build a cluster's store, clock, ID generator and credentials."""
 
 from __future__ import annotations
 
@@ -35,22 +32,25 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class ClusterDependencies:
-    """known: the tokens that are known, or None for an open server.  token: an administrator's, for the kubeconfig.
+    """The store, clock, ID generator and credentials that a cluster is built on.
 
-    closers: what is to be stopped last.
+    Attributes:
+        users_by_token: Static bearer tokens, or None if the server requires no authentication.
+        token: Admin token for the kubeconfig.
+        closers: Resources to stop after all other components.
     """
 
     clock: Clock
     store: Store
     ids: IdGenerator
     table: ResourceTable
-    known: dict[bytes, User] | None
+    users_by_token: dict[bytes, User] | None
     token: str
     closers: Sequence[Stoppable] = ()
 
 
 class _StoreCloser:
-    """The end of a store, with the time that a virtual clock has reached."""
+    """Shutdown step that persists the virtual time and closes the store."""
 
     def __init__(self, store: Store, clock: Clock) -> None:
         self._store, self._clock = store, clock
@@ -60,34 +60,37 @@ class _StoreCloser:
             if self._clock.mode == VirtualClock.mode:
                 await self._store.persist_time(self._clock.now())
         except StoreUnavailableError as error:
-            log.error("the time is not kept: %s", error)
+            log.error("failed to persist the virtual time: %s", error)
         await self._store.close()
 
 
 async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
-    """As options say.  Raises StoreError, StoreUnavailableError, OptionError, OSError; then nothing is left open."""
+    """Open the store and create the other dependencies from the options.
+
+    Raises StoreError, StoreUnavailableError, OptionError or OSError, and then leaves nothing open.
+    """
     virtual = options.clock == "virtual"
     clock: Clock = VirtualClock() if virtual else RealClock()
     table = builtin_table()
-    store = await open_store(options.store_place, table, clock, options.limits)
-    closing = _StoreCloser(store, clock)
+    store = await open_store(options.store_config, table, clock, options.limits)
+    closer = _StoreCloser(store, clock)
     try:
-        if options.store_place.kind == "sqlite":
-            warn_if_world_readable("--store", options.store_place.path)
+        if options.store_config.kind == "sqlite":
+            warn_if_world_readable("--store", options.store_config.path)
         seed = options.seed if options.seed is not None else (0 if virtual else None)
-        known, token = await _load_tokens(options, store)
+        users_by_token, token = await _load_tokens(options, store)
         return ClusterDependencies(
-            clock, store, IdGenerator(seed, last_revision(store)), table, known, token, (closing,)
+            clock, store, IdGenerator(seed, last_revision(store)), table, users_by_token, token, (closer,)
         )
     except BaseException:
-        await closing.stop()
+        await closer.stop()
         raise
 
 
 def fork_dependencies(state: ForkState) -> ClusterDependencies:
     """Return the dependencies of a fork, which were copied from its parent cluster."""
     return ClusterDependencies(
-        state.clock, state.store, state.ids, state.table, state.credentials.known, state.credentials.token
+        state.clock, state.store, state.ids, state.table, state.credentials.users_by_token, state.credentials.token
     )
 
 
@@ -102,10 +105,10 @@ async def _load_tokens(options: ServeOptions, store: Store) -> tuple[dict[bytes,
 
 
 async def build_server_tls(options: ServeOptions, store: Store) -> tuple[ssl.SSLContext | None, bytes | None]:
-    """(None without TLS, the certificate by which clients know the server, PEM)."""
+    """Return the server's TLS context and the PEM certificate that clients trust. Both are None without TLS."""
     context, ca = None, None
     if options.tls_self_signed:
-        # the other side looks at its own clock, whatever time it is in here
+        # Clients validate certificates against real time, so do not use the virtual clock.
         now = RealClock().now()
         authority = await ensure_ca(store, now)
         context, ca = tls.self_signed_context(certificate_hosts(options.host, options.allowed_hosts), now, authority)

@@ -1,7 +1,7 @@
-"""What one replica at a time does: control loops, the events they tell, and the boards of `--nodes`.
+"""Manage the components that only one replica may run: controllers, their recorder and local kubelets.
 
-A process that has its store for itself does it from its start to its end.  Where several share one, each is a
-`LeaderCandidate`, and does it while it is the elected leader; the API is served by all of them all the time.
+A process with a private store always runs them. Replicas that share a store elect a leader to run them, while all
+replicas serve the API.
 """
 
 from __future__ import annotations
@@ -44,12 +44,11 @@ StartHook = Callable[[], Awaitable[None]]
 
 NODE_RESOURCE = ("", "nodes")
 _RUNS_AS = RUNS_AS.encode()
-PROGRAM = "kube32-sim"
-"""The field manager of the Lease, and the component whose events tell who leads."""
+COMPONENT = "kube32-sim"  # field manager of the Lease, and source of leader election events
 
 
 class LocalKubelets:
-    """The boards of `--nodes`, and those of nodes that came with a snapshot: in an earlier run, or since."""
+    """The in-process kubelets for `--nodes` and for nodes imported from snapshots."""
 
     def __init__(
         self,
@@ -59,23 +58,19 @@ class LocalKubelets:
         clock: Clock,
         ids: IdGenerator,
         *,
-        resumes: bool = False,
+        resume: bool = False,
     ) -> None:
-        """resumes: others have run the boards up to now, and these go on with what they have left, of all nodes that
-        were run by any (`kubelet/resume`).
-        """
-        self._resuming = resumes
+        """Set `resume` to take over all running nodes from their previous kubelets, as a fork does."""
+        self._resuming = resume
         self._options, self._store, self._client, self._clock, self._ids = options, store, client, clock, ids
         self._kubelets: KubeletGroup | None = None
-        self._pending: dict[str, None] = {}
-        """Names of nodes that boards are to be started for."""
-        self._context = Context()
-        """Of the term: what a store tells of is told in the store's own, and what follows is still the leader's."""
+        self._pending: dict[str, None] = {}  # names of nodes that need a kubelet
+        self._context = Context()  # the leader term's context; store callbacks run outside it
         self._starting: set[asyncio.Task[None]] = set()
         self._unsubscribe: Callable[[], None] = lambda: None
 
     async def start(self) -> None:
-        """Answers when all are registered, or were refused that, which they try again."""
+        """Start the kubelets and wait for their first registration attempt. Rejected kubelets retry later."""
         self._context = copy_context()
         if self._options.boards:
             await self._ensure_group().start()
@@ -116,7 +111,7 @@ class LocalKubelets:
             return
         if event.previous is None or not _has_runs_as(event.previous):
             if not self._pending:
-                task = self._context.run(self._clock.spawn, self._start_pending(), "boards of loaded nodes")
+                task = self._context.run(self._clock.spawn, self._start_pending(), "kubelets for imported nodes")
                 self._starting.add(task)
                 task.add_done_callback(self._starting.discard)
             self._pending[event.stored.name] = None
@@ -124,8 +119,8 @@ class LocalKubelets:
     async def _start_pending(self) -> None:
         while self._pending:
             names, self._pending = self._pending, {}
-            there = (self._store.get(NODE_RESOURCE, name) for name in names)
-            await self._ensure_group().start_imported(stored.object() for stored in there if stored is not None)
+            nodes = (self._store.get(NODE_RESOURCE, name) for name in names)
+            await self._ensure_group().start_imported(stored.object() for stored in nodes if stored is not None)
 
 
 def _has_runs_as(stored: StoredObject) -> bool:
@@ -133,9 +128,7 @@ def _has_runs_as(stored: StoredObject) -> bool:
 
 
 class LazyComponents:
-    """Loops and boards of a fork: they begin when its time moves or something is written, for until then they have
-    nothing to do.
-    """
+    """A fork's controllers and kubelets, started on the first write or clock advance."""
 
     def __init__(self, manager: ControllerManager, kubelets: LocalKubelets, store: Store, clock: Clock) -> None:
         self._controllers, self._kubelets, self._store, self._clock = manager, kubelets, store, clock
@@ -144,15 +137,13 @@ class LazyComponents:
         self._start_task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
-        self._cancel_timer = self._clock.call_at(
-            self._clock.now(), self._activate
-        )  # at the first advance, before all else
+        self._cancel_timer = self._clock.call_at(self._clock.now(), self._activate)  # fires on the first advance
         self._unsubscribe = self._store.subscribe(lambda event: self._activate())
 
     def _activate(self) -> None:
         self._cancel_triggers()
         if self._start_task is None:
-            self._start_task = self._clock.spawn(self._run(), "loops and boards of a fork")
+            self._start_task = self._clock.spawn(self._run(), "fork controllers and kubelets")
 
     def _cancel_triggers(self) -> None:
         self._cancel_timer()
@@ -173,34 +164,31 @@ class LazyComponents:
 
 
 class LeaderTerm:
-    """Loops and boards from the moment in which this process became the leader.
-
-    recorder: of the loops' events; those of a term are written under it, as all that it writes.
-    """
+    """The controllers, kubelets and event recorder that run during one leadership term."""
 
     def __init__(
         self,
         manager: ControllerManager,
         kubelets: LocalKubelets,
         recorder: EventRecorder,
-        begin: StartHook,
-        more: Work,
+        on_start: StartHook,
+        background: Work,
         clock: Clock,
     ) -> None:
-        """begin: what is to be done before anything else.  more: what goes on beside the loops."""
+        """Create a term that awaits `on_start` first and runs `background` alongside the controllers."""
         self._controllers, self._kubelets, self._recorder, self._clock = manager, kubelets, recorder, clock
-        self._on_start, self._background = begin, more
+        self._on_start, self._background = on_start, background
         self._background_task: asyncio.Task[None] | None = None
 
     async def start(self) -> None:
         await self._on_start()
         self._recorder.start()
-        self._background_task = self._clock.spawn(self._background(), "what a leader looks after")
+        self._background_task = self._clock.spawn(self._background(), "leader background work")
         self._controllers.start()
         await self._kubelets.start()
 
     async def stop(self) -> None:
-        """Everything is stopped, whatever becomes of the rest; then what went wrong is raised."""
+        """Stop every component, even if stopping another one raises."""
         async with AsyncExitStack() as stack:  # last in, first out
             stack.push_async_callback(self._recorder.stop)
             stack.push_async_callback(self._stop_background)
@@ -224,7 +212,7 @@ def election_config(election: LeaderElectionOptions) -> LeaderElectionConfig:
 
 
 class LeaderCandidate:
-    """This process among those that share a store."""
+    """This process's participation in leader election among the replicas that share a store."""
 
     def __init__(
         self,
@@ -235,20 +223,21 @@ class LeaderCandidate:
         ids: IdGenerator,
         recorder: EventRecorder,
         port: int,
-        begin: StartHook,
-        more: Work,
-        make: Callable[[EventRecorder], tuple[ControllerManager, LocalKubelets]],
+        on_start: StartHook,
+        background: Work,
+        factory: Callable[[EventRecorder], tuple[ControllerManager, LocalKubelets]],
     ) -> None:
-        """recorder: of this process, for who leads.  port: where it listens, by which people know it.
+        """Create a candidate.
 
-        begin, more, make: of each term (see `LeaderTerm`).
+        `recorder` receives election events, and `port` becomes part of the holder identity. `on_start`, `background`
+        and `factory` are used to build each `LeaderTerm`.
         """
         self._store, self._client, self._clock, self._recorder, self._ids = store, client, clock, recorder, ids
-        self._on_start, self._background, self._factory = begin, more, make
+        self._on_start, self._background, self._factory = on_start, background, factory
         self._config = election_config(election)
         identity = f"{socket.gethostname()}:{port}_{ids.uid()}"
         self.elector = LeaderElector(
-            client.with_identity(PROGRAM), clock, ids, self._config, identity, self._create_term, self._record_event
+            client.with_identity(COMPONENT), clock, ids, self._config, identity, self._create_term, self._record_event
         )
         self._unsubscribe: Callable[[], None] = lambda: None
 
@@ -260,10 +249,10 @@ class LeaderCandidate:
         await self.elector.stop()
         self._unsubscribe()
 
-    async def alone(self, work: Callable[[], Awaitable[T]]) -> T:
-        """Do something while no replica runs loops or boards; raises Unavailable where that cannot be."""
+    async def run_exclusive(self, work: Callable[[], Awaitable[T]]) -> T:
+        """Borrow the Lease to run `work` while no replica runs controllers or kubelets."""
         identity = f"{self.elector.identity}_{self._ids.suffix()}{BORROWER_SUFFIX}"
-        client, clock, ids = self._client.with_identity(PROGRAM), self._clock, self._ids
+        client, clock, ids = self._client.with_identity(COMPONENT), self._clock, self._ids
         return await LeaderElector(client, clock, ids, self._config, identity, self._create_term).borrow(work)
 
     def _on_event(self, event: Event) -> None:
@@ -275,12 +264,12 @@ class LeaderCandidate:
         return LeaderTerm(*self._factory(recorder), recorder, self._on_start, self._background, self._clock)
 
     def _record_event(self, message: str) -> None:
-        """As client-go does: in the log, and as an event about the Lease."""
+        """Log a leadership change and record an event for the Lease, as client-go does."""
         log.info("%s", message)
-        about = {
+        lease_ref = {
             "kind": "Lease",
             "apiVersion": "coordination.k8s.io/v1",
             "namespace": self._config.namespace,
             "name": self._config.name,
         }
-        self._recorder.record(Emit(about, "Normal", "LeaderElection", message, PROGRAM))
+        self._recorder.record(Emit(lease_ref, "Normal", "LeaderElection", message, COMPONENT))

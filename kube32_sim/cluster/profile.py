@@ -68,7 +68,7 @@ KUBE32 = Profile(
 def resolve_profile(options: ServeOptions) -> Profile:
     """Apply `--controllers` and `--scheduler-profile`. An API rule reverts to upstream's if its controller is off."""
     base = KUBE32
-    controllers = base.controllers & options.loops
+    controllers = base.controllers & options.enabled_controllers
     api = ApiRules(
         bind_on_create=base.api.bind_on_create and "scheduler" in controllers,
         computed_endpoints=base.api.computed_endpoints and "endpoints" in controllers,

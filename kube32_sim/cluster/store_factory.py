@@ -1,4 +1,4 @@
-"""Opens the store that the options name."""
+"""Open the storage backend selected by `--store`."""
 
 from __future__ import annotations
 
@@ -11,36 +11,37 @@ from kube32_sim.storage.interface import Store, StoreError, StoreUnavailableErro
 from kube32_sim.storage.memory import MemoryStore
 
 
-async def open_store(place: StoreConfig, table: ResourceTable, clock: Clock, limits: Limits = DEFAULT_LIMITS) -> Store:
-    """A store with everything that was kept in it.  A virtual clock goes on from the time that it had reached.
+async def open_store(config: StoreConfig, table: ResourceTable, clock: Clock, limits: Limits = DEFAULT_LIMITS) -> Store:
+    """Open a store and load its data. A virtual clock resumes from the persisted time.
 
-    limits: of the history.  Raises StoreError.
+    Raises:
+        StoreError: The store cannot be opened.
     """
     history: dict[str, Any] = {
         "history_events": limits.watch_history_events,
         "history_bytes": limits.watch_history_bytes,
         "history_seconds": limits.watch_history_duration,
     }
-    if place.kind == "memory":
+    if config.kind == "memory":
         return MemoryStore(table, clock, **history)
-    if place.kind == "etcd":
+    if config.kind == "etcd":
         from kube32_sim.storage.etcd.connection import TlsConfig
-        from kube32_sim.storage.etcd.store import EtcdStore  # with gRPC, which nobody else needs
+        from kube32_sim.storage.etcd.store import EtcdStore  # avoid importing gRPC for other backends
 
-        access = place.access
+        access = config.access
         tls = TlsConfig(access.etcd_cafile, access.etcd_certfile, access.etcd_keyfile) if access.etcd_cafile else None
-        return await EtcdStore.open(table, clock, place.endpoints, place.prefix, tls=tls, **history)
-    if place.kind == "sqlite":
+        return await EtcdStore.open(table, clock, config.endpoints, config.prefix, tls=tls, **history)
+    if config.kind == "sqlite":
         from kube32_sim.storage.sqlite.store import SqliteStore
 
-        return SqliteStore(place.path, table, clock, **history)
-    raise StoreError(f"--store: {place.kind} is not supported")
+        return SqliteStore(config.path, table, clock, **history)
+    raise StoreError(f"--store: {config.kind} is not supported")
 
 
-def startup_error(error: StoreUnavailableError, place: StoreConfig) -> StoreError:
-    """What there is to say of a store that could be opened, but not written as much as a start needs to."""
-    if place.kind != "sqlite":
+def startup_error(error: StoreUnavailableError, config: StoreConfig) -> StoreError:
+    """Convert a write failure during startup into an error for the user."""
+    if config.kind != "sqlite":
         return StoreError(error.message)
     from kube32_sim.storage.sqlite.journal import RETRY_HINT
 
-    return StoreError(f"--store: {error.message.removesuffix(RETRY_HINT)}; make room, or name another file")
+    return StoreError(f"--store: {error.message.removesuffix(RETRY_HINT)}; free up disk space or use another file")

@@ -1,4 +1,4 @@
-"""Parts of a cluster as its options say: what admission does, and the types of the simulator's own."""
+"""Connect admission settings, middleware and the `sim.kube32.io` resources to a cluster."""
 
 from __future__ import annotations
 
@@ -38,31 +38,30 @@ if TYPE_CHECKING:
     from kube32_sim.features.snapshot.importer.resource import SnapshotResource
 
 T = TypeVar("T")
-ForkFactory = Callable[[int], Awaitable["Fork[Any]"]]
-"""(port) -> a fork of the cluster from this moment on; raises OSError, ApiError."""
+ForkFactory = Callable[[int], Awaitable["Fork[Any]"]]  # takes the port; raises OSError or ApiError
 
 
 class Stoppable(Protocol):
-    """Anything with an end."""
+    """A component that must be stopped on shutdown."""
 
     async def stop(self) -> None: ...
 
 
 class ExclusiveRunner(Protocol):
-    """Does a work while no loops run, here or elsewhere."""
+    """A callable that runs `work` while no replica runs controllers."""
 
     async def __call__(self, work: Callable[[], Awaitable[T]]) -> T: ...
 
 
 @dataclass(frozen=True, slots=True)
 class SimApiDependencies:
-    """What the simulator's own types are about.  scheduler: None where it is switched off."""
+    """The components that the `sim.kube32.io` resources use. `scheduler` is None if it is disabled."""
 
     options: ServeOptions
     registry: Registry
     hooks: WriteHooks
     scheduler: Scheduler | None
-    alone: ExclusiveRunner
+    run_exclusive: ExclusiveRunner
     recording_buffer: RecordingBuffer
     forks: LazyForkResource
     faults: FaultScenarioResource
@@ -71,13 +70,13 @@ class SimApiDependencies:
 
 def admission_config(options: ServeOptions) -> AdmissionConfig:
     profile = resolve_profile(options)
-    loops = profile.controllers
+    controllers = profile.controllers
     return AdmissionConfig(
         default_toleration_seconds=options.default_toleration_seconds,
         taint_new_nodes=profile.api.taint_new_nodes,
-        service_accounts="serviceaccount" in loops,
-        unreconciled_warnings=bool(loops),
-        annotation_warnings=bool(loops),
+        service_accounts="serviceaccount" in controllers,
+        unreconciled_warnings=bool(controllers),
+        annotation_warnings=bool(controllers),
         quota_by_status=profile.api.quota_in_admission,
         max_object_bytes=options.limits.max_object_bytes,
     )
@@ -96,13 +95,13 @@ _PLACEMENT_OPTIONS = (
 
 
 def placement_options(options: ServeOptions) -> dict[str, str]:
-    """Those that decide where pods go and when, by the names of `ServeOptions`; unset ones are left out."""
+    """Return the options that affect pod placement and timing, by field name. Unset options are omitted."""
     values = {name: getattr(options, name) for name in _PLACEMENT_OPTIONS}
     return {name: str(value) for name, value in values.items() if value is not None}
 
 
 def load_faults(options: ServeOptions, clock: Clock) -> FaultScenarioResource:
-    """Faults of the API: none, unless a file has a scenario.  Raises OptionError, which names what is wrong with it."""
+    """Create the FaultScenario resource and load `--faults`, if set. Raise OptionError if the file is invalid."""
     faults = FaultScenarioResource(clock)
     if options.faults is not None:
         from kube32_sim.features.faults.scenario import decode_scenario, format_error
@@ -116,16 +115,16 @@ def load_faults(options: ServeOptions, clock: Clock) -> FaultScenarioResource:
     return faults
 
 
-def with_faults(faults: FaultScenarioResource, work: HandlerFunc) -> HandlerFunc:
+def with_faults(faults: FaultScenarioResource, handler: HandlerFunc) -> HandlerFunc:
     """Wrap a request handler so that it injects the faults of the active scenario, if any."""
 
     # Not a coroutine function, so that requests pay for no extra coroutine while no scenario is active.
     def handle(context: RequestContext, accept: str) -> Awaitable[Any]:
         if faults.active is None:
-            return work(context, accept)
+            return handler(context, accept)
         from kube32_sim.features.faults.middleware import inject_faults
 
-        return inject_faults(faults.active, context, lambda: work(context, accept))
+        return inject_faults(faults.active, context, lambda: handler(context, accept))
 
     return handle
 
@@ -146,28 +145,28 @@ class RecordingSink:
         await record(self._buffer, context, code, response, self._registry.clock.now(), self._registry.store.revision)
 
 
-def register_virtual_resources(parts: SimApiDependencies) -> Sequence[Stoppable]:
-    """Let the registry answer for the group `sim.kube32.io`; answers what is to be stopped with the server.
+def register_virtual_resources(deps: SimApiDependencies) -> Sequence[Stoppable]:
+    """Register the `sim.kube32.io` resources, and return those that must stop with the server.
 
-    What makes an answer is imported when somebody asks for it: most clusters never do.
+    Most clusters never use these resources, so the larger implementations are imported on first use.
     """
-    registry = parts.registry
+    registry = deps.registry
     clocks = ClockResource(registry.clock, registry.ids, registry.store.persist_time)
     registry.virtual.register(CLOCKS.group, CLOCKS.plural, clocks)
-    registry.virtual.register_post_handler(GROUP, "recordings", parts.recording_buffer.post)
-    registry.virtual.register_post_handler(GROUP, "snapshots", _LazySnapshotResource(parts).post)
-    registry.virtual.register_post_handler(GROUP, "schedulingpreviews", _LazyPreviewResource(parts).post)
-    registry.virtual.register_post_handler(GROUP, "explanations", _LazyExplanationResource(parts).post)
-    registry.virtual.register(GROUP, resource.PLURAL, parts.faults)
-    registry.virtual.register(GROUP, "forks", parts.forks)
-    return (clocks, parts.forks, parts.recording_buffer)
+    registry.virtual.register_post_handler(GROUP, "recordings", deps.recording_buffer.post)
+    registry.virtual.register_post_handler(GROUP, "snapshots", _LazySnapshotResource(deps).post)
+    registry.virtual.register_post_handler(GROUP, "schedulingpreviews", _LazyPreviewResource(deps).post)
+    registry.virtual.register_post_handler(GROUP, "explanations", _LazyExplanationResource(deps).post)
+    registry.virtual.register(GROUP, resource.PLURAL, deps.faults)
+    registry.virtual.register(GROUP, "forks", deps.forks)
+    return (clocks, deps.forks, deps.recording_buffer)
 
 
 class LazyForkResource:
-    """Answers for forks: an `own.CreatableResource`.  quota: for how many more, of a fork that of its original."""
+    """A proxy that imports `ForkResource` on first use. A fork passes its parent's `quota`."""
 
-    def __init__(self, make: ForkFactory, registry: Registry, quota: ForkQuota | None) -> None:
-        self._factory, self._registry, self._quota = make, registry, quota
+    def __init__(self, factory: ForkFactory, registry: Registry, quota: ForkQuota | None) -> None:
+        self._factory, self._registry, self._quota = factory, registry, quota
         self._resource: ForkResource[Fork[Any]] | None = None
 
     @property
@@ -180,7 +179,7 @@ class LazyForkResource:
 
     @property
     def quota(self) -> ForkQuota:
-        """Shared by all that come of one cluster."""
+        """The fork quota that a cluster shares with all of its forks."""
         if self._quota is None:
             from kube32_sim.features.fork.resource import ForkQuota
 
@@ -204,20 +203,20 @@ class LazyForkResource:
 
     @asynccontextmanager
     async def temporary_fork(self, name: str, port: int) -> AsyncIterator[Fork[Any]]:
-        """A fork, by its name or a generated one, until the end of the block.  Raises ApiError."""
+        """Create a fork and delete it on exit. An empty name is replaced by a generated one."""
         resource_type = self._registry.table.by_path(FORKS.group, FORKS.version, FORKS.plural)
         assert resource_type is not None
         metadata = {"name": name} if name else {"generateName": "fork-"}
-        wanted = {"metadata": metadata, "spec": {"port": port}}
-        made = (await self._registry.virtual.create(WriteRequest(resource_type, name=name), wanted)).object()[
+        manifest = {"metadata": metadata, "spec": {"port": port}}
+        created = (await self._registry.virtual.create(WriteRequest(resource_type, name=name), manifest)).object()[
             "metadata"
         ]
         try:
-            yield self._forks.get_handle(made["name"])
+            yield self._forks.get_handle(created["name"])
         finally:
-            with suppress(ApiError):  # somebody has deleted it
+            with suppress(ApiError):  # already deleted by a client
                 await self._registry.virtual.delete(
-                    WriteRequest(resource_type, name=made["name"]), DeleteOptions(uid=made["uid"])
+                    WriteRequest(resource_type, name=created["name"]), DeleteOptions(uid=created["uid"])
                 )
 
     async def stop(self) -> None:
@@ -226,42 +225,38 @@ class LazyForkResource:
 
 
 class _LazySnapshotResource:
-    """Answers the parts of snapshots."""
-
-    def __init__(self, parts: SimApiDependencies) -> None:
-        self._dependencies = parts
+    def __init__(self, deps: SimApiDependencies) -> None:
+        self._dependencies = deps
         self._snapshots: SnapshotResource | None = None
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         if self._snapshots is None:
             from kube32_sim.features.snapshot.importer.resource import SnapshotResource
 
-            options, parts = self._dependencies.options, self._dependencies
+            options, deps = self._dependencies.options, self._dependencies
             computed = COMPUTED_RESOURCES if resolve_profile(options).api.computed_endpoints else ()
-            played = [name for name, _ in options.boards]
-            maximum = options.limits.max_object_bytes
-            self._snapshots = SnapshotResource(parts.registry, parts.hooks, parts.alone, computed, played, maximum)
+            local_nodes = [name for name, _ in options.boards]
+            max_bytes = options.limits.max_object_bytes
+            self._snapshots = SnapshotResource(
+                deps.registry, deps.hooks, deps.run_exclusive, computed, local_nodes, max_bytes
+            )
         return await self._snapshots.post(request, obj)
 
 
 class _LazyExplanationResource:
-    """Answers why pods are where they are."""
-
-    def __init__(self, parts: SimApiDependencies) -> None:
-        self._dependencies = parts
+    def __init__(self, deps: SimApiDependencies) -> None:
+        self._dependencies = deps
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         from kube32_sim.features.why.resource import ExplanationResource
 
-        parts = self._dependencies
-        return ExplanationResource(parts.registry, parts.journal, parts.scheduler).explain(request, obj)
+        deps = self._dependencies
+        return ExplanationResource(deps.registry, deps.journal, deps.scheduler).explain(request, obj)
 
 
 class _LazyPreviewResource:
-    """Answers where pods would go."""
-
-    def __init__(self, parts: SimApiDependencies) -> None:
-        self._dependencies = parts
+    def __init__(self, deps: SimApiDependencies) -> None:
+        self._dependencies = deps
         self._previews: PreviewResource | None = None
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
@@ -269,4 +264,4 @@ class _LazyPreviewResource:
             from kube32_sim.features.preview.resource import PreviewResource
 
             self._previews = PreviewResource(self._dependencies.registry, self._dependencies.scheduler)
-        return self._previews.answer(request, obj)
+        return self._previews.preview(request, obj)

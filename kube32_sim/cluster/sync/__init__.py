@@ -1,12 +1,10 @@
-"""A cluster for programs that do not await: it runs in the event loop of a thread of its own.
+"""Synchronous API for a cluster that runs in a background thread.
 
-with Cluster(nodes=2, clock="virtual") as cluster:
-    cluster.advance("330s")
-    pods = cluster.list("pods")
+Both `with Cluster(...)` and the `kube32` pytest fixture provide a `BlockingCluster`::
 
-`Cluster.__enter__` answers a `BlockingCluster`, and so does the fixture `kube32` of the plugin for pytest
-(`kube32_sim.testing`).  Every method waits for its answer; `cluster.aio` has the same methods for programs that await,
-in an event loop of their own.
+    with Cluster(nodes=2, clock="virtual") as cluster:
+        cluster.advance("330s")
+        pods = cluster.list("pods")
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The event loop that clusters of blocking programs run in: one thread for all of them, while anybody needs it."""
+"""Manage the reference-counted background event loop that all blocking clusters share."""
 
 from __future__ import annotations
 
@@ -14,9 +14,7 @@ from typing import Any, TypeVar
 T = TypeVar("T")
 
 THREAD_NAME = "kube32-sim"
-"""Of the thread."""
-SHUTDOWN_TIMEOUT = 1.0
-"""Seconds that tasks which nobody has ended get at the end of the loop."""
+SHUTDOWN_TIMEOUT = 1.0  # seconds to wait for cancelled tasks
 
 
 def _new_loop() -> asyncio.AbstractEventLoop:
@@ -28,7 +26,7 @@ def _new_loop() -> asyncio.AbstractEventLoop:
 
 
 class BackgroundLoop:
-    """Runs from the moment it is made until `stop`."""
+    """An event loop that runs in a daemon thread until `stop` is called."""
 
     def __init__(self) -> None:
         self.pid = os.getpid()
@@ -36,20 +34,20 @@ class BackgroundLoop:
         self._thread = threading.Thread(target=self._loop.run_forever, name=THREAD_NAME, daemon=True)
         self._thread.start()
 
-    def submit(self, work: Coroutine[Any, Any, T]) -> Future[T]:
-        """Start it there.  Cancelling the future cancels the work."""
-        return asyncio.run_coroutine_threadsafe(work, self._loop)
+    def submit(self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
+        """Schedule a coroutine on the loop. Cancelling the returned future cancels the coroutine."""
+        return asyncio.run_coroutine_threadsafe(coroutine, self._loop)
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
-        """Wait for its answer.  RuntimeError within the loop itself, which would wait for ever."""
+    def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
+        """Run a coroutine and return its result. Raise RuntimeError if called from the loop's own thread."""
         if threading.current_thread() is self._thread:
-            work.close()
-            raise RuntimeError("this runs in the cluster's own event loop, which it would hold up: await what it needs")
-        future = self.submit(work)
+            coroutine.close()
+            raise RuntimeError("a blocking call in the cluster's own event loop would deadlock; use the async API")
+        future = self.submit(coroutine)
         try:
             return future.result()
         finally:
-            future.cancel()  # where the wait was broken off; nothing otherwise
+            future.cancel()  # has an effect only if the wait was interrupted
 
     def stop(self) -> None:
         if self._loop.is_closed():
@@ -60,11 +58,11 @@ class BackgroundLoop:
         self._loop.close()
 
     async def _cancel_tasks(self) -> None:
-        left = asyncio.all_tasks() - {asyncio.current_task()}
-        for task in left:
+        pending = asyncio.all_tasks() - {asyncio.current_task()}
+        for task in pending:
             task.cancel()
-        if left:
-            await asyncio.wait(left, timeout=SHUTDOWN_TIMEOUT)  # some ask themselves whether to end
+        if pending:
+            await asyncio.wait(pending, timeout=SHUTDOWN_TIMEOUT)  # some tasks suppress cancellation
         await self._loop.shutdown_asyncgens()
         await self._loop.shutdown_default_executor()
 
@@ -75,10 +73,10 @@ _ref_count = 0
 
 
 def acquire_loop() -> BackgroundLoop:
-    """The loop of this process, begun for the first who wants it; each `acquire_loop` needs its `release_loop`."""
+    """Return the shared loop, starting it if necessary. Pair each call with `release_loop`."""
     global _shared_loop, _ref_count  # noqa: PLW0603
     with _lock:
-        if _shared_loop is None or _shared_loop.pid != os.getpid():  # a fork has no threads but one
+        if _shared_loop is None or _shared_loop.pid != os.getpid():  # threads do not survive os.fork()
             _shared_loop, _ref_count = BackgroundLoop(), 0
             atexit.register(_shared_loop.stop)
         _ref_count += 1
@@ -86,7 +84,7 @@ def acquire_loop() -> BackgroundLoop:
 
 
 def release_loop() -> None:
-    """The last one ends the loop and its thread."""
+    """Release a reference to the shared loop, and stop the loop if it was the last one."""
     global _shared_loop, _ref_count  # noqa: PLW0603
     with _lock:
         _ref_count -= 1

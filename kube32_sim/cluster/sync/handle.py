@@ -1,4 +1,4 @@
-"""A running cluster as programs hold it that are not in its event loop: those that wait, and those that await."""
+"""Blocking and async handles for using a cluster from outside its event loop."""
 
 from __future__ import annotations
 
@@ -23,36 +23,35 @@ from kube32_sim.options import ServeOptions
 P = ParamSpec("P")
 T = TypeVar("T")
 
-EXPECTED_ERRORS = (AssertionError, TimeoutError, ApiError, ValueError)
-"""What tells the caller something: where in here it was raised is of no interest."""
+EXPECTED_ERRORS = (AssertionError, TimeoutError, ApiError, ValueError)  # re-raised without the internal traceback
 
 
 def _blocking_method(
-    act: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
+    operation: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[BlockingCluster, P], T]:
-    @wraps(act)
+    @wraps(operation)
     def method(self: BlockingCluster, *args: P.args, **kwargs: P.kwargs) -> T:
         __tracebackhide__ = True
         try:
-            return self.run(act(self.acts, *args, **kwargs))
+            return self.run(operation(self.operations, *args, **kwargs))
         except EXPECTED_ERRORS as error:
             raise error.with_traceback(None) from None
 
-    return method  # type: ignore[return-value]  # to mypy a named self is another signature
+    return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
 
 
 def _async_method(
-    act: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
+    operation: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[AsyncCluster, P], Coroutine[Any, Any, T]]:
-    @wraps(act)
+    @wraps(operation)
     async def method(self: AsyncCluster, *args: P.args, **kwargs: P.kwargs) -> T:
         __tracebackhide__ = True
         try:
-            return await self.run(act(self.acts, *args, **kwargs))
+            return await self.run(operation(self.operations, *args, **kwargs))
         except EXPECTED_ERRORS as error:
             raise error.with_traceback(None) from None
 
-    return method  # type: ignore[return-value]  # to mypy a named self is another signature
+    return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
 
 
 def _client_method(
@@ -66,11 +65,11 @@ def _client_method(
         except EXPECTED_ERRORS as error:
             raise error.with_traceback(None) from None
 
-    return method  # type: ignore[return-value]  # to mypy a named self is another signature
+    return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
 
 
 class BlockingClient:
-    """The verbs of `kube32_sim.client.Client` without `await`, for types such as `kube32_sim.client.PODS`."""
+    """A synchronous version of `kube32_sim.client.Client`. Takes resources such as `kube32_sim.client.PODS`."""
 
     def __init__(self, cluster: BlockingCluster) -> None:
         self.cluster = cluster
@@ -84,19 +83,19 @@ class BlockingClient:
 
 
 class AsyncCluster:
-    """The methods of `BlockingCluster` for an event loop of asyncio that must go on meanwhile."""
+    """Awaitable versions of the `BlockingCluster` methods, for callers that run their own asyncio loop."""
 
     def __init__(self, operations: ClusterOperations, loop: BackgroundLoop) -> None:
-        self.acts, self._loop = operations, loop
+        self.operations, self._loop = operations, loop
 
-    async def run(self, work: Coroutine[Any, Any, T]) -> T:
-        """A coroutine in the cluster's own event loop, awaited from this one."""
+    async def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
+        """Run a coroutine in the cluster's event loop and await its result in the current loop."""
         try:
             asyncio.get_running_loop()
         except RuntimeError:
-            work.close()
-            raise RuntimeError("this event loop is not asyncio's: use the methods without aio, in a thread") from None
-        return await asyncio.wrap_future(self._loop.submit(work))
+            coroutine.close()
+            raise RuntimeError("aio requires an asyncio event loop; call the blocking methods in a thread") from None
+        return await asyncio.wrap_future(self._loop.submit(coroutine))
 
     settle = _async_method(ClusterOperations.settle)
     advance = _async_method(ClusterOperations.advance)
@@ -115,18 +114,21 @@ class AsyncCluster:
 
 
 class BlockingCluster:
-    """A cluster that has been started in the background; `close` stops it.
+    """A synchronous handle to a cluster that runs in a background thread.
 
-    Every method waits for its answer and may be called from any thread, but not from the cluster's own.  In a coroutine
-    it holds up the event loop; `aio` has the same methods to be awaited.  cluster: the `Cluster` itself, whose
-    coroutines only `run` may run.
+    Methods block until they complete, and may be called from any thread except the cluster's own.
+
+    Attributes:
+        aio: The same methods as coroutines, which do not block the caller's event loop.
+        client: A synchronous low-level API client.
+        cluster: The underlying `Cluster`. Pass its coroutines to `run`.
     """
 
     def __init__(self, cluster: RunningCluster) -> None:
-        """Start it; raises what `Cluster.start` raises, and leaves nothing running."""
+        """Start the cluster. Errors from `Cluster.start` propagate and leave nothing running."""
         self.cluster = cluster
-        self.acts = ClusterOperations(cluster)
-        self._folder: str | None = None
+        self.operations = ClusterOperations(cluster)
+        self._temp_dir: str | None = None
         self._closed = False
         self._loop = acquire_loop()
         try:
@@ -134,8 +136,8 @@ class BlockingCluster:
         except BaseException:
             release_loop()
             raise
-        atexit.register(self.close)  # of who forgets it, as notebooks do
-        self.aio = AsyncCluster(self.acts, self._loop)
+        atexit.register(self.close)  # notebooks often never call close()
+        self.aio = AsyncCluster(self.operations, self._loop)
         self.client = BlockingClient(self)
 
     def __repr__(self) -> str:
@@ -147,7 +149,7 @@ class BlockingCluster:
             await self.cluster.settle()
 
     def close(self) -> None:
-        """Stop it: its port is free from then on.  A second time does nothing."""
+        """Stop the cluster and release its port. Repeated calls have no effect."""
         if self._closed:
             return
         self._closed = True
@@ -156,16 +158,16 @@ class BlockingCluster:
             self._loop.run(self.cluster.stop())
         finally:
             release_loop()
-            if self._folder is not None:
-                shutil.rmtree(self._folder, ignore_errors=True)
+            if self._temp_dir is not None:
+                shutil.rmtree(self._temp_dir, ignore_errors=True)
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
-        """A coroutine in the cluster's own event loop: `kube32.run(kube32.cluster.settle())`."""
+    def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
+        """Run a coroutine in the cluster's event loop, as in `kube32.run(kube32.cluster.settle())`."""
         __tracebackhide__ = True
         if self._closed:
-            work.close()
+            coroutine.close()
             raise RuntimeError("this cluster is closed")
-        return self._loop.run(work)
+        return self._loop.run(coroutine)
 
     @property
     def options(self) -> ServeOptions:
@@ -181,19 +183,19 @@ class BlockingCluster:
 
     @property
     def now(self) -> datetime:
-        """The cluster's time."""
+        """The current time on the cluster's clock, in UTC."""
         return datetime.fromtimestamp(self.cluster.clock.now(), UTC)
 
     @property
     def kubeconfig(self) -> Path:
-        """A file for clients: that of the options, or one that is written when it is asked for, and goes at the end."""
+        """Path of the kubeconfig: the configured file, or else a temporary one that `close` deletes."""
         if self.options.kubeconfig is not None:
             return absolute_path(self.options.kubeconfig)
-        if self._folder is None:
-            folder = tempfile.mkdtemp(prefix="kube32-sim-")
-            self._folder = folder
-            write_kubeconfig(Path(folder) / "kubeconfig", self.cluster.access)
-        return Path(self._folder) / "kubeconfig"
+        if self._temp_dir is None:
+            temp_dir = tempfile.mkdtemp(prefix="kube32-sim-")
+            self._temp_dir = temp_dir
+            write_kubeconfig(Path(temp_dir) / "kubeconfig", self.cluster.access)
+        return Path(self._temp_dir) / "kubeconfig"
 
     settle = _blocking_method(ClusterOperations.settle)
     advance = _blocking_method(ClusterOperations.advance)
@@ -212,5 +214,5 @@ class BlockingCluster:
 
 
 def start_blocking(cluster: RunningCluster) -> BlockingCluster:
-    """What `with Cluster(...) as cluster` answers."""
+    """Start a cluster in the background thread and return a handle to it."""
     return BlockingCluster(cluster)

@@ -1,11 +1,11 @@
-"""Whether an object holds what is expected of it, and where not: path, expected, actual.
+"""Match objects against partial expectations and report the differences.
 
-Expected are only the fields that are named:
+The expected value determines the comparison:
 
-- a dict: each of its fields; others may be there.  `None`: the field is not there, or is null.  `...`: it is there.
-- a list of dicts that all have a `name`, or all a `type`: each is looked for by that; others may be there.
-- any other list: as long, and item by item.
-- anything else: equal.  Booleans are no numbers.
+- A dict matches if each of its fields matches. `None` requires an absent or null field, and `...` any other value.
+- A list of dicts that all have a `name`, or all have a `type`, is matched by that key. Extra items are allowed.
+- Any other list must have the same length and match item by item.
+- Other values must be equal. Booleans never equal numbers.
 """
 
 from __future__ import annotations
@@ -15,12 +15,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 _ABSENT = object()
-LIST_KEYS = ("name", "type")
-"""By which items of lists are known."""
-MAX_DIFFERENCES = 20
-"""Differences that are told one by one."""
-MAX_VALUE_LENGTH = 300
-"""Characters of a value that are shown."""
+LIST_KEYS = ("name", "type")  # fields that identify list items
+MAX_DIFFERENCES = 20  # further differences are only counted
+MAX_VALUE_LENGTH = 300  # characters; longer values are truncated in messages
 
 
 class Difference(NamedTuple):
@@ -30,7 +27,7 @@ class Difference(NamedTuple):
 
 
 class Matching:
-    """Equal to every object that holds what is expected: `assert kube32.get("pod/x") == matching({...})`."""
+    """A partial expectation that compares equal to every object that satisfies it."""
 
     __hash__ = None  # type: ignore[assignment]
 
@@ -45,12 +42,15 @@ class Matching:
 
 
 def matching(expected: Any) -> Matching:
-    """Compare with `==` by the rules of this module; pytest shows where an object differs."""
+    """Create a partial expectation to compare objects with.
+
+    If `assert kube32.get("pod/x") == matching({...})` fails, pytest shows the differing fields.
+    """
     return Matching(expected)
 
 
 def find_differences(expected: Any, actual: Any, path: str = "") -> Iterator[Difference]:
-    """Where the actual value does not hold what is expected, in the order of what is expected."""
+    """Yield each mismatch between `actual` and `expected`, in the field order of `expected`."""
     if expected is ...:
         if actual is _ABSENT or actual is None:
             yield Difference(path or ".", "anything", _format_value(actual))
@@ -74,24 +74,31 @@ def _is_list(value: Any) -> bool:
 
 def _diff_lists(expected: Sequence[Any], actual: Sequence[Any], path: str) -> Iterator[Difference]:
     key = next(
-        (key for key in LIST_KEYS if expected and all(isinstance(one, Mapping) and key in one for one in expected)), ""
+        (
+            key
+            for key in LIST_KEYS
+            if expected and all(isinstance(entry, Mapping) and key in entry for entry in expected)
+        ),
+        "",
     )
     if key:
-        found = {one[key]: one for one in actual if isinstance(one, Mapping) and isinstance(one.get(key), str)}
+        by_key = {
+            entry[key]: entry for entry in actual if isinstance(entry, Mapping) and isinstance(entry.get(key), str)
+        }
         for item in expected:
-            place = f"{path}[{key}={item[key]}]"
-            if item[key] in found:
-                yield from find_differences(item, found[item[key]], place)
+            item_path = f"{path}[{key}={item[key]}]"
+            if item[key] in by_key:
+                yield from find_differences(item, by_key[item[key]], item_path)
             else:
-                yield Difference(place, _format_value(item), f"not there; there are: {', '.join(found) or 'none'}")
+                yield Difference(item_path, _format_value(item), f"missing; found: {', '.join(by_key) or 'none'}")
         return
     if len(expected) != len(actual):
         yield Difference(
             path or ".", f"{len(expected)} items: {_format_value(expected)}", f"{len(actual)}: {_format_value(actual)}"
         )
         return
-    for number, (one, other) in enumerate(zip(expected, actual, strict=True)):
-        yield from find_differences(one, other, f"{path}[{number}]")
+    for index, (entry, actual_entry) in enumerate(zip(expected, actual, strict=True)):
+        yield from find_differences(entry, actual_entry, f"{path}[{index}]")
 
 
 def _path_segment(name: object) -> str:
@@ -101,16 +108,16 @@ def _path_segment(name: object) -> str:
 
 def _format_value(value: Any) -> str:
     if value is _ABSENT:
-        return "not there"
+        return "missing"
     text = json.dumps(value, default=repr, ensure_ascii=False)
     return text if len(text) <= MAX_VALUE_LENGTH else f"{text[:MAX_VALUE_LENGTH]}... ({len(text)} characters)"
 
 
-def format_differences(found: Sequence[Difference]) -> list[str]:
-    """Three lines for each difference."""
+def format_differences(differences: Sequence[Difference]) -> list[str]:
+    """Format each difference as three lines: path, expected value and actual value."""
     lines = []
-    for one in found[:MAX_DIFFERENCES]:
-        lines += [one.path, f"  expected: {one.expected}", f"  actual:   {one.actual}"]
-    if len(found) > MAX_DIFFERENCES:
-        lines.append(f"and {len(found) - MAX_DIFFERENCES} more differences")
+    for difference in differences[:MAX_DIFFERENCES]:
+        lines += [difference.path, f"  expected: {difference.expected}", f"  actual:   {difference.actual}"]
+    if len(differences) > MAX_DIFFERENCES:
+        lines.append(f"and {len(differences) - MAX_DIFFERENCES} more differences")
     return lines

@@ -1,7 +1,7 @@
-"""What can be done with a cluster, as coroutines of its own event loop: `handle` offers them to everybody else.
+"""Implement the kubectl-like operations that `BlockingCluster` and `AsyncCluster` expose.
 
-References are kubectl's: `pod/web`, `deploy/web`, `blinkies.example.com/hall`, `pods` for all of them.  What the API
-refuses is `kube32_sim.apimachinery.errors.ApiError`; what cannot be meant is ValueError.
+References use kubectl syntax: `pod/web`, `deploy/web`, `blinkies.example.com/hall`, or `pods` for all pods. Rejected
+requests raise `ApiError`, and invalid arguments raise `ValueError`.
 """
 
 from __future__ import annotations
@@ -44,12 +44,13 @@ from kube32_sim.cluster.sync.wait import (
 
 Objects = list[JsonObject]
 FIELD_MANAGER = "kube32-test"
-"""The field manager of what is written here."""
 
 log = logging.getLogger("kube32_sim")
 
 
 class ClusterOperations:
+    """High-level cluster operations. They must run in the cluster's event loop."""
+
     def __init__(self, cluster: RunningCluster) -> None:
         self.cluster = cluster
 
@@ -63,75 +64,79 @@ class ClusterOperations:
     def _parse_reference(self, reference: str, namespace: str) -> Reference:
         return parse_object_reference(self.cluster.registry.table, reference, namespace)
 
-    # time
-
     async def settle(self) -> None:
-        """Run until nothing more is due now."""
+        """Run until no more work is due at the current time."""
         await self.cluster.settle()
 
     async def advance(self, duration: str | float | timedelta) -> None:
-        """Move a virtual clock on: `"330s"`, a number of seconds, or a timedelta.  Everything due by then has run."""
+        """Advance the virtual clock by `"330s"`, a number of seconds or a timedelta, and run all due work."""
         await self.cluster.advance(duration)
 
-    # objects
-
     async def get(self, reference: str, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
-        """An object.  ApiError 404: there is none."""
-        found = self._parse_reference(reference, namespace)
+        """Return the object for a reference such as `pod/web`. Raise `ApiError` (404) if it does not exist."""
+        target = self._parse_reference(reference, namespace)
         await self._wait_until_idle()
-        return await self._client.get(found.resource, found.namespace, found.name)
+        return await self._client.get(target.resource, target.namespace, target.name)
 
     async def list(
         self, kind: str, namespace: str | None = DEFAULT_NAMESPACE, *, labels: str = "", fields: str = ""
     ) -> Objects:
-        """Objects of a type, `pods` or `blinkies.example.com`.
+        """List the objects of a resource type.
 
-        namespace: None for all.  labels, fields: selectors such as `app=web` and `spec.nodeName=esp32-0`.
+        Args:
+            kind: A type such as `pods` or `blinkies.example.com`.
+            namespace: The namespace, or None for all namespaces.
+            labels: A label selector such as `app=web`.
+            fields: A field selector such as `spec.nodeName=esp32-0`.
         """
         resource_type = find_type(self.cluster.registry.table, kind)
-        place = namespace or "" if resource_type.namespaced else ""
-        resource = Reference(resource_type, place, "").resource
+        target_namespace = namespace or "" if resource_type.namespaced else ""
+        resource = Reference(resource_type, target_namespace, "").resource
         await self._wait_until_idle()
-        found = await self._client.list(resource, place, label_selector=labels, field_selector=fields)
-        return found.items
+        result = await self._client.list(resource, target_namespace, label_selector=labels, field_selector=fields)
+        return result.items
 
     async def create(self, obj: Mapping[str, Any], namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
-        """As `kubectl create`: an unknown field is refused, and so is a name that is taken.  Answers what is stored."""
-        (one,) = load_objects(obj)
-        resource_type, place = self._resource_type(one), self._namespace_for(one, namespace)
+        """Create an object and return the stored version. Unknown fields are rejected, as by `kubectl create`."""
+        (manifest,) = load_objects(obj)
+        resource_type, target_namespace = self._resource_type(manifest), self._namespace_for(manifest, namespace)
         if resource_type.schema:
-            bodies.decode_body(orjson.dumps(one), "application/json", resource_type, field_validation.STRICT)
+            bodies.decode_body(orjson.dumps(manifest), "application/json", resource_type, field_validation.STRICT)
         await self._wait_until_idle()
-        resource = Reference(resource_type, place, "").resource
-        return await self._client.create(resource, place if resource_type.namespaced else "", one)
+        resource = Reference(resource_type, target_namespace, "").resource
+        return await self._client.create(resource, target_namespace if resource_type.namespaced else "", manifest)
 
     async def apply(self, manifests: Manifests, namespace: str = DEFAULT_NAMESPACE) -> Objects:
-        """As `kubectl apply --server-side --force-conflicts`, in order; answers what is stored.
+        """Apply manifests in order, like `kubectl apply --server-side --force-conflicts`.
 
-        manifests: an object, YAML or JSON as text, the path of a file or of a directory, or several of these.
-        namespace: of objects that do not say theirs.
+        Args:
+            manifests: An object, YAML or JSON text, the path of a file or directory, or a list of these.
+            namespace: The namespace for objects that do not specify one.
+
+        Returns:
+            The stored objects.
         """
         return [await self._apply(obj, namespace) for obj in tuple(load_objects(manifests))]
 
     async def _apply(self, obj: JsonObject, namespace: str) -> JsonObject:
         resource_type, name = self._resource_type(obj), (obj.get("metadata") or {}).get("name")
         if not isinstance(name, str):
-            raise ValueError(f"{resource_type.kind}: metadata.name is missing; create makes names of generateName")
-        place = self._namespace_for(obj, namespace) if resource_type.namespaced else ""
-        request = WriteRequest(resource_type, place, name, manager=FIELD_MANAGER)
+            raise ValueError(f"{resource_type.kind}: metadata.name is missing; use create() with generateName")
+        target_namespace = self._namespace_for(obj, namespace) if resource_type.namespaced else ""
+        request = WriteRequest(resource_type, target_namespace, name, manager=FIELD_MANAGER)
         await self._wait_until_idle()
         configuration = ApplyConfiguration(orjson.dumps(obj), resource_type, field_validation.STRICT)
         result = await self.cluster.registry.apply(request, configuration, force=True)
         for text in result.warnings:
             log.warning("%s/%s: %s", resource_type.singular, name, text)
-        return await self._client.get(Reference(resource_type, place, name).resource, place, name)
+        return await self._client.get(Reference(resource_type, target_namespace, name).resource, target_namespace, name)
 
     def _resource_type(self, obj: Mapping[str, Any]) -> ResourceType:
         group, _, version = obj["apiVersion"].rpartition("/")
         resource_type = self.cluster.registry.table.by_kind(group, version, obj["kind"])
         if resource_type is None:
             raise ValueError(
-                f"no type {obj['kind']} of {obj['apiVersion']} in this cluster; apply its definition first"
+                f"unknown kind {obj['kind']} in version {obj['apiVersion']}; apply its CustomResourceDefinition first"
             )
         return resource_type
 
@@ -142,54 +147,57 @@ class ClusterOperations:
     async def patch(
         self, reference: str, patch: Mapping[str, Any], namespace: str = DEFAULT_NAMESPACE, *, subresource: str = ""
     ) -> JsonObject:
-        """A merge patch; subresource: `status`, `scale`."""
-        found = self._parse_reference(reference, namespace)
+        """Apply a JSON merge patch to an object or to a subresource such as `status`, and return the result."""
+        target = self._parse_reference(reference, namespace)
         await self._wait_until_idle()
-        resource, place = found.resource, found.namespace
-        return await self._client.patch(resource, place, found.name, dict(patch), subresource=subresource)
+        resource, target_namespace = target.resource, target.namespace
+        return await self._client.patch(resource, target_namespace, target.name, dict(patch), subresource=subresource)
 
     async def delete(
         self, reference: str, namespace: str = DEFAULT_NAMESPACE, *, grace_period: int | None = None
     ) -> None:
-        """Ask for it; `wait_for(reference, "delete")` waits until it has gone.  grace_period: seconds; 0: at once."""
-        found = self._parse_reference(reference, namespace)
+        """Request deletion of an object. Use `wait_for(reference, "delete")` to wait for its removal.
+
+        `grace_period` is in seconds, and 0 deletes the object immediately.
+        """
+        target = self._parse_reference(reference, namespace)
         await self._wait_until_idle()
         options = {} if grace_period is None else {"gracePeriodSeconds": grace_period}
-        await self._client.delete(found.resource, found.namespace, found.name, options=options)
+        await self._client.delete(target.resource, target.namespace, target.name, options=options)
 
     async def events(self, reference: str = "", namespace: str | None = DEFAULT_NAMESPACE) -> Objects:
-        """Events, the oldest first: about one object, about all of a type, or (\"\") all of the namespace's."""
-        found = parse_reference(self.cluster.registry.table, reference, namespace or "") if reference else None
+        """Return the events for an object, a resource type or (by default) the whole namespace, oldest first."""
+        target = parse_reference(self.cluster.registry.table, reference, namespace or "") if reference else None
         await self._wait_until_idle()
-        place = "" if found is not None and not found.resource_type.namespaced else namespace or ""
-        return await self._events(place, found)
+        target_namespace = "" if target is not None and not target.resource_type.namespaced else namespace or ""
+        return await self._events(target_namespace, target)
 
-    async def _events(self, namespace: str, about: Reference | None) -> Objects:
-        selector = f"involvedObject.kind={about.resource_type.kind}" if about is not None else ""
-        if about is not None and about.name:
-            selector += f",involvedObject.name={about.name}"
-        found = await self._client.list(EVENTS, namespace, field_selector=selector)
-        return sorted(found.items, key=event_time)
-
-    # boards
+    async def _events(self, namespace: str, target: Reference | None) -> Objects:
+        selector = f"involvedObject.kind={target.resource_type.kind}" if target is not None else ""
+        if target is not None and target.name:
+            selector += f",involvedObject.name={target.name}"
+        result = await self._client.list(EVENTS, namespace, field_selector=selector)
+        return sorted(result.items, key=event_time)
 
     async def fault(self, node: str, fault: str = "stopped") -> None:
-        """Break a board: `stopped` (no power), `partitioned` (it runs on, and nobody reaches it), `brownout` (it resets
-        again and again), `slow` (it is late); `slow:2s` and `brownout:30s` say by how much, and how often.
+        """Inject a fault into a node.
+
+        Args:
+            node: The name of the node.
+            fault: `stopped` (powered off), `partitioned` (running but unreachable), `brownout` (resets repeatedly) or
+                `slow` (responds late). `slow:2s` sets the delay, and `brownout:30s` sets the reset interval.
         """
         if read_fault(fault) is None:
-            raise ValueError(f"there is no fault {fault!r}; there are: {FAULT_SYNTAX}")
+            raise ValueError(f"invalid fault {fault!r}: must be one of {FAULT_SYNTAX}")
         await self._set_fault(node, fault)
 
     async def heal(self, node: str) -> None:
-        """End the fault of a board."""
+        """Remove the injected fault from a node."""
         await self._set_fault(node, None)
 
     async def _set_fault(self, node: str, fault: str | None) -> None:
         await self._wait_until_idle()
         await self._client.patch(NODES, "", node.removeprefix("node/"), {"metadata": {"annotations": {FAULT: fault}}})
-
-    # what is expected
 
     async def wait_for(
         self,
@@ -200,45 +208,54 @@ class ClusterOperations:
         timeout: str | float | timedelta | None = None,
         labels: str = "",
     ) -> Objects:
-        """Wait as `kubectl wait --for` does; answers the objects that it waited for.
+        """Wait for a condition, like `kubectl wait --for`, and return the matching objects.
 
-        reference: `deployment/web`, or a type alone (with labels, a selector): then at least one, and all of them.
-        condition: `condition=Available`, `condition=Ready=False`, `jsonpath={.status.phase}=Running`, `delete`,
-        `create`, or a function of the object.  timeout: by the cluster's clock; 10m where that is virtual, 30s where it
-        is real.  A virtual clock is moved on meanwhile, no further than necessary: at full speed, or at 20 times that
-        of real time while a program outside watches anything, so that it can keep up.
-        TimeoutError tells what was seen last, and why.
+        A virtual clock advances only as far as necessary. While an external client has an open watch, the clock runs at
+        most 20 times faster than real time so that the client can keep up.
+
+        Args:
+            reference: An object such as `deployment/web`, or a type. For a type, all selected objects must meet the
+                condition, and at least one must exist unless the condition is `delete`.
+            condition: `condition=Available`, `condition=Ready=False`, `jsonpath={.status.phase}=Running`, `delete`,
+                `create`, or a predicate that takes the object.
+            timeout: Duration on the cluster's clock. Defaults to 10m on a virtual clock and 30s on the real clock.
+            labels: A label selector, used if `reference` is a type.
+
+        Raises:
+            TimeoutError: The condition was not met. The message shows the last observed state and related events.
         """
         await self._wait_until_idle()
-        found = parse_reference(self.cluster.registry.table, reference, namespace)
-        return await ConditionWaiter(self.cluster, found, condition, labels).wait(timeout)
+        target = parse_reference(self.cluster.registry.table, reference, namespace)
+        return await ConditionWaiter(self.cluster, target, condition, labels).wait(timeout)
 
     async def wait_for_watch(self, kind: str, timeout: float = 10.0) -> None:
-        """Wait, in real time, until a program outside watches a type: an operator that has just been started.
+        """Wait until an external client, such as a newly started operator, watches a resource type.
 
-        timeout: seconds.  TimeoutError: nobody does.
+        Raises:
+            TimeoutError: No watch was opened within `timeout` seconds of real time.
         """
         group_resource = find_type(self.cluster.registry.table, kind).group_resource
         if not await poll_real_time(lambda: self.cluster.watchers(group_resource), timeout):
-            raise TimeoutError(f"nobody outside watches {kind} after {timeout:g} s")
+            raise TimeoutError(f"timed out after {timeout:g}s waiting for an external client to watch {kind}")
 
     async def assert_object(self, reference: str, expected: Any, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
-        """That an object holds what is expected (`kube32_sim.cluster.sync.matching` has the rules); answers the object.
+        """Assert that an object matches a partial expectation (see `matching`), and return the object.
 
-        AssertionError tells where it differs, and the latest events about it.
+        Raises:
+            AssertionError: The object is missing or differs. The message lists the differences and recent events.
         """
-        found = self._parse_reference(reference, namespace)
+        target = self._parse_reference(reference, namespace)
         try:
             obj = await self.get(reference, namespace)
         except ApiError as error:
             if error.code != 404:
                 raise
-            raise AssertionError(f"{found.text} is not there; it should be {expected!r}") from None
-        differs = [*find_differences(expected, obj)]
-        if differs:
-            lines = [f"{found.text} is not as expected", *(f"  {line}" for line in format_differences(differs))]
-            events = await self._events(found.namespace, found)
+            raise AssertionError(f"{target.text} does not exist; expected {expected!r}") from None
+        differences = [*find_differences(expected, obj)]
+        if differences:
+            lines = [f"{target.text} is not as expected", *(f"  {line}" for line in format_differences(differences))]
+            events = await self._events(target.namespace, target)
             raise AssertionError(
-                "\n".join([*lines, *format_section("events", [format_event(one) for one in events], last=True)])
+                "\n".join([*lines, *format_section("events", [format_event(event) for event in events], last=True)])
             )
         return obj

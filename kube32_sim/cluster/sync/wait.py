@@ -22,15 +22,15 @@ from kube32_sim.options import ServeOptions
 
 
 class WaitCondition(Protocol):
-    """text: as it was given."""
+    """A condition to wait for. `text` is the condition as the user wrote it."""
 
     text: str
 
     def is_met(self, obj: JsonObject | None) -> bool:
-        """obj: None where there is none."""
+        """Return whether the condition holds. `obj` is None if the object does not exist."""
 
-    def seen(self, obj: JsonObject) -> str:
-        """What an object says of it."""
+    def describe(self, obj: JsonObject) -> str:
+        """Describe the relevant state of the object for a timeout message."""
 
 
 class _DeleteCondition:
@@ -39,12 +39,12 @@ class _DeleteCondition:
     def is_met(self, obj: JsonObject | None) -> bool:
         return obj is None
 
-    def seen(self, obj: JsonObject) -> str:
+    def describe(self, obj: JsonObject) -> str:
         metadata = obj["metadata"]
         if "deletionTimestamp" not in metadata:
-            return "it is there, and nobody has deleted it"
+            return "the object exists and has no deletionTimestamp"
         finalizers = ", ".join(metadata.get("finalizers") or ())
-        return f"it is being deleted since {metadata['deletionTimestamp']}" + (
+        return f"terminating since {metadata['deletionTimestamp']}" + (
             f"; finalizers: {finalizers}" if finalizers else ""
         )
 
@@ -55,57 +55,59 @@ class _CreateCondition:
     def is_met(self, obj: JsonObject | None) -> bool:
         return obj is not None
 
-    def seen(self, obj: JsonObject) -> str:
-        return "it is there"
+    def describe(self, obj: JsonObject) -> str:
+        return "the object exists"
 
 
 class _StatusCondition:
-    """One of `status.conditions`; what tells of an earlier generation does not count."""
+    """A match on an entry in `status.conditions`. Entries with a stale `observedGeneration` do not match."""
 
     def __init__(self, text: str, kind: str, value: str) -> None:
         self.text, self._kind, self._value = text, kind.lower(), value.lower()
 
     def _find(self, obj: JsonObject) -> Mapping[str, Any] | None:
-        found = (obj.get("status") or {}).get("conditions") or ()
-        return next((one for one in found if str(one.get("type", "")).lower() == self._kind), None)
+        conditions = (obj.get("status") or {}).get("conditions") or ()
+        return next(
+            (condition for condition in conditions if str(condition.get("type", "")).lower() == self._kind), None
+        )
 
     def is_met(self, obj: JsonObject | None) -> bool:
-        found = self._find(obj) if obj is not None else None
-        if obj is None or found is None or str(found.get("status", "")).lower() != self._value:
+        condition = self._find(obj) if obj is not None else None
+        if obj is None or condition is None or str(condition.get("status", "")).lower() != self._value:
             return False
-        seen, generation = found.get("observedGeneration"), obj["metadata"].get("generation", 0)
-        return seen is None or seen >= generation
+        observed, generation = condition.get("observedGeneration"), obj["metadata"].get("generation", 0)
+        return observed is None or observed >= generation
 
-    def seen(self, obj: JsonObject) -> str:
-        found = self._find(obj)
-        if found is None:
-            kinds = [str(one.get("type")) for one in (obj.get("status") or {}).get("conditions") or ()]
-            return f"there is no such condition; there are: {', '.join(kinds) or 'none'}"
-        reason = ": ".join(part for part in (found.get("reason"), found.get("message")) if part)
-        return f"{found.get('type')}={found.get('status')}" + (f" ({reason})" if reason else "")
+    def describe(self, obj: JsonObject) -> str:
+        condition = self._find(obj)
+        if condition is None:
+            kinds = [str(item.get("type")) for item in (obj.get("status") or {}).get("conditions") or ()]
+            return f"condition not found; existing conditions: {', '.join(kinds) or 'none'}"
+        reason = ": ".join(part for part in (condition.get("reason"), condition.get("message")) if part)
+        return f"{condition.get('type')}={condition.get('status')}" + (f" ({reason})" if reason else "")
 
 
 class _JsonPathCondition:
-    """value: None for any."""
+    """A match on a JSONPath result. If `value` is None, any non-empty result matches."""
 
     def __init__(self, text: str, path: str, value: str | None) -> None:
         self.text, self._path, self._value = text, JSONPath(path), value
 
     def is_met(self, obj: JsonObject | None) -> bool:
-        found = self._path.find(obj) if obj is not None else []
+        values = self._path.find(obj) if obj is not None else []
         if self._value is None:
-            return any(value not in (None, "") for value in found)
-        return len(found) == 1 and _format_value(found[0]) == self._value
+            return any(value not in (None, "") for value in values)
+        return len(values) == 1 and _format_value(values[0]) == self._value
 
-    def seen(self, obj: JsonObject) -> str:
-        return f"{self._path.text} is {', '.join(map(_format_value, self._path.find(obj))) or 'not there'}"
+    def describe(self, obj: JsonObject) -> str:
+        return f"{self._path.text} is {', '.join(map(_format_value, self._path.find(obj))) or 'not set'}"
 
 
 class _PredicateCondition:
-    """A function of the caller's.  What it looks for need not be there yet."""
+    """A user-supplied predicate. LookupError and TypeError count as false, since fields may not exist yet."""
 
-    def __init__(self, holds: Callable[[JsonObject], object]) -> None:
-        self._predicate, self.text = holds, getattr(holds, "__name__", repr(holds))
+    def __init__(self, predicate: Callable[[JsonObject], object]) -> None:
+        self._predicate, self.text = predicate, getattr(predicate, "__name__", repr(predicate))
 
     def is_met(self, obj: JsonObject | None) -> bool:
         try:
@@ -113,13 +115,13 @@ class _PredicateCondition:
         except (LookupError, TypeError):
             return False
 
-    def seen(self, obj: JsonObject) -> str:
-        told = f"status is {json.dumps(obj.get('status'), default=repr)}"
+    def describe(self, obj: JsonObject) -> str:
+        description = f"status is {json.dumps(obj.get('status'), default=repr)}"
         try:
             self._predicate(obj)
         except (LookupError, TypeError) as error:
-            return f"{type(error).__name__}: {error}; {told}"
-        return told
+            return f"{type(error).__name__}: {error}; {description}"
+        return description
 
 
 def _format_value(value: Any) -> str:
@@ -130,68 +132,67 @@ _JSONPATH_PATTERN = re.compile(r"""['"]?(\{.*?\})['"]?(?:=(.*))?""", re.S)
 SYNTAX_HINT = "condition=NAME[=VALUE], jsonpath={PATH}[=VALUE], delete or create"
 
 
-def parse_condition(given: str | Callable[[JsonObject], object]) -> WaitCondition:
-    """ValueError: it is none."""
-    if callable(given):
-        return _PredicateCondition(given)
-    kind, _, rest = given.partition("=")
+def parse_condition(condition: str | Callable[[JsonObject], object]) -> WaitCondition:
+    """Parse a `kubectl wait --for` expression or wrap a predicate. Raise ValueError if it is invalid."""
+    if callable(condition):
+        return _PredicateCondition(condition)
+    kind, _, rest = condition.partition("=")
     if kind in ("delete", "create") and not rest:
         return _DeleteCondition() if kind == "delete" else _CreateCondition()
     if kind == "condition" and rest:
         name, equals, value = rest.partition("=")
-        return _StatusCondition(given, name, value if equals else "True")
-    found = _JSONPATH_PATTERN.fullmatch(rest) if kind == "jsonpath" else None
-    if found is not None:
+        return _StatusCondition(condition, name, value if equals else "True")
+    match = _JSONPATH_PATTERN.fullmatch(rest) if kind == "jsonpath" else None
+    if match is not None:
         try:
-            return _JsonPathCondition(given, found[1], None if found[2] is None else _unquote(found[2]))
+            return _JsonPathCondition(condition, match[1], None if match[2] is None else _unquote(match[2]))
         except PathError as error:
-            raise ValueError(f"{given!r}: {error}") from None
-    raise ValueError(f"{given!r} is nothing to wait for; there are: {SYNTAX_HINT}")
+            raise ValueError(f"{condition!r}: {error}") from None
+    raise ValueError(f"invalid wait condition {condition!r}: must be {SYNTAX_HINT}")
 
 
 def _unquote(text: str) -> str:
     return text[1:-1] if len(text) > 1 and text[0] == text[-1] and text[0] in "'\"" else text
 
 
-MAX_LINES = 10
-"""Lines of one sort: the newest events, the first pods."""
+MAX_LINES = 10  # per section of a failure message
 
 
 def format_status(obj: JsonObject) -> str:
-    """The plain values of a status, on one line."""
+    """Format the scalar fields of an object's status on one line."""
     status = obj.get("status")
     if not isinstance(status, dict):
         return ""
-    plain = ((name, value) for name, value in status.items() if not isinstance(value, list | dict))
-    return ", ".join(f"{name} {value if isinstance(value, str) else json.dumps(value)}" for name, value in plain)
+    scalars = ((name, value) for name, value in status.items() if not isinstance(value, list | dict))
+    return ", ".join(f"{name} {value if isinstance(value, str) else json.dumps(value)}" for name, value in scalars)
 
 
 def format_conditions(obj: JsonObject) -> list[str]:
-    found = (obj.get("status") or {}).get("conditions") or ()
+    conditions = (obj.get("status") or {}).get("conditions") or ()
     lines = []
-    for one in found:
-        reason = ": ".join(part for part in (one.get("reason"), one.get("message")) if part)
-        lines.append(f"{one.get('type')}={one.get('status')}" + (f" ({reason})" if reason else ""))
+    for condition in conditions:
+        reason = ": ".join(part for part in (condition.get("reason"), condition.get("message")) if part)
+        lines.append(f"{condition.get('type')}={condition.get('status')}" + (f" ({reason})" if reason else ""))
     return lines
 
 
 def format_pod(pod: JsonObject) -> str:
-    """`web-7d4c Pending: 0/2 nodes are available: …`."""
+    """Summarize a pod on one line, such as `web-7d4c Pending: 0/2 nodes are available: …`."""
     status = pod.get("status") or {}
     text = f"{pod['metadata']['name']} {status.get('phase', 'Pending')}"
     node = (pod.get("spec") or {}).get("nodeName")
     text += f" on {node}" if node else ""
-    why = [status.get("message") or status.get("reason")]
-    why += [one.get("message") for one in status.get("conditions") or () if one.get("status") == "False"]
-    why += [_container_reason(one) for one in status.get("containerStatuses") or ()]
-    found = list(dict.fromkeys(one for one in why if one))
-    return f"{text}: {'; '.join(found)}" if found else text
+    reasons = [status.get("message") or status.get("reason")]
+    reasons += [item.get("message") for item in status.get("conditions") or () if item.get("status") == "False"]
+    reasons += [_container_reason(item) for item in status.get("containerStatuses") or ()]
+    unique = list(dict.fromkeys(item for item in reasons if item))
+    return f"{text}: {'; '.join(unique)}" if unique else text
 
 
 def _container_reason(container: JsonObject) -> str:
     state = container.get("state") or {}
-    told = state.get("waiting") or state.get("terminated") or {}
-    return ": ".join(part for part in (told.get("reason"), told.get("message")) if part)
+    details = state.get("waiting") or state.get("terminated") or {}
+    return ": ".join(part for part in (details.get("reason"), details.get("message")) if part)
 
 
 def event_time(event: JsonObject) -> str:
@@ -199,33 +200,31 @@ def event_time(event: JsonObject) -> str:
 
 
 def format_event(event: JsonObject) -> str:
-    about = event.get("involvedObject") or {}
+    involved = event.get("involvedObject") or {}
     count = event.get("count") or (event.get("series") or {}).get("count") or 1
     times = f" (x{count})" if count > 1 else ""
-    who = f"{str(about.get('kind', '')).lower()}/{about.get('name', '')}"
+    reference = f"{str(involved.get('kind', '')).lower()}/{involved.get('name', '')}"
     message = event.get("message", "")
-    return f"{event_time(event)} {event.get('type', '')} {event.get('reason', '')} {who}: {message}{times}"
+    return f"{event_time(event)} {event.get('type', '')} {event.get('reason', '')} {reference}: {message}{times}"
 
 
 def format_section(title: str, lines: Sequence[str], last: bool = False) -> Iterable[str]:
-    """A title with its lines below; nothing where there are none.  last: the last of too many are shown."""
+    """Yield a title and the first `MAX_LINES` lines, or the last ones if `last` is set. Skip an empty section."""
     if not lines:
         return
     yield f"  {title}:"
-    shown = lines[-MAX_LINES:] if last else lines[:MAX_LINES]
-    yield from (f"    {line}" for line in shown)
-    if len(lines) > len(shown):
-        yield f"    and {len(lines) - len(shown)} {'earlier' if last else 'more'}"
+    visible = lines[-MAX_LINES:] if last else lines[:MAX_LINES]
+    yield from (f"    {line}" for line in visible)
+    if len(lines) > len(visible):
+        yield f"    and {len(lines) - len(visible)} {'earlier' if last else 'more'}"
 
 
-VIRTUAL_TIMEOUT, REAL_TIMEOUT = 600.0, 30.0
-"""How long is waited unless told."""
-MAX_SPEEDUP = 20.0
-"""Seconds of a virtual clock in each real one, while a program outside watches: it answers in some 50 ms."""
+VIRTUAL_TIMEOUT, REAL_TIMEOUT = 600.0, 30.0  # default timeouts in seconds
+MAX_SPEEDUP = 20.0  # virtual seconds per real second while external clients watch; they react in about 50 ms
 
 
 class RunningCluster(Protocol):
-    """A `Cluster`, as far as it is used here."""
+    """The part of `Cluster` that this package uses."""
 
     options: ServeOptions
     clock: Clock
@@ -247,7 +246,7 @@ class RunningCluster(Protocol):
 
 
 async def poll_real_time(condition: Callable[[], object], seconds: float) -> bool:
-    """Whether it comes true within so many seconds of a person's clock."""
+    """Poll a condition, and return whether it became true within `seconds` of real time."""
     real = RealClock()
     until = real.monotonic() + seconds
     while not condition():
@@ -258,104 +257,106 @@ async def poll_real_time(condition: Callable[[], object], seconds: float) -> boo
 
 
 class ClockDriver:
-    """Lets time pass, and at a pace that programs outside can keep up with while there are any."""
+    """Clock stepper that throttles virtual time while external clients are watching."""
 
     def __init__(self, cluster: RunningCluster) -> None:
         self._cluster = cluster
         self._clock = cluster.clock
         self._real = RealClock()
-        self._since: tuple[float, float] | None = None
-        """(the clock's time, the real one) at which the pace began."""
+        self._throttle_start: tuple[float, float] | None = None  # virtual and real time at which throttling started
 
     async def step(self, until: float) -> bool:
-        """Let something happen that is due by then; False where it is later than that."""
+        """Run the next work that is due by `until`. Return False once the clock has reached that time."""
         if self._clock.mode != VirtualClock.mode or not self._cluster.watchers():
-            self._since = None
+            self._throttle_start = None
             return await self._clock.step(until)
-        began, real = self._since = self._since or (self._clock.now(), self._real.monotonic())
-        may = began + MAX_SPEEDUP * (self._real.monotonic() - real)
-        if await self._clock.step(min(until, may)):
+        virtual_start, real_start = self._throttle_start = self._throttle_start or (
+            self._clock.now(),
+            self._real.monotonic(),
+        )
+        limit = virtual_start + MAX_SPEEDUP * (self._real.monotonic() - real_start)
+        if await self._clock.step(min(until, limit)):
             return True
         await self._real.step(self._real.now() + IDLE_POLL_SECONDS)
         return self._clock.now() < until
 
 
 class ConditionWaiter:
+    """A wait for a condition on one or more objects, with diagnostics on timeout."""
+
     def __init__(
         self,
         cluster: RunningCluster,
-        what: Reference,
+        target: Reference,
         condition: str | Callable[[JsonObject], object],
         labels: str = "",
     ) -> None:
-        self._cluster, self._target, self._labels = cluster, what, labels
+        self._cluster, self._target, self._labels = cluster, target, labels
         self._condition = parse_condition(condition)
         self._client = cluster.client
 
     async def wait(self, timeout: str | float | timedelta | None) -> list[JsonObject]:
         clock = self._cluster.clock
-        usual = VIRTUAL_TIMEOUT if clock.mode == VirtualClock.mode else REAL_TIMEOUT
-        seconds = usual if timeout is None else to_seconds(timeout)
+        default = VIRTUAL_TIMEOUT if clock.mode == VirtualClock.mode else REAL_TIMEOUT
+        seconds = default if timeout is None else to_seconds(timeout)
         until = clock.now() + seconds
         await self._cluster.settle()
         driver = ClockDriver(self._cluster)
         while True:
-            found = await self._fetch()
-            if self._is_met(found):
-                return found
+            objects = await self._fetch()
+            if self._is_met(objects):
+                return objects
             if not await driver.step(until):
-                found = await self._fetch()
-                if self._is_met(found):
-                    return found
-                raise TimeoutError(await self._timeout_message(found, seconds))
+                objects = await self._fetch()
+                if self._is_met(objects):
+                    return objects
+                raise TimeoutError(await self._timeout_message(objects, seconds))
 
     async def _fetch(self) -> list[JsonObject]:
-        what = self._target
-        if not what.name:
-            return (await self._client.list(what.resource, what.namespace, label_selector=self._labels)).items
+        target = self._target
+        if not target.name:
+            return (await self._client.list(target.resource, target.namespace, label_selector=self._labels)).items
         try:
-            return [await self._client.get(what.resource, what.namespace, what.name)]
+            return [await self._client.get(target.resource, target.namespace, target.name)]
         except ApiError as error:
             if error.code != 404:
                 raise
             return []
 
-    def _is_met(self, found: list[JsonObject]) -> bool:
-        if not found:
+    def _is_met(self, objects: list[JsonObject]) -> bool:
+        if not objects:
             return self._condition.is_met(None)
-        return all(map(self._condition.is_met, found))
+        return all(map(self._condition.is_met, objects))
 
-    # what is told
-
-    async def _timeout_message(self, found: list[JsonObject], seconds: float) -> str:
+    async def _timeout_message(self, objects: list[JsonObject], seconds: float) -> str:
         clock = self._cluster.clock
         virtual = clock.mode == VirtualClock.mode
         time = f"virtual time, now {rfc3339(clock.now())}" if virtual else "real time"
         lines = [
-            f"{self._target.text}: {self._condition.text} is not met within {format_duration(seconds)} ({time})",
+            f"{self._target.text}: {self._condition.text} was not met within {format_duration(seconds)} ({time})",
         ]
-        waiting = [obj for obj in found if not self._condition.is_met(obj)]
-        if not found:
+        waiting = [obj for obj in objects if not self._condition.is_met(obj)]
+        if not objects:
             lines += await self._describe_missing()
         for obj in waiting[:3]:
-            lines += await self._diagnose(obj, named=len(found) > 1)
+            lines += await self._diagnose(obj, named=len(objects) > 1)
         if len(waiting) > 3:
             lines.append(f"  and {len(waiting) - 3} more")
         return "\n".join(lines)
 
     async def _describe_missing(self) -> list[str]:
-        what = self._target
-        listed = await self._client.list(what.resource, what.namespace)
+        target = self._target
+        listed = await self._client.list(target.resource, target.namespace)
         names = ", ".join(obj["metadata"]["name"] for obj in listed.items[:10]) or "none"
         with_labels = f" with labels {self._labels}" if self._labels else ""
-        lines = [f"  last seen: nothing{with_labels}; there are: {names}"]
+        lines = [f"  last seen: no matching object{with_labels}; existing objects: {names}"]
         if not self._cluster.watchers():
-            lines.append("  nobody outside watches this cluster: an operator that has to make it does not run (yet)")
+            lines.append("  no external client is watching; if an operator creates the object, check that it runs")
         return lines
 
     async def _diagnose(self, obj: JsonObject, *, named: bool) -> list[str]:
-        whose = f"{obj['metadata']['name']}: " if named else ""
-        lines = [f"  last seen: {whose}{self._condition.seen(obj)}"]
+        prefix = f"{obj['metadata']['name']}: " if named else ""
+        lines = [f"  last seen: {prefix}{self._condition.describe(obj)}"]
         if status := format_status(obj):
             lines.append(f"  status: {status}")
         lines += format_section("conditions", format_conditions(obj))
@@ -363,21 +364,27 @@ class ConditionWaiter:
         lines += format_section("pods", [format_pod(pod) for pod in pods])
         uids = {obj["metadata"]["uid"], *(pod["metadata"]["uid"] for pod in pods)}
         events = await self._client.list(EVENTS, obj["metadata"].get("namespace", ""))
-        about = [
-            one for one in events.items if one.get("involvedObject", {}).get("uid") in uids or self._involves(one, obj)
+        related = [
+            event
+            for event in events.items
+            if event.get("involvedObject", {}).get("uid") in uids or self._involves(event, obj)
         ]
-        lines += format_section("events", sorted(format_event(one) for one in about), last=True)
+        lines += format_section("events", sorted(format_event(event) for event in related), last=True)
         return lines
 
     def _involves(self, event: JsonObject, obj: JsonObject) -> bool:
-        """Events of nodes know no uid."""
-        about = event.get("involvedObject") or {}
-        return (about.get("kind"), about.get("name")) == (self._target.resource_type.kind, obj["metadata"]["name"])
+        """Match an event to an object by kind and name, because node events do not carry the node's UID."""
+        involved = event.get("involvedObject") or {}
+        return (involved.get("kind"), involved.get("name")) == (
+            self._target.resource_type.kind,
+            obj["metadata"]["name"],
+        )
 
     async def _owned_pods(self, obj: JsonObject) -> list[JsonObject]:
-        """Those that an object owns."""
         namespace, uid = obj["metadata"].get("namespace", ""), obj["metadata"]["uid"]
         if not namespace or self._target.resource == PODS:
             return []
         pods = (await self._client.list(PODS, namespace)).items
-        return [pod for pod in pods if any(one["uid"] == uid for one in pod["metadata"].get("ownerReferences") or ())]
+        return [
+            pod for pod in pods if any(owner["uid"] == uid for owner in pod["metadata"].get("ownerReferences") or ())
+        ]
