@@ -1,7 +1,4 @@
-"""That the clients of a test find its cluster, no other one, and leave nothing in the user's home.
-
-Most look at $KUBECONFIG when they are made.  Some have looked before, and keep what they saw.
-"""
+"""Point Kubernetes clients at a test's cluster and keep them out of the user's home directory."""
 
 from __future__ import annotations
 
@@ -10,14 +7,13 @@ from pathlib import Path
 from typing import Any, Protocol
 
 IN_CLUSTER_ENV_VARS = ("KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT")
-"""Where a test runs in a pod, clients would find the cluster of that pod."""
+"""Removed so that tests running in a pod do not connect to the surrounding cluster."""
 DEFAULT_LOCATION_ATTR = "KUBE_CONFIG_DEFAULT_LOCATION"
-CLIENT_PACKAGES = ("kubernetes", "kubernetes.aio", "kubernetes_asyncio")
-"""Official clients: the environment of the moment in which they were imported counts for them."""
+CLIENT_PACKAGES = ("kubernetes", "kubernetes.aio", "kubernetes_asyncio")  # read $KUBECONFIG at import time
 
 
 class MonkeyPatchLike(Protocol):
-    """pytest's MonkeyPatch."""
+    """The subset of `pytest.MonkeyPatch` that this module uses."""
 
     def setenv(self, name: str, value: str, /) -> None: ...
 
@@ -26,21 +22,22 @@ class MonkeyPatchLike(Protocol):
     def setattr(self, target: Any, name: str, value: Any, /) -> None: ...
 
 
-def use_kubeconfig(kubeconfig: Path, patching: MonkeyPatchLike) -> None:
-    patching.setenv("KUBECONFIG", str(kubeconfig))
-    patching.setenv("KUBECACHEDIR", str(kubeconfig.with_name("kubectl-cache")))
-    patching.setenv("KUBERC", "off")
+def use_kubeconfig(kubeconfig: Path, monkeypatch: MonkeyPatchLike) -> None:
+    """Make clients use the kubeconfig, including libraries that have cached an earlier location."""
+    monkeypatch.setenv("KUBECONFIG", str(kubeconfig))
+    monkeypatch.setenv("KUBECACHEDIR", str(kubeconfig.with_name("kubectl-cache")))
+    monkeypatch.setenv("KUBERC", "off")
     for name in IN_CLUSTER_ENV_VARS:
-        patching.delenv(name, raising=False)
+        monkeypatch.delenv(name, raising=False)
     for package in CLIENT_PACKAGES:
         for module in (f"{package}.config", f"{package}.config.kube_config"):
             if hasattr(sys.modules.get(module), DEFAULT_LOCATION_ATTR):
-                patching.setattr(sys.modules[module], DEFAULT_LOCATION_ATTR, str(kubeconfig))
+                monkeypatch.setattr(sys.modules[module], DEFAULT_LOCATION_ATTR, str(kubeconfig))
     _clear_kr8s_cache()
 
 
 def _clear_kr8s_cache() -> None:
-    """kr8s answers every `api()` with the first one of the thread, which leads to the cluster of an earlier test."""
-    kept = getattr(getattr(sys.modules.get("kr8s._api"), "Api", None), "_instances", None)
-    if isinstance(kept, dict):
-        kept.clear()
+    """Clear the clients that kr8s caches per thread, which may point to an earlier test's cluster."""
+    instances = getattr(getattr(sys.modules.get("kr8s._api"), "Api", None), "_instances", None)
+    if isinstance(instances, dict):
+        instances.clear()

@@ -1,7 +1,4 @@
-"""The options of a test's cluster: those of its markers, the nearest first, over those of the settings.
-
-Both are the fields of `ServeOptions`.  What is not given is a cluster on a virtual clock, at a free port.
-"""
+"""Build a test cluster's `ServeOptions` from pytest settings and markers."""
 
 from __future__ import annotations
 
@@ -15,41 +12,41 @@ from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.options import OptionError, ServeOptions
 
 RESERVED_OPTIONS = {
-    "kubeconfig": "the fixture writes one of its own, where its attribute kubeconfig tells",
+    "kubeconfig": "the fixture writes its own file; read the path from its kubeconfig attribute",
     "host": "the fixture listens on 127.0.0.1",
 }
-"""Fields that are not the test's to choose, and why."""
+"""Options that tests cannot set, with the reason."""
 DEFAULTS: Mapping[str, Any] = {"clock": "virtual", "port": 0}
 
 
 def build_options(settings: Mapping[str, str], markers: Iterable[Mapping[str, Any]], kubeconfig: Path) -> ServeOptions:
-    """settings: texts by field, "" where not given.  markers: the nearest first.  OptionError: it cannot be so."""
-    given = dict(DEFAULTS) | {name: _parse_setting(name, text) for name, text in settings.items() if text}
+    """Merge the defaults, settings and markers. The first marker wins. Raise `OptionError` if invalid."""
+    options = dict(DEFAULTS) | {name: _parse_setting(name, text) for name, text in settings.items() if text}
     for marker in reversed(list(markers)):
         validate_option_names(marker)
-        given |= marker
+        options |= marker
     try:
-        return ServeOptions(**given, kubeconfig=kubeconfig)
+        return ServeOptions(**options, kubeconfig=kubeconfig)
     except OptionError:
         raise
-    except (TypeError, ValueError, AttributeError) as error:  # a value of another type than its field's
+    except (TypeError, ValueError, AttributeError) as error:  # a value has the wrong type
         raise OptionError(f"kube32: {error}") from None
 
 
-def validate_option_names(given: Mapping[str, Any]) -> None:
-    """OptionError: a field that there is not, or that is the fixture's."""
-    known = [field.name for field in fields(ServeOptions) if field.name not in RESERVED_OPTIONS]
-    for name in given:
+def validate_option_names(options: Mapping[str, Any]) -> None:
+    """Raise `OptionError` for an unknown or reserved option."""
+    valid_names = [field.name for field in fields(ServeOptions) if field.name not in RESERVED_OPTIONS]
+    for name in options:
         if name in RESERVED_OPTIONS:
-            raise OptionError(f"kube32: {name} cannot be chosen: {RESERVED_OPTIONS[name]}")
-        if name not in known:
-            near = get_close_matches(name, known, n=1)
-            hint = f"did you mean {near[0]}?" if near else f"there are: {', '.join(known)}"
-            raise OptionError(f"kube32: there is no option {name}; {hint}")
+            raise OptionError(f"kube32: {name} cannot be set: {RESERVED_OPTIONS[name]}")
+        if name not in valid_names:
+            suggestions = get_close_matches(name, valid_names, n=1)
+            hint = f"did you mean {suggestions[0]}?" if suggestions else f"valid options: {', '.join(valid_names)}"
+            raise OptionError(f"kube32: unknown option {name}; {hint}")
 
 
 def _parse_setting(name: str, text: str) -> Any:
-    """The value of a setting, by the type of its field."""
+    """Parse a pytest setting according to the type of its `ServeOptions` field."""
     kind = next(str(field.type) for field in fields(ServeOptions) if field.name == name)
     try:
         if kind.startswith("int") and "str" not in kind:
@@ -60,5 +57,5 @@ def _parse_setting(name: str, text: str) -> Any:
             return {"true": True, "false": False}[text.lower()]
         return Path(text) if kind.startswith("Path") else text
     except (ValueError, KeyError):
-        what = {"i": "a whole number", "f": "a duration like 100ms", "b": "true or false"}[kind[0]]
-        raise OptionError(f"kube32_{name}: {text!r} is not {what}") from None
+        expected = {"i": "a whole number", "f": "a duration like 100ms", "b": "true or false"}[kind[0]]
+        raise OptionError(f"kube32_{name}: {text!r} is not {expected}") from None

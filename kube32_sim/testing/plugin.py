@@ -1,10 +1,10 @@
-"""The plugin for pytest: a simulated cluster for each test, in this process; docs/testing.md has how.
+"""Provide pytest fixtures that run a simulated cluster in the test process. See docs/testing.md.
 
-    def test_a_deployment_comes_up(kube32):
+    def test_deployment_becomes_available(kube32):
         kube32.apply("manifests/web.yaml")
         kube32.wait_for("deployment/web", "condition=Available")
 
-Nothing of the simulator is imported before a test uses one of the fixtures.
+The simulator is not imported until a test uses one of the fixtures.
 """
 
 from __future__ import annotations
@@ -24,19 +24,19 @@ if TYPE_CHECKING:
 NAME = "kube32"
 SCENARIO_SUFFIXES = (".scenario.yaml", ".scenario.yml")
 SETTINGS = {
-    "nodes": "how many boards, or a mix: esp32-s3=2,linux=1",
-    "board": "the kind of the boards",
+    "nodes": "number of nodes, or a mix such as esp32-s3=2,linux=1",
+    "board": "board type of the nodes",
     "clock": "virtual (the default) or real",
-    "controllers": "which loops run: *, none, or a list",
-    "seed": "of generated names and uids",
+    "controllers": "controllers to run: *, none, or a list",
+    "seed": "seed for generated names and UIDs",
     "authorization_mode": "RBAC, AlwaysAllow or AlwaysDeny",
-    "tls_self_signed": "true: HTTPS, with a token in the kubeconfig",
-    "reconcile_interval": "between two passes of a loop",
-    "lease_check_interval": "between two looks at the leases of boards",
-    "default_toleration_seconds": "how long pods stay on a board that is lost",
-    "node_lease_duration_seconds": "how long a board's lease lasts",
+    "tls_self_signed": "true to serve HTTPS, with a token in the kubeconfig",
+    "reconcile_interval": "interval between controller passes",
+    "lease_check_interval": "interval between checks of node leases",
+    "default_toleration_seconds": "seconds before pods are evicted from a failed node",
+    "node_lease_duration_seconds": "duration of a node lease in seconds",
 }
-"""Fields of ServeOptions that the project's settings may give, as `kube32_FIELD`."""
+"""The `ServeOptions` fields that can be set in the pytest configuration as `kube32_<field>`."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -45,7 +45,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    text = "kube32(**options): options of the cluster of the fixture kube32, fields of kube32_sim.ServeOptions"
+    text = "kube32(**options): configure the kube32 fixture's cluster with fields of kube32_sim.ServeOptions"
     config.addinivalue_line("markers", text)
 
 
@@ -53,7 +53,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     names = getattr(item, "fixturenames", ())
     marked = any(marker.name == NAME for marker in item.own_markers)
     if marked and f"{NAME}_session" in names and not {NAME, f"{NAME}_factory"} & set(names):
-        reason = f"@pytest.mark.{NAME} is of the fixture {NAME}; {NAME}_session has the options of the settings"
+        reason = f"@pytest.mark.{NAME} does not apply to {NAME}_session; configure that fixture with pytest settings"
         pytest.fail(f"{reason}, such as {NAME}_nodes", pytrace=False)
 
 
@@ -62,10 +62,10 @@ def _read_settings(config: pytest.Config) -> dict[str, str]:
 
 
 def _marker_options(request: pytest.FixtureRequest) -> list[Mapping[str, Any]]:
-    found = list(request.node.iter_markers(NAME))
-    if any(marker.args for marker in found):
-        pytest.fail(f"@pytest.mark.{NAME} takes options by name, such as {NAME}(nodes=3)", pytrace=False)
-    return [marker.kwargs for marker in found]
+    markers = list(request.node.iter_markers(NAME))
+    if any(marker.args for marker in markers):
+        pytest.fail(f"@pytest.mark.{NAME} takes only keyword arguments, such as {NAME}(nodes=3)", pytrace=False)
+    return [marker.kwargs for marker in markers]
 
 
 def _start_cluster(
@@ -84,7 +84,7 @@ def _start_cluster(
 
 @pytest.fixture(scope="session")
 def _kube32_loop() -> Iterator[None]:
-    """One thread for the clusters of all tests."""
+    """Share one event loop thread among the clusters of all tests."""
     from kube32_sim.cluster.sync import acquire_loop, release_loop
 
     acquire_loop()
@@ -96,7 +96,10 @@ def _kube32_loop() -> Iterator[None]:
 def kube32(
     request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, _kube32_loop: None
 ) -> Iterator[BlockingCluster]:
-    """A cluster for this test alone, on a virtual clock; $KUBECONFIG leads there. Options: @pytest.mark.kube32."""
+    """Start a cluster for this test and point $KUBECONFIG at it.
+
+    The clock is virtual by default. Set options with `@pytest.mark.kube32(...)`.
+    """
     cluster = _start_cluster(request, _marker_options(request), tmp_path / "kubeconfig")
     try:
         use_kubeconfig(cluster.kubeconfig, monkeypatch)
@@ -106,7 +109,7 @@ def kube32(
 
 
 def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Collector | None:
-    """Scenarios (docs/scenarios.md) are tests."""
+    """Collect scenario files as tests. See docs/scenarios.md."""
     if not file_path.name.endswith(SCENARIO_SUFFIXES):
         return None
     from kube32_sim.testing.scenarios.collector import ScenarioFile
@@ -118,9 +121,9 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Col
 def kube32_session(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, _kube32_loop: None
 ) -> Iterator[BlockingCluster]:
-    """One cluster for all tests of this process, with the options of the settings; $KUBECONFIG leads there from now on.
+    """Start one cluster for the whole session, configured by the pytest settings.
 
-    A test that uses `kube32` too has $KUBECONFIG lead to its own.
+    $KUBECONFIG points at this cluster, except in tests that also use the `kube32` fixture.
     """
     cluster = _start_cluster(request, [], tmp_path_factory.mktemp(NAME) / "kubeconfig")
     try:
@@ -135,32 +138,32 @@ def kube32_session(
 def kube32_factory(
     request: pytest.FixtureRequest, tmp_path: Path, _kube32_loop: None
 ) -> Iterator[Callable[..., BlockingCluster]]:
-    """`kube32_factory(nodes=1)`: one more cluster for this test; $KUBECONFIG does not lead there."""
-    made: list[BlockingCluster] = []
+    """Return a function that starts extra clusters, such as `kube32_factory(nodes=1)`. $KUBECONFIG is unchanged."""
+    clusters: list[BlockingCluster] = []
 
-    def make(**options: Any) -> BlockingCluster:
-        path = tmp_path / f"{NAME}-{len(made)}" / "kubeconfig"
-        made.append(_start_cluster(request, [options, *_marker_options(request)], path))
-        return made[-1]
+    def start(**options: Any) -> BlockingCluster:
+        path = tmp_path / f"{NAME}-{len(clusters)}" / "kubeconfig"
+        clusters.append(_start_cluster(request, [options, *_marker_options(request)], path))
+        return clusters[-1]
 
     try:
-        yield make
+        yield start
     finally:
-        for cluster in reversed(made):
+        for cluster in reversed(clusters):
             cluster.close()
 
 
 def pytest_assertrepr_compare(op: str, left: object, right: object) -> list[str] | None:
-    """Where an object differs from `matching(...)`."""
+    """List the fields that differ when a comparison with `matching(...)` fails."""
     module = sys.modules.get("kube32_sim.cluster.sync.matching")
     if module is None or op != "==":
         return None
     sides = (left, right) if isinstance(right, module.Matching) else (right, left)
-    actual, wanted = sides
-    if not isinstance(wanted, module.Matching):
+    actual, matcher = sides
+    if not isinstance(matcher, module.Matching):
         return None
-    found = list(module.find_differences(wanted.expected, actual))
+    differences = list(module.find_differences(matcher.expected, actual))
     kind, name = "object", ""
     if isinstance(actual, dict):
         kind, name = str(actual.get("kind") or kind), str((actual.get("metadata") or {}).get("name") or "")
-    return [f"{kind} {name}".strip() + " == matching(...)", *module.format_differences(found)]
+    return [f"{kind} {name}".strip() + " == matching(...)", *module.format_differences(differences)]

@@ -1,1 +1,1 @@
-"""Parse YAML scenarios and run them on a virtual clock (docs/scenarios.md)."""
+"""Parse YAML scenarios and run them on a virtual clock (docs/how-to/scenarios.md)."""

@@ -1,4 +1,4 @@
-"""Scenarios as tests of pytest: each document of a `*.scenario.yaml` is one."""
+"""Collect each document of a `*.scenario.yaml` file as a pytest test."""
 
 from __future__ import annotations
 
@@ -17,34 +17,38 @@ from kube32_sim.testing.scenarios.steps import Scenario
 
 
 class ScenarioFailedError(Exception):
-    """A step did not go as expected."""
+    """A scenario step failed."""
 
     def __init__(self, report: ScenarioReport) -> None:
         super().__init__(report.scenario.name)
         self.report = report
 
     def lines(self) -> Iterator[str]:
-        """What was done, and what was otherwise in the end."""
-        for one in self.report.outcomes:
-            after = f"+{format_duration(round(one.elapsed, 3))}"
-            yield escape_unprintable(f"{after:>9}  {'FAILED' if one.problem else 'ok':<6}  {one.step.text}")
-            for line in one.problem.splitlines():
+        """Yield the report: one line per executed step, followed by the failure details."""
+        for outcome in self.report.outcomes:
+            elapsed = f"+{format_duration(round(outcome.elapsed, 3))}"
+            yield escape_unprintable(f"{elapsed:>9}  {'FAILED' if outcome.problem else 'ok':<6}  {outcome.step.text}")
+            for line in outcome.problem.splitlines():
                 yield escape_unprintable(f"{' ' * 19}{line}")
 
 
 class ScenarioFile(pytest.File):
+    """The pytest collector for a scenario file."""
+
     def collect(self) -> Iterator[pytest.Item]:
         try:
-            found = read_scenarios(self.path)
+            scenarios = read_scenarios(self.path)
         except CommandError as error:
             raise self.CollectError(str(error)) from None
-        for scenario in found:
+        for scenario in scenarios:
             yield ScenarioItem.from_parent(self, name=scenario.name, scenario=scenario)
 
 
 class ScenarioItem(pytest.Item):
-    def __init__(self, *, scenario: Scenario, **more: Any) -> None:
-        super().__init__(**more)
+    """A pytest test that runs one scenario."""
+
+    def __init__(self, *, scenario: Scenario, **kwargs: Any) -> None:
+        super().__init__(**kwargs)
         self._scenario = scenario
 
     def runtest(self) -> None:

@@ -1,4 +1,4 @@
-"""A scenario's file: every field is looked at before anything is run."""
+"""Parse scenario files and validate every field before any step runs."""
 
 from __future__ import annotations
 
@@ -21,133 +21,137 @@ from kube32_sim.testing.scenarios.steps import Action, Check, Scenario, Step
 
 KIND = "Scenario"
 SCENARIO_SUFFIXES = (".scenario.yaml", ".scenario.yml")
-"""How the names of files end that are taken out of directories, and by pytest."""
 RESERVED_OPTIONS = frozenset(
     ("host", "port", "kubeconfig", "clock", "store", "limits", "election", "etcd", "allowed_hosts")
 )
-"""Fields of ServeOptions that are no scenario's business."""
+"""The `ServeOptions` fields that a scenario cannot set."""
 
 
 class ScenarioValidationError(ValueError):
-    """A field and what is wrong with it: `spec.steps[2].apply: …`."""
+    """A scenario is invalid. The message starts with the field path, such as `spec.steps[2].apply`."""
 
 
 def find_scenario_files(paths: Sequence[str]) -> list[Path]:
-    """The files that are meant: directories stand for the scenarios in them, at any depth.  Raises CommandError."""
-    found: list[Path] = []
+    """Expand directories recursively into scenario files. Raise `CommandError` if a directory has none."""
+    files: list[Path] = []
     for text in paths:
         path = Path(text).expanduser()
         if path.is_dir():
-            inside = sorted(one for one in path.rglob("*") if one.name.endswith(SCENARIO_SUFFIXES))
-            if not inside:
-                raise CommandError(f"{text}: there is no scenario in it (*{SCENARIO_SUFFIXES[0]})")
-            found += inside
+            matches = sorted(entry for entry in path.rglob("*") if entry.name.endswith(SCENARIO_SUFFIXES))
+            if not matches:
+                raise CommandError(f"{text}: no scenarios found (*{SCENARIO_SUFFIXES[0]})")
+            files += matches
         else:
-            found.append(path)
-    return list(dict.fromkeys(found))
+            files.append(path)
+    return list(dict.fromkeys(files))
 
 
 def read_scenarios(path: Path) -> list[Scenario]:
-    """The scenarios of a file, one a document.  Raises CommandError with a line for everything that is wrong."""
-    found, problems = [], []
+    """Parse one scenario per YAML document. Raise `CommandError` with one line per invalid document."""
+    scenarios, problems = [], []
     for number, document in enumerate(parse_documents(_read_file(path)), 1):
         try:
             if document.problem:
                 raise ScenarioValidationError(document.problem)
-            found.append(parse_scenario(document.value, path))
+            scenarios.append(parse_scenario(document.value, path))
         except (ScenarioValidationError, OptionError) as error:
             problems.append(f"{path}, document {number}: {error}")
     if problems:
         raise CommandError("\n".join(problems))
-    if not found:
-        raise CommandError(f"{path}: there is no scenario in it")
-    return found
+    if not scenarios:
+        raise CommandError(f"{path}: no scenarios found")
+    return scenarios
 
 
 def _read_file(path: Path) -> bytes:
     try:
         return path.read_bytes()
-    except (OSError, ValueError) as error:  # a ValueError: NUL in a path
+    except (OSError, ValueError) as error:  # ValueError: the path contains NUL
         raise CommandError(f"{path}: {getattr(error, 'strerror', None) or error}") from None
 
 
 def parse_scenario(value: Any, path: Path) -> Scenario:
-    """path: of the file, from which other paths start.  Raises ScenarioValidationError."""
+    """Parse one document, or raise `ScenarioValidationError`. Manifest paths are relative to the file `path`."""
     if not isinstance(value, dict):
-        raise ScenarioValidationError("it is no object")
-    top = _FieldReader(value, "", ("apiVersion", "kind", "metadata", "spec"))
+        raise ScenarioValidationError("must be an object")
+    root = _FieldReader(value, "", ("apiVersion", "kind", "metadata", "spec"))
     if value.get("apiVersion") != API_VERSION or value.get("kind") != KIND:
-        raise ScenarioValidationError(f"apiVersion and kind: {API_VERSION} and {KIND} are expected")
-    metadata = _FieldReader(top.get_object("metadata"), "metadata", ("name", "labels", "annotations"))
-    spec = _FieldReader(top.get_object("spec"), "spec", ("description", "cluster", "steps"))
+        raise ScenarioValidationError(f"apiVersion and kind: must be {API_VERSION} and {KIND}")
+    metadata = _FieldReader(root.get_object("metadata"), "metadata", ("name", "labels", "annotations"))
+    spec = _FieldReader(root.get_object("spec"), "spec", ("description", "cluster", "steps"))
     name = metadata.text("name") or path.name.partition(".")[0]
-    given = spec.value.get("steps")
-    if not isinstance(given, list) or not given:
-        raise ScenarioValidationError("spec.steps: a list of steps is expected")
-    reading = _StepParser(path.parent)
-    made = [reading.step(one, f"spec.steps[{number}]") for number, one in enumerate(given)]
-    return Scenario(name, path, _parse_options(spec.get_object("cluster")), tuple(made), spec.text("description"))
+    raw_steps = spec.value.get("steps")
+    if not isinstance(raw_steps, list) or not raw_steps:
+        raise ScenarioValidationError("spec.steps: must be a non-empty list of steps")
+    parser = _StepParser(path.parent)
+    parsed = [parser.step(item, f"spec.steps[{index}]") for index, item in enumerate(raw_steps)]
+    return Scenario(name, path, _parse_options(spec.get_object("cluster")), tuple(parsed), spec.text("description"))
 
 
 def _parse_options(cluster: Mapping[str, Any]) -> dict[str, Any]:
-    known = {_to_camel_case(name): name for name in ServeOptions.__dataclass_fields__ if name not in RESERVED_OPTIONS}
-    found: dict[str, Any] = {}
-    for field, given in cluster.items():
-        if field not in known:
-            raise ScenarioValidationError(f"spec.cluster.{field}: {_unknown_field_message(str(field), list(known))}")
-        kind = str(ServeOptions.__dataclass_fields__[known[field]].type)
-        found[known[field]] = _parse_option(given, kind, f"spec.cluster.{field}")
+    option_names = {
+        _to_camel_case(name): name for name in ServeOptions.__dataclass_fields__ if name not in RESERVED_OPTIONS
+    }
+    options: dict[str, Any] = {}
+    for field, value in cluster.items():
+        if field not in option_names:
+            raise ScenarioValidationError(
+                f"spec.cluster.{field}: {_unknown_field_message(str(field), list(option_names))}"
+            )
+        kind = str(ServeOptions.__dataclass_fields__[option_names[field]].type)
+        options[option_names[field]] = _parse_option(value, kind, f"spec.cluster.{field}")
     try:
-        ServeOptions(**{"port": 0, "clock": "virtual", **found})
+        ServeOptions(**{"port": 0, "clock": "virtual", **options})
     except OptionError as error:
         raise ScenarioValidationError(f"spec.cluster: {error}") from None
-    return found
+    return options
 
 
-def _parse_option(given: Any, kind: str, where: str) -> Any:
-    """kind: the type of the field, as it is written: `int | str`."""
-    if "float" in kind:
-        return _parse_duration_field(given, where)
+def _parse_option(value: Any, annotation: str, location: str) -> Any:
+    """Convert a cluster option to the type given by its annotation, such as `int | str`."""
+    if "float" in annotation:
+        return _parse_duration_field(value, location)
     for name, expected in (("bool", bool), ("int", int), ("str", str)):
-        if name in kind and type(given) is expected:
-            return given
-    if "Path" in kind and isinstance(given, str):
-        return Path(given)
-    words = {"bool": "true or false", "int": "a number", "str": "a text", "Path": "a path"}
-    expected_words = " or ".join(word for name, word in words.items() if name in kind)
-    raise ScenarioValidationError(f"{where}: {expected_words} is expected, not {given!r}")
+        if name in annotation and type(value) is expected:
+            return value
+    if "Path" in annotation and isinstance(value, str):
+        return Path(value)
+    words = {"bool": "true or false", "int": "a number", "str": "a string", "Path": "a path"}
+    expected_words = " or ".join(word for name, word in words.items() if name in annotation)
+    raise ScenarioValidationError(f"{location}: must be {expected_words}, not {value!r}")
 
 
 def _to_camel_case(name: str) -> str:
-    """`reconcileInterval` of `reconcile_interval`."""
-    return re.sub(r"_([a-z])", lambda found: found[1].upper(), name)
+    return re.sub(r"_([a-z])", lambda match: match[1].upper(), name)
 
 
-def _unknown_field_message(given: str, known: Sequence[str]) -> str:
-    close = difflib.get_close_matches(given, known, 1)
-    return "there is no such field" + (f"; did you mean {close[0]}?" if close else f"; there are: {', '.join(known)}")
+def _unknown_field_message(name: str, allowed: Sequence[str]) -> str:
+    suggestions = difflib.get_close_matches(name, allowed, 1)
+    return "unknown field" + (
+        f"; did you mean {suggestions[0]}?" if suggestions else f"; valid fields: {', '.join(allowed)}"
+    )
 
 
-def _parse_duration_field(value: Any, where: str) -> float:
+def _parse_duration_field(value: Any, location: str) -> float:
     try:
         return parse_duration(str(value))
     except ValueError as error:
-        raise ScenarioValidationError(f"{where}: {error}") from None
+        raise ScenarioValidationError(f"{location}: {error}") from None
 
 
 class _FieldReader:
-    """An object of which all fields are known.  where: its path in the file."""
+    """Typed access to a YAML mapping at the field path `location`. Rejects unknown fields."""
 
-    def __init__(self, value: Any, where: str, known: Sequence[str]) -> None:
-        self.location = where
+    def __init__(self, value: Any, location: str, allowed: Sequence[str]) -> None:
+        self.location = location
         if not isinstance(value, dict):
-            raise ScenarioValidationError(f"{where}: an object with {' or '.join(known)} is expected")
-        if "on" in known and "true" in value:  # what YAML makes of a bare `on`
-            value = {("on" if name == "true" else name): one for name, one in value.items()}
+            raise ScenarioValidationError(f"{location}: must be an object with {' or '.join(allowed)}")
+        if "on" in allowed and "true" in value:  # YAML parses an unquoted `on` as true
+            value = {("on" if name == "true" else name): item for name, item in value.items()}
         self.value: Mapping[str, Any] = value
         for name in value:
-            if name not in known:
-                raise ScenarioValidationError(f"{self.path(str(name))}: {_unknown_field_message(str(name), known)}")
+            if name not in allowed:
+                raise ScenarioValidationError(f"{self.path(str(name))}: {_unknown_field_message(str(name), allowed)}")
 
     def path(self, name: str) -> str:
         return f"{self.location}.{name}" if self.location else name
@@ -160,31 +164,31 @@ class _FieldReader:
             raise ScenarioValidationError(f"{self.path(name)}: must be an object")
         return value
 
-    def text(self, name: str, *, needed: bool = False) -> str:
+    def text(self, name: str, *, required: bool = False) -> str:
         value = self.value.get(name)
-        if value is None and not needed:
+        if value is None and not required:
             return ""
         if not isinstance(value, str) or not value:
-            raise ScenarioValidationError(f"{self.path(name)}: a text is expected")
+            raise ScenarioValidationError(f"{self.path(name)}: must be a non-empty string")
         return value
 
     def get_strings(self, name: str) -> list[str]:
-        """One, or a list of them."""
+        """Return a field that may be a string or a list of strings, as a list."""
         value = self.value.get(name)
-        many = value if isinstance(value, list) else [] if value is None else [value]
-        if not all(isinstance(one, str) and one for one in many):
-            raise ScenarioValidationError(f"{self.path(name)}: a text, or a list of texts, is expected")
-        return many
+        items = value if isinstance(value, list) else [] if value is None else [value]
+        if not all(isinstance(item, str) and item for item in items):
+            raise ScenarioValidationError(f"{self.path(name)}: must be a string or a list of strings")
+        return items
 
     def count(self, name: str) -> int | None:
         value = self.value.get(name)
         if value is None or (isinstance(value, int) and not isinstance(value, bool) and value >= 0):
             return value
-        raise ScenarioValidationError(f"{self.path(name)}: a number of 0 or more is expected")
+        raise ScenarioValidationError(f"{self.path(name)}: must be a non-negative integer")
 
 
 class _StepParser:
-    """Reads steps.  folder: from which paths start."""
+    """Parses steps, resolving manifest paths relative to `folder`."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
@@ -200,38 +204,40 @@ class _StepParser:
             "assert": self._assert,
         }
 
-    def step(self, value: Any, where: str) -> Step:
-        fields = _FieldReader(value, where, ("at", "name", "namespace", *self._actions))
-        given = [name for name in self._actions if name in fields.value]
-        if len(given) != 1:
-            words = " and ".join(given) or "none"
-            raise ScenarioValidationError(f"{where}: one of {', '.join(self._actions)} is expected; there is {words}")
-        at = _parse_duration_field(fields.value["at"], f"{where}.at") if "at" in fields.value else None
+    def step(self, value: Any, location: str) -> Step:
+        fields = _FieldReader(value, location, ("at", "name", "namespace", *self._actions))
+        actions = [name for name in self._actions if name in fields.value]
+        if len(actions) != 1:
+            words = " and ".join(actions) or "none"
+            raise ScenarioValidationError(
+                f"{location}: must have exactly one of {', '.join(self._actions)}; found {words}"
+            )
+        at = _parse_duration_field(fields.value["at"], f"{location}.at") if "at" in fields.value else None
         namespace = fields.text("namespace") or DEFAULT_NAMESPACE
-        return Step(self._actions[given[0]](fields, namespace), where, at, fields.text("name"))
+        return Step(self._actions[actions[0]](fields, namespace), location, at, fields.text("name"))
 
     def _apply(self, fields: _FieldReader, namespace: str, name: str = "apply") -> Action:
         value = fields.value[name]
-        many = value if isinstance(value, list) else [value]
-        manifests = [self._manifest(one, f"{fields.path(name)}") for one in many]
+        items = value if isinstance(value, list) else [value]
+        manifests = [self._manifest(item, f"{fields.path(name)}") for item in items]
         if not manifests:
-            raise ScenarioValidationError(f"{fields.path(name)}: nothing is given")
+            raise ScenarioValidationError(f"{fields.path(name)}: must not be empty")
         return steps.Apply(tuple(manifests), namespace, create=name == "create")
 
     def _create(self, fields: _FieldReader, namespace: str) -> Action:
         return self._apply(fields, namespace, "create")
 
-    def _manifest(self, one: Any, where: str) -> Path | dict[str, Any]:
-        if isinstance(one, dict):
+    def _manifest(self, item: Any, location: str) -> Path | dict[str, Any]:
+        if isinstance(item, dict):
             for name in ("apiVersion", "kind"):
-                if not isinstance(one.get(name), str):
-                    raise ScenarioValidationError(f"{where}: an object without {name}")
-            return one
-        if not isinstance(one, str) or not one:
-            raise ScenarioValidationError(f"{where}: a path or an object is expected")
-        path = self._folder / Path(one).expanduser()
+                if not isinstance(item.get(name), str):
+                    raise ScenarioValidationError(f"{location}: the object has no {name}")
+            return item
+        if not isinstance(item, str) or not item:
+            raise ScenarioValidationError(f"{location}: must be a path or an object")
+        path = self._folder / Path(item).expanduser()
         if not path.exists():
-            raise ScenarioValidationError(f"{where}: {one}: there is no such file, as seen from {self._folder}")
+            raise ScenarioValidationError(f"{location}: {item}: no such file relative to {self._folder}")
         return path
 
     def _delete(self, fields: _FieldReader, namespace: str) -> Action:
@@ -241,17 +247,19 @@ class _StepParser:
         inner = _FieldReader(fields.value["patch"], fields.path("patch"), ("object", "with", "subresource"))
         patch = inner.value.get("with")
         if not isinstance(patch, dict):
-            raise ScenarioValidationError(f"{inner.path('with')}: the merge patch is expected, an object")
-        return steps.Patch(inner.text("object", needed=True), patch, inner.text("subresource"), namespace)
+            raise ScenarioValidationError(f"{inner.path('with')}: must be an object (a JSON merge patch)")
+        return steps.Patch(inner.text("object", required=True), patch, inner.text("subresource"), namespace)
 
     def _fail(self, fields: _FieldReader, namespace: str) -> Action:
         inner = _FieldReader(fields.value["fail"], fields.path("fail"), ("node", "nodes", "fault"))
         fault = inner.text("fault") or "stopped"
         if read_fault(fault) is None:
-            raise ScenarioValidationError(f"{inner.path('fault')}: {fault!r} is no fault; there are: {FAULT_SYNTAX}")
+            raise ScenarioValidationError(
+                f"{inner.path('fault')}: invalid fault {fault!r}; valid faults: {FAULT_SYNTAX}"
+            )
         nodes = inner.get_strings("node") + inner.get_strings("nodes")
         if not nodes:
-            raise ScenarioValidationError(f"{inner.path('node')}: the name of a node is expected")
+            raise ScenarioValidationError(f"{inner.path('node')}: a node name is required")
         return steps.SetFault(tuple(nodes), fault)
 
     def _heal(self, fields: _FieldReader, namespace: str) -> Action:
@@ -262,35 +270,35 @@ class _StepParser:
 
     def _wait(self, fields: _FieldReader, namespace: str) -> Action:
         inner = _FieldReader(fields.value["wait"], fields.path("wait"), ("object", "for", "labels", "timeout"))
-        condition = inner.text("for", needed=True)
+        condition = inner.text("for", required=True)
         _validate_condition(condition, inner.path("for"))
         timeout = inner.value.get("timeout")
         seconds = None if timeout is None else _parse_duration_field(timeout, inner.path("timeout"))
-        return steps.Wait(inner.text("object", needed=True), condition, seconds, inner.text("labels"), namespace)
+        return steps.Wait(inner.text("object", required=True), condition, seconds, inner.text("labels"), namespace)
 
     def _assert(self, fields: _FieldReader, namespace: str) -> Action:
         value = fields.value["assert"]
-        many = value if isinstance(value, list) else [value]
-        where = fields.path("assert")
-        checks = [_parse_check(one, f"{where}[{number}]" if isinstance(value, list) else where)
-                  for number, one in enumerate(many)]  # fmt: skip
+        items = value if isinstance(value, list) else [value]
+        location = fields.path("assert")
+        checks = [_parse_check(item, f"{location}[{number}]" if isinstance(value, list) else location)
+                  for number, item in enumerate(items)]  # fmt: skip
         if not checks:
-            raise ScenarioValidationError(f"{where}: nothing is given")
+            raise ScenarioValidationError(f"{location}: must not be empty")
         return steps.Assert(tuple(checks), namespace)
 
 
 def _require_strings(fields: _FieldReader, name: str) -> Iterator[str]:
-    given = fields.get_strings(name)
-    if not given:
-        raise ScenarioValidationError(f"{fields.path(name)}: nothing is given")
-    yield from given
+    values = fields.get_strings(name)
+    if not values:
+        raise ScenarioValidationError(f"{fields.path(name)}: must not be empty")
+    yield from values
 
 
-def _validate_condition(text: str, where: str) -> None:
+def _validate_condition(text: str, location: str) -> None:
     try:
         parse_condition(text)
     except ValueError as error:
-        raise ScenarioValidationError(f"{where}: {error}") from None
+        raise ScenarioValidationError(f"{location}: {error}") from None
 
 
 _CHECK_FIELDS = (
@@ -309,11 +317,11 @@ _CHECK_FIELDS = (
 )
 
 
-def _parse_check(value: Any, where: str) -> Check:
-    fields = _FieldReader(value, where, _CHECK_FIELDS)
+def _parse_check(value: Any, location: str) -> Check:
+    fields = _FieldReader(value, location, _CHECK_FIELDS)
     kinds = [name for name in ("object", "absent", "pods", "objects", "event") if name in fields.value]
     if len(kinds) != 1:
-        raise ScenarioValidationError(f"{where}: one of object, absent, pods, objects, event is expected")
+        raise ScenarioValidationError(f"{location}: must have exactly one of object, absent, pods, objects, event")
     (kind,) = kinds
     allowed = {
         "object": ("has",),
@@ -324,21 +332,21 @@ def _parse_check(value: Any, where: str) -> Check:
     }[kind]
     for name in fields.value:
         if name != kind and name not in allowed:
-            raise ScenarioValidationError(f"{fields.path(name)}: it does not go with {kind}")
+            raise ScenarioValidationError(f"{fields.path(name)}: cannot be combined with {kind}")
     if kind == "object":
         if "has" not in fields.value:
-            raise ScenarioValidationError(f"{fields.path('has')}: the fields that it has to have are expected")
-        return steps.ObjectCheck(fields.text("object", needed=True), fields.value["has"])
+            raise ScenarioValidationError(f"{fields.path('has')}: required; list the fields that the object must have")
+        return steps.ObjectCheck(fields.text("object", required=True), fields.value["has"])
     if kind == "absent":
-        return steps.AbsenceCheck(fields.text("absent", needed=True))
+        return steps.AbsenceCheck(fields.text("absent", required=True))
     if kind == "event":
-        return steps.EventCheck(fields.text("event", needed=True), fields.text("about"), fields.count("count"))
-    named = fields.text(kind)
-    labels = named if kind == "pods" else fields.text("labels")
+        return steps.EventCheck(fields.text("event", required=True), fields.text("about"), fields.count("count"))
+    target = fields.text(kind)
+    labels = target if kind == "pods" else fields.text("labels")
     if len(fields.value) == 1:
-        raise ScenarioValidationError(f"{where}: what has to be so of them? {', '.join(allowed)}")
+        raise ScenarioValidationError(f"{location}: nothing to check; add at least one of {', '.join(allowed)}")
     return steps.ListCheck(
-        "pods" if kind == "pods" else named,
+        "pods" if kind == "pods" else target,
         "" if labels in ("*", "all") else labels,
         fields.count("count"),
         tuple(fields.get_strings("on")),

@@ -1,4 +1,4 @@
-"""Runs a scenario in a private cluster on a virtual clock."""
+"""Run a scenario in its own cluster on a virtual clock."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from kube32_sim.testing.scenarios.steps import Scenario, Step, StepFailedError
 
 @dataclass(frozen=True, slots=True)
 class StepResult:
-    """Of a step.  elapsed: seconds since the beginning, when it was done.  problem: "" where all went well."""
+    """The outcome of a step, `elapsed` virtual seconds into the scenario. `problem` is empty on success."""
 
     step: Step
     elapsed: float
@@ -25,7 +25,7 @@ class StepResult:
 
 @dataclass(slots=True)
 class ScenarioReport:
-    """duration: seconds of real time."""
+    """The results of a scenario run. `duration` is in seconds of real time."""
 
     scenario: Scenario
     outcomes: list[StepResult] = field(default_factory=list)
@@ -33,18 +33,18 @@ class ScenarioReport:
 
     @property
     def failed(self) -> Sequence[StepResult]:
-        return [one for one in self.outcomes if one.problem]
+        return [outcome for outcome in self.outcomes if outcome.problem]
 
     @property
     def skipped(self) -> int:
-        """Steps that were not done since one before had failed."""
+        """The number of steps that did not run because an earlier one failed."""
         return len(self.scenario.steps) - len(self.outcomes)
 
 
-async def run(scenario: Scenario, told: Callable[[StepResult], object] = id) -> ScenarioReport:
-    """Run it up to the first step that fails.  told: called after each step."""
-    report, real = ScenarioReport(scenario), RealClock()
-    begun = real.monotonic()
+async def run(scenario: Scenario, on_step: Callable[[StepResult], object] = id) -> ScenarioReport:
+    """Run a scenario up to the first failing step, calling `on_step` with each result."""
+    report, real_clock = ScenarioReport(scenario), RealClock()
+    started = real_clock.monotonic()
     async with Cluster(ServeOptions(port=0, clock="virtual"), **scenario.options) as cluster:
         await cluster.settle()
         operations, start = ClusterOperations(cluster), cluster.clock.now()
@@ -52,30 +52,30 @@ async def run(scenario: Scenario, told: Callable[[StepResult], object] = id) -> 
             problem = await _run_step(step, operations, start)
             outcome = StepResult(step, round(cluster.clock.now() - start, 6), problem)
             report.outcomes.append(outcome)
-            told(outcome)
+            on_step(outcome)
             if problem:
                 break
-    report.duration = real.monotonic() - begun
+    report.duration = real_clock.monotonic() - started
     return report
 
 
 async def _run_step(step: Step, operations: ClusterOperations, start: float) -> str:
-    """What went wrong, or ""."""
+    """Run one step and return its failure message, or "" on success."""
     clock = operations.cluster.clock
     if step.at is not None:
-        left = start + step.at - clock.now()
-        if left < -1e-6:
-            passed = format_duration(round(clock.now() - start, 3))
-            return f"at: {format_duration(step.at)} has passed already: it is {passed} since the beginning"
-        if left > 0:
-            await operations.advance(left)
+        delay = start + step.at - clock.now()
+        if delay < -1e-6:
+            elapsed = format_duration(round(clock.now() - start, 3))
+            return f"at: {format_duration(step.at)} is in the past: the scenario is already at {elapsed}"
+        if delay > 0:
+            await operations.advance(delay)
     await operations.settle()
     try:
         await step.action.execute(operations)
     except StepFailedError as error:
         return str(error)
     except ApiError as error:
-        return f"it was refused: {error.message}"
+        return f"request rejected: {error.message}"
     except ValueError as error:
         return str(error)
     return ""

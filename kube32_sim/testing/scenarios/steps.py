@@ -1,4 +1,4 @@
-"""What a step of a scenario can be: one action each, done with a cluster through `cluster.sync.operations`."""
+"""Define the actions and checks of scenario steps."""
 
 from __future__ import annotations
 
@@ -17,23 +17,22 @@ from kube32_sim.cluster.sync.operations import ClusterOperations
 
 
 class StepFailedError(Exception):
-    """What a step expects is not so; the message has a line for each difference."""
+    """An expectation of a step was not met. The message has one line per difference."""
 
 
 class Action(Protocol):
-    """One thing that a step does.  The text tells it in a line."""
+    """The operation that a step performs. `text` is a one-line description for reports."""
 
     @property
     def text(self) -> str: ...
 
     async def execute(self, operations: ClusterOperations) -> None:
-        """Raises StepFailedError where something is not as expected, ApiError and ValueError where it cannot be
-        done."""
+        """Run the action. Raise `StepFailedError`, `ApiError` or `ValueError` to fail the step."""
 
 
 @dataclass(frozen=True, slots=True)
 class Apply:
-    """manifests: paths, or objects as they stand in the scenario.  create: as `kubectl create`."""
+    """Action that applies manifest files or inline objects, or creates them if `create` is set."""
 
     manifests: Sequence[Path | JsonObject]
     namespace: str = DEFAULT_NAMESPACE
@@ -44,23 +43,25 @@ class Apply:
         return f"{'create' if self.create else 'apply'} {', '.join(map(_manifest_name, self.manifests))}"
 
     async def execute(self, operations: ClusterOperations) -> None:
-        for one in self.manifests:
+        for manifest in self.manifests:
             if not self.create:
-                await operations.apply(one, self.namespace)
+                await operations.apply(manifest, self.namespace)
                 continue
-            for obj in load_objects(one):
+            for obj in load_objects(manifest):
                 await operations.create(obj, self.namespace)
 
 
-def _manifest_name(one: Path | JsonObject) -> str:
-    if isinstance(one, Path):
-        return one.name
-    metadata = one.get("metadata") or {}
-    return f"{str(one.get('kind', '')).lower()}/{metadata.get('name') or metadata.get('generateName')}"
+def _manifest_name(manifest: Path | JsonObject) -> str:
+    if isinstance(manifest, Path):
+        return manifest.name
+    metadata = manifest.get("metadata") or {}
+    return f"{str(manifest.get('kind', '')).lower()}/{metadata.get('name') or metadata.get('generateName')}"
 
 
 @dataclass(frozen=True, slots=True)
 class Delete:
+    """Action that deletes objects."""
+
     references: Sequence[str]
     namespace: str = DEFAULT_NAMESPACE
 
@@ -75,7 +76,7 @@ class Delete:
 
 @dataclass(frozen=True, slots=True)
 class Patch:
-    """A merge patch."""
+    """Action that applies a JSON merge patch."""
 
     reference: str
     patch: JsonObject
@@ -92,7 +93,7 @@ class Patch:
 
 @dataclass(frozen=True, slots=True)
 class SetFault:
-    """Break boards, or heal them ("")."""
+    """Action that injects a fault into nodes, or heals them if `fault` is empty."""
 
     nodes: Sequence[str]
     fault: str
@@ -112,7 +113,7 @@ class SetFault:
 
 @dataclass(frozen=True, slots=True)
 class Advance:
-    """seconds: of the cluster's clock."""
+    """Action that advances the virtual clock."""
 
     seconds: float
 
@@ -126,7 +127,7 @@ class Advance:
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """seconds: at most so long."""
+    """Action that waits up to `seconds` for a condition, like `kubectl wait`."""
 
     reference: str
     condition: str
@@ -149,6 +150,8 @@ class Wait:
 
 @dataclass(frozen=True, slots=True)
 class Assert:
+    """Action that runs all of its checks and reports the failures together."""
+
     checks: Sequence[Check]
     namespace: str = DEFAULT_NAMESPACE
 
@@ -157,11 +160,10 @@ class Assert:
         return "assert " + ", ".join(check.text for check in self.checks)
 
     async def execute(self, operations: ClusterOperations) -> None:
-        """All are looked at, and told together."""
         problems = []
         for check in self.checks:
             try:
-                await check.look(operations, self.namespace)
+                await check.verify(operations, self.namespace)
             except (StepFailedError, AssertionError) as error:
                 problems.append(str(error))
         if problems:
@@ -169,18 +171,18 @@ class Assert:
 
 
 class Check(Protocol):
-    """Something that has to be so."""
+    """One expectation of an `assert` step."""
 
     @property
     def text(self) -> str: ...
 
-    async def look(self, operations: ClusterOperations, namespace: str) -> None:
-        """Raises StepFailedError or AssertionError."""
+    async def verify(self, operations: ClusterOperations, namespace: str) -> None:
+        """Raise `StepFailedError` or `AssertionError` if the expectation is not met."""
 
 
 @dataclass(frozen=True, slots=True)
 class ObjectCheck:
-    """An object has these fields (`cluster.sync.matching` has the rules)."""
+    """Checks that an object has the expected fields, by the rules of `cluster.sync.matching`."""
 
     reference: str
     expected: Any
@@ -189,34 +191,33 @@ class ObjectCheck:
     def text(self) -> str:
         return self.reference
 
-    async def look(self, operations: ClusterOperations, namespace: str) -> None:
+    async def verify(self, operations: ClusterOperations, namespace: str) -> None:
         await operations.assert_object(self.reference, self.expected, namespace)
 
 
 @dataclass(frozen=True, slots=True)
 class AbsenceCheck:
+    """Checks that an object does not exist."""
+
     reference: str
 
     @property
     def text(self) -> str:
         return f"no {self.reference}"
 
-    async def look(self, operations: ClusterOperations, namespace: str) -> None:
+    async def verify(self, operations: ClusterOperations, namespace: str) -> None:
         try:
             await operations.get(self.reference, namespace)
         except ApiError as error:
             if error.code == 404:
                 return
             raise
-        raise StepFailedError(f"{self.reference} is there, and should not be")
+        raise StepFailedError(f"{self.reference} exists but should be absent")
 
 
 @dataclass(frozen=True, slots=True)
 class ListCheck:
-    """Objects of a type.  count: how many, None for any number.  on, not_on: the nodes where pods are, or are not.
-
-    phase: of each; "" for any.
-    """
+    """Checks the count, nodes, phase and fields of the selected objects. Unset criteria are skipped."""
 
     kind: str
     labels: str = ""
@@ -230,23 +231,23 @@ class ListCheck:
     def text(self) -> str:
         return f"{self.kind} {self.labels}".strip()
 
-    async def look(self, operations: ClusterOperations, namespace: str) -> None:
-        found = await operations.list(self.kind, namespace, labels=self.labels)
+    async def verify(self, operations: ClusterOperations, namespace: str) -> None:
+        objects = await operations.list(self.kind, namespace, labels=self.labels)
         problems = []
-        if self.count is not None and len(found) != self.count:
-            problems.append(f"there are {len(found)}, and {self.count} are expected")
-        for obj in found:
+        if self.count is not None and len(objects) != self.count:
+            problems.append(f"found {len(objects)}, expected {self.count}")
+        for obj in objects:
             name, node = obj["metadata"]["name"], (obj.get("spec") or {}).get("nodeName") or ""
             phase = (obj.get("status") or {}).get("phase", "")
-            where = f"on {node}" if node else "on no node"
+            placement = f"on {node}" if node else "unscheduled"
             if (self.on and node not in self.on) or (node and node in self.not_on):
-                problems.append(f"{name} is {where}")
+                problems.append(f"{name} is {placement}")
             if self.phase and phase != self.phase:
-                problems.append(f"{name} is {phase or 'in no phase'}, {where}; {self.phase} is expected")
+                problems.append(f"{name} is {phase or 'in no phase'}, {placement}; expected {self.phase}")
             if self.expected is not None:
-                differs = [*find_differences(self.expected, obj)]
-                problems += [f"{name}:" for _ in differs[:1]]
-                problems += [f"  {line}" for line in format_differences(differs)]
+                differences = [*find_differences(self.expected, obj)]
+                problems += [f"{name}:" for _ in differences[:1]]
+                problems += [f"  {line}" for line in format_differences(differences)]
         if problems:
             raise StepFailedError(
                 "\n".join([f"{self.text}: not as expected", *(f"  {problem}" for problem in problems)])
@@ -255,7 +256,7 @@ class ListCheck:
 
 @dataclass(frozen=True, slots=True)
 class EventCheck:
-    """An event of this reason, about an object or anything."""
+    """Checks that an event with the given reason was recorded, optionally for one object."""
 
     reason: str
     about: str = ""
@@ -265,20 +266,20 @@ class EventCheck:
     def text(self) -> str:
         return f"event {self.reason}"
 
-    async def look(self, operations: ClusterOperations, namespace: str) -> None:
+    async def verify(self, operations: ClusterOperations, namespace: str) -> None:
         events = await operations.events(self.about, None if not self.about else namespace)
-        number = sum(one.get("count") or 1 for one in events if one.get("reason") == self.reason)
+        total = sum(event.get("count") or 1 for event in events if event.get("reason") == self.reason)
         about = f" about {self.about}" if self.about else ""
-        if self.count is None and not number:
-            seen = ", ".join(dict.fromkeys(str(one.get("reason")) for one in events)) or "none"
-            raise StepFailedError(f"there is no event {self.reason}{about}; there are: {seen}")
-        if self.count is not None and number != self.count:
-            raise StepFailedError(f"event {self.reason}{about}: {number} times, and {self.count} times are expected")
+        if self.count is None and not total:
+            seen = ", ".join(dict.fromkeys(str(event.get("reason")) for event in events)) or "none"
+            raise StepFailedError(f"no {self.reason} event{about}; found: {seen}")
+        if self.count is not None and total != self.count:
+            raise StepFailedError(f"event {self.reason}{about}: found {total}, expected {self.count}")
 
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """at: seconds since the beginning; None: when the one before is done.  location: its place in the file."""
+    """A scenario step. It runs `at` seconds after the start, or right after the previous step if that is None."""
 
     action: Action
     location: str
@@ -292,7 +293,7 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Scenario:
-    """options: of the cluster, fields of `ServeOptions`."""
+    """A parsed scenario. `options` holds `ServeOptions` fields for its cluster."""
 
     name: str
     path: Path
