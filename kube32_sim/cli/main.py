@@ -1,6 +1,6 @@
-"""The command line: arguments in, the command's module run, an exit code out.
+"""Parse the command line, run the command and convert errors to exit codes.
 
-Exit codes: 0 stopped cleanly, 1 it could not run, 2 the arguments are wrong; always with one line that says why.
+The exit code is 0 on success, 1 on a runtime error and 2 on a usage error.
 """
 
 from __future__ import annotations
@@ -15,17 +15,15 @@ from kube32_sim.apimachinery.util.terminal import print_stderr
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.options import CommandError, OptionError
 
-EXIT_INTERRUPTED = 130
-"""Exit code after Ctrl-C, as shells have it."""
-MAX_ERROR_LINES = 25
-"""Of what is wrong with one call; more than the commands list that say themselves how many more there are."""
+EXIT_INTERRUPTED = 130  # the shell convention for SIGINT
+MAX_ERROR_LINES = 25  # above the limits of commands that truncate their own error lists
 
 
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
-    """The console script."""
+    """Run the command line and exit. This is the console script's entry point."""
     try:
         code: str | int | None = run(arguments)
-    except SystemExit as stop:  # argparse's, which has printed a help perhaps
+    except SystemExit as stop:  # raised by argparse, which may have buffered help output
         code = stop.code
     except BrokenPipeError:  # The help was longer than the output buffer.
         code = _handle_broken_pipe()
@@ -33,7 +31,7 @@ def main(arguments: Sequence[str] | None = None) -> NoReturn:
 
 
 def _flush_stdout(code: str | int | None) -> str | int | None:
-    """What waits to be printed is printed here, where it can be told that nobody reads it."""
+    """Flush standard output while a broken pipe can still be handled, and return the final exit code."""
     try:
         if sys.stdout is not None:
             sys.stdout.flush()
@@ -43,10 +41,9 @@ def _flush_stdout(code: str | int | None) -> str | int | None:
 
 
 def run(arguments: Sequence[str] | None = None) -> int:
-    """Parse and run one command; answers the exit code (argparse itself exits with 2, or 0 after --help).
+    """Run one command and return its exit code. argparse exits by itself for usage errors and `--help`.
 
-    A command's module has the command's name: heavy modules are imported by the command that needs them, so that
-    `--help` and a mistyped option answer at once.
+    The command's module is imported on demand, so that help and usage errors appear quickly.
     """
     parsed, unknown = build_parser().parse_known_args(arguments)
     if unknown:
@@ -54,7 +51,7 @@ def run(arguments: Sequence[str] | None = None) -> int:
     try:
         return int(import_module(f"kube32_sim.cli.commands.{parsed.command}").run(parsed))
     except OptionError as error:
-        return int(parsed.error(str(error)))  # which exits with 2
+        return int(parsed.error(str(error)))  # exits with 2
     except CommandError as error:
         return _fail(str(error))
     except KeyboardInterrupt:
@@ -67,14 +64,14 @@ def run(arguments: Sequence[str] | None = None) -> int:
 
 def _fail(message: str) -> int:
     lines = message.splitlines()
-    more = len(lines) - MAX_ERROR_LINES
-    for line in [*lines[:MAX_ERROR_LINES], *([f"and {more} more"] if more > 0 else [])]:
+    omitted = len(lines) - MAX_ERROR_LINES
+    for line in [*lines[:MAX_ERROR_LINES], *([f"and {omitted} more"] if omitted > 0 else [])]:
         print_stderr(f"kube32-sim: {line}")
     return 1
 
 
 def _handle_broken_pipe() -> int:
-    """stdout was closed (`| head`): nothing to say, and nowhere to say it; nor may the interpreter try at its end."""
+    """Redirect stdout to /dev/null so that the interpreter's final flush cannot fail, and return 1."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     return 1
 

@@ -1,4 +1,4 @@
-"""How a command runs that goes on until it is stopped: event loop, signals, limits, logging."""
+"""Set up the event loop, signal handlers, file limit and logging for long-running commands."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 
 
 def run_until_stopped(work: Work) -> None:
-    """Run until it ends by itself or SIGTERM or SIGINT asks it to stop, which is a clean end."""
+    """Run `work` until it finishes or the process receives SIGTERM or SIGINT, which counts as a clean exit."""
     logging.basicConfig(stream=sys.stderr, level=logging.INFO, format=LOG_FORMAT)
     _raise_open_file_limit()
     try:
         with asyncio.Runner(loop_factory=_loop_factory()) as runner:
             runner.run(_run_with_signal_handlers(work))
-    except KeyboardInterrupt:  # where signal handlers cannot be added to the loop
+    except KeyboardInterrupt:  # on platforms without event loop signal handlers
         return
     log.info("stopped")
 
@@ -39,8 +39,8 @@ async def _run_with_signal_handlers(work: Work) -> None:
         task.cancel()
 
     if sys.platform != "win32":
-        for number in (signal.SIGTERM, signal.SIGINT):
-            loop.add_signal_handler(number, stop)
+        for signum in (signal.SIGTERM, signal.SIGINT):
+            loop.add_signal_handler(signum, stop)
     try:
         await task
     except asyncio.CancelledError:
@@ -49,7 +49,7 @@ async def _run_with_signal_handlers(work: Work) -> None:
 
 
 def _loop_factory() -> Callable[[], asyncio.AbstractEventLoop] | None:
-    """uvloop's where it is installed."""
+    """Return uvloop's event loop factory if uvloop is installed."""
     try:
         import uvloop
     except ImportError:
@@ -58,7 +58,7 @@ def _loop_factory() -> Callable[[], asyncio.AbstractEventLoop] | None:
 
 
 def _raise_open_file_limit() -> None:
-    """Watches are connections: raise the limit of open files as far as the system lets us."""
+    """Raise the soft limit on open files to the hard limit, since every watch needs a connection."""
     if sys.platform == "win32":
         return
     import resource
@@ -67,4 +67,4 @@ def _raise_open_file_limit() -> None:
     try:
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     except (OSError, ValueError):
-        log.debug("the limit of open files stays as it is")
+        log.debug("failed to raise the open file limit")

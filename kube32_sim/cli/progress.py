@@ -53,7 +53,7 @@ def progress_bar(total: int, description: str, delay: float = 0.5) -> Iterator[C
 
 
 def stderr_is_tty() -> bool:
-    """Whether stderr is a terminal."""
+    """Return whether stderr is a terminal."""
     return sys.stderr is not None and sys.stderr.isatty()
 
 

@@ -1,4 +1,4 @@
-"""What `kube32-sim serve` runs: a cluster, until it is cancelled."""
+"""Run the cluster for `kube32-sim serve`."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from kube32_sim.options import KUBECONFIG, ServeOptions
 
 
 def _tune_gc() -> None:
-    """What is there at the start stays: spare the garbage collector looking at it, and let it look more rarely."""
+    """Exclude long-lived startup objects from garbage collection, and collect less often."""
     gc.enable()
     gc.collect()
     gc.freeze()
@@ -21,11 +21,11 @@ def _tune_gc() -> None:
 
 
 async def serve(options: ServeOptions) -> None:
-    """Run a cluster until cancelled; prints one line when it is ready, and how to use it."""
+    """Start a cluster, print the banner and run until cancelled."""
     path = absolute_path(options.kubeconfig or KUBECONFIG)
-    gc.disable()  # it would look again and again at all that a store brings back
+    gc.disable()  # avoid repeatedly scanning the objects being loaded from the store
     async with Cluster(replace(options, kubeconfig=path)) as cluster:
         _tune_gc()
-        # in one piece: who reads only the first line, and closes the pipe, stops nothing
+        # Print all lines at once, so that a reader that closes the pipe after the first cannot stop the server.
         print("\n".join(format_banner(options, cluster.url, cluster.port, path)), flush=True)
         await asyncio.get_running_loop().create_future()

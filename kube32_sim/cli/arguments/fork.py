@@ -34,9 +34,9 @@ def add(commands: Commands) -> None:
     parser.add_argument(
         "name", nargs="?", default="", metavar="NAME", help="Name of the new fork. (default: fork-1, fork-2, ...)"
     )
-    what = parser.add_mutually_exclusive_group()
-    what.add_argument("--list", action="store_true", help="List the forks.")
-    what.add_argument(
+    action = parser.add_mutually_exclusive_group()
+    action.add_argument("--list", action="store_true", help="List the forks.")
+    action.add_argument(
         "--delete", default="", metavar="NAME", help="Delete a fork, and its kubeconfig if that is at the default path."
     )
     parser.add_argument(

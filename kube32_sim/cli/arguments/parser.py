@@ -161,17 +161,17 @@ def add_context(parser: argparse.ArgumentParser) -> None:
 def add_server(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGroup:
     """Add the options that select one server, and return their mutually exclusive group."""
     add_context(parser)
-    where = parser.add_mutually_exclusive_group()
-    where.add_argument("--server", default="", metavar="URL", help="URL of the API server.")
-    where.add_argument("--kubeconfig", default="", metavar="FILE", help="Path to the kubeconfig file.")
-    return where
+    group = parser.add_mutually_exclusive_group()
+    group.add_argument("--server", default="", metavar="URL", help="URL of the API server.")
+    group.add_argument("--kubeconfig", default="", metavar="FILE", help="Path to the kubeconfig file.")
+    return group
 
 
 def add_servers(parser: argparse.ArgumentParser) -> None:
     """Add repeatable options that select the replicas of one cluster."""
     add_context(parser)
-    where = parser.add_mutually_exclusive_group()
-    where.add_argument(
+    group = parser.add_mutually_exclusive_group()
+    group.add_argument(
         "--server",
         action="append",
         default=[],
@@ -179,7 +179,7 @@ def add_servers(parser: argparse.ArgumentParser) -> None:
         help="URL of the API server. To fail over between replicas, repeat the option or separate the URLs with "
         "commas.",
     )
-    where.add_argument(
+    group.add_argument(
         "--kubeconfig",
         action="append",
         default=[],

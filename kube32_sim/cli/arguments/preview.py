@@ -47,8 +47,8 @@ def add(commands: Commands) -> None:
         metavar="NAME",
         help="Namespace for objects that do not specify one. (default: from the kubeconfig, or default)",
     )
-    where = add_server(parser)
-    where.add_argument(
+    source = add_server(parser)
+    source.add_argument(
         "--nodes", default="", metavar="FILE", help="Read the nodes and existing pods from a file instead of a server."
     )
     _add_scheduling_options(parser)

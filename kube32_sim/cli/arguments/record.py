@@ -24,5 +24,5 @@ def add(commands: Commands) -> None:
         help="Output file in JSON Lines format, compressed if the name ends in .gz. Use - for standard output.",
     )
     parser.add_argument(
-        "--for", dest="lasts", type=duration, metavar="DURATION", help="Stop after this amount of real time."
+        "--for", dest="duration", type=duration, metavar="DURATION", help="Stop after this amount of real time."
     )

@@ -1,4 +1,4 @@
-"""`kube32-sim clock`: what time it is in a running simulator, and moving it on."""
+"""Implement `kube32-sim clock`, which shows or advances the clock of a running simulator."""
 
 from __future__ import annotations
 
@@ -19,26 +19,25 @@ from kube32_sim.client import CLOCKS, Client
 from kube32_sim.client.kubeconfig import find_access
 from kube32_sim.features.clock import NAME
 
-POLL_INTERVAL = 0.5
-"""Seconds between two looks at how far an advance has come, for who watches."""
+POLL_INTERVAL = 0.5  # seconds between progress updates
 
 ClientCall = Callable[[Client], Coroutine[Any, Any, JsonObject]]
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """The exit code; CommandError where there is no answer."""
+    """Show or advance the clock, and return the exit code."""
     access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
-    work = _get_clock if parsed.action == "show" else _advance(parsed.duration)
-    obj = call_server(access, work, lambda error: _explain_error(access.server, error), timeout=None)
+    call = _get_clock if parsed.action == "show" else _advance(parsed.duration)
+    obj = call_server(access, call, lambda error: _explain_error(access.server, error), timeout=None)
     write_stdout(_render(obj, parsed.output))
     return 0
 
 
 def _explain_error(server: str, error: ApiError) -> str:
     if error.code == 409:
-        return f"the clock of {server} is real: time moves by itself; `serve --clock virtual` has one to advance"
+        return f"cannot advance the real clock of {server}; start the simulator with `serve --clock virtual`"
     if error.code == 404:
-        return f"{server} has no clock to look at: it is no simulator, or one of an older version"
+        return f"{server} does not serve the Clock API: it is not kube32-sim, or its version is too old"
     return ""
 
 
@@ -47,32 +46,32 @@ async def _get_clock(client: Client) -> JsonObject:
 
 
 def _advance(seconds: float) -> ClientCall:
-    async def work(client: Client) -> JsonObject:
+    async def call(client: Client) -> JsonObject:
         spec = {"duration": format_duration(seconds)}
         body = {"apiVersion": API_VERSION, "kind": "ClockAdvance", "spec": spec}
         if not stderr_is_tty():
             return await client.create(CLOCKS, "", body, subresource="advance", name=NAME)
-        real = RealClock()
-        watching = real.spawn(_show_progress(client, seconds, real), "progress")
+        real_clock = RealClock()
+        progress_task = real_clock.spawn(_show_progress(client, seconds, real_clock), "progress")
         try:
             return await client.create(CLOCKS, "", body, subresource="advance", name=NAME)
         finally:
-            watching.cancel()
-            await asyncio.gather(watching, return_exceptions=True)
+            progress_task.cancel()
+            await asyncio.gather(progress_task, return_exceptions=True)
 
-    return work
+    return call
 
 
-async def _show_progress(client: Client, seconds: float, real: RealClock) -> None:
-    """Show how far the clock has come, again and again."""
+async def _show_progress(client: Client, seconds: float, real_clock: RealClock) -> None:
+    """Poll the simulator's clock and update a progress bar until cancelled."""
     start = await _get_time(client)
-    shown = 0
+    reported = 0
     with progress_bar(int(seconds), "seconds") as progress:
         while True:
-            await real.sleep(POLL_INTERVAL)
-            passed = int(await _get_time(client) - start)
-            progress(passed - shown)
-            shown = passed
+            await real_clock.sleep(POLL_INTERVAL)
+            elapsed = int(await _get_time(client) - start)
+            progress(elapsed - reported)
+            reported = elapsed
 
 
 async def _get_time(client: Client) -> float:

@@ -1,4 +1,4 @@
-"""`kube32-sim completion`: a script for the shell, made of the parser."""
+"""Implement `kube32-sim completion`, which generates a shell script from the argument parser."""
 
 from __future__ import annotations
 
@@ -8,26 +8,25 @@ from kube32_sim.cli.arguments import build_parser
 from kube32_sim.cli.commands.output import require_stdout, write_stdout
 
 FILE_METAVARS = frozenset(("FILE", "PATH", "FILE...", "MANIFEST"))
-"""What stands for a path where an option takes one."""
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """The exit code."""
+    """Print the completion script and return the exit code."""
     import shtab
 
     require_stdout()
     parser = build_parser()
-    parser.prog = "kube32-sim"  # under which the shell knows it, whatever started this
+    parser.prog = "kube32-sim"  # complete the installed command, even if run.py started this process
     _enable_file_completion(parser, shtab.FILE)
     write_stdout(shtab.complete(parser, shell=parsed.shell) + "\n")
     return 0
 
 
-def _enable_file_completion(parser: argparse.ArgumentParser, completed: object) -> None:
-    """Options whose value is a file are completed with files, those of all commands below too."""
+def _enable_file_completion(parser: argparse.ArgumentParser, completer: object) -> None:
+    """Enable file name completion for the path arguments of a parser and its subcommands."""
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
-            for one in action.choices.values():
-                _enable_file_completion(one, completed)
+            for subparser in action.choices.values():
+                _enable_file_completion(subparser, completer)
         elif action.metavar in FILE_METAVARS:
-            action.complete = completed  # type: ignore[attr-defined]
+            action.complete = completer  # type: ignore[attr-defined]

@@ -1,7 +1,4 @@
-"""`kube32-sim diff`: two states of a cluster, compared.
-
-Exit codes: 0 nothing is different, 1 something is, 2 they could not be compared.
-"""
+"""Implement `kube32-sim diff`, which compares two cluster states."""
 
 from __future__ import annotations
 
@@ -29,6 +26,7 @@ EXIT_ERROR = 2
 
 
 def run(parsed: argparse.Namespace) -> int:
+    """Print the comparison. Return 0 if the states are equal, 1 if they differ, or 2 on error."""
     try:
         comparison = compare(_load_state(parsed.first, parsed), _load_state(parsed.second, parsed))
         if parsed.output in ("json", "yaml"):
@@ -54,7 +52,7 @@ def _load_state(name: str, parsed: argparse.Namespace) -> ClusterSnapshot:
     try:
         access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     except CommandError as error:
-        raise CommandError(f"{name}: there is no such file, and no simulator to ask for a fork: {error}") from error
+        raise CommandError(f"{name}: no such file, and cannot look up a fork with this name: {error}") from error
     return asyncio.run(_load_fork(name, access))
 
 
@@ -63,11 +61,11 @@ async def _load_fork(name: str, access: Access) -> ClusterSnapshot:
         try:
             fork = await client.get(FORKS, "", name)
         except UnreachableError as error:
-            raise CommandError(f"{name}: there is no such file, and no simulator to ask for a fork: {error}") from error
+            raise CommandError(f"{name}: no such file, and cannot look up a fork with this name: {error}") from error
         except ApiError as error:
             if error.code != 404:
                 raise CommandError(f"{name}: {access.server}: {error.message}") from error
-            raise CommandError(f"{name}: there is no such file, and no such fork of {access.server}") from error
+            raise CommandError(f"{name}: no such file, and no such fork of {access.server}") from error
     state = await _load_server(name, fork_access(access, fork))
     state.forked_at = parse_time(fork["status"]["forkedAt"])
     return state
@@ -75,19 +73,19 @@ async def _load_fork(name: str, access: Access) -> ClusterSnapshot:
 
 async def _load_server(name: str, access: Access) -> ClusterSnapshot:
     with progress_bar(100, f"percent of {name}") as progress:
-        shown = 0
+        reported = 0
 
-        def show(types: int, done: int) -> None:
-            nonlocal shown
+        def report_progress(types: int, done: int) -> None:
+            nonlocal reported
             percent = 100 * done // max(1, types)
-            progress(percent - shown)
-            shown = percent
+            progress(percent - reported)
+            reported = percent
 
         async with HttpClient(access, timeout=None) as client:
             try:
-                return await load_from_server(name, client, show)
+                return await load_from_server(name, client, report_progress)
             except UnreachableError as error:
                 raise CommandError(f"{name}: cannot reach the server: {error}") from error
             except ApiError as error:
-                where = name if name == access.server else f"{name}: {access.server}"
-                raise CommandError(f"{where}: {error.message}") from error
+                source = name if name == access.server else f"{name}: {access.server}"
+                raise CommandError(f"{source}: {error.message}") from error

@@ -1,4 +1,4 @@
-"""`kube32-sim faults`: boards that break, and requests that fail (docs/faults.md)."""
+"""Implement `kube32-sim faults`, which injects node failures and API errors (docs/how-to/faults.md)."""
 
 from __future__ import annotations
 
@@ -28,57 +28,57 @@ ClientCall = Callable[[Client], Coroutine[None, None, str]]
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """The exit code; CommandError where there is no answer, OptionError for what cannot be asked for."""
-    work = _ACTIONS[parsed.action](parsed)
+    """Run the selected action and return the exit code."""
+    call = _ACTIONS[parsed.action](parsed)
     access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
-    write_stdout(call_server(access, work, lambda error: _explain_error(access.server, error)))
+    write_stdout(call_server(access, call, lambda error: _explain_error(access.server, error)))
     return 0
 
 
 def _explain_error(server: str, error: ApiError) -> str:
     if error.code == 404 and not error.details:
-        return f"{server} has no faults: it is no simulator, or an older one"
+        return f"{server} does not support fault injection: it is not kube32-sim, or its version is too old"
     return ""
 
 
 def _set_node_fault(parsed: argparse.Namespace) -> ClientCall:
     fault, names = parsed.fault, list(dict.fromkeys(parsed.nodes))
     if fault != NONE and steering.parse_fault(fault) is None:
-        raise OptionError(f"argument FAULT: {fault!r} is none of {NONE}, {steering.FAULT_SYNTAX}")
+        raise OptionError(f'invalid value "{fault}" for FAULT: must be one of {NONE}, {steering.FAULT_SYNTAX}')
     annotations = {steering.FAULT: None if fault == NONE else fault}
 
-    async def work(client: Client) -> str:
-        await client.list(SCENARIOS)  # else it is no simulator, whose nodes would break by that
-        there = {node["metadata"]["name"] for node in (await client.list(NODES)).items}
-        missing = [name for name in names if name not in there]
+    async def call(client: Client) -> str:
+        await client.list(SCENARIOS)  # fails on a real cluster, whose nodes would ignore the annotation
+        existing = {node["metadata"]["name"] for node in (await client.list(NODES)).items}
+        missing = [name for name in names if name not in existing]
         if missing:
-            raise CommandError(f"there is no node {', '.join(missing)}; nothing was changed")
+            raise CommandError(f"node not found: {', '.join(missing)}; nothing was changed")
         for name in names:
             await client.patch(NODES, "", name, {"metadata": {"annotations": annotations}})
         return "".join(f"node/{name} {'healed' if fault == NONE else fault}\n" for name in names)
 
-    return work
+    return call
 
 
 def _set_scenario(parsed: argparse.Namespace) -> ClientCall:
     body = _load_scenario(parsed.file)
 
-    async def work(client: Client) -> str:
+    async def call(client: Client) -> str:
         return _render(await client.update(SCENARIOS, "", body), parsed.output)
 
-    return work
+    return call
 
 
 def _load_scenario(file: str) -> JsonObject:
-    """Of a file, looked at before it is sent.  Raises OptionError, which names what is wrong."""
-    from kube32_sim.features.faults.scenario import decode_scenario, format_error, read
+    """Read and validate a FaultScenario file, raising OptionError if it is invalid."""
+    from kube32_sim.features.faults.scenario import decode_scenario, format_error, parse_spec
 
     try:
         data = _read_stdin() if file == "-" else read_with_timeout(Path(file).expanduser())
         obj = decode_scenario(data)
-        wrong = read(obj.get("spec") or {})[1]
-        if wrong:
-            raise invalid(GROUP, "FaultScenario", NAME, wrong)
+        field_errors = parse_spec(obj.get("spec") or {})[1]
+        if field_errors:
+            raise invalid(GROUP, "FaultScenario", NAME, field_errors)
     except OSError as error:
         raise OptionError(f"argument FILE: {file}: {error.strerror}") from error
     except ApiError as error:
@@ -89,25 +89,25 @@ def _load_scenario(file: str) -> JsonObject:
 
 def _read_stdin() -> bytes:
     if sys.stdin is None:
-        raise CommandError("standard input is closed: there is nothing to read")
+        raise CommandError("standard input is closed")
     return sys.stdin.buffer.read()
 
 
 def _show(parsed: argparse.Namespace) -> ClientCall:
-    async def work(client: Client) -> str:
-        found = (await client.list(SCENARIOS)).items
-        if found:
-            return _render({"apiVersion": API_VERSION, "kind": "FaultScenario", **found[0]}, parsed.output)
+    async def call(client: Client) -> str:
+        scenarios = (await client.list(SCENARIOS)).items
+        if scenarios:
+            return _render({"apiVersion": API_VERSION, "kind": "FaultScenario", **scenarios[0]}, parsed.output)
         return NO_FAULTS_MESSAGE if not parsed.output else _render(_EMPTY_LIST, parsed.output)
 
-    return work
+    return call
 
 
 _EMPTY_LIST: JsonObject = {"apiVersion": API_VERSION, "kind": "FaultScenarioList", "metadata": {}, "items": []}
 
 
 def _clear(parsed: argparse.Namespace) -> ClientCall:
-    async def work(client: Client) -> str:
+    async def call(client: Client) -> str:
         try:
             await client.delete(SCENARIOS, "", NAME)
         except ApiError as error:
@@ -115,7 +115,7 @@ def _clear(parsed: argparse.Namespace) -> ClientCall:
                 raise
         return NO_FAULTS_MESSAGE
 
-    return work
+    return call
 
 
 _ACTIONS = {"board": _set_node_fault, "set": _set_scenario, "show": _show, "clear": _clear}
@@ -128,13 +128,13 @@ def _render(obj: JsonObject, output: str) -> str:
     rows = [("RULE", "EFFECT", "MATCHED", "HIT")]
     for rule, counts in zip(obj["spec"]["rules"], status["rules"], strict=True):
         rows.append((rule["name"], _format_effect(rule), str(counts["matched"]), str(counts["hit"])))
-    head = f"seed {obj['spec'].get('seed') or 0}, {status['requests']} requests since {status['since']}"
-    return "\n".join([head, *format_table(rows)]) + "\n"
+    heading = f"seed {obj['spec'].get('seed') or 0}, {status['requests']} requests since {status['since']}"
+    return "\n".join([heading, *format_table(rows)]) + "\n"
 
 
 def _format_effect(rule: JsonObject) -> str:
-    """`500 after`, `latency 200ms to 2s`, `watch Expired after 3 events`."""
-    from kube32_sim.features.faults.scenario import read
+    """Describe a rule's effect, such as `latency 200ms to 2s`."""
+    from kube32_sim.features.faults.scenario import parse_spec
 
-    effect = read({"rules": [rule]})[0].rules[0].effect
+    effect = parse_spec({"rules": [rule]})[0].rules[0].effect
     return effect.text

@@ -1,4 +1,4 @@
-"""`kube32-sim fork`: branches of a running simulator."""
+"""Implement `kube32-sim fork`, which creates, lists and deletes copies of a running simulator."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ ClientCall = Callable[[Client], Coroutine[None, None, JsonObject]]
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """The exit code; CommandError where it cannot be done."""
-    making = not (parsed.list or parsed.delete)
-    if parsed.name and not making:
-        parsed.error(f"NAME {parsed.name!r}: not together with {'--list' if parsed.list else '--delete'}")
-    access = find_access(parsed.server, "" if making or parsed.server else parsed.kubeconfig, context=parsed.context)
+    """Create, list or delete a fork, and return the exit code."""
+    creating = not (parsed.list or parsed.delete)
+    if parsed.name and not creating:
+        parsed.error(f"NAME {parsed.name!r} cannot be used with {'--list' if parsed.list else '--delete'}")
+    access = find_access(parsed.server, "" if creating or parsed.server else parsed.kubeconfig, context=parsed.context)
     if parsed.list:
         forks = _request(access, _list)
         _print_result(forks, parsed.output, _format_forks(forks))
@@ -51,15 +51,15 @@ def run(parsed: argparse.Namespace) -> int:
 def _create_fork(parsed: argparse.Namespace, access: Access) -> None:
     if parsed.kubeconfig:
         _check_kubeconfig_path(Path(parsed.kubeconfig), access)
-    made = _request(access, _create_call(parsed.name, parsed.port))
-    own = fork_access(access, made)
-    path = Path(parsed.kubeconfig) if parsed.kubeconfig else default_kubeconfig(made["metadata"]["name"])
+    fork = _request(access, _create_call(parsed.name, parsed.port))
+    child_access = fork_access(access, fork)
+    path = Path(parsed.kubeconfig) if parsed.kubeconfig else default_kubeconfig(fork["metadata"]["name"])
     try:
-        path = write_kubeconfig(path, own)
+        path = write_kubeconfig(path, child_access)
     except KubeconfigError:
-        _request(access, _delete_call(made["metadata"]["name"]))  # nothing half done
+        _request(access, _delete_call(fork["metadata"]["name"]))  # roll back
         raise
-    _print_result(made, parsed.output, _format_banner(made, access, own, path))
+    _print_result(fork, parsed.output, _format_banner(fork, access, child_access, path))
 
 
 def default_kubeconfig(name: str) -> Path:
@@ -67,72 +67,72 @@ def default_kubeconfig(name: str) -> Path:
 
 
 def fork_access(access: Access, fork: JsonObject) -> Access:
-    """How a fork is called by who calls its original so: at the same host, at the port of its own."""
-    there, told = urlsplit(access.server), urlsplit(fork["status"]["server"])
-    host = f"[{there.hostname}]" if ":" in (there.hostname or "") else there.hostname
-    return replace(access, server=f"{told.scheme}://{host}:{told.port}")
+    """Return the connection settings for a fork: its parent's host and credentials with the fork's port."""
+    parent_url, fork_url = urlsplit(access.server), urlsplit(fork["status"]["server"])
+    host = f"[{parent_url.hostname}]" if ":" in (parent_url.hostname or "") else parent_url.hostname
+    return replace(access, server=f"{fork_url.scheme}://{host}:{fork_url.port}")
 
 
 def _check_kubeconfig_path(path: Path, access: Access) -> None:
-    """Before anything is forked: whoever uses the original goes on using that."""
+    """Reject a path that would overwrite the parent simulator's kubeconfig."""
     if read_server_url(path) == access.server:
         raise CommandError(
-            f"--kubeconfig: {absolute_path(path)} is the one of the simulator that is to be forked; name another file"
+            f"--kubeconfig: {absolute_path(path)} belongs to the simulator being forked; specify another file"
         )
 
 
 def _remove_kubeconfig(name: str, access: Access, fork: JsonObject) -> None:
-    """The one that was made for it, unless it has become another's."""
+    """Delete a fork's default kubeconfig, unless it now points to another server."""
     path = default_kubeconfig(name)
     try:
         if read_server_url(path) == fork_access(access, fork).server:
             path.unlink()
     except (KubeconfigError, OSError):
-        pass  # then it is none of ours
+        pass  # not a file that this command wrote
 
 
-def _request(access: Access, work: ClientCall) -> JsonObject:
-    return call_server(access, work, lambda error: _explain_error(access.server, error), timeout=None)
+def _request(access: Access, call: ClientCall) -> JsonObject:
+    return call_server(access, call, lambda error: _explain_error(access.server, error), timeout=None)
 
 
 def _explain_error(server: str, error: ApiError) -> str:
     if error.code == 404 and not (error.details or {}).get("name"):
-        return f"{server} cannot be forked: it is no simulator, or one of an older version"
+        return f"{server} cannot be forked: it is not kube32-sim, or its version is too old"
     return ""
 
 
 def _create_call(name: str, port: int) -> ClientCall:
-    async def work(client: Client) -> JsonObject:
+    async def call(client: Client) -> JsonObject:
         metadata = {"name": name} if name else {"generateName": "fork-"}
         body = {"apiVersion": API_VERSION, "kind": "Fork", "metadata": metadata, "spec": {"port": port}}
         return await client.create(FORKS, "", body)
 
-    return work
+    return call
 
 
 def _delete_call(name: str) -> ClientCall:
-    async def work(client: Client) -> JsonObject:
-        there = await client.get(FORKS, "", name)
+    async def call(client: Client) -> JsonObject:
+        fork = await client.get(FORKS, "", name)
         await client.delete(FORKS, "", name)
-        return there
+        return fork
 
-    return work
+    return call
 
 
 async def _list(client: Client) -> JsonObject:
-    found = await client.list(FORKS)
-    metadata = {"resourceVersion": found.resource_version}
-    return {"apiVersion": API_VERSION, "kind": "ForkList", "metadata": metadata, "items": found.items}
+    forks = await client.list(FORKS)
+    metadata = {"resourceVersion": forks.resource_version}
+    return {"apiVersion": API_VERSION, "kind": "ForkList", "metadata": metadata, "items": forks.items}
 
 
-def _format_banner(fork: JsonObject, access: Access, own: Access, path: Path) -> str:
+def _format_banner(fork: JsonObject, access: Access, child_access: Access, path: Path) -> str:
     program = os.environ.get(PROGRAM_ENV_VAR) or "kube32-sim"
     name, status = fork["metadata"]["name"], fork["status"]
     return "\n".join(
         [
-            f"fork {name} of {access.server}, as of {status['forkedAt']}, is serving on {own.server}",
-            f"Use it:  export KUBECONFIG={path}  and then  kubectl get nodes",
-            f"Its clock stands still until it is moved:  {program} clock advance 10s",
+            f"fork {name} of {access.server}, as of {status['forkedAt']}, is serving on {child_access.server}",
+            f"kubectl: export KUBECONFIG={path}  and then  kubectl get nodes",
+            f"The clock is virtual. To advance it, run:  {program} clock advance 10s",
         ]
     )
 
@@ -142,7 +142,7 @@ def _format_forks(forks: JsonObject) -> str:
     for fork in forks["items"]:
         status = fork["status"]
         rows.append((fork["metadata"]["name"], status["server"], status["revision"], status["forkedAt"]))
-    return "\n".join(format_table(rows)) if len(rows) > 1 else "there are no forks"
+    return "\n".join(format_table(rows)) if len(rows) > 1 else "No forks found"
 
 
 def _print_result(obj: JsonObject, output: str, text: str) -> None:

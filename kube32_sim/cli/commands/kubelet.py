@@ -1,4 +1,4 @@
-"""`kube32-sim kubelet`: simulated boards in a process of their own."""
+"""Implement `kube32-sim kubelet`, which runs simulated nodes in a separate process."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from kube32_sim.options import BOARDS, DEFAULT_BOARD, OptionError, check_heartbe
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """The exit code, when it has been stopped."""
+    """Run the kubelets until the process is stopped, and return the exit code."""
     work = _prepare(parsed)
     from kube32_sim.cli.process import run_until_stopped
 
@@ -27,8 +27,8 @@ def _prepare(parsed: argparse.Namespace) -> Work:
     names = [parsed.name] if count == 1 else [f"{parsed.name}-{number}" for number in range(count)]
     if not all(_is_node_name(name) for name in names):
         raise OptionError(invalid_value("--name", parsed.name, "must be a lowercase RFC 1123 subdomain such as node-1"))
-    lease, report = parsed.node_lease_duration_seconds, parsed.node_status_update_frequency
-    check_heartbeat_intervals(lease, report)
+    lease_duration, status_interval = parsed.node_lease_duration_seconds, parsed.node_status_update_frequency
+    check_heartbeat_intervals(lease_duration, status_interval)
     from kube32_sim.client.kubeconfig import find_servers
 
     servers = find_servers(parsed.server, parsed.kubeconfig, context=parsed.context)
@@ -37,13 +37,13 @@ def _prepare(parsed: argparse.Namespace) -> Work:
         from kube32_sim.kubelet.kubelet import HeartbeatConfig
         from kube32_sim.kubelet.process import run_kubelets
 
-        await run_kubelets(servers, names, board, HeartbeatConfig(lease, report))
+        await run_kubelets(servers, names, board, HeartbeatConfig(lease_duration, status_interval))
 
     return work
 
 
 def _is_node_name(name: str) -> bool:
-    """RFC 1123 subdomain, as object names are."""
+    """Return whether a name is a valid RFC 1123 subdomain."""
     letters = set("abcdefghijklmnopqrstuvwxyz0123456789-")
     labels = name.split(".")
     return len(name) <= 253 and all(

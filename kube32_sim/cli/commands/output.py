@@ -1,4 +1,4 @@
-"""How commands answer on standard output: an object as JSON or YAML, or text."""
+"""Write command results to standard output as JSON, YAML or text."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from kube32_sim.options import CommandError
 
 
 def require_stdout() -> None:
-    """CommandError where nobody can read an answer, before anything is done for it."""
+    """Raise CommandError if standard output is closed."""
     if sys.stdout is None:
-        raise CommandError("standard output is closed: there is nowhere to answer to")
+        raise CommandError("standard output is closed")
 
 
 def format_document(value: Any, output: str) -> str:
-    """output: json or yaml, as `-o` has them.  Ends with a newline."""
+    """Serialize a value in the `-o` format, "json" or "yaml", with a trailing newline."""
     if output == "json":
         return json.dumps(value, indent=4) + "\n"
     import yaml
@@ -25,7 +25,7 @@ def format_document(value: Any, output: str) -> str:
 
 
 def write_stdout(text: str) -> None:
-    """Write it at once.  Raises BrokenPipeError where nobody reads."""
+    """Write and flush text. Raises BrokenPipeError if the reader has closed the pipe."""
     require_stdout()
     sys.stdout.write(text)
     sys.stdout.flush()

@@ -1,4 +1,4 @@
-"""`kube32-sim preview`: arguments in, an answer on stdout."""
+"""Implement `kube32-sim preview`, which shows where pods would be scheduled."""
 
 from __future__ import annotations
 
@@ -19,13 +19,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
 
-MAX_INT_DIGITS = 100_000
-"""Of a number in a file of operations: to read one takes time that grows with the square."""
+MAX_INT_DIGITS = 100_000  # in an operations file; parsing an integer takes quadratic time
 DEFAULT_NAMESPACE = "default"
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """The exit code: 0 answered, 1 with `--verify` where a cluster does otherwise.
+    """Run the requested preview. Return 0, or 1 if `--verify` finds a mismatch.
 
     Raises ManifestError, PreviewError or KubeconfigError for unusable input, and OptionError for conflicting options.
     """
@@ -38,46 +37,44 @@ def run(parsed: argparse.Namespace) -> int:
 
 def check_options(parsed: argparse.Namespace) -> None:
     if parsed.operations:
-        _check_replay(parsed)
+        _check_operations_options(parsed)
     elif not parsed.filename:
-        raise OptionError("what to preview? -f names manifests, --explain a pod, --operations a file of operations")
+        raise OptionError("one of -f, --explain or --operations is required")
     elif parsed.nodes == "-" and "-" in parsed.filename:
-        raise OptionError("-f - and --nodes -: only one of them can be read from standard input")
+        raise OptionError("-f and --nodes cannot both read from standard input")
     elif parsed.limit < 0:
-        raise OptionError(f"--limit {parsed.limit}: how many nodes to tell of, from 1; 0: all")
+        raise OptionError(f'invalid value "{parsed.limit}" for --limit: must be positive, or 0 for all nodes')
     elif parsed.limit and parsed.output in (None, "table"):
-        raise OptionError("--limit: a table tells of no nodes; -o wide, json and yaml do")
+        raise OptionError("--limit requires -o wide, json or yaml")
 
 
-def _check_replay(parsed: argparse.Namespace) -> None:
-    empty = "a replay starts from an empty cluster"
+def _check_operations_options(parsed: argparse.Namespace) -> None:
+    empty = "operations run on an empty cluster"
     for option, given, reason in (
-        ("-f", parsed.filename, "a replay says itself which pods there are"),
-        ("-n", parsed.namespace, "Kestrel's pods are in no namespaces"),
+        ("-f", parsed.filename, "the operations define the pods"),
+        ("-n", parsed.namespace, "Kestrel has no namespaces"),
         ("--server", parsed.server, empty),
         ("--kubeconfig", parsed.kubeconfig, empty),
         ("--context", parsed.context, empty),
         ("--nodes", parsed.nodes, empty),
-        ("--limit", parsed.limit, "results tell of no nodes"),
-        ("--verify", parsed.verify, "only what the simulator's scheduler would do can be verified"),
-        ("--profile kube32", parsed.profile == "kube32", "operations are Kestrel's own"),
+        ("--limit", parsed.limit, "there are no per-node results"),
+        ("--verify", parsed.verify, "only manifest previews can be verified"),
+        ("--profile kube32", parsed.profile == "kube32", "operations always use the kestrel profile"),
     ):
         if given:
-            raise OptionError(f"{option} does not go with --operations: {reason}")
+            raise OptionError(f"{option} cannot be used with --operations: {reason}")
     if parsed.output in ("table", "wide"):
-        raise OptionError(f"-o {parsed.output} does not go with --operations: results are json or yaml")
+        raise OptionError(f"-o {parsed.output} cannot be used with --operations: use json or yaml")
 
 
 def write_output(text: str) -> None:
     if sys.stdout is None:
-        raise PreviewError("standard output is closed: there is nowhere to answer to")
+        raise PreviewError("standard output is closed")
     sys.stdout.write(text)
 
 
-# --operations
-
-
 def run_operations(parsed: argparse.Namespace) -> int:
+    """Run a file of Kestrel operations and print the results."""
     from kube32_sim.kestrel.operations import count_steps, run
 
     operations = read_operations(parsed.operations)
@@ -93,7 +90,7 @@ def run_operations(parsed: argparse.Namespace) -> int:
 
 
 def read_operations(path: str) -> list[Any]:
-    """A JSON list from a file, or from stdin for `-`."""
+    """Read a JSON list from a file, or from standard input if `path` is `-`."""
     sys.set_int_max_str_digits(MAX_INT_DIGITS)
     try:
         operations = json.loads(_read(path))
@@ -104,8 +101,8 @@ def read_operations(path: str) -> list[Any]:
     except RecursionError:
         raise PreviewError(f"{path} is nested too deeply") from None
     except json.JSONDecodeError as error:
-        where = f"line {error.lineno}, column {error.colno}"
-        raise PreviewError(f"{path} is not JSON: {error.msg} ({where})") from None
+        position = f"line {error.lineno}, column {error.colno}"
+        raise PreviewError(f"{path} is not JSON: {error.msg} ({position})") from None
     except ValueError:
         raise PreviewError(f"{path}: a number has more than {MAX_INT_DIGITS} digits") from None
     if not isinstance(operations, list):
@@ -121,9 +118,6 @@ def _read(path: str) -> str:
     return sys.stdin.buffer.read().decode("utf-8")
 
 
-# -f
-
-
 def _uses_upstream_controllers(profile: str) -> bool:
     from kube32_sim.features.preview.profiles import PROFILES
 
@@ -131,6 +125,7 @@ def _uses_upstream_controllers(profile: str) -> bool:
 
 
 def run_preview(parsed: argparse.Namespace) -> int:
+    """Schedule the pods of the manifests and print their placements."""
     from kube32_sim.client.manifests import read_manifests
     from kube32_sim.features.preview.placer import (
         MAX_NODE_RESULTS,
@@ -144,24 +139,24 @@ def run_preview(parsed: argparse.Namespace) -> int:
     state, namespace = read_state(parsed)
     manifests = read_manifests(parsed.filename, parsed.namespace or namespace)
     profile = parsed.profile or "kube32"
-    wanted, state = expand_manifests(manifests, state, upstream=_uses_upstream_controllers(profile))
-    placer = create_placer(profile, state, wanted)
+    pods, state = expand_manifests(manifests, state, upstream=_uses_upstream_controllers(profile))
+    placer = create_placer(profile, state, pods)
     output = parsed.output or "table"
-    told = min(len(state.nodes), parsed.limit or len(state.nodes))
-    if output != "table" and len(wanted) * told > MAX_NODE_RESULTS:
-        size = f"{len(wanted)} pods on {told} nodes"
-        cure = "use -o table, or --limit"
-        raise PreviewError(f"-o {output} tells what each node says of each pod, too much for {size}: {cure}")
-    with _progress(len(wanted), "pods") as progress:
-        placements = place_all(placer, wanted, details=output != "table", limit=parsed.limit, progress=progress)
-    for warning in dict.fromkeys((*state.warnings, *missing_controller_warnings(wanted, profile), *placer.warnings)):
+    node_count = min(len(state.nodes), parsed.limit or len(state.nodes))
+    if output != "table" and len(pods) * node_count > MAX_NODE_RESULTS:
+        size = f"{len(pods)} pods on {node_count} nodes"
+        hint = "use -o table, or --limit"
+        raise PreviewError(f"-o {output} prints a result per pod and node, which is too much for {size}: {hint}")
+    with _progress(len(pods), "pods") as progress:
+        placements = place_all(placer, pods, details=output != "table", limit=parsed.limit, progress=progress)
+    for warning in dict.fromkeys((*state.warnings, *missing_controller_warnings(pods, profile), *placer.warnings)):
         print_stderr(f"Warning: {warning}")
     write_output(render(placements, placer.profile, output))
     return verify(placements, state, profile) if parsed.verify else 0
 
 
 def read_state(parsed: argparse.Namespace) -> tuple[ClusterState, str]:
-    """(what there is, the namespace that manifests are in unless they say so)."""
+    """Return the cluster state and the default namespace for manifests."""
     if parsed.nodes and parsed.context:
         raise OptionError("--context cannot be used with --nodes, which reads the cluster from a file")
     if parsed.nodes:
@@ -179,30 +174,32 @@ def verify(placements: Sequence[Placement], state: ClusterState, profile: str) -
     from kube32_sim.cli.commands.verify import find_mismatches
 
     if sys.stdout is not None:
-        sys.stdout.flush()  # what has been answered need not wait for the trial
-    found = _run_async(find_mismatches(placements, state, profile))
-    for line in found:
+        sys.stdout.flush()  # show the preview before the slower verification
+    mismatches = _run_async(find_mismatches(placements, state, profile))
+    for line in mismatches:
         print_stderr(f"differs: {line}")
     count = len(placements)
     reference = f"kube32-sim's own scheduler (profile {profile}), not a real cluster"
-    if found:
-        print_stderr(f"kube32-sim: {len(found)} of {count} pods differ from the preview; checked against {reference}")
+    if mismatches:
+        print_stderr(
+            f"kube32-sim: {len(mismatches)} of {count} pods differ from the preview; checked against {reference}"
+        )
         return 1
     pods = "the pod matches" if count == 1 else f"all {count} pods match"
     print_stderr(f"verified against {reference}: {pods} the preview; no kubelets were run")
     return 0
 
 
-def _run_async(work: Coroutine[Any, Any, Any]) -> Any:
-    import asyncio  # takes a while, and a replay needs none
+def _run_async(coroutine: Coroutine[Any, Any, Any]) -> Any:
+    import asyncio  # slow to import, and --operations does not need it
 
-    return asyncio.run(work)
+    return asyncio.run(coroutine)
 
 
-def _progress(total: int, what: str) -> AbstractContextManager[Callable[[int], None]]:
+def _progress(total: int, unit: str) -> AbstractContextManager[Callable[[int], None]]:
     from kube32_sim.cli.progress import progress_bar
 
-    return progress_bar(total, what)
+    return progress_bar(total, unit)
 
 
 def is_analysis(parsed: argparse.Namespace) -> bool:
@@ -210,37 +207,37 @@ def is_analysis(parsed: argparse.Namespace) -> bool:
 
 
 def check_analysis_options(parsed: argparse.Namespace) -> None:
-    """Raises OptionError where options do not go together."""
+    """Raise OptionError for an invalid combination with --explain, --how-many, --count or --survive."""
     given = {
         "--explain": parsed.explain is not None,
         "--how-many": parsed.how_many,
         "--survive": bool(parsed.survive),
         "--count": bool(parsed.count),
     }
-    first = next(option for option, there in given.items() if there)
+    first = next(option for option, is_set in given.items() if is_set)
     if parsed.operations:
-        raise OptionError(f"{first} does not go with --operations: a replay says itself what happens")
+        raise OptionError(f"{first} cannot be used with --operations")
     if parsed.verify:
-        raise OptionError(f"--verify does not go with {first}: it compares where pods go, and none is created here")
+        raise OptionError(f"--verify cannot be used with {first}: there are no placements to verify")
     for option in ("--how-many", "--survive", "--count"):
         if given["--explain"] and given[option]:
-            raise OptionError(f"{option} does not go with --explain: that is about one pod")
+            raise OptionError(f"{option} cannot be used with --explain, which analyzes a single pod")
     if given["--count"] and not given["--how-many"]:
-        raise OptionError("--count goes with --how-many only")
+        raise OptionError("--count requires --how-many")
     names = [name for name, _ in parsed.count]
     for name in dict.fromkeys(names):
         if names.count(name) > 1:
             raise OptionError(f"--count: {name} is given more than once")
     if given["--explain"] and not parsed.explain.strip("/"):
-        raise OptionError("--explain: which pod? NAME or NAMESPACE/NAME")
+        raise OptionError("--explain requires a pod: NAME or NAMESPACE/NAME")
     if not given["--explain"] and not parsed.filename:
-        raise OptionError(f"{first}: of what? -f names manifests")
+        raise OptionError(f"{first} requires -f")
     if parsed.nodes == "-" and "-" in parsed.filename:
-        raise OptionError("-f - and --nodes -: only one of them can be read from standard input")
+        raise OptionError("-f and --nodes cannot both read from standard input")
 
 
 def run_analysis(parsed: argparse.Namespace) -> int:
-    """The exit code: 0 answered, whatever the answer is.  PreviewError where there is none."""
+    """Run --explain, --how-many or --survive. The exit code is 0 even if the pods do not fit."""
     if parsed.explain is not None:
         return _explain(parsed)
     return _analyze_capacity(parsed) if parsed.how_many else _analyze_node_failure(parsed)
@@ -258,9 +255,6 @@ def _profile(parsed: argparse.Namespace) -> str:
     return parsed.profile or "kube32"
 
 
-# --explain
-
-
 def _explain(parsed: argparse.Namespace) -> int:
     from kube32_sim.features.preview.changes_printer import render
     from kube32_sim.features.preview.explain import build_explanation
@@ -271,82 +265,83 @@ def _explain(parsed: argparse.Namespace) -> int:
         state, pod = _find_manifest_pod(parsed, state, namespace)
     else:
         state, pod = _find_pending_pod(parsed.explain, state, namespace)
-    found = build_explanation(state, pod, _profile(parsed))
-    return _print_result(render(found, parsed.output or "table"), (*state.warnings, *found.warnings))
+    explanation = build_explanation(state, pod, _profile(parsed))
+    return _print_result(render(explanation, parsed.output or "table"), (*state.warnings, *explanation.warnings))
 
 
 def _parse_pod_name(text: str, namespace: str) -> tuple[str, str]:
-    """(namespace, name) of `NAME`, `NAMESPACE/NAME` and, as kubectl writes it, `pod/NAME`."""
+    """Parse `NAME`, `NAMESPACE/NAME` or `pod/NAME` into a namespace and a name."""
     words = text.split("/")
     if words[0] in ("pod", "pods", "po") and len(words) > 1:
         words = words[1:]
     if len(words) > 2 or not all(words):
-        raise PreviewError(f"--explain: {text!r} is no pod's name: NAME, or NAMESPACE/NAME")
+        raise PreviewError(f"--explain: {text!r} is not a valid pod name; use NAME or NAMESPACE/NAME")
     return (words[0], words[1]) if len(words) == 2 else (namespace, words[0])
 
 
 def _find_manifest_pod(
     parsed: argparse.Namespace, state: ClusterState, namespace: str
 ) -> tuple[ClusterState, CandidatePod]:
-    """(the state with the pods that are placed before, the pod)."""
+    """Find the manifest pod to explain. Return the state after placing all earlier pods, and the pod."""
     from kube32_sim.client.manifests import read_manifests
     from kube32_sim.features.preview.explain import state_after_placing
     from kube32_sim.features.preview.workloads import expand_manifests
 
     profile = _profile(parsed)
-    wanted, state = expand_manifests(
+    pods, state = expand_manifests(
         read_manifests(parsed.filename, namespace), state, upstream=_uses_upstream_controllers(profile)
     )
-    place = _find_pod_index(parsed.explain, wanted, namespace)
-    return state_after_placing(state, wanted[:place], wanted[place], profile), wanted[place]
+    index = _find_pod_index(parsed.explain, pods, namespace)
+    return state_after_placing(state, pods[:index], pods[index], profile), pods[index]
 
 
-def _find_pod_index(text: str, wanted: Sequence[CandidatePod], namespace: str) -> int:
+def _find_pod_index(text: str, pods: Sequence[CandidatePod], namespace: str) -> int:
     from kube32_sim.features.preview.placements import format_names
 
-    where, name = _parse_pod_name(text, namespace)
-    named = "/" in text.removeprefix("pod/").removeprefix("pods/").removeprefix("po/")
-    found = [place for place, pod in enumerate(wanted) if pod.name == name and (pod.namespace == where or not named)]
-    if len(found) == 1:
-        return found[0]
-    if found:
-        several = [f"{wanted[place].namespace}/{name}" for place in found]
-        raise PreviewError(f"--explain: there are several pods {name}: {', '.join(several)}")
-    names = [f"{pod.namespace}/{pod.name}" for pod in wanted]
-    raise PreviewError(f"--explain: no pod {text} among those of the manifests: {format_names(names)}")
+    pod_namespace, name = _parse_pod_name(text, namespace)
+    has_namespace = "/" in text.removeprefix("pod/").removeprefix("pods/").removeprefix("po/")
+    matches = [
+        index
+        for index, pod in enumerate(pods)
+        if pod.name == name and (pod.namespace == pod_namespace or not has_namespace)
+    ]
+    if len(matches) == 1:
+        return matches[0]
+    if matches:
+        qualified = [f"{pods[index].namespace}/{name}" for index in matches]
+        raise PreviewError(f"--explain: multiple pods are named {name}: {', '.join(qualified)}")
+    names = [f"{pod.namespace}/{pod.name}" for pod in pods]
+    raise PreviewError(f"--explain: no pod {text} in the manifests, which define: {format_names(names)}")
 
 
 def _find_pending_pod(text: str, state: ClusterState, namespace: str) -> tuple[ClusterState, CandidatePod]:
-    """(the state without the pod, the pod as it was created)."""
+    """Find a Pending pod. Return the state without that pod, and the pod without its status."""
     from dataclasses import replace
 
     from kube32_sim.apis.core.pod.state import is_finished
     from kube32_sim.features.preview.placements import format_names
 
-    where, name = _parse_pod_name(text, namespace)
+    pod_namespace, name = _parse_pod_name(text, namespace)
     pods = {(pod["metadata"].get("namespace", "default"), pod["metadata"]["name"]): pod for pod in state.pods}
-    pod = pods.get((where, name))
+    pod = pods.get((pod_namespace, name))
     if pod is None:
-        waiting = [f"{of}/{called}" for (of, called), one in pods.items() if _is_pending(one)]
-        there = f"Pending are {format_names(waiting)}" if waiting else "no pod is Pending"
-        raise PreviewError(f"--explain: no pod {where}/{name} in the cluster; {there}; -f explains one of manifests")
+        pending = [f"{ns}/{pod_name}" for (ns, pod_name), other in pods.items() if _is_pending(other)]
+        hint = f"Pending pods: {format_names(pending)}" if pending else "no pod is Pending"
+        raise PreviewError(f"--explain: no pod {pod_namespace}/{name} in the cluster; {hint}; use -f for manifests")
     if is_finished(pod):
-        raise PreviewError(f"--explain: pod {where}/{name} has finished")
+        raise PreviewError(f"--explain: pod {pod_namespace}/{name} has finished")
     if not _is_pending(pod):
-        raise PreviewError(f"--explain: pod {where}/{name} has a node: {pod['spec']['nodeName']}")
-    alone = {key: value for key, value in pod.items() if key != "status"}
-    alone["metadata"] = {"namespace": where, **pod["metadata"]}
-    left = replace(state, pods=[one for one in state.pods if one is not pod])
-    return left, CandidatePod(alone, source=f"pod {where}/{name}")
+        raise PreviewError(f"--explain: pod {pod_namespace}/{name} is already bound to node {pod['spec']['nodeName']}")
+    manifest = {key: value for key, value in pod.items() if key != "status"}
+    manifest["metadata"] = {"namespace": pod_namespace, **pod["metadata"]}
+    remaining = replace(state, pods=[other for other in state.pods if other is not pod])
+    return remaining, CandidatePod(manifest, source=f"pod {pod_namespace}/{name}")
 
 
 def _is_pending(pod: JsonObject) -> bool:
     from kube32_sim.apis.core.pod.state import is_finished
 
     return not pod["spec"].get("nodeName") and not is_finished(pod)
-
-
-# --how-many, --survive
 
 
 def _analyze_capacity(parsed: argparse.Namespace) -> int:
@@ -362,19 +357,19 @@ def _analyze_capacity(parsed: argparse.Namespace) -> int:
     state, namespace = read_state(parsed)
     profile = _profile(parsed)
     manifests = read_manifests(parsed.filename, parsed.namespace or namespace)
-    # without the pods that are there none is taken for replaced: all of them stay
-    wanted, made = expand_manifests(manifests, replace(state, pods=()), upstream=_uses_upstream_controllers(profile))
-    state = replace(made, pods=state.pods)
-    templates = group_templates(wanted, dict(parsed.count))
+    # Hide the existing pods, so that none is treated as replaced by the manifests.
+    pods, expanded = expand_manifests(manifests, replace(state, pods=()), upstream=_uses_upstream_controllers(profile))
+    state = replace(expanded, pods=state.pods)
+    templates = group_templates(pods, dict(parsed.count))
     with progress_bar(MAX_PODS, "pods") as progress:
-        filling = CapacityPlanner(state, templates, profile, progress)
-        found = filling.result(mix=len(templates) > 1 or bool(parsed.count))
+        planner = CapacityPlanner(state, templates, profile, progress)
+        result = planner.result(mix=len(templates) > 1 or bool(parsed.count))
     survival = None
     if parsed.survive:
-        with progress_bar(len(filling.rounds) + 1, "numbers") as progress:
-            survival = estimate_resilient_capacity(filling, parsed.survive, progress)
-    warnings = (*state.warnings, *found.warnings, *(survival.warnings if survival is not None else ()))
-    return _print_result(render(profile, found, survival, parsed.output or "table"), warnings)
+        with progress_bar(len(planner.rounds) + 1, "candidates") as progress:
+            survival = estimate_resilient_capacity(planner, parsed.survive, progress)
+    warnings = (*state.warnings, *result.warnings, *(survival.warnings if survival is not None else ()))
+    return _print_result(render(profile, result, survival, parsed.output or "table"), warnings)
 
 
 def _analyze_node_failure(parsed: argparse.Namespace) -> int:
@@ -386,6 +381,6 @@ def _analyze_node_failure(parsed: argparse.Namespace) -> int:
     state, namespace = read_state(parsed)
     profile = _profile(parsed)
     manifests = read_manifests(parsed.filename, parsed.namespace or namespace)
-    wanted, state = expand_manifests(manifests, state, upstream=_uses_upstream_controllers(profile))
-    found = analyze_failures(state, wanted, profile, parsed.survive)
-    return _print_result(render(profile, None, found, parsed.output or "table"), (*state.warnings, *found.warnings))
+    pods, state = expand_manifests(manifests, state, upstream=_uses_upstream_controllers(profile))
+    result = analyze_failures(state, pods, profile, parsed.survive)
+    return _print_result(render(profile, None, result, parsed.output or "table"), (*state.warnings, *result.warnings))

@@ -1,4 +1,4 @@
-"""`kube32-sim record`: a file of what happens to a running simulator."""
+"""Implement `kube32-sim record`, which records the writes and placements of a running simulator."""
 
 from __future__ import annotations
 
@@ -21,42 +21,44 @@ from kube32_sim.options import CommandError
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """The exit code; CommandError where nothing can be recorded."""
+    """Record until interrupted or until the `--for` duration has passed, and return the exit code."""
     access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     try:
-        taken = asyncio.run(_record(access, parsed.file, parsed.lasts))
+        stats = asyncio.run(_record(access, parsed.file, parsed.duration))
     except UnreachableError as error:
         raise CommandError(f"cannot reach the server: {error}") from error
     except RevisionExpiredError as error:
-        raise CommandError(f"{access.server} forgets what it was faster than it can be read; try again") from error
+        raise CommandError(
+            f"{access.server} compacted its history while the state was being read; try again"
+        ) from error
     except ApiError as error:
         if error.code == 404:
-            raise CommandError(f"{access.server} cannot be recorded: it is no simulator, or an older one") from error
+            raise CommandError(f"{access.server} cannot be recorded: it is not kube32-sim, or is too old") from error
         raise CommandError(f"{access.server}: {error.message}") from error
-    where = "" if parsed.file == files.STDIO else f" in {parsed.file}"
-    print_stderr(f"{taken.requests} requests and {taken.steps} steps of pods recorded{where}")
-    if taken.lost:
-        raise CommandError(f"{taken.lost} lines were lost: more happened than could be read in time")
+    destination = "" if parsed.file == files.STDIO else f" in {parsed.file}"
+    print_stderr(f"{stats.requests} requests and {stats.steps} placement changes recorded{destination}")
+    if stats.lost:
+        raise CommandError(f"{stats.lost} lines were lost because the recorder could not keep up")
     return 0
 
 
-async def _record(access: Access, file: str, lasts: float | None) -> RecordingStats:
-    loop, real, stopped = asyncio.get_running_loop(), RealClock(), asyncio.Event()
+async def _record(access: Access, file: str, duration: float | None) -> RecordingStats:
+    loop, clock, stopped = asyncio.get_running_loop(), RealClock(), asyncio.Event()
     if sys.platform != "win32":
-        for number in (signal.SIGINT, signal.SIGTERM):
-            loop.add_signal_handler(number, stopped.set)
-    begun = real.monotonic()
+        for signum in (signal.SIGINT, signal.SIGTERM):
+            loop.add_signal_handler(signum, stopped.set)
+    started = clock.monotonic()
 
-    def is_over() -> bool:
-        return stopped.is_set() or (lasts is not None and real.monotonic() - begun >= lasts)
+    def should_stop() -> bool:
+        return stopped.is_set() or (duration is not None and clock.monotonic() - started >= duration)
 
     async with HttpClient(access, timeout=None) as client:
         with files.open_writer(file) as writer:
-            taking = RecordingClient(client, f"record-{IdGenerator().suffix(10)}", writer.write)
-            await taking.start()
-            for warning in taking.stats.warnings:
+            recorder = RecordingClient(client, f"record-{IdGenerator().suffix(10)}", writer.write)
+            await recorder.start()
+            for warning in recorder.stats.warnings:
                 print_stderr(f"kube32-sim: {warning}")
-            print_stderr(f"recording {access.server}, {taking.stats.objects} objects at the start; Ctrl-C ends it")
-            await taking.poll_until(is_over)
-            await taking.finish()
-    return taking.stats
+            print_stderr(f"recording {access.server}, {recorder.stats.objects} initial objects; press Ctrl-C to stop")
+            await recorder.poll_until(should_stop)
+            await recorder.finish()
+    return recorder.stats

@@ -1,4 +1,4 @@
-"""`kube32-sim replay`: a recording once more, and whether its pods go where they went."""
+"""Implement `kube32-sim replay`, which replays a recording and compares the pod placements."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ _OVERRIDE_OPTIONS = (
 
 @dataclass(frozen=True, slots=True)
 class ReplayReport:
-    """compared: whether there was anything to compare with.  duration: seconds of real time."""
+    """The outcome of a replay. `compared` is false if there was no baseline; `duration` is in real seconds."""
 
     recording: Recording
     result: ReplayResult
@@ -44,15 +44,15 @@ class ReplayReport:
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """The exit code: 0 where pods went as they should, 1 where not."""
+    """Replay a recording. Return 1 if the placements differ or a request was rejected, otherwise 0."""
     recording = _load_recording(parsed)
     expected = read_steps(parsed.golden) if parsed.golden else recording.steps
     options = replay_options(recording, **{name: getattr(parsed, name, None) for name in _OVERRIDE_OPTIONS})
-    real = RealClock()
-    begun = real.monotonic()
+    clock = RealClock()
+    started = clock.monotonic()
     with progress_bar(len(recording.entries), "requests") as progress:
         result = asyncio.run(replay_recording(recording, Cluster(options), speed=parsed.speed, progress=progress))
-    took = real.monotonic() - begun
+    duration = clock.monotonic() - started
     for note in result.notes:
         print_stderr(f"kube32-sim: {note}")
     if parsed.write_golden:
@@ -61,64 +61,62 @@ def run(parsed: argparse.Namespace) -> int:
                 writer.write(encode_step(step))
     compared = bool(parsed.golden) or not recording.is_audit_log
     differences = compare(expected, result.steps) if compared else []
-    _print_report(parsed.output, ReplayReport(recording, result, differences, compared, took))
-    return 1 if differences or result.refused else 0
+    _print_report(parsed.output, ReplayReport(recording, result, differences, compared, duration))
+    return 1 if differences or result.rejected else 0
 
 
 def _load_recording(parsed: argparse.Namespace) -> Recording:
     recording = read_recording(parsed.file)
     if parsed.snapshot:
         if recording.state.lines:
-            raise OptionError("--snapshot: the recording has a state of its own")
+            raise OptionError("--snapshot: the recording already has an initial state")
         recording.state = snapshots.read_snapshot([parsed.snapshot])
     if not recording.entries and not recording.state.lines:
-        raise CommandError(f"{parsed.file}: there is nothing to play in it")
+        raise CommandError(f"{parsed.file}: the file contains nothing to replay")
     recording.end += parsed.settle
     return recording
 
 
-def _print_report(output: str, outcome: ReplayReport) -> None:
+def _print_report(output: str, report: ReplayReport) -> None:
     if output:
-        write_stdout(format_document(_report_to_json(outcome), output))
+        write_stdout(format_document(_report_to_json(report), output))
     else:
-        write_stdout("".join(f"{escape_unprintable(line)}\n" for line in _format_report(outcome)))
+        write_stdout("".join(f"{escape_unprintable(line)}\n" for line in _format_report(report)))
 
 
-def _format_report(outcome: ReplayReport) -> Sequence[str]:
-    recording, result, differences = outcome.recording, outcome.result, outcome.differences
-    lasted = format_duration(round(recording.end - recording.start, 3))
-    lines = [
-        f"{pluralize(result.requests, 'request')} in {lasted} of the cluster's time, played in {outcome.duration:.1f}s"
-    ]
+def _format_report(report: ReplayReport) -> Sequence[str]:
+    recording, result, differences = report.recording, report.result, report.differences
+    span = format_duration(round(recording.end - recording.start, 3))
+    lines = [f"{pluralize(result.requests, 'request')} in {span} of cluster time, replayed in {report.duration:.1f}s"]
     if result.skipped:
-        lines.append(f"{pluralize(result.skipped, 'request')} passed over: of boards, refused ones, dry runs")
-    lines += result.refused
+        lines.append(f"{pluralize(result.skipped, 'request')} skipped (kubelet, rejected or dry-run requests)")
+    lines += result.rejected
     if differences:
-        lines.append(f"{pluralize(len(differences), 'pod')} went otherwise:")
-        lines += [f"  {line}" for one in differences for line in one.lines()]
-    elif outcome.compared:
-        lines.append(f"{pluralize(len({step.pod for step in result.steps}), 'pod')} went as before")
+        lines.append(f"{pluralize(len(differences), 'pod')} differed from the baseline:")
+        lines += [f"  {line}" for difference in differences for line in difference.lines()]
+    elif report.compared:
+        lines.append(f"{pluralize(len({step.pod for step in result.steps}), 'pod')} matched the baseline")
     else:
         bound = sum(step.what == BOUND for step in result.steps)
-        lines.append(f"{pluralize(bound, 'time')} a pod got a node; there is nothing to compare with (--golden FILE)")
+        lines.append(f"{pluralize(bound, 'pod binding')}; no baseline to compare with (use --golden FILE)")
     return lines
 
 
-def _report_to_json(outcome: ReplayReport) -> JsonObject:
-    def shown(step: PlacementStep | None) -> JsonObject | None:
+def _report_to_json(report: ReplayReport) -> JsonObject:
+    def step_to_json(step: PlacementStep | None) -> JsonObject | None:
         return step.to_json() if step is not None else None
 
-    result = outcome.result
+    result = report.result
 
-    def told(one: Difference) -> JsonObject:
-        found = {"pod": one.pod, "before": shown(one.before), "now": shown(one.now)}
-        return found | ({"last": shown(one.last)} if one.last is not None else {})
+    def difference_to_json(difference: Difference) -> JsonObject:
+        obj = {"pod": difference.pod, "before": step_to_json(difference.before), "now": step_to_json(difference.now)}
+        return obj | ({"last": step_to_json(difference.last)} if difference.last is not None else {})
 
     status = {
         "requests": result.requests,
         "passedOver": result.skipped,
-        "refused": result.refused,
+        "refused": result.rejected,
         "placements": [step.to_json() for step in result.steps],
-        "differences": [told(one) for one in outcome.differences],
+        "differences": [difference_to_json(difference) for difference in report.differences],
     }
     return {"apiVersion": API_VERSION, "kind": "Replay", "status": status}

@@ -1,4 +1,4 @@
-"""How commands ask a simulator: what keeps an answer away is told in a line."""
+"""Call a simulator from a command, and convert failures to one-line errors."""
 
 from __future__ import annotations
 
@@ -18,29 +18,33 @@ REQUEST_TIMEOUT = 60.0
 
 def call_server(
     access: Access,
-    work: Callable[[Client], Coroutine[Any, Any, T]],
-    in_words: Callable[[ApiError], str] = lambda error: "",
+    call: Callable[[Client], Coroutine[Any, Any, T]],
+    explain_error: Callable[[ApiError], str] = lambda error: "",
     *,
     timeout: float | None = REQUEST_TIMEOUT,
 ) -> T:
-    """The answer of a work with a client.  Raises CommandError where there is none.
+    """Run a coroutine function with an API client and return its result.
 
-    in_words: what a refusal means to this command; "" where the server's own words tell it.  timeout: seconds that each
-    answer may take; None for those that take as long as they like.
+    Args:
+        explain_error: Returns a command-specific message for an API error, or "" to use the server's message.
+        timeout: Seconds to wait for each response, or None for no limit.
+
+    Raises:
+        CommandError: The server is unreachable or returned an error.
     """
-    return asyncio.run(_call_server(access, work, in_words, timeout))
+    return asyncio.run(_call_server(access, call, explain_error, timeout))
 
 
 async def _call_server(
     access: Access,
-    work: Callable[[Client], Coroutine[Any, Any, T]],
-    in_words: Callable[[ApiError], str],
+    call: Callable[[Client], Coroutine[Any, Any, T]],
+    explain_error: Callable[[ApiError], str],
     timeout: float | None,
 ) -> T:
     async with HttpClient(access, timeout=timeout) as client:
         try:
-            return await work(client)
+            return await call(client)
         except UnreachableError as error:
             raise CommandError(f"cannot reach the simulator: {error}") from error
         except ApiError as error:
-            raise CommandError(in_words(error) or f"{access.server}: {error.message}") from error
+            raise CommandError(explain_error(error) or f"{access.server}: {error.message}") from error

@@ -1,4 +1,4 @@
-"""`kube32-sim scenario`: files of scenarios in, a report out."""
+"""Implement `kube32-sim scenario`, which runs scenario files and reports the results."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from kube32_sim.testing.scenarios.steps import Scenario
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """The exit code: 0 where all scenarios went as expected, 1 where one did not; CommandError for wrong files."""
+    """Run the scenarios. Return 0 if all pass or 1 if any fails, and raise CommandError for invalid files."""
     require_stdout()
     scenarios = _load_scenarios(parsed.files)
     if parsed.check:
@@ -49,16 +49,16 @@ def run(parsed: argparse.Namespace) -> int:
 
 
 def _load_scenarios(paths: Sequence[str]) -> list[Scenario]:
-    """Everything that is wrong with any of the files is told at once."""
-    found, problems = list[Scenario](), []
+    """Load all scenario files, reporting their errors together."""
+    scenarios, problems = list[Scenario](), []
     for path in find_scenario_files(paths):
         try:
-            found += read_scenarios(path)
+            scenarios += read_scenarios(path)
         except CommandError as error:
             problems.append(str(error))
     if problems:
         raise CommandError("\n".join(problems))
-    return found
+    return scenarios
 
 
 def _print_line(line: str) -> None:
@@ -77,11 +77,11 @@ def _format_elapsed(outcome: StepResult) -> str:
 
 
 def _format_summary(reports: Sequence[ScenarioReport], failed: Sequence[ScenarioReport]) -> str:
-    took = sum(report.duration for report in reports)
+    duration = sum(report.duration for report in reports)
     if failed:
         names = ", ".join(report.scenario.name for report in failed)
-        return f"{len(failed)} of {pluralize(len(reports), 'scenario')} failed in {took:.1f}s: {names}"
-    return f"{pluralize(len(reports), 'scenario')} passed in {took:.1f}s"
+        return f"{len(failed)} of {pluralize(len(reports), 'scenario')} failed in {duration:.1f}s: {names}"
+    return f"{pluralize(len(reports), 'scenario')} passed in {duration:.1f}s"
 
 
 def _print_reports(output: str, reports: Sequence[ScenarioReport]) -> None:
@@ -95,9 +95,9 @@ def _print_reports(output: str, reports: Sequence[ScenarioReport]) -> None:
 
 def _report_to_json(report: ScenarioReport) -> JsonObject:
     steps = [
-        {"step": one.step.text, "where": one.step.location, "after": one.elapsed, "passed": not one.problem}
-        | ({"problem": one.problem} if one.problem else {})
-        for one in report.outcomes
+        {"step": result.step.text, "where": result.step.location, "after": result.elapsed, "passed": not result.problem}
+        | ({"problem": result.problem} if result.problem else {})
+        for result in report.outcomes
     ]
     return {
         "name": report.scenario.name,
@@ -109,15 +109,15 @@ def _report_to_json(report: ScenarioReport) -> JsonObject:
 
 
 def format_junit(reports: Sequence[ScenarioReport]) -> str:
-    """The report as CI systems read it: a case a scenario."""
+    """Format the reports as JUnit XML, with one test case per scenario."""
     failures = sum(bool(report.failed) for report in reports)
-    took = sum(report.duration for report in reports)
-    counts = {"tests": str(len(reports)), "failures": str(failures), "errors": "0", "time": f"{took:.3f}"}
+    duration = sum(report.duration for report in reports)
+    counts = {"tests": str(len(reports)), "failures": str(failures), "errors": "0", "time": f"{duration:.3f}"}
     suite = ElementTree.Element("testsuite", {"name": "kube32-sim scenario", **counts})
     for report in reports:
         scenario = report.scenario
-        named = {"classname": str(scenario.path), "name": scenario.name, "time": f"{report.duration:.3f}"}
-        case = ElementTree.SubElement(suite, "testcase", named)
+        attributes = {"classname": str(scenario.path), "name": scenario.name, "time": f"{report.duration:.3f}"}
+        case = ElementTree.SubElement(suite, "testcase", attributes)
         for line in _failure_lines(report):
             ElementTree.SubElement(case, "failure", {"message": line[0]}).text = line[1]
     ElementTree.indent(suite)
@@ -125,6 +125,6 @@ def format_junit(reports: Sequence[ScenarioReport]) -> str:
 
 
 def _failure_lines(report: ScenarioReport) -> Iterator[tuple[str, str]]:
-    for one in report.failed:
-        shown = "\n".join(map(escape_unprintable, one.problem.splitlines()))
-        yield escape_unprintable(f"{one.step.location} {one.step.text}, {_format_elapsed(one)}"), shown
+    for result in report.failed:
+        details = "\n".join(map(escape_unprintable, result.problem.splitlines()))
+        yield escape_unprintable(f"{result.step.location} {result.step.text}, {_format_elapsed(result)}"), details

@@ -1,4 +1,4 @@
-"""`kube32-sim serve`: a cluster that runs until it is stopped."""
+"""Implement `kube32-sim serve`, which runs a cluster until the process is stopped."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from kube32_sim.options import (
 )
 
 BIND_ERRNOS = (errno.EADDRINUSE, errno.EADDRNOTAVAIL, errno.EACCES, errno.EPERM)
-PORT_HINT = "; name another with --port N, or take a free one with --port 0"
+PORT_HINT = "; choose another port with --port N, or a free one with --port 0"
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """The exit code, when it has been stopped; CommandError, OSError where it cannot run."""
+    """Serve until stopped and return the exit code. Raises CommandError or OSError if startup fails."""
     work = _prepare(parsed)
     from kube32_sim.cli.process import run_until_stopped
 
@@ -56,16 +56,16 @@ def _prepare(parsed: argparse.Namespace) -> Work:
             if error.errno not in BIND_ERRNOS and not isinstance(error, socket.gaierror):
                 raise
             reason = error.strerror if isinstance(error, socket.gaierror) else os.strerror(error.errno or 0)
-            instead = PORT_HINT if error.errno == errno.EADDRINUSE else ""
-            raise OSError(f"cannot listen on {options.host}:{options.port}: {reason}{instead}") from error
+            hint = PORT_HINT if error.errno == errno.EADDRINUSE else ""
+            raise OSError(f"cannot listen on {options.host}:{options.port}: {reason}{hint}") from error
 
     return work
 
 
 def _check_host_resolves(host: str) -> None:
-    """A name that means nothing here is told as that, before anything else is said of the address."""
+    """Reject an unresolvable --host early, before other checks produce a less helpful error."""
     try:
         socket.getaddrinfo(host, None)
     except (OSError, UnicodeError) as error:
-        reason = error.strerror if isinstance(error, OSError) else "it is no name of a machine"
-        raise OptionError(f"--host: the name {host!r} is not known: {reason}") from None
+        reason = error.strerror if isinstance(error, OSError) else "not a valid hostname"
+        raise OptionError(f"--host: cannot resolve {host!r}: {reason}") from None

@@ -1,7 +1,4 @@
-"""`kube32-sim snapshot save|load`: arguments in, an exit code out.
-
-Exit codes: 0 done, also where something was left out, which is told on stderr; 1 not done.
-"""
+"""Implement `kube32-sim snapshot`, which saves and loads cluster state."""
 
 from __future__ import annotations
 
@@ -31,12 +28,12 @@ from kube32_sim.options import CommandError
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """The exit code; CommandError where it cannot be done."""
+    """Save or load a snapshot and return the exit code. Skipped objects only produce warnings."""
     access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     try:
         if parsed.action == "save":
-            without = frozenset((SECRETS,)) if parsed.without_secrets else frozenset()
-            _report_saved(asyncio.run(_save(access, parsed.file, SnapshotSaver, without)), parsed.file)
+            excluded = frozenset((SECRETS,)) if parsed.without_secrets else frozenset()
+            _report_saved(asyncio.run(_save(access, parsed.file, SnapshotSaver, excluded)), parsed.file)
         else:
             objects = read_snapshot(parsed.files)
             options = LoadOptions(parsed.on_conflict.capitalize(), parsed.strict, parsed.leave_nodes, parsed.dry_run)
@@ -52,34 +49,34 @@ def run(parsed: argparse.Namespace) -> int:
 
 def _explain_error(server: str, action: str, error: ApiError) -> str:
     if error.code == 404 and action == "load":
-        return f"{server} takes no snapshots: it is no simulator, or one of an older version"
+        return f"{server} cannot load snapshots: it is not kube32-sim, or its version is too old"
     if error.code == 413:
         return f"{server}: an object is too large to be sent: {error.message}"
     return f"{server}: {error.message}"
 
 
-async def _save(access: Access, file: str, reading: type[SnapshotSaver], without: frozenset) -> SaveResult:  # type: ignore[type-arg]
+async def _save(access: Access, file: str, saver_class: type[SnapshotSaver], excluded: frozenset) -> SaveResult:  # type: ignore[type-arg]
     async with HttpClient(access, timeout=None) as client:
         for _ in range(MAX_ATTEMPTS):
             try:
-                return await _save_once(reading(client, without), file)
+                return await _save_once(saver_class(client, excluded), file)
             except RevisionExpiredError:
                 if files.is_stream(file):
                     break
-        raise CommandError(f"{access.server} forgets what it was faster than it can be read; try again when it is calm")
+        raise CommandError(f"{access.server} compacted its history during the save; try again when it is less busy")
 
 
 async def _save_once(saver: SnapshotSaver, file: str) -> SaveResult:
     with files.open_writer(file) as writer, progress_bar(100, "percent of all types") as progress:
-        shown = 0
+        reported = 0
 
-        def show(types: int, done: int) -> None:
-            nonlocal shown
+        def report_progress(types: int, done: int) -> None:
+            nonlocal reported
             percent = 100 * done // max(1, types)
-            progress(percent - shown)
-            shown = percent
+            progress(percent - reported)
+            reported = percent
 
-        return await save(saver, writer.write, show)
+        return await save(saver, writer.write, report_progress)
 
 
 async def _load(access: Access, objects: SnapshotContents, options: LoadOptions) -> LoadResult:
@@ -94,20 +91,20 @@ async def _load(access: Access, objects: SnapshotContents, options: LoadOptions)
 def _report_saved(saved: SaveResult, file: str) -> None:
     for warning in saved.warnings:
         print_stderr(f"kube32-sim: {warning}")
-    where = "" if file == files.STDIO else f" in {file}"
-    print_stderr(f"{saved.objects} objects as of {saved.header['spec']['time']} saved{where}")
+    destination = "" if file == files.STDIO else f" in {file}"
+    print_stderr(f"{saved.objects} objects as of {saved.header['spec']['time']} saved{destination}")
 
 
 def _report_loaded(loaded: LoadResult, options: LoadOptions) -> None:
     for note in loaded.notes:
         print_stderr(f"kube32-sim: {note}")
-    done = "would be loaded" if options.dry_run else "loaded"
-    instead = f", {loaded.replaced} of them in the place of others" if loaded.replaced else ""
+    verb = "would be loaded" if options.dry_run else "loaded"
+    replaced = f", {loaded.replaced} of them replacing existing objects" if loaded.replaced else ""
     if sys.stdout is not None:
-        print(escape_unprintable(f"{loaded.loaded} objects {done}{instead}"))
+        print(escape_unprintable(f"{loaded.loaded} objects {verb}{replaced}"))
 
 
 def _require_loaded_objects(loaded: LoadResult, objects: SnapshotContents, options: LoadOptions) -> None:
-    """A load of which nothing is left is none; but where what is there is to be kept, all may be there."""
+    """Fail if no object was loaded, unless existing objects were meant to be skipped."""
     if objects.lines and not loaded.loaded and options.on_conflict != "Skip":
-        raise CommandError(f"none of the {len(objects.lines)} objects can be loaded: nothing was loaded")
+        raise CommandError(f"none of the {len(objects.lines)} objects can be loaded")

@@ -1,4 +1,4 @@
-"""`kube32-sim top`: what boards have left and what runs on them, once or live."""
+"""Implement `kube32-sim top`, which shows each node's free resources and pods."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """The exit code; CommandError where there is no answer."""
+    """Print the table once or show the live view, and return the exit code."""
     require_stdout()
     access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     asyncio.run(_run_top(access, parsed))
@@ -48,7 +48,7 @@ async def _run_top(access: Access, parsed: argparse.Namespace) -> None:
 
 
 def _interactive_console() -> Console | None:
-    """Where something can be drawn again and again; None where it cannot."""
+    """Return a console if standard output is a terminal that supports redrawing, otherwise None."""
     if not sys.stdout.isatty():
         return None
     from rich.console import Console
@@ -66,18 +66,18 @@ def _render(cache: ClusterCache, watcher: ClusterWatcher, sort: str, output: str
 
 
 def _to_json(cache: ClusterCache, watcher: ClusterWatcher, sort: str) -> dict[str, Any]:
-    """Amounts are bytes, or pieces of what is counted."""
-    boards = [
+    """Build the JSON output. Memory is in bytes, and pins are a count."""
+    nodes = [
         {
-            "name": board.name,
-            "kind": board.kind,
-            "status": board.status,
-            "free": board.free,
-            "capacity": board.capacity,
-            "pods": board.pods,
-            "running": board.running,
+            "name": node.name,
+            "kind": node.kind,
+            "status": node.status,
+            "free": node.free,
+            "capacity": node.capacity,
+            "pods": node.pods,
+            "running": node.running,
         }
-        for board in cache.node_rows(sort)
+        for node in cache.node_rows(sort)
     ]
-    pending = [{"pod": one.pod, "message": one.message} for one in cache.pending()]
-    return {"now": watcher.now(), "boards": boards, "pending": pending}
+    pending = [{"pod": entry.pod, "message": entry.message} for entry in cache.pending()]
+    return {"now": watcher.now(), "boards": nodes, "pending": pending}

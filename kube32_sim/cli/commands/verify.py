@@ -1,6 +1,6 @@
-"""Does a cluster do what the preview says?  A private simulator gets the same state, and the pods are created in it.
+"""Implement `preview --verify` by creating the previewed pods in a private simulator with the same state.
 
-Nothing is written anywhere else.  Each pod takes the whole way of a create request, with admission and the scheduler.
+Each pod goes through a full create request, including admission and scheduling. No other cluster is modified.
 
 Kestrel unbinds preemption victims immediately and reschedules them in order, whereas a cluster deletes them. To make
 the results comparable, victims are unbound when their deletion starts and are then released one at a time.
@@ -35,49 +35,48 @@ GROUP_RESOURCES = {
 }
 
 POD_RESOURCE = ("", "pods")
-EVICTED_GATES = [{"name": "sim.kube32.io/evicted"}]
-"""The scheduling gates of an evicted pod whose turn has not come."""
-SCHEDULING_INTERVAL = "1s"
-"""After so much time the scheduler has looked at everything again."""
+EVICTED_GATES = [{"name": "sim.kube32.io/evicted"}]  # holds a victim back until it should be rescheduled
+SCHEDULING_INTERVAL = "1s"  # long enough for one full scheduling pass
 
 
 async def find_mismatches(
     placements: Sequence[Placement], state: ClusterState, profile: str = DEFAULT_PROFILE
 ) -> list[str]:
-    """One line for each pod that goes elsewhere than the preview says, or is refused in other words."""
+    """Return a message for each pod whose node or scheduling error differs from the preview."""
     from kube32_sim.cluster.cluster import Cluster
     from kube32_sim.options import ServeOptions
 
-    # On a clock that stands still nothing moves but what is created.
+    # With a virtual clock, only our own requests change the cluster.
     options = ServeOptions(port=0, nodes=0, controllers="scheduler", clock="virtual", scheduler_profile=profile)
-    state = release_pods(state, state.replaced)  # what runs is in the nodes' reports still, by either profile
+    state = release_pods(state, state.replaced)  # the node statuses still include the replaced pods
     async with Cluster(options) as cluster:
         await _load(cluster, _order_by_revision(state) if PROFILES[profile].models_boards else _order_by_age(state))
-        wanted = {placement.pod.namespace for placement in placements}
-        await _create_namespaces(cluster, wanted if state.namespaces is None else wanted & {*state.namespaces})
+        namespaces = {placement.pod.namespace for placement in placements}
+        await _create_namespaces(cluster, namespaces if state.namespaces is None else namespaces & {*state.namespaces})
         if PROFILES[profile].models_boards:
-            found = [await _verify_placement(cluster, placement) for placement in placements]
+            messages = [await _verify_placement(cluster, placement) for placement in placements]
         else:
-            found = await KestrelVerifier(cluster, state).differences(placements)
-    return [line for line in found if line]
+            messages = await KestrelVerifier(cluster, state).compare(placements)
+    return [line for line in messages if line]
 
 
 StoreItem = tuple[tuple[str, str], JsonObject]
 
 
 def _order_by_revision(state: ClusterState) -> list[StoreItem]:
-    """In the order in which everything was written, as the scheduler compares revisions.
+    """Return the objects in their original write order, because the scheduler compares revisions.
 
-    A pod that is not newer than its node is in the node's report, also where the two are of the same time.
+    A node's status includes every pod that is not newer than the node, so nodes come last among equal revisions.
     """
-    there = [(group_resource, obj) for name, group_resource in GROUP_RESOURCES.items() for obj in getattr(state, name)]
-    return sorted(there, key=lambda one: (revision_of(one[1]), one[0] == GROUP_RESOURCES["nodes"]))
+    items = [(group_resource, obj) for name, group_resource in GROUP_RESOURCES.items() for obj in getattr(state, name)]
+    return sorted(items, key=lambda item: (revision_of(item[1]), item[0] == GROUP_RESOURCES["nodes"]))
 
 
 def _order_by_age(state: ClusterState) -> list[StoreItem]:
-    """Pods as they came to their nodes, without those that wait for one; reports include all that run.
+    """Return the scheduled pods in binding order, followed by the other objects.
 
-    To Kestrel a pod that is being deleted counts as any other, until it has gone.
+    Nodes come last, so that their statuses count as including all pods. Kestrel treats terminating pods like any
+    others.
     """
     from kube32_sim.scheduler.cache import needs_scheduling
     from kube32_sim.scheduler.kestrel import binding_order
@@ -95,9 +94,9 @@ def _clear_deletion(pod: JsonObject) -> JsonObject:
     return {**pod, "metadata": {key: value for key, value in pod["metadata"].items() if not key.startswith("deletion")}}
 
 
-async def _load(cluster: Cluster, there: Iterable[StoreItem]) -> None:
-    """Store everything as it is, in this order."""
-    for group_resource, obj in there:
+async def _load(cluster: Cluster, items: Iterable[StoreItem]) -> None:
+    """Write objects directly to the store, in order."""
+    for group_resource, obj in items:
         metadata = {key: value for key, value in obj["metadata"].items() if key != "resourceVersion"}
         key = "/".join(filter(None, (metadata.get("namespace"), metadata["name"])))
         plain = {name: value for name, value in obj.items() if name not in ("apiVersion", "kind")}
@@ -106,8 +105,8 @@ async def _load(cluster: Cluster, there: Iterable[StoreItem]) -> None:
 
 
 async def _create_namespaces(cluster: Cluster, names: Iterable[str]) -> None:
-    there = {obj["metadata"]["name"] for obj in (await cluster.client.list(NAMESPACES)).items}
-    for name in sorted(set(names) - there):
+    existing = {obj["metadata"]["name"] for obj in (await cluster.client.list(NAMESPACES)).items}
+    for name in sorted(set(names) - existing):
         await cluster.client.create(NAMESPACES, "", {"metadata": {"name": name}})
 
 
@@ -118,49 +117,52 @@ async def _verify_placement(cluster: Cluster, placement: Placement) -> str:
     try:
         created = await create_pod(cluster, pod)
     except ApiError as error:
-        return f"{pod.namespace}/{pod.name}: refused: {error.message}"
-    went = created["spec"].get("nodeName", "")
-    return node_mismatch(placement, went) or ("" if went else message_mismatch(placement, created))
+        return f"{pod.namespace}/{pod.name}: rejected: {error.message}"
+    actual_node = created["spec"].get("nodeName", "")
+    return node_mismatch(placement, actual_node) or ("" if actual_node else message_mismatch(placement, created))
 
 
 async def create_pod(cluster: Cluster, pod: CandidatePod) -> JsonObject:
-    """As a client would send it; under a name that is surely free."""
+    """Create a previewed pod through the API under a generated name."""
     metadata = {key: value for key, value in pod.obj["metadata"].items() if key != "name"}
     obj = {"metadata": {**metadata, "generateName": "preview-"}, "spec": deepcopy(pod.obj["spec"])}
     unmerge_label_keys(obj)
     return await cluster.client.create(PODS, pod.namespace, obj)
 
 
-def node_mismatch(placement: Placement, went: str) -> str:
-    """The line about a pod that went to another node than previewed, or ""."""
-    if went == placement.node:
+def node_mismatch(placement: Placement, actual_node: str) -> str:
+    """Return a message if the pod's actual node differs from the preview, otherwise ""."""
+    if actual_node == placement.node:
         return ""
     pod = placement.pod
-    return f"{pod.namespace}/{pod.name}: previewed on {placement.node or '<none>'}, went to {went or '<none>'}"
+    return (
+        f"{pod.namespace}/{pod.name}: previewed on {placement.node or '<none>'}, scheduled on {actual_node or '<none>'}"
+    )
 
 
-def message_mismatch(placement: Placement, waiting: JsonObject) -> str:
-    """The line about a pod that fits nowhere, as previewed, and is told so in other words, or ""."""
-    conditions = waiting.get("status", {}).get("conditions", ())
-    message = next((one.get("message", "") for one in conditions if one["type"] == "PodScheduled"), "")
+def message_mismatch(placement: Placement, pending_pod: JsonObject) -> str:
+    """Return a message if an unschedulable pod's reason differs from the preview, otherwise ""."""
+    conditions = pending_pod.get("status", {}).get("conditions", ())
+    message = next(
+        (condition.get("message", "") for condition in conditions if condition["type"] == "PodScheduled"), ""
+    )
     if not message or message == placement.message:
         return ""
     pod = placement.pod
-    return f"{pod.namespace}/{pod.name}: previewed with {placement.message!r}, refused with {message!r}"
+    return f"{pod.namespace}/{pod.name}: previewed with {placement.message!r}, rejected with {message!r}"
 
 
 class KestrelVerifier:
-    """cluster: of that state, on a virtual clock, with nothing but the scheduler."""
+    """Verifier for the kestrel profile. The cluster must use a virtual clock and run only the scheduler."""
 
     def __init__(self, cluster: Cluster, state: ClusterState) -> None:
         self._cluster = cluster
         bound = (pod for pod in state.pods if pod["spec"].get("nodeName") and not is_finished(pod))
         self._bind_order = {namespaced_name(pod): number for number, pod in enumerate(sorted(bound, key=binding_order))}
-        self._previewed = {name: name for name in self._bind_order}
-        """By the name in the cluster the name in the preview."""
+        self._previewed = {name: name for name in self._bind_order}  # maps names in the cluster to names in the preview
 
-    async def differences(self, placements: Sequence[Placement]) -> list[str]:
-        """A line for each pod that fares otherwise, looked at when all have been created, as the preview has it."""
+    async def compare(self, placements: Sequence[Placement]) -> list[str]:
+        """Create all pods, then return a mismatch message for each one, or "" if it matches the preview."""
         names: list[str] = []
         lines: list[str] = []
         for placement in placements:
@@ -169,33 +171,33 @@ class KestrelVerifier:
             lines.append(line)
         for index, (name, placement) in enumerate(zip(names, placements, strict=True)):
             if not lines[index]:
-                pod = self._pod(name) if name else None
+                pod = self._get_pod(name) if name else None
                 lines[index] = node_mismatch(placement, pod["spec"].get("nodeName", "") if pod is not None else "")
         return lines
 
     async def _create(self, placement: Placement) -> tuple[str, str]:
-        """(name in the cluster, "" where it is not there any more; a line about what was otherwise)."""
-        wanted = placement.pod
+        """Create a pod. Return its name in the cluster ("" if rejected or deleted) and any mismatch message."""
+        pod = placement.pod
         try:
-            created = await create_pod(self._cluster, wanted)
+            created = await create_pod(self._cluster, pod)
         except ApiError as error:
-            return "", f"{wanted.namespace}/{wanted.name}: refused: {error.message}"
+            return "", f"{pod.namespace}/{pod.name}: rejected: {error.message}"
         name = namespaced_name(created)
         if not created["spec"].get("nodeName") and not created["status"].get("nominatedNodeName"):
             line = message_mismatch(placement, created) if not placement.node and not placement.note else ""
-            await self._cluster.client.delete(PODS, wanted.namespace, created["metadata"]["name"])
+            await self._cluster.client.delete(PODS, pod.namespace, created["metadata"]["name"])
             return "", line
         self._bind_order[name] = len(self._bind_order)
-        self._previewed[name] = f"{wanted.namespace}/{wanted.name}"
+        self._previewed[name] = f"{pod.namespace}/{pod.name}"
         victims = await self._complete_preemption() if not created["spec"].get("nodeName") else {}
         previewed = {victim.pod: victim.node for victim in placement.victims}
         if victims == previewed:
             return name, ""
-        says, does = _format_victims(previewed), _format_victims(victims)
-        return name, f"{wanted.namespace}/{wanted.name}: previewed evicting {says}, evicted {does}"
+        expected, actual = _format_victims(previewed), _format_victims(victims)
+        return name, f"{pod.namespace}/{pod.name}: previewed evicting {expected}, evicted {actual}"
 
     async def _complete_preemption(self) -> dict[str, str]:
-        """Have the victims go, the pod come, and the victims look for a place; answers where each is now."""
+        """Unbind the victims, let the preemptor bind, reschedule the victims and return their new nodes."""
         await self._cluster.advance(SCHEDULING_INTERVAL)
         victims = [
             stored.object() for stored in self._cluster.store.list(POD_RESOURCE) if is_terminating(stored.object())
@@ -204,22 +206,24 @@ class KestrelVerifier:
             victims, key=lambda pod: (-(pod["spec"].get("priority") or 0), self._bind_order[namespaced_name(pod)])
         )
         for victim in order:
-            await self._change(victim, _gate_victim)
+            await self._update_pod(victim, _gate_victim)
         await self._cluster.advance(SCHEDULING_INTERVAL)
-        places = {}
+        nodes = {}
         for victim in order:
-            await self._change(victim, _ungate_victim)
+            await self._update_pod(victim, _ungate_victim)
             await self._cluster.advance(SCHEDULING_INTERVAL)
-            now = self._pod(namespaced_name(victim))
-            places[self._previewed[namespaced_name(victim)]] = node = now["spec"].get("nodeName", "") if now else ""
+            current = self._get_pod(namespaced_name(victim))
+            nodes[self._previewed[namespaced_name(victim)]] = node = (
+                current["spec"].get("nodeName", "") if current else ""
+            )
             if not node:
-                await self._change(victim, _gate_victim)
-        return places
+                await self._update_pod(victim, _gate_victim)
+        return nodes
 
-    async def _change(self, pod: JsonObject, change: Any) -> None:
-        await self._cluster.store.update(POD_RESOURCE, namespaced_name(pod), lambda stored: change(stored.copy()))
+    async def _update_pod(self, pod: JsonObject, transform: Any) -> None:
+        await self._cluster.store.update(POD_RESOURCE, namespaced_name(pod), lambda stored: transform(stored.copy()))
 
-    def _pod(self, name: str) -> JsonObject | None:
+    def _get_pod(self, name: str) -> JsonObject | None:
         stored = self._cluster.store.get(POD_RESOURCE, name)
         return None if stored is None else stored.object()
 
@@ -237,14 +241,14 @@ def _gate_victim(pod: JsonObject) -> JsonObject:
 
 
 def _ungate_victim(pod: JsonObject) -> JsonObject:
-    """A victim never preempts, whatever its spec says."""
+    """Release a victim for scheduling. In Kestrel, a victim never preempts other pods."""
     spec = {key: value for key, value in pod["spec"].items() if key != "schedulingGates"}
     metadata = {**pod["metadata"], "generation": pod["metadata"].get("generation", 0) + 1}
     return {**pod, "metadata": metadata, "spec": {**spec, "preemptionPolicy": "Never"}}
 
 
-def _format_victims(places: dict[str, str]) -> str:
-    def one(item: tuple[str, str]) -> str:
+def _format_victims(nodes: dict[str, str]) -> str:
+    def format_victim(item: tuple[str, str]) -> str:
         return f"{item[0]} (then on {item[1] or '<none>'})"
 
-    return ", ".join(map(one, sorted(places.items()))) or "nobody"
+    return ", ".join(map(format_victim, sorted(nodes.items()))) or "no pods"

@@ -1,4 +1,4 @@
-"""`kube32-sim why`: a pod's chain of causes, the oldest first."""
+"""Implement `kube32-sim why`, which prints the causes of a pod's state, oldest first."""
 
 from __future__ import annotations
 
@@ -18,46 +18,42 @@ from kube32_sim.client.kubeconfig import find_access
 from kube32_sim.options import OptionError
 
 POD_ALIASES = ("pod", "pods", "po")
-MAX_NODES = 10
-"""Nodes that are told of one by one; of more, how many have which reason."""
+MAX_NODES = 10  # above this, nodes are counted by reason instead of listed
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """The exit code; OptionError for what is no pod, CommandError where there is no answer."""
+    """Print the explanation for a pod and return the exit code."""
     name = _parse_pod_name(parsed.pod)
     access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     namespace = parsed.namespace or access.namespace or "default"
     pod = {"namespace": namespace, "name": name} | ({"uid": parsed.uid} if parsed.uid else {})
     body = {"apiVersion": API_VERSION, "kind": "Explanation", "spec": {"pod": pod}}
-    answer = call_server(
+    explanation = call_server(
         access, lambda client: client.create(EXPLANATIONS, "", body), lambda error: _explain_error(access.server, error)
     )
-    write_stdout(_render(answer, parsed.output))
+    write_stdout(_render(explanation, parsed.output))
     return 0
 
 
-def _parse_pod_name(given: str) -> str:
-    kind, slash, name = given.rpartition("/")
+def _parse_pod_name(argument: str) -> str:
+    kind, slash, name = argument.rpartition("/")
     if slash and kind.lower() not in POD_ALIASES:
-        raise OptionError(f"{given}: only pods are explained: pod/NAME")
+        raise OptionError(f"{argument}: only pods are supported; use pod/NAME")
     if not name:
-        raise OptionError(f"{given!r} names no pod: pod/NAME")
+        raise OptionError(f"{argument!r} is missing a pod name; use pod/NAME")
     return name
 
 
 def _explain_error(server: str, error: ApiError) -> str:
     if error.code == 404 and not error.message.startswith("pods "):
-        return f"{server} explains nothing: it is no simulator, or one of an older version"
+        return f"{server} cannot explain pods: it is not kube32-sim, or its version is too old"
     return error.message if error.code == 404 else ""
 
 
-# printing
-
-
-def _render(answer: JsonObject, output: str) -> str:
+def _render(explanation: JsonObject, output: str) -> str:
     if output:
-        return format_document(answer, output)
-    status = answer["status"]
+        return format_document(explanation, output)
+    status = explanation["status"]
     pod, causes = status["pod"], status.get("causes", [])
     lines = [f"pod/{pod['name']} in {pod['namespace']}: {status.get('summary', '')}", ""]
     now = parse_time(status["now"])
@@ -68,29 +64,29 @@ def _render(answer: JsonObject, output: str) -> str:
 
 
 def _format_cause(number: int, cause: JsonObject, uid: str, now: float) -> list[str]:
-    """A cause in two lines: when, what it is called, of what; then the sentence."""
-    at, about = parse_time(cause["time"]), cause.get("about", {})
-    age = format_duration(max(0.0, round(now - at, 1)))
-    what = f"{about.get('kind', '').lower()}/{about.get('name', '')}"
-    facts = [what if about.get("uid") != uid else "this pod", f"by {cause['actor']}"]
+    """Format a cause as two lines: its time, reason and subject, followed by its message."""
+    timestamp, subject = parse_time(cause["time"]), cause.get("about", {})
+    age = format_duration(max(0.0, round(now - timestamp, 1)))
+    reference = f"{subject.get('kind', '').lower()}/{subject.get('name', '')}"
+    facts = [reference if subject.get("uid") != uid else "this pod", f"by {cause['actor']}"]
     if cause.get("revision"):
         facts.append(f"revision {cause['revision']}")
-    because = [str(place + 1) for place in cause.get("because", [])]
+    because = [str(index + 1) for index in cause.get("because", [])]
     if because:
         facts.append(f"because of {' and '.join(because)}")
     if cause.get("source", "Recorded") != "Recorded":
-        facts.append(f"told by {'an event' if cause['source'] == 'Event' else 'the pod itself'}")
-    head = f"{number + 1:>3}  {rfc3339(at)} ({age} ago)  {cause['reason']}: {', '.join(facts)}"
-    return [head, f"     {cause.get('message', '')}"]
+        facts.append(f"inferred from {'an event' if cause['source'] == 'Event' else 'the pod itself'}")
+    heading = f"{number + 1:>3}  {rfc3339(timestamp)} ({age} ago)  {cause['reason']}: {', '.join(facts)}"
+    return [heading, f"     {cause.get('message', '')}"]
 
 
 def _format_node_reasons(status: JsonObject) -> list[str]:
     nodes = status.get("nodes", [])
     if not nodes:
         return []
-    lines = ["", "What the nodes say now (`kube32-sim preview -o wide` tells amounts):"]
+    lines = ["", "Current result per node (`kube32-sim preview -o wide` shows resource amounts):"]
     if len(nodes) <= MAX_NODES and not status.get("nodesLeftOut"):
         return lines + [f"     {line}" for line in format_table([(node["name"], node["reason"]) for node in nodes])]
-    counted = Counter(node["reason"] for node in nodes).most_common()
-    lines += [f"     {count} nodes: {reason}" for reason, count in counted]
+    counts = Counter(node["reason"] for node in nodes).most_common()
+    lines += [f"     {count} nodes: {reason}" for reason, count in counts]
     return lines + ([f"     and {status['nodesLeftOut']} more"] if status.get("nodesLeftOut") else [])

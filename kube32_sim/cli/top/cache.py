@@ -1,7 +1,4 @@
-"""What is known of the boards and pods of a cluster, with what is free as the scheduler counts it.
-
-Pure: objects and events in, rows out.
-"""
+"""Cache nodes and pods for `top`, and compute free resources the same way as the scheduler."""
 
 from __future__ import annotations
 
@@ -25,8 +22,10 @@ _RESOURCE_BY_SORT_KEY = {"heap": MEMORY, "psram": PSRAM, "pins": PINS}
 
 @dataclass(frozen=True, slots=True)
 class NodeRow:
-    """One row.  free, capacity: of each resource of DISPLAYED_RESOURCES that it has, in bytes or pieces.  pods,
-    running: how many."""
+    """A row of the node table.
+
+    `free` and `capacity` hold bytes or pin counts for the displayed resources that the node has.
+    """
 
     name: str
     kind: str
@@ -41,14 +40,14 @@ class NodeRow:
         return self.status == "Ready"
 
     def used(self, resource: str) -> float:
-        """The part that is not free, from 0 to 1; of what the board has not, 0."""
+        """Return the used fraction of a resource from 0 to 1, or 0 if the node lacks the resource."""
         capacity = self.capacity.get(resource, 0)
         return min(1.0, max(0.0, 1 - self.free[resource] / capacity)) if capacity else 0.0
 
 
 @dataclass(frozen=True, slots=True)
 class PendingPod:
-    """A pod without a node, and why."""
+    """An unscheduled pod and the scheduler's message about it."""
 
     pod: str
     message: str
@@ -69,7 +68,10 @@ class _PodSummary:
 
 
 class ClusterCache:
-    """namespace: whose pods are counted and told of; "": all.  changes: how often something to be seen has changed."""
+    """Summaries of a cluster's nodes and pods, updated from lists and watch events.
+
+    Only pods in `namespace` are shown, or all pods if it is "". `changes` increases whenever a redraw may be needed.
+    """
 
     def __init__(self, namespace: str = "") -> None:
         self._namespace = namespace
@@ -78,21 +80,19 @@ class ClusterCache:
         self._pods: dict[str, _PodSummary] = {}
         self.changes = 0
 
-    # what is told
-
     def replace_nodes(self, items: Iterable[JsonObject]) -> None:
-        found = {item["metadata"]["name"]: item for item in items}
-        for name in self._nodes.keys() - found.keys():
+        by_key = {item["metadata"]["name"]: item for item in items}
+        for name in self._nodes.keys() - by_key.keys():
             self._drop_node(name)
-        for item in found.values():
+        for item in by_key.values():
             self._put_node(item)
         self.changes += 1
 
     def replace_pods(self, items: Iterable[JsonObject]) -> None:
-        found = {pod_key(item): item for item in items}
-        for key in self._pods.keys() - found.keys():
+        by_key = {pod_key(item): item for item in items}
+        for key in self._pods.keys() - by_key.keys():
             self._drop_pod(key)
-        for item in found.values():
+        for item in by_key.values():
             self._put_pod(item)
         self.changes += 1
 
@@ -103,9 +103,7 @@ class ClusterCache:
             self._drop_node(name)
         else:
             self._put_node(event.object)
-        self.changes += (
-            self._node_fingerprint(name) != before
-        )  # a heartbeat is another revision, and nothing to be drawn
+        self.changes += self._node_fingerprint(name) != before  # A heartbeat changes nothing visible
 
     def on_pod_event(self, event: WatchEvent) -> None:
         if event.type == "DELETED":
@@ -137,53 +135,51 @@ class ClusterCache:
         self._pods.pop(key, None)
         self._cache.drop_pod(key)
 
-    # what there is to see
-
     def _visible_pods(self) -> Iterable[_PodSummary]:
-        start = f"{self._namespace}/" if self._namespace else ""
-        return (pod for key, pod in self._pods.items() if key.startswith(start))
+        prefix = f"{self._namespace}/" if self._namespace else ""
+        return (pod for key, pod in self._pods.items() if key.startswith(prefix))
 
     def node_rows(self, sort: str = "name") -> list[NodeRow]:
-        """By name, or what has least left first (of pods: most of them first)."""
+        """Return the node rows, sorted by name, by highest resource usage or by most pods."""
         pods = [pod for pod in self._visible_pods() if not pod.finished]
         count, running = Counter(pod.node for pod in pods), Counter(pod.node for pod in pods if pod.running)
-        found = []
+        rows = []
         for name in sorted(self._nodes, key=_natural_sort_key):
-            node, figures = self._nodes[name], self._cache.table.nodes[name]
-            capacity, free = amounts_by_name(figures.capacity), amounts_by_name(figures.free)
-            has = [resource for resource in DISPLAYED_RESOURCES if capacity[resource]]
-            found.append(
+            node, amounts = self._nodes[name], self._cache.table.nodes[name]
+            capacity, free = amounts_by_name(amounts.capacity), amounts_by_name(amounts.free)
+            resources = [resource for resource in DISPLAYED_RESOURCES if capacity[resource]]
+            rows.append(
                 NodeRow(
                     name,
                     node.kind,
                     node.status,
-                    {resource: free[resource] for resource in has},
-                    {resource: capacity[resource] for resource in has},
+                    {resource: free[resource] for resource in resources},
+                    {resource: capacity[resource] for resource in resources},
                     count[name],
                     running[name],
                 )
             )
         if sort == "pods":
-            found.sort(key=lambda board: -board.pods)
+            rows.sort(key=lambda row: -row.pods)
         elif sort in _RESOURCE_BY_SORT_KEY:
-            found.sort(key=lambda board: -board.used(_RESOURCE_BY_SORT_KEY[sort]))
-        return found
+            rows.sort(key=lambda row: -row.used(_RESOURCE_BY_SORT_KEY[sort]))
+        return rows
 
     def pending(self) -> list[PendingPod]:
-        """By name."""
-        found = [pod.pending for pod in self._visible_pods() if pod.pending is not None]
-        return sorted(found, key=lambda one: _natural_sort_key(one.pod))
+        """Return the pending pods, sorted by name."""
+        pending = [pod.pending for pod in self._visible_pods() if pod.pending is not None]
+        return sorted(pending, key=lambda entry: _natural_sort_key(entry.pod))
 
     def pods(self) -> tuple[int, int]:
-        """(how many run and are ready, how many there are)."""
+        """Return the number of ready pods and the total number of unfinished pods."""
         pods = [pod for pod in self._visible_pods() if not pod.finished]
         return sum(pod.running for pod in pods), len(pods)
 
 
 def _format_node_status(node: JsonObject) -> str:
-    """As kubectl has it, and what is wrong with the board."""
+    """Format a node's status like kubectl, followed by any injected fault."""
     conditions = (node.get("status") or {}).get("conditions") or ()
-    ready = next((one.get("status") for one in conditions if one.get("type") == "Ready"), "Unknown")
+    ready = next((condition.get("status") for condition in conditions if condition.get("type") == "Ready"), "Unknown")
     parts = ["Ready" if ready == "True" else "NotReady"]
     if (node.get("spec") or {}).get("unschedulable"):
         parts.append("SchedulingDisabled")
@@ -194,17 +190,17 @@ def _format_node_status(node: JsonObject) -> str:
 def _summarize_pod(pod: JsonObject) -> _PodSummary:
     spec, status = pod.get("spec") or {}, pod.get("status") or {}
     node, done = spec.get("nodeName") or "", is_finished(pod)
-    conditions = {one.get("type"): one for one in status.get("conditions") or ()}
+    conditions = {condition.get("type"): condition for condition in status.get("conditions") or ()}
     ready = conditions.get("Ready", {}).get("status") == "True"
     message = conditions.get("PodScheduled", {}).get("message") or status.get("message") or ""
-    waits = not node and not done
+    pending = not node and not done
     return _PodSummary(
-        node, ready and status.get("phase") == "Running", PendingPod(pod_key(pod), message) if waits else None, done
+        node, ready and status.get("phase") == "Running", PendingPod(pod_key(pod), message) if pending else None, done
     )
 
 
 def _natural_sort_key(name: str) -> tuple[object, ...]:
-    """`esp32-2` before `esp32-10`."""
+    """Return a key that sorts `esp32-2` before `esp32-10`."""
     head = name.rstrip("0123456789")
     number = name[len(head) :]
     return head, len(number.lstrip("0")), number

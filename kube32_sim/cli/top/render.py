@@ -1,6 +1,6 @@
-"""What `top` shows, as text of some width.  Pure: a picture in, a table or a screen out.
+"""Render the cluster cache as a plain table or a full screen.
 
-Names and messages come from outside: they stay on their line, and command no terminal.
+Names and messages are untrusted, so control characters in them are escaped.
 """
 
 from __future__ import annotations
@@ -17,19 +17,21 @@ from kube32_sim.cli.top.cache import DISPLAYED_RESOURCES, MEMORY, PINS, PSRAM, C
 
 TITLES = {MEMORY: "HEAP", PSRAM: "PSRAM", PINS: "PINS"}
 KEY_HELP = "q quit   s sort   arrows, page keys scroll"
-WIDE_LAYOUT_WIDTH, NARROW_LAYOUT_WIDTH = 110, 56
-"""Columns from which kinds and all resources have room."""
-MAX_BAR_WIDTH, MIN_BAR_WIDTH, AMOUNT_WIDTH, COLUMN_GAP = 10, 3, 7, 2
-"""Characters of a bar, of what is written beside it, and between two columns."""
+WIDE_LAYOUT_WIDTH, NARROW_LAYOUT_WIDTH = 110, 56  # minimum widths for the KIND column and for all resources
+MAX_BAR_WIDTH, MIN_BAR_WIDTH, AMOUNT_WIDTH, COLUMN_GAP = 10, 3, 7, 2  # in characters
 CRITICAL_USAGE, WARNING_USAGE = 0.9, 0.75
 MAX_PENDING = 5
 
 
 @dataclass(frozen=True, slots=True)
 class Viewport:
-    """How it is looked at.  offset: how many boards are above the first line.  ascii: no other characters.
+    """The terminal size and display state.
 
-    clock: what time it is, in words.  error: what keeps the picture from being true; "" while nothing does.
+    Attributes:
+        offset: Number of rows scrolled off the top.
+        clock: The formatted cluster time.
+        error: The reason why the data may be stale, or "".
+        ascii: Draw bars with ASCII characters only.
     """
 
     width: int
@@ -42,67 +44,61 @@ class Viewport:
 
 
 def format_amount(resource: str, value: int) -> str:
-    """`240Ki`, `8Mi`, `30`."""
+    """Format a resource amount, such as `240Ki`, `8Mi` or `30`."""
     if resource == PINS:
         return str(value)
-    sign, left = ("-" if value < 0 else ""), float(abs(value))
+    sign, scaled = ("-" if value < 0 else ""), float(abs(value))
     for unit in ("", "Ki", "Mi"):
-        if left < 1024:
-            return f"{sign}{round(left, 1 if left < 10 else 0):g}{unit}"
-        left /= 1024
-    return f"{sign}{round(left, 1 if left < 10 else 0):g}Gi"
-
-
-# one table, for pipes and files
+        if scaled < 1024:
+            return f"{sign}{round(scaled, 1 if scaled < 10 else 0):g}{unit}"
+        scaled /= 1024
+    return f"{sign}{round(scaled, 1 if scaled < 10 else 0):g}Gi"
 
 
 def render_plain(cache: ClusterCache, sort: str) -> str:
-    """As kubectl prints tables: the boards, and below them the pods that wait."""
-    boards = cache.node_rows(sort)
-    head = ["BOARD", "STATUS", "HEAP-FREE", "HEAP%", "PSRAM-FREE", "PSRAM%", "PINS-FREE", "PINS%", "PODS"]
-    lines = format_table([head, *map(_plain_row, boards)]) if boards else ["No boards."]
+    """Render the nodes and the pending pods as kubectl-style tables."""
+    nodes = cache.node_rows(sort)
+    header = ["BOARD", "STATUS", "HEAP-FREE", "HEAP%", "PSRAM-FREE", "PSRAM%", "PINS-FREE", "PINS%", "PODS"]
+    lines = format_table([header, *map(_plain_row, nodes)]) if nodes else ["No boards."]
     pending = cache.pending()
     if pending:
-        rows = [["PENDING", "MESSAGE"], *([one.pod, one.message] for one in pending)]
+        rows = [["PENDING", "MESSAGE"], *([entry.pod, entry.message] for entry in pending)]
         lines += ["", *format_table(rows)]
     return "".join(f"{line}\n" for line in lines)
 
 
-def _plain_row(board: NodeRow) -> list[str]:
-    cells = [board.name, board.status]
+def _plain_row(node: NodeRow) -> list[str]:
+    cells = [node.name, node.status]
     for resource in DISPLAYED_RESOURCES:
-        if resource in board.capacity:
-            cells += [format_amount(resource, board.free[resource]), f"{board.used(resource):.0%}"]
+        if resource in node.capacity:
+            cells += [format_amount(resource, node.free[resource]), f"{node.used(resource):.0%}"]
         else:
             cells += ["-", "-"]
-    return [*cells, f"{board.running}/{board.pods}"]
-
-
-# a screen
+    return [*cells, f"{node.running}/{node.pods}"]
 
 
 def visible_rows(view: Viewport, pending: int) -> int:
-    """How many boards there are lines for: beside the head, the pods that wait, and the foot."""
+    """Return how many node rows fit besides the header, the pending pods and the footer."""
     return max(1, view.height - 4 - _pending_height(view, pending))
 
 
 def _pending_height(view: Viewport, pending: int) -> int:
-    """Of the pods that wait, with their title: half of what there is at most, and none where that is too little."""
-    wanted = min(pending, MAX_PENDING) + (pending > 0) + (pending > MAX_PENDING)
-    lines = min(wanted, (view.height - 4) // 2)
+    """Return the height of the pending section: at most half of the space, or 0 if only its title would fit."""
+    needed = min(pending, MAX_PENDING) + (pending > 0) + (pending > MAX_PENDING)
+    lines = min(needed, (view.height - 4) // 2)
     return lines if lines > 1 else 0
 
 
 def render_screen(cache: ClusterCache, view: Viewport) -> RenderableType:
-    """All of a terminal, and no line more."""
-    boards, pending = cache.node_rows(view.sort), cache.pending()
+    """Render a view that exactly fills the terminal."""
+    nodes, pending = cache.node_rows(view.sort), cache.pending()
     lines = visible_rows(view, len(pending))
-    shown = boards[view.offset : view.offset + lines]
-    parts: list[RenderableType] = [_render_summary(boards, cache, view), _render_table(shown, view)]
-    parts += [Text("")] * (lines - len(shown))
+    visible = nodes[view.offset : view.offset + lines]
+    parts: list[RenderableType] = [_render_summary(nodes, cache, view), _render_table(visible, view)]
+    parts += [Text("")] * (lines - len(visible))
     parts += _render_pending(pending, _pending_height(view, len(pending)))
-    hidden = f"{view.offset + 1}-{view.offset + len(shown)} of {len(boards)}   " if len(shown) < len(boards) else ""
-    parts.append(_line(f"{hidden}sorted by {view.sort}   {KEY_HELP}", "dim"))
+    position = f"{view.offset + 1}-{view.offset + len(visible)} of {len(nodes)}   " if len(visible) < len(nodes) else ""
+    parts.append(_line(f"{position}sorted by {view.sort}   {KEY_HELP}", "dim"))
     return Group(*parts)
 
 
@@ -110,13 +106,13 @@ def _line(text: str, style: str = "") -> Text:
     return Text(escape_unprintable(text), style=style, no_wrap=True, overflow="ellipsis")
 
 
-def _render_summary(boards: Sequence[NodeRow], cache: ClusterCache, view: Viewport) -> Group:
-    ready = sum(board.status.startswith("Ready") for board in boards)
+def _render_summary(nodes: Sequence[NodeRow], cache: ClusterCache, view: Viewport) -> Group:
+    ready = sum(node.status.startswith("Ready") for node in nodes)
     running, pods = cache.pods()
     pending = len(cache.pending())
     line = Text(no_wrap=True, overflow="ellipsis")
     line.append("kube32-sim", style="bold").append("   boards ").append(
-        f"{ready}/{len(boards)}", _alert_style(ready < len(boards))
+        f"{ready}/{len(nodes)}", _alert_style(ready < len(nodes))
     )
     line.append("   pods ").append(f"{running}/{pods}").append("   pending ").append(
         str(pending), _alert_style(pending > 0)
@@ -126,50 +122,50 @@ def _render_summary(boards: Sequence[NodeRow], cache: ClusterCache, view: Viewpo
     return Group(line, _line(view.error, "bold red") if view.error else Text(""))
 
 
-def _alert_style(wrong: bool) -> str:
-    return "bold red" if wrong else "bold"
+def _alert_style(alert: bool) -> str:
+    return "bold red" if alert else "bold"
 
 
-def _render_table(boards: Sequence[NodeRow], view: Viewport) -> Table:
+def _render_table(nodes: Sequence[NodeRow], view: Viewport) -> Table:
     table = Table(box=None, padding=(0, COLUMN_GAP, 0, 0), expand=False, header_style="bold", show_edge=False)
-    shown = DISPLAYED_RESOURCES if view.width >= NARROW_LAYOUT_WIDTH else (MEMORY,)
-    columns: list[tuple[str, Callable[[NodeRow], Text]]] = [("BOARD", lambda board: _line(board.name))]
-    columns.append(("STATUS", lambda board: _line(board.status, "" if board.ready else "yellow")))
-    length = _bar_width(boards, view, len(shown))
-    columns += [(TITLES[resource], _gauge_renderer(resource, length, view.ascii)) for resource in shown]
-    columns.append(("PODS", lambda board: Text(f"{board.running}/{board.pods}")))
+    resources = DISPLAYED_RESOURCES if view.width >= NARROW_LAYOUT_WIDTH else (MEMORY,)
+    columns: list[tuple[str, Callable[[NodeRow], Text]]] = [("BOARD", lambda node: _line(node.name))]
+    columns.append(("STATUS", lambda node: _line(node.status, "" if node.ready else "yellow")))
+    length = _bar_width(nodes, view, len(resources))
+    columns += [(TITLES[resource], _gauge_renderer(resource, length, view.ascii)) for resource in resources]
+    columns.append(("PODS", lambda node: Text(f"{node.running}/{node.pods}")))
     if view.width >= WIDE_LAYOUT_WIDTH:
-        columns.append(("KIND", lambda board: _line(board.kind, "dim")))
+        columns.append(("KIND", lambda node: _line(node.kind, "dim")))
     for title, _ in columns:
         table.add_column(title, no_wrap=True, overflow="ellipsis", ratio=None)
-    for board in boards:
-        table.add_row(*(cell(board) for _, cell in columns))
+    for node in nodes:
+        table.add_row(*(cell(node) for _, cell in columns))
     return table
 
 
-def _bar_width(boards: Sequence[NodeRow], view: Viewport, count: int) -> int:
-    """What all else leaves them; 0 where that is too little."""
-    columns: list[Callable[[NodeRow], str]] = [lambda board: board.name, lambda board: board.status]
+def _bar_width(nodes: Sequence[NodeRow], view: Viewport, count: int) -> int:
+    """Return the width left for each of `count` usage bars, or 0 if the bars do not fit."""
+    columns: list[Callable[[NodeRow], str]] = [lambda node: node.name, lambda node: node.status]
     if view.width >= WIDE_LAYOUT_WIDTH:
-        columns.append(lambda board: board.kind)
-    taken = sum(max((len(text(board)) for board in boards), default=0) + COLUMN_GAP for text in columns)
-    left = view.width - taken - len("10/10") - COLUMN_GAP - count * (AMOUNT_WIDTH + COLUMN_GAP)
-    length = min(MAX_BAR_WIDTH, left // count)
+        columns.append(lambda node: node.kind)
+    text_width = sum(max((len(text(node)) for node in nodes), default=0) + COLUMN_GAP for text in columns)
+    available = view.width - text_width - len("10/10") - COLUMN_GAP - count * (AMOUNT_WIDTH + COLUMN_GAP)
+    length = min(MAX_BAR_WIDTH, available // count)
     return length if length >= MIN_BAR_WIDTH else 0
 
 
 def _gauge_renderer(resource: str, length: int, ascii_only: bool) -> Callable[[NodeRow], Text]:
-    """A bar of what is used, where there is room, and what is free."""
+    """Return a function that renders a node's usage bar and free amount for a resource."""
     full, empty = ("#", ".") if ascii_only else ("■", "·")
 
-    def cell(board: NodeRow) -> Text:
-        if resource not in board.capacity:
+    def cell(node: NodeRow) -> Text:
+        if resource not in node.capacity:
             return Text("-", style="dim")
-        used = board.used(resource)
+        used = node.used(resource)
         style = "red" if used >= CRITICAL_USAGE else "yellow" if used >= WARNING_USAGE else "green"
         marks = min(length, round(used * length) or (used > 0))
         text = Text(full * marks, style=style).append(empty * (length - marks), style="dim")
-        return text.append((" " if length else "") + format_amount(resource, board.free[resource]), style="")
+        return text.append((" " if length else "") + format_amount(resource, node.free[resource]), style="")
 
     return cell
 
@@ -177,11 +173,11 @@ def _gauge_renderer(resource: str, length: int, ascii_only: bool) -> Callable[[N
 def _render_pending(pending: Sequence[PendingPod], lines: int) -> list[RenderableType]:
     if not lines:
         return []
-    shown = len(pending) if len(pending) < lines else lines - 1 - (lines > 2)
+    visible = len(pending) if len(pending) < lines else lines - 1 - (lines > 2)
     parts: list[RenderableType] = [_line(f"PENDING {len(pending)}", "bold")]
-    for one in pending[:shown]:
-        text = Text(no_wrap=True, overflow="ellipsis").append(escape_unprintable(one.pod), style="yellow")
-        parts.append(text.append(f"  {escape_unprintable(one.message)}"))
+    for entry in pending[:visible]:
+        text = Text(no_wrap=True, overflow="ellipsis").append(escape_unprintable(entry.pod), style="yellow")
+        parts.append(text.append(f"  {escape_unprintable(entry.message)}"))
     if 2 < lines <= len(pending):
-        parts.append(_line(f"and {len(pending) - shown} more", "dim"))
+        parts.append(_line(f"and {len(pending) - visible} more", "dim"))
     return parts

@@ -1,4 +1,4 @@
-"""A terminal that shows the picture until somebody presses q."""
+"""Run the interactive full-screen view of `top`."""
 
 from __future__ import annotations
 
@@ -19,8 +19,7 @@ from kube32_sim.cli.top.cache import SORT_KEYS, ClusterCache
 from kube32_sim.cli.top.render import Viewport, render_screen, visible_rows
 from kube32_sim.cli.top.watch import ClusterWatcher
 
-MIN_REDRAW_INTERVAL, MAX_REDRAW_INTERVAL = 0.1, 1.0
-"""Seconds between two drawings: of a busy cluster, and while nothing but the clock moves."""
+MIN_REDRAW_INTERVAL, MAX_REDRAW_INTERVAL = 0.1, 1.0  # seconds, for a busy and an idle cluster
 _KEY_BINDINGS = {
     b"\x1b[A": "up", b"\x1bOA": "up", b"k": "up", b"\x1b[B": "down", b"\x1bOB": "down", b"j": "down",
     b"\x1b[5~": "page up", b"\x1b[6~": "page down", b" ": "page down", b"\x1b[H": "home", b"\x1b[F": "end",
@@ -29,7 +28,7 @@ _KEY_BINDINGS = {
 
 
 class Screen:
-    """What is looked at, and how far down."""
+    """The sort order and scroll position of the live view."""
 
     def __init__(self, cache: ClusterCache, watcher: ClusterWatcher, console: Console, sort: str) -> None:
         self._cache = cache
@@ -41,9 +40,9 @@ class Screen:
 
     def view(self) -> Viewport:
         width, height = self._console.size
-        trouble = next((text for text in self._watcher.errors.values() if text), "")
+        error = next((text for text in self._watcher.errors.values() if text), "")
         view = Viewport(
-            width, height, self._sort, 0, self._watcher.clock(), trouble, not _supports_unicode(self._console)
+            width, height, self._sort, 0, self._watcher.clock(), error, not _supports_unicode(self._console)
         )
         maximum = len(self._cache.node_rows()) - self._lines(view)
         self._offset = max(0, min(self._offset, maximum))
@@ -53,7 +52,7 @@ class Screen:
         return visible_rows(view, len(self._cache.pending()))
 
     def handle_keys(self, pressed: bytes) -> None:
-        """What somebody has typed, which may be several keys."""
+        """Handle terminal input, which may contain several keystrokes."""
         for key in _parse_keys(pressed):
             if key == "quit":
                 self.ended.set()
@@ -61,20 +60,21 @@ class Screen:
                 self._sort = SORT_KEYS[(SORT_KEYS.index(self._sort) + 1) % len(SORT_KEYS)]
             else:
                 page = self._lines(self.view())
-                far = len(self._cache.node_rows())
-                steps = {"up": -1, "down": 1, "page up": -page, "page down": page, "home": -far, "end": far}
+                row_count = len(self._cache.node_rows())
+                steps = {"up": -1, "down": 1, "page up": -page, "page down": page, "home": -row_count, "end": row_count}
                 self._offset += steps[key]
         self._watcher.changed.set()
 
 
 def _parse_keys(pressed: bytes) -> Iterator[str]:
     while pressed:
-        found = next(
-            (known for known in sorted(_KEY_BINDINGS, key=len, reverse=True) if pressed.startswith(known)), None
+        match = next(
+            (sequence for sequence in sorted(_KEY_BINDINGS, key=len, reverse=True) if pressed.startswith(sequence)),
+            None,
         )
-        if found is not None:
-            yield _KEY_BINDINGS[found]
-        pressed = pressed[len(found) if found else 1 :]
+        if match is not None:
+            yield _KEY_BINDINGS[match]
+        pressed = pressed[len(match) if match else 1 :]
 
 
 def _supports_unicode(console: Console) -> bool:
@@ -86,18 +86,18 @@ def _supports_unicode(console: Console) -> bool:
 
 
 async def show(cache: ClusterCache, watcher: ClusterWatcher, console: Console, sort: str) -> None:
-    """Until q or a signal."""
-    shown = Screen(cache, watcher, console, sort)
+    """Show the live view until the user quits or the process receives SIGINT or SIGTERM."""
+    screen = Screen(cache, watcher, console, sort)
     with ExitStack() as stack:
-        for number in (signal.SIGINT, signal.SIGTERM):
-            with suppress(NotImplementedError):  # where there are no signals, Ctrl-C is an exception
-                asyncio.get_running_loop().add_signal_handler(number, shown.ended.set)
-        stack.enter_context(_capture_keys(shown.handle_keys))
+        for signum in (signal.SIGINT, signal.SIGTERM):
+            with suppress(NotImplementedError):  # on Windows, Ctrl-C raises KeyboardInterrupt instead
+                asyncio.get_running_loop().add_signal_handler(signum, screen.ended.set)
+        stack.enter_context(_capture_keys(screen.handle_keys))
         live = stack.enter_context(Live(console=console, screen=True, auto_refresh=False, transient=True))
-        drawing = asyncio.create_task(_draw(live, shown, cache, watcher), name="drawing")
-        work = asyncio.create_task(watcher.run(), name="following")
-        ended = asyncio.create_task(shown.ended.wait(), name="ended")
-        tasks: tuple[asyncio.Task[Any], ...] = (drawing, work, ended)
+        drawing = asyncio.create_task(_draw(live, screen, cache, watcher), name="drawing")
+        watching = asyncio.create_task(watcher.run(), name="watching")
+        ended = asyncio.create_task(screen.ended.wait(), name="ended")
+        tasks: tuple[asyncio.Task[Any], ...] = (drawing, watching, ended)
         try:
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         finally:
@@ -108,22 +108,22 @@ async def show(cache: ClusterCache, watcher: ClusterWatcher, console: Console, s
             task.result()
 
 
-async def _draw(live: Live, shown: Screen, cache: ClusterCache, watcher: ClusterWatcher) -> None:
-    real = RealClock()
+async def _draw(live: Live, screen: Screen, cache: ClusterCache, watcher: ClusterWatcher) -> None:
+    clock = RealClock()
     while True:
         watcher.changed.clear()
-        live.update(render_screen(cache, shown.view()), refresh=True)
-        await real.sleep(MIN_REDRAW_INTERVAL)
+        live.update(render_screen(cache, screen.view()), refresh=True)
+        await clock.sleep(MIN_REDRAW_INTERVAL)
         with suppress(TimeoutError):
             async with asyncio.timeout(MAX_REDRAW_INTERVAL - MIN_REDRAW_INTERVAL):
                 await watcher.changed.wait()
         if not watcher.has_real_clock:
-            await watcher.look()
+            await watcher.sync_clock()
 
 
 @contextmanager
-def _capture_keys(press: Callable[[bytes], None]) -> Iterator[None]:
-    """Hear keys as they are pressed, where stdin is a terminal that can do that; it is as it was afterwards."""
+def _capture_keys(on_keys: Callable[[bytes], None]) -> Iterator[None]:
+    """Pass keystrokes to `on_keys` if stdin is a POSIX terminal, and restore the terminal settings on exit."""
     if sys.platform == "win32" or sys.stdin is None or not sys.stdin.isatty():
         yield
         return
@@ -131,20 +131,20 @@ def _capture_keys(press: Callable[[bytes], None]) -> Iterator[None]:
     import tty
 
     descriptor = sys.stdin.fileno()
-    before = termios.tcgetattr(descriptor)
+    saved_settings = termios.tcgetattr(descriptor)
     loop = asyncio.get_running_loop()
 
-    def heard() -> None:
+    def on_readable() -> None:
         pressed = os.read(descriptor, 1024)
         if pressed:
-            press(pressed)
-        else:  # the terminal is gone
+            on_keys(pressed)
+        else:  # the terminal was closed
             loop.remove_reader(descriptor)
 
     tty.setcbreak(descriptor)
-    loop.add_reader(descriptor, heard)
+    loop.add_reader(descriptor, on_readable)
     try:
         yield
     finally:
         loop.remove_reader(descriptor)
-        termios.tcsetattr(descriptor, termios.TCSADRAIN, before)
+        termios.tcsetattr(descriptor, termios.TCSADRAIN, saved_settings)

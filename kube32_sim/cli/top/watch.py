@@ -1,4 +1,4 @@
-"""A picture kept true over HTTP: what a cluster has is listed and watched, and again where the server was away."""
+"""Keep the cluster cache up to date with lists and watches, reconnecting after errors."""
 
 from __future__ import annotations
 
@@ -16,89 +16,93 @@ INITIAL_BACKOFF, MAX_BACKOFF = 0.5, 10.0
 
 
 class ClusterWatcher:
-    """Nodes and pods of a cluster, put into a picture.  trouble: by what is followed, why it is not.
+    """Watcher that feeds a cluster's nodes and pods into a `ClusterCache`.
 
-    heard: set when there is something new to be seen.
+    Attributes:
+        errors: The current watch error for each resource, or "".
+        changed: Set when the screen needs to be redrawn.
     """
 
     def __init__(self, client: Client, cache: ClusterCache) -> None:
         self._client = client
         self._cache = cache
-        self._real = RealClock()
+        self._real_clock = RealClock()
         self._revisions: dict[str, str] = {}
-        self._clock_offset: float | None = None
-        """Of the real time, the cluster's clock, in seconds; None where it has none to look at."""
-        self._virtual: float | None = None
+        self._clock_offset: float | None = None  # cluster time minus real time in seconds, if known
+        self._virtual_time: float | None = None
         self.errors: dict[str, str] = {}
         self.changed = asyncio.Event()
 
     async def initial_sync(self) -> None:
-        """Everything as it is now; raises ApiError and Unreachable."""
+        """List the nodes and pods and read the clock. Raises ApiError or UnreachableError."""
         await self._list(NODES, self._cache.replace_nodes)
         await self._list(PODS, self._cache.replace_pods)
-        await self.look()
+        await self.sync_clock()
 
-    async def _list(self, resource: Resource, take: Callable[[Iterable[JsonObject]], None]) -> None:
-        found = await self._client.list(resource)
-        take(found.items)
-        self._revisions[resource.plural] = found.resource_version
+    async def _list(self, resource: Resource, on_list: Callable[[Iterable[JsonObject]], None]) -> None:
+        result = await self._client.list(resource)
+        on_list(result.items)
+        self._revisions[resource.plural] = result.resource_version
 
-    async def look(self) -> None:
-        """What time it is; another cluster than a simulator's has no clock of its own."""
+    async def sync_clock(self) -> None:
+        """Read the simulator's clock, ignoring errors because real clusters have no Clock resource."""
         try:
             status = (await self._client.get(CLOCKS, "", NAME))["status"]
             now = parse_time(status["now"])
         except (ApiError, UnreachableError, KeyError, TypeError, ValueError):
             return
-        self._virtual = now if status["mode"] == "Virtual" else None
-        self._clock_offset = now - self._real.now()
+        self._virtual_time = now if status["mode"] == "Virtual" else None
+        self._clock_offset = now - self._real_clock.now()
 
     @property
     def has_real_clock(self) -> bool:
-        return self._virtual is None
+        return self._virtual_time is None
 
     def now(self) -> str:
-        """What time it is in the cluster (RFC 3339); "" where that is not known."""
-        if self._virtual is not None:
-            return rfc3339(self._virtual)
-        return "" if self._clock_offset is None else rfc3339(self._real.now() + self._clock_offset)
+        """Return the cluster's time in RFC 3339 format, or "" if it is unknown."""
+        if self._virtual_time is not None:
+            return rfc3339(self._virtual_time)
+        return "" if self._clock_offset is None else rfc3339(self._real_clock.now() + self._clock_offset)
 
     def clock(self) -> str:
-        """The same in words."""
-        return self.now() + (" (virtual)" if self._virtual is not None else "")
+        """Return the cluster's time for display, marked if the clock is virtual."""
+        return self.now() + (" (virtual)" if self._virtual_time is not None else "")
 
     async def run(self) -> None:
-        """For ever."""
+        """Watch nodes and pods until cancelled."""
         cache = self._cache
         async with asyncio.TaskGroup() as group:
             group.create_task(self._list_and_watch(NODES, cache.replace_nodes, cache.on_node_event))
             group.create_task(self._list_and_watch(PODS, cache.replace_pods, cache.on_pod_event))
 
     async def _list_and_watch(
-        self, resource: Resource, take: Callable[[Iterable[JsonObject]], None], hear: Callable[[WatchEvent], None]
+        self,
+        resource: Resource,
+        on_list: Callable[[Iterable[JsonObject]], None],
+        on_event: Callable[[WatchEvent], None],
     ) -> None:
-        pause = INITIAL_BACKOFF
+        backoff = INITIAL_BACKOFF
         while True:
-            started = self._real.now()
+            started = self._real_clock.now()
             try:
                 if not self._revisions.get(resource.plural):
-                    await self._list(resource, take)
+                    await self._list(resource, on_list)
                 self._set_error(resource, "")
-                await self._watch(resource, hear)
+                await self._watch(resource, on_event)
                 reason = ""
             except (ApiError, UnreachableError) as error:
                 self._revisions[resource.plural] = ""
                 reason = error.message if isinstance(error, ApiError) else str(error)
                 if isinstance(error, ApiError) and error.code == 410:
                     continue
-            pause = INITIAL_BACKOFF if self._real.now() - started > 1.0 else min(MAX_BACKOFF, 2 * pause)
+            backoff = INITIAL_BACKOFF if self._real_clock.now() - started > 1.0 else min(MAX_BACKOFF, 2 * backoff)
             if reason:
                 self._set_error(resource, f"{reason}; trying again")
-                await self._real.sleep(pause)
-            elif pause > INITIAL_BACKOFF:
-                await self._real.sleep(pause)
+                await self._real_clock.sleep(backoff)
+            elif backoff > INITIAL_BACKOFF:
+                await self._real_clock.sleep(backoff)
 
-    async def _watch(self, resource: Resource, hear: Callable[[WatchEvent], None]) -> None:
+    async def _watch(self, resource: Resource, on_event: Callable[[WatchEvent], None]) -> None:
         plural = resource.plural
         async with self._client.watch(resource, resource_version=self._revisions[plural]) as events:
             async for event in events:
@@ -107,12 +111,12 @@ class ClusterWatcher:
                     raise ApiError(code if isinstance(code, int) else 410, "", message, None)
                 if event.type != "BOOKMARK":
                     before = self._cache.changes
-                    hear(event)
+                    on_event(event)
                     if self._cache.changes != before:
                         self.changed.set()
                 self._revisions[plural] = event.object["metadata"]["resourceVersion"]
 
-    def _set_error(self, resource: Resource, trouble: str) -> None:
-        if self.errors.get(resource.plural, "") != trouble:
-            self.errors[resource.plural] = trouble
+    def _set_error(self, resource: Resource, message: str) -> None:
+        if self.errors.get(resource.plural, "") != message:
+            self.errors[resource.plural] = message
             self.changed.set()
