@@ -1,8 +1,7 @@
-"""PodDisruptionBudgets: how many of the pods they select may be evicted just now.
+"""Compute PodDisruptionBudget status with the rules and messages of kube-controller-manager.
 
-The status is what the eviction subresource goes by (`apiserver/registry/subresources`): it takes one from
-`disruptionsAllowed` for each pod it deletes and notes the pod among `disruptedPods`, until this loop has counted anew.
-Rules and words are those of kube-controller-manager's disruption controller.
+For each eviction, the API server decrements `disruptionsAllowed` and records the pod in `disruptedPods` until this
+controller recounts.
 """
 
 from __future__ import annotations
@@ -26,8 +25,7 @@ BUDGETS = Resource("policy", "v1", "poddisruptionbudgets")
 REPLICA_SETS = Resource("apps", "v1", "replicasets")
 STATEFUL_SETS = Resource("apps", "v1", "statefulsets")
 REPLICATION_CONTROLLERS = Resource("", "v1", "replicationcontrollers")
-DELETION_TIMEOUT = 120.0
-"""Seconds after which an evicted pod that is still there counts again."""
+DELETION_TIMEOUT = 120.0  # seconds until an evicted pod that was not deleted counts as healthy again
 _SCALABLE_RESOURCES = (DEPLOYMENTS, REPLICA_SETS, STATEFUL_SETS, REPLICATION_CONTROLLERS)
 _UNMANAGED_MESSAGE = (
     "Pods selected by this PodDisruptionBudget (selector: {}) were found to be unmanaged. As a result, the status of "
@@ -37,18 +35,17 @@ _UNMANAGED_MESSAGE = (
 
 
 class ControllerScale(NamedTuple):
-    """What decides how many pods of a controller there should be: the controller itself, or its own controller."""
+    """The UID and desired replicas of a pod's controller, or of the Deployment that owns it."""
 
     uid: str
     replicas: int
 
 
-ScaleByUid = Mapping[str, ControllerScale | str]
-"""uid of a pod's controller -> its scale, or why it has none; it is missing where the controller is gone."""
+ScaleByUid = Mapping[str, ControllerScale | str]  # a scale or an error message for each existing controller
 
 
 class ExpectedCounts(NamedTuple):
-    """How many pods there should be, and how many of them healthy.  unmanaged: some have no controller to tell."""
+    """The desired total and healthy pod counts. `unmanaged` is true if a pod has no controller."""
 
     pods: int
     healthy: int
@@ -56,68 +53,65 @@ class ExpectedCounts(NamedTuple):
 
 
 class UnknownScaleError(Exception):
-    """How many pods there should be cannot be told; the message says why."""
+    """The desired replica count of a pod's controller cannot be determined."""
 
 
 def reconcile_budget(budget: JsonObject, pods: Sequence[JsonObject], scales: ScaleByUid, now: float) -> ReconcileResult:
-    """The status of a budget.  pods: those it selects."""
-    about = object_reference("policy/v1", "PodDisruptionBudget", budget)
+    """Compute the status update and events for a budget, given the pods that it selects."""
+    reference = object_reference("policy/v1", "PodDisruptionBudget", budget)
     old = budget.get("status") or {}
-    disrupted, again = build_disrupted_pod_map(pods, old.get("disruptedPods") or {}, now)
-    events = [] if pods else [Emit(about, "Normal", "NoPods", "No matching pods found", COMPONENT)]
+    disrupted, requeue_at = build_disrupted_pod_map(pods, old.get("disruptedPods") or {}, now)
+    events = [] if pods else [Emit(reference, "Normal", "NoPods", "No matching pods found", COMPONENT)]
     try:
         expected = expected_pod_count(budget["spec"], pods, scales)
-    except UnknownScaleError as why:
-        message = f"Failed to calculate the number of expected pods: {why}"
-        events.append(Emit(about, "Warning", "CalculateExpectedPodCountFailed", message, COMPONENT))
-        status, again = _fail_safe_status(old, str(why), now), None
+    except UnknownScaleError as error:
+        message = f"Failed to calculate the number of expected pods: {error}"
+        events.append(Emit(reference, "Warning", "CalculateExpectedPodCountFailed", message, COMPONENT))
+        status, requeue_at = _fail_safe_status(old, str(error), now), None
     else:
         if expected.unmanaged:
             message = _UNMANAGED_MESSAGE.format(label_selector(budget["spec"].get("selector")).text)
-            events.append(Emit(about, "Warning", "UnmanagedPods", message, COMPONENT))
+            events.append(Emit(reference, "Warning", "UnmanagedPods", message, COMPONENT))
         healthy = sum(
             is_ready(pod) and not is_terminating(pod) and pod["metadata"]["name"] not in disrupted for pod in pods
         )
         status = calculate_status(budget, expected, healthy, disrupted, now)
     if status == old:
-        return ReconcileResult((), again)
-    update = Update(BUDGETS, about["namespace"], {**budget, "status": status}, "status")
-    return ReconcileResult((update, *events), again)
+        return ReconcileResult((), requeue_at)
+    update = Update(BUDGETS, reference["namespace"], {**budget, "status": status}, "status")
+    return ReconcileResult((update, *events), requeue_at)
 
 
 def build_disrupted_pod_map(
-    pods: Iterable[JsonObject], noted: Mapping[str, str], now: float
+    pods: Iterable[JsonObject], recorded: Mapping[str, str], now: float
 ) -> tuple[dict[str, str], float | None]:
-    """Evicted pods whose deletion has not begun, and when the first of them is given up."""
-    found, due = {}, []
+    """Return the evicted pods that are not terminating yet, and the time when the first entry expires."""
+    disrupted, due = {}, []
     for pod in pods:
         name = pod["metadata"]["name"]
-        if name not in noted or is_terminating(pod):
+        if name not in recorded or is_terminating(pod):
             continue
-        until = parse_time(noted[name]) + DELETION_TIMEOUT
+        until = parse_time(recorded[name]) + DELETION_TIMEOUT
         if until > now:
-            found[name] = noted[name]
+            disrupted[name] = recorded[name]
             due.append(until)
-    return found, min(due, default=None)
-
-
-# how many there should be
+    return disrupted, min(due, default=None)
 
 
 def expected_pod_count(spec: JsonObject, pods: Sequence[JsonObject], scales: ScaleByUid) -> ExpectedCounts:
-    """A number that must be available is taken as it is; all else is counted from the scales of the controllers."""
-    most, least = spec.get("maxUnavailable"), spec.get("minAvailable")
-    if most is not None:
+    """Compute the expected counts from the controllers' scales, unless minAvailable is an integer."""
+    max_unavailable, min_available = spec.get("maxUnavailable"), spec.get("minAvailable")
+    if max_unavailable is not None:
         count, unmanaged = expected_scale(pods, scales)
-        return ExpectedCounts(count, max(0, count - int_or_percent(most, count, up=True)), unmanaged)
-    if isinstance(least, str):
+        return ExpectedCounts(count, max(0, count - int_or_percent(max_unavailable, count, up=True)), unmanaged)
+    if isinstance(min_available, str):
         count, unmanaged = expected_scale(pods, scales)
-        return ExpectedCounts(count, int_or_percent(least, count, up=True), unmanaged)
-    return ExpectedCounts(0, 0) if least is None else ExpectedCounts(len(pods), least)
+        return ExpectedCounts(count, int_or_percent(min_available, count, up=True), unmanaged)
+    return ExpectedCounts(0, 0) if min_available is None else ExpectedCounts(len(pods), min_available)
 
 
 def expected_scale(pods: Iterable[JsonObject], scales: ScaleByUid) -> tuple[int, bool]:
-    """(replicas of all controllers of the pods, whether a pod has none).  Raises UnknownScaleError."""
+    """Return the total replicas of the pods' controllers, and whether any pod has no controller."""
     counted: dict[str, int] = {}
     unmanaged = False
     for pod in pods:
@@ -135,18 +129,15 @@ def expected_scale(pods: Iterable[JsonObject], scales: ScaleByUid) -> tuple[int,
 
 
 def get_controller_of(obj: JsonObject) -> JsonObject | None:
-    """The ownerReference that is marked as the controller's."""
+    """Return the object's controlling owner reference, if any."""
     owners: Sequence[JsonObject] = obj["metadata"].get("ownerReferences") or ()
     return next((owner for owner in owners if owner.get("controller")), None)
-
-
-# status
 
 
 def calculate_status(
     budget: JsonObject, expected: ExpectedCounts, healthy: int, disrupted: Mapping[str, str], now: float
 ) -> JsonObject:
-    """While nothing is selected nothing may be evicted: pods that come are safe before they are counted."""
+    """Compute the budget's status. Allow no disruptions if no pods are expected, to protect uncounted pods."""
     allowed = max(0, healthy - expected.healthy) if expected.pods > 0 else 0
     generation = budget["metadata"].get("generation", 0)
     value, reason = ("True", "SufficientPods") if allowed else ("False", "InsufficientPods")
@@ -165,7 +156,7 @@ def calculate_status(
 
 
 def _fail_safe_status(old: JsonObject, reason: str, now: float) -> JsonObject:
-    """Nothing may be evicted until it is known how many pods there should be."""
+    """Return a status that blocks all evictions while the expected pod count is unknown."""
     conditions = _update_conditions(old, "False", "SyncFailed", reason, old.get("observedGeneration", 0), now)
     return {**old, "disruptionsAllowed": 0, "conditions": conditions}
 
@@ -174,7 +165,7 @@ def _update_conditions(
     old: JsonObject, value: str, reason: str, message: str, generation: int, now: float
 ) -> list[JsonObject]:
     conditions: list[JsonObject] = old.get("conditions") or []
-    current = next((one for one in conditions if one["type"] == "DisruptionAllowed"), None)
+    current = next((condition for condition in conditions if condition["type"] == "DisruptionAllowed"), None)
     since = current.get("lastTransitionTime") if current is not None and current["status"] == value else None
     changed: JsonObject = {
         "type": "DisruptionAllowed",
@@ -187,11 +178,11 @@ def _update_conditions(
         changed["observedGeneration"] = generation
     if current is None:
         return [*conditions, changed]
-    return [changed if one is current else one for one in conditions]
+    return [changed if condition is current else condition for condition in conditions]
 
 
 class DisruptionController(Controller):
-    """It has no name in `--controllers`: it runs where any loop does, at once."""
+    """Reconciles PodDisruptionBudgets. It runs whenever any other controller is enabled."""
 
     name = "disruption"
     watches = (BUDGETS, PODS, *_SCALABLE_RESOURCES)
@@ -206,8 +197,8 @@ class DisruptionController(Controller):
         budgets = lister.list(BUDGETS, metadata["namespace"])
         if not budgets:
             return ()
-        carrier = metadata if resource == PODS else ((obj["spec"].get("template") or {}).get("metadata") or {})
-        labels = carrier.get("labels") or {}
+        pod_metadata = metadata if resource == PODS else ((obj["spec"].get("template") or {}).get("metadata") or {})
+        labels = pod_metadata.get("labels") or {}
         return [_key(budget) for budget in budgets if _selector(budget).matches(labels)]
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
@@ -231,13 +222,13 @@ class DisruptionController(Controller):
             return f'no matches for kind "{owner["kind"]}" in version "{owner["apiVersion"]}"'
         if resource_type.subresource("scale") is None:
             return f"{qualified_resource(group, resource_type.plural)} does not implement the scale subresource"
-        found = lister.get(Resource(group, version, resource_type.plural), namespace, owner["name"])
-        if found is None or found["metadata"]["uid"] != owner["uid"]:
+        controller = lister.get(Resource(group, version, resource_type.plural), namespace, owner["name"])
+        if controller is None or controller["metadata"]["uid"] != owner["uid"]:
             return None
-        above = get_controller_of(found) if resource_type.kind == "ReplicaSet" else None
-        if above is not None and above["kind"] == "Deployment":
-            return self._scale(above, namespace, lister)
-        return ControllerScale(owner["uid"], to_scale(resource_type, found)["spec"].get("replicas", 0))
+        parent = get_controller_of(controller) if resource_type.kind == "ReplicaSet" else None
+        if parent is not None and parent["kind"] == "Deployment":
+            return self._scale(parent, namespace, lister)
+        return ControllerScale(owner["uid"], to_scale(resource_type, controller)["spec"].get("replicas", 0))
 
 
 def _selector(budget: JsonObject) -> Any:

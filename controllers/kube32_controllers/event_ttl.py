@@ -1,4 +1,4 @@
-"""Events are kept for an hour after they were last told of, whoever wrote them (upstream: `--event-ttl`)."""
+"""Delete old Events, like kube-apiserver's `--event-ttl`."""
 
 from __future__ import annotations
 
@@ -13,22 +13,22 @@ from kube32_sim.client.runtime.recorder import TTL
 
 
 def last_observed_time(event: JsonObject) -> float:
-    """The latest of the times that an event carries (seconds since 1970), as far as they are times."""
+    """Return the latest valid timestamp of an event as Unix time."""
     times = (
         event.get("lastTimestamp"),
         event.get("eventTime"),
         (event.get("series") or {}).get("lastObservedTime"),
         event["metadata"].get("creationTimestamp"),
     )
-    told = 0.0
+    latest = 0.0
     for text in times:
         with suppress(ValueError):
-            told = max(told, parse_time(text) if text else 0.0)
-    return told
+            latest = max(latest, parse_time(text) if text else 0.0)
+    return latest
 
 
 class EventTTLController(Controller):
-    """The loop that removes them.  ttl: seconds."""
+    """Deletes each Event `ttl` seconds after it was last observed."""
 
     name = "event-ttl"
     watches: tuple[Resource, ...] = (EVENTS,)
@@ -45,7 +45,7 @@ class EventTTLController(Controller):
         event = lister.get(EVENTS, namespace, name)
         if event is None:
             return ReconcileResult()
-        # A time in the future is the writer's clock, not a wish to be kept for longer.
+        # Treat a future timestamp as clock skew when computing the next check.
         due = min(last_observed_time(event), now) + self._ttl
         if now < due:
             return ReconcileResult(requeue_at=due)

@@ -1,7 +1,6 @@
-"""The namespace loop: a namespace that is being deleted is emptied, then let go.
+"""Delete the contents of terminating namespaces, including custom resources, and then finalize them.
 
-Content is whatever namespaced type is stored, custom resources included; so the loop holds the resource table.
-Condition types, reasons and messages are those of Kubernetes' namespace controller.
+Condition types, reasons and messages match the Kubernetes namespace controller.
 """
 
 from __future__ import annotations
@@ -29,29 +28,25 @@ from kube32_sim.client.runtime.lister import Event, Store
 COMPONENT = "namespace-controller"
 FINALIZER = "kubernetes"
 NAMESPACE_RESOURCE = ("", "namespaces")
-DELETE_BATCH_SIZE = 1000
-"""Objects of a type that one pass deletes: there may be a hundred thousand, and others are served between passes."""
+DELETE_BATCH_SIZE = 1000  # objects per type and pass, so that requests are served in between
 
 
 @dataclass(frozen=True, slots=True)
 class RemainingObjects:
-    """The objects of one type in the namespace, or as many of them as are to be deleted next.
-
-    more: how many there are besides.
-    """
+    """The next batch of a namespace's objects of one type. `omitted` counts those outside the batch."""
 
     resource_type: ResourceType
     objects: Sequence[JsonObject]
-    more: int = 0
+    omitted: int = 0
 
     @property
     def title(self) -> str:
-        """The type as the conditions name it: `pods.`, `deployments.apps`."""
+        """The type's name in condition messages, such as `pods.` or `deployments.apps`."""
         return f"{self.resource_type.plural}.{self.resource_type.group}"
 
 
 def reconcile_namespace(namespace: JsonObject, content: Sequence[RemainingObjects], now: float) -> ReconcileResult:
-    """What to do for a namespace that is being deleted; content: its types of which there are objects."""
+    """Compute the actions for a terminating namespace, given the objects that remain in it."""
     if "deletionTimestamp" not in namespace["metadata"] or FINALIZER not in namespace["spec"].get("finalizers", []):
         return ReconcileResult()
     name = namespace["metadata"]["name"]
@@ -75,8 +70,8 @@ def reconcile_namespace(namespace: JsonObject, content: Sequence[RemainingObject
     ]
     old = namespace.get("status", {}).get("conditions", [])
     if deletes:
-        told = {"status": {"conditions": calculate_conditions(old, content, now, refused=True)}}
-        return ReconcileResult((*deletes, Patch(NAMESPACES, "", name, {}, "status", failure_patch=told)))
+        on_failure = {"status": {"conditions": calculate_conditions(old, content, now, failed=True)}}
+        return ReconcileResult((*deletes, Patch(NAMESPACES, "", name, {}, "status", failure_patch=on_failure)))
     conditions = calculate_conditions(old, content, now)
     if conditions == old:
         return ReconcileResult()
@@ -84,13 +79,13 @@ def reconcile_namespace(namespace: JsonObject, content: Sequence[RemainingObject
 
 
 def _finalize(namespace: JsonObject) -> Update:
-    left = [held for held in namespace["spec"]["finalizers"] if held != FINALIZER]
-    obj = {**namespace, "apiVersion": "v1", "kind": "Namespace", "spec": {**namespace["spec"], "finalizers": left}}
+    remaining = [finalizer for finalizer in namespace["spec"]["finalizers"] if finalizer != FINALIZER]
+    obj = {**namespace, "apiVersion": "v1", "kind": "Namespace", "spec": {**namespace["spec"], "finalizers": remaining}}
     return Update(NAMESPACES, "", obj, "finalize")
 
 
 def _content_remaining(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
-    parts = (f"{kind.title} has {len(kind.objects) + kind.more} resource instances" for kind in content)
+    parts = (f"{kind.title} has {len(kind.objects) + kind.omitted} resource instances" for kind in content)
     return "True", "SomeResourcesRemain", f"Some resources are remaining: {', '.join(parts)}"
 
 
@@ -98,11 +93,11 @@ def _finalizers_remaining(content: Sequence[RemainingObjects]) -> tuple[str, str
     counts: dict[str, int] = {}
     for kind in content:
         for obj in kind.objects:
-            for held in obj["metadata"].get("finalizers", []):
-                counts[held] = counts.get(held, 0) + 1
+            for finalizer in obj["metadata"].get("finalizers", []):
+                counts[finalizer] = counts.get(finalizer, 0) + 1
     if not counts:
         return "False", "ContentHasNoFinalizers", "All content-preserving finalizers finished"
-    parts = ", ".join(f"{held} in {count} resource instances" for held, count in sorted(counts.items()))
+    parts = ", ".join(f"{finalizer} in {count} resource instances" for finalizer, count in sorted(counts.items()))
     return "True", "SomeFinalizersRemain", f"Some content in the namespace has finalizers remaining: {parts}"
 
 
@@ -110,27 +105,28 @@ _CONTENT_DELETED = ("False", "ContentDeleted", "All content successfully deleted
 
 
 def _deletion_failure(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
-    """Where something may not be deleted; `{error}`: why (see `Patch`)."""
+    """Return the condition for a failed deletion. `Patch` fills in the `{error}` placeholder."""
     return "True", "ContentDeletionFailed", f"Failed to delete all resource types, {len(content)} remaining: {{error}}"
 
 
 def calculate_conditions(
-    old: Sequence[JsonObject], content: Sequence[RemainingObjects], now: float, *, refused: bool = False
+    old: Sequence[JsonObject], content: Sequence[RemainingObjects], now: float, *, failed: bool = False
 ) -> list[JsonObject]:
-    wanted = {
+    """Compute the namespace's deletion conditions, preserving conditions of other types."""
+    desired = {
         "NamespaceDeletionDiscoveryFailure": ("False", "ResourcesDiscovered", "All resources successfully discovered"),
         "NamespaceDeletionGroupVersionParsingFailure": (
             "False",
             "ParsedGroupVersions",
             "All legacy kube types successfully parsed",
         ),
-        "NamespaceDeletionContentFailure": _deletion_failure(content) if refused else _CONTENT_DELETED,
+        "NamespaceDeletionContentFailure": _deletion_failure(content) if failed else _CONTENT_DELETED,
         "NamespaceContentRemaining": _content_remaining(content),
         "NamespaceFinalizersRemaining": _finalizers_remaining(content),
     }
     before = {condition["type"]: condition for condition in old}
-    kept = [condition for condition in old if condition["type"] not in wanted]
-    return kept + [_build_condition(before.get(kind), kind, *state, now) for kind, state in wanted.items()]
+    others = [condition for condition in old if condition["type"] not in desired]
+    return others + [_build_condition(before.get(kind), kind, *state, now) for kind, state in desired.items()]
 
 
 def _build_condition(
@@ -143,13 +139,13 @@ def _build_condition(
 
 
 class NamespaceController(SweepingController):
-    """Run this loop with `source` as its view and without an interval."""
+    """Empties terminating namespaces. Run it with `source` as its lister and without an interval."""
 
     name = "namespace"
     watches: tuple[Resource, ...] = ()
 
     def __init__(self, store: Store, table: ResourceTable, computed: Iterable[tuple[str, str]] = ()) -> None:
-        """computed: types whose objects come and go by themselves and cannot be deleted."""
+        """Create the controller. It ignores the `computed` types, which are read-only."""
         self._computed = frozenset(computed)
         self._store = store
         self._table = table
@@ -161,7 +157,7 @@ class NamespaceController(SweepingController):
                 yield stored.name
 
     def keys_for_event(self, event: Event) -> Iterable[str]:
-        """A namespace whose deletion begins, or from which an object has gone (or moved on) since."""
+        """Return the terminating namespace that a store event affects, if any."""
         stored = event.stored
         if stored.group_resource == NAMESPACE_RESOURCE:
             return (stored.name,) if stored.deleting and event.type != "DELETED" else ()
@@ -171,7 +167,7 @@ class NamespaceController(SweepingController):
         return (stored.namespace,) if namespace is not None and namespace.deleting else ()
 
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
-        return self.source.take()
+        return self.source.drain()
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace = lister.get(NAMESPACES, "", key)
@@ -180,18 +176,18 @@ class NamespaceController(SweepingController):
         return reconcile_namespace(namespace, self._content(key), now)
 
     def _content(self, namespace: str) -> list[RemainingObjects]:
-        storages = (
+        group_resources = (
             group_resource for group_resource in self._table.group_resources() if group_resource not in self._computed
         )
-        rows = (self._table.by_group_resource(group_resource) for group_resource in storages)
-        kinds = (self._content_of(resource_type, namespace) for resource_type in rows if resource_type.namespaced)
+        types = (self._table.by_group_resource(group_resource) for group_resource in group_resources)
+        kinds = (self._content_of(resource_type, namespace) for resource_type in types if resource_type.namespaced)
         return [kind for kind in kinds if kind.objects]
 
     def _content_of(self, resource_type: ResourceType, namespace: str) -> RemainingObjects:
-        """Only what is told of is decoded."""
-        every = self._store.list(resource_type.group_resource, namespace)
-        if len(every) > DELETE_BATCH_SIZE:
-            chosen = [stored for stored in every if not stored.deleting][:DELETE_BATCH_SIZE] or every
+        """Decode only the next batch of objects to delete."""
+        objects = self._store.list(resource_type.group_resource, namespace)
+        if len(objects) > DELETE_BATCH_SIZE:
+            batch = [stored for stored in objects if not stored.deleting][:DELETE_BATCH_SIZE] or objects
         else:
-            chosen = every
-        return RemainingObjects(resource_type, [stored.object() for stored in chosen], len(every) - len(chosen))
+            batch = objects
+        return RemainingObjects(resource_type, [stored.object() for stored in batch], len(objects) - len(batch))

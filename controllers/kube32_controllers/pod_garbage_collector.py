@@ -1,10 +1,7 @@
-"""Pod garbage collection: pods that nobody will ever clear away otherwise.
+"""Delete abandoned pods, with the rules and limits of the Kubernetes podgc controller.
 
-    pods of nodes that are gone for 40 s             become Failed and are removed
-    terminating pods without a node                  are removed
-    finished pods beyond 12,500                      are removed, the oldest first
-
-The rules and figures are those of Kubernetes' podgc controller.  Keys: `node/NAME`, `pod/NAMESPACE/NAME`, `finished`.
+These are pods whose node has been missing for 40 s, terminating pods without a node, and finished pods in excess of
+12,500. The keys are `node/NAME`, `pod/NAMESPACE/NAME` and `finished`.
 """
 
 from __future__ import annotations
@@ -21,17 +18,15 @@ from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import Action, Controller, Delete, Lister, Patch, ReconcileResult
 
 COMPONENT = "pod-garbage-collector"
-CHECK_PERIOD = 20.0
-"""The interval its runner is to have, in seconds."""
-QUARANTINE_SECONDS = 40.0
-"""How long a node has to be gone (seconds): it may come back under its name."""
+CHECK_PERIOD = 20.0  # seconds
+QUARANTINE_SECONDS = 40.0  # time for a deleted node to register again
 TERMINATED_POD_THRESHOLD = 12_500
 REASON, MESSAGE = "DeletionByPodGC", "PodGC: node no longer exists"
 
 
-def gc_orphaned(pods: Iterable[JsonObject], gone_since: float, now: float) -> ReconcileResult:
-    """Pods bound to a node that has been gone since a moment (seconds since 1970)."""
-    due = gone_since + QUARANTINE_SECONDS
+def gc_orphaned(pods: Iterable[JsonObject], missing_since: float, now: float) -> ReconcileResult:
+    """Fail and delete the pods of a missing node once its quarantine has passed."""
+    due = missing_since + QUARANTINE_SECONDS
     bound = list(pods)
     if not bound:
         return ReconcileResult()
@@ -44,13 +39,13 @@ def gc_orphaned(pods: Iterable[JsonObject], gone_since: float, now: float) -> Re
         if not _is_force_deleted(pod):
             node = pod["spec"]["nodeName"]
             actions.append(
-                _force_delete(pod, "NodeGone", f"its node {node} does not exist any more", ObjectRef("Node", "", node))
+                _force_delete(pod, "NodeGone", f"its node {node} no longer exists", ObjectRef("Node", "", node))
             )
     return ReconcileResult(tuple(actions))
 
 
 def _is_force_deleted(pod: JsonObject) -> bool:
-    """Whether it is only there for its finalizers still."""
+    """Return whether only finalizers delay the pod's removal."""
     return is_terminating(pod) and pod["metadata"].get("deletionGracePeriodSeconds") == 0
 
 
@@ -58,7 +53,7 @@ def _mark_failed(pod: JsonObject, now: float) -> Patch:
     metadata = pod["metadata"]
     target = disruption_target(REASON, MESSAGE, rfc3339(now))
     conditions = with_condition(pod.get("status") or {}, target)["conditions"]
-    # with its uid: a pod that has been made anew under the name is another
+    # The UID guards against a recreated pod of the same name.
     patch = {"metadata": {"uid": metadata["uid"]}, "status": {"phase": "Failed", "conditions": conditions}}
     return Patch(PODS, metadata["namespace"], metadata["name"], patch, "status")
 
@@ -69,30 +64,33 @@ def _force_delete(pod: JsonObject, reason: str, message: str, about: ObjectRef |
 
 
 def gc_unscheduled_terminating(pod: JsonObject | None) -> ReconcileResult:
-    """A pod that is being deleted and that no kubelet has."""
+    """Force-delete a terminating pod that has no node."""
     if pod is None or not is_terminating(pod) or _is_force_deleted(pod) or pod["spec"].get("nodeName"):
         return ReconcileResult()
-    return ReconcileResult((_force_delete(pod, "NeverBound", "it was being deleted, and no kubelet has it"),))
+    return ReconcileResult((_force_delete(pod, "NeverBound", "the pod was terminating and had no node"),))
 
 
-def gc_terminated(pods: Sequence[JsonObject], most: int = TERMINATED_POD_THRESHOLD) -> ReconcileResult:
-    """Finished pods beyond a number; evicted ones go first, then the oldest."""
-    done = [pod for pod in pods if is_finished(pod) and not is_terminating(pod)]
-    done.sort(key=lambda pod: (pod["status"].get("reason") != "Evicted", creation_time(pod), pod["metadata"]["name"]))
-    reason = f"it has ended, and there are more than {most} ended pods"
+def gc_terminated(pods: Sequence[JsonObject], threshold: int = TERMINATED_POD_THRESHOLD) -> ReconcileResult:
+    """Delete the finished pods in excess of `threshold`: evicted pods first, then the oldest."""
+    finished = [pod for pod in pods if is_finished(pod) and not is_terminating(pod)]
+    finished.sort(
+        key=lambda pod: (pod["status"].get("reason") != "Evicted", creation_time(pod), pod["metadata"]["name"])
+    )
+    reason = f"the pod has finished, and the cluster has more than {threshold} finished pods"
     return ReconcileResult(
-        tuple(_force_delete(pod, "TooManyEnded", reason) for pod in done[: max(0, len(done) - most)])
+        tuple(_force_delete(pod, "TooManyEnded", reason) for pod in finished[: max(0, len(finished) - threshold)])
     )
 
 
 class PodGarbageCollector(Controller):
+    """Deletes pods that no kubelet or owner will clean up."""
+
     name = "pod-garbage-collector"
     watches = (PODS, NODES)
 
-    def __init__(self, most_finished: int = TERMINATED_POD_THRESHOLD) -> None:
-        self._terminated_threshold = most_finished
-        self._gone: dict[str, float] = {}
-        """Nodes that pods name and that are not there, since when."""
+    def __init__(self, terminated_threshold: int = TERMINATED_POD_THRESHOLD) -> None:
+        self._terminated_threshold = terminated_threshold
+        self._missing_since: dict[str, float] = {}  # by node name
         self._finished: set[tuple[str, str]] = set()
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
@@ -111,7 +109,7 @@ class PodGarbageCollector(Controller):
                 yield "finished"
         if current is None:
             node = (obj.get("spec") or {}).get("nodeName")
-            if node in self._gone:  # was it the last one?
+            if node in self._missing_since:  # this may have been the node's last pod
                 yield f"node/{node}"
             return
         node = current["spec"].get("nodeName")
@@ -128,10 +126,12 @@ class PodGarbageCollector(Controller):
             namespace, _, name = rest.partition("/")
             return gc_unscheduled_terminating(lister.get(PODS, namespace, name))
         if lister.get(NODES, "", rest) is not None:
-            self._gone.pop(rest, None)
+            self._missing_since.pop(rest, None)
             return ReconcileResult()
-        since = self._gone[rest] = min(now, self._gone.get(rest, now))  # the clock may have been set back
-        plan = gc_orphaned(lister.by_field(PODS, "spec.nodeName", rest), since, now)
-        if plan == ReconcileResult():
-            self._gone.pop(rest, None)
-        return plan
+        since = self._missing_since[rest] = min(
+            now, self._missing_since.get(rest, now)
+        )  # the clock may have been set back
+        result = gc_orphaned(lister.by_field(PODS, "spec.nodeName", rest), since, now)
+        if result == ReconcileResult():
+            self._missing_since.pop(rest, None)
+        return result

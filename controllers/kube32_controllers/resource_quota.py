@@ -1,7 +1,6 @@
-"""The status of ResourceQuotas: what is allowed, and how much of it the namespace uses.
+"""Keep the status of ResourceQuotas up to date.
 
-Admission counts for itself (`apiserver/admission/plugins/quota`); this tells people.  A quota can count objects of any
-type, so the loop hears of every change, but looks again only at quotas for which the change makes a difference.
+The status is informational, because the quota admission plugin computes usage independently.
 """
 
 from __future__ import annotations
@@ -22,17 +21,17 @@ QUOTA_RESOURCE = ("", "resourcequotas")
 
 
 def counted_types(quota: JsonObject) -> dict[GroupResource, list[str]]:
-    """Type -> the names by which the quota counts its objects."""
-    found: dict[GroupResource, list[str]] = {}
+    """Group the quota's limit names by the resource type that they count."""
+    names_by_type: dict[GroupResource, list[str]] = {}
     for name in hard_limits(quota):
         group_resource = group_resource_for(name)
         if group_resource is not None:
-            found.setdefault(group_resource, []).append(name)
-    return found
+            names_by_type.setdefault(group_resource, []).append(name)
+    return names_by_type
 
 
 def reconcile_quota(quota: JsonObject, objects: Mapping[GroupResource, Sequence[JsonObject]]) -> ReconcileResult:
-    """objects: those of the namespace, of the types that the quota counts; types that are not served are missing."""
+    """Compute a quota's status update from the namespace's objects. `objects` omits unserved types."""
     used: dict[str, str] = {}
     for group_resource, names in counted_types(quota).items():
         if group_resource in objects:
@@ -46,9 +45,9 @@ def reconcile_quota(quota: JsonObject, objects: Mapping[GroupResource, Sequence[
 
 
 class ResourceQuotaController(SweepingController):
-    """Run this loop with `source` as its view and without an interval.
+    """Reconciles ResourceQuotas whenever any other controller is enabled.
 
-    It has no name in `--controllers`: it runs where any loop does.
+    Run it with `source` as its lister and without an interval.
     """
 
     name = "resourcequota"
@@ -56,16 +55,15 @@ class ResourceQuotaController(SweepingController):
 
     def __init__(self, store: Store, table: ResourceTable) -> None:
         self._table = table
-        self._quotas: dict[str, dict[str, JsonObject]] = {}
-        """namespace -> its quotas by name."""
+        self._quotas: dict[str, dict[str, JsonObject]] = {}  # by namespace and name
         initial = [self._cache_quota(stored) for stored in store.list(QUOTA_RESOURCE)]
         self.source = AllResourcesSource(store, self.keys_for_event, initial)
 
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
-        return self.source.take()
+        return self.source.drain()
 
     def keys_for_event(self, event: Any) -> Iterator[str]:
-        """Quotas to look at after an event of the store; nothing is done where the namespace has none."""
+        """Yield the keys of the quotas that a store event affects."""
         stored = event.stored
         if stored.group_resource == QUOTA_RESOURCE:
             if event.type == "DELETED":
@@ -88,16 +86,16 @@ class ResourceQuotaController(SweepingController):
 
     @staticmethod
     def _usage_changed(quota: JsonObject, event: Any) -> bool:
-        """Whether what the object counts for in the quota is another than before the event."""
-        storage = event.stored.group_resource
-        names = counted_types(quota).get(storage)
+        """Return whether the event changes the object's usage under the quota."""
+        group_resource = event.stored.group_resource
+        names = counted_types(quota).get(group_resource)
         if not names:
             return False
 
-        def counted(stored: Any) -> dict[str, Any]:
-            return scoped_usage(quota["spec"], names, storage, stored.object()) if stored is not None else {}
+        def usage_of(stored: Any) -> dict[str, Any]:
+            return scoped_usage(quota["spec"], names, group_resource, stored.object()) if stored is not None else {}
 
-        return counted(event.previous) != counted(None if event.type == "DELETED" else event.stored)
+        return usage_of(event.previous) != usage_of(None if event.type == "DELETED" else event.stored)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")

@@ -33,19 +33,17 @@ from kube32_sim.scheduler.framework import Decision, Framework, PluginSet
 COMPONENT = "default-scheduler"
 PREEMPTING = f"{COMPONENT}: preempting to accommodate a higher priority pod"
 FAST_RETRIES, MAX_BACKOFF = 30, 10.0
-"""A hopeless pod is tried every interval so many times, then at this period (kube-scheduler's longest back-off)."""
-RETRIES_PER_SECOND = 100
-"""Hopeless pods tried again a second, at most, while nothing changes: more of them wait longer."""
-MAX_FAILURES_PER_PASS = 500
-"""Pods that one pass tells that they fit nowhere, at most: each costs two writes."""
-BATCH_SIZE = 64
-"""Pods looked at before others get their turn."""
+"""Retry an unschedulable pod every interval this many times, then at kube-scheduler's maximum backoff."""
+RETRIES_PER_SECOND = 100  # limit across all unschedulable pods while nothing changes
+MAX_FAILURES_PER_PASS = 500  # reporting an unschedulable pod costs two writes
+BATCH_SIZE = 64  # pods to evaluate before yielding to the event loop
 
-Attempt = tuple[str, int | None]
-"""What is tried: a pod's uid and the generation of its spec."""
+Attempt = tuple[str, int | None]  # (pod UID, generation)
 
 
 class Store(Protocol):
+    """The store method that the scheduler needs to load its cache."""
+
     def list(self, group_resource: tuple[str, str], namespace: str = "") -> Sequence[Any]: ...
 
 
@@ -60,7 +58,7 @@ def failed_event(pod: JsonObject, message: str) -> Emit:
 
 
 def creation_events(pod: JsonObject) -> list[Emit]:
-    """What `bind_on_create` did to a pod that is stored now (a generated name may have changed since)."""
+    """Return the events for the result of `bind_on_create`, using the pod's final name."""
     condition = scheduled_condition(pod)
     if condition.get("status") == "True" and pod["spec"].get("nodeName"):
         return [scheduled_event(pod, pod["spec"]["nodeName"])]
@@ -74,7 +72,7 @@ def scheduled(now: str) -> JsonObject:
 
 
 def unschedulable(message: str, now: str, generation: int | None = None) -> JsonObject:
-    """generation: of the pod that was tried."""
+    """Build the PodScheduled=False condition for the given generation of a pod."""
     condition = {
         "type": "PodScheduled",
         "status": "False",
@@ -86,9 +84,9 @@ def unschedulable(message: str, now: str, generation: int | None = None) -> Json
 
 
 def bind_actions(pod: JsonObject, node: str, placement: Placement | None = None) -> tuple[Action, ...]:
-    """Bind a stored pod.  What an eviction left in status.reason and message goes first; DisruptionTarget stays.
+    """Return the actions that bind a pod, first clearing any status reason and message from an eviction.
 
-    placement: what spoke for the node, where more is known of it.
+    `placement` holds the scoring details that `why` reports.
     """
     metadata, status = pod["metadata"], pod.get("status") or {}
     namespace, name = metadata["namespace"], metadata["name"]
@@ -98,35 +96,35 @@ def bind_actions(pod: JsonObject, node: str, placement: Placement | None = None)
         "metadata": {"namespace": namespace, "name": name, "uid": metadata["uid"]},
         "target": {"apiVersion": "v1", "kind": "Node", "name": node},
     }
-    told, cause = scheduled_event(pod, node), Cause(COMPONENT, "Scheduled", placement=placement or Placement(node))
-    bind = Create(PODS, namespace, binding, succeeded=told, subresource="binding", name=name, cause=cause)
+    event, cause = scheduled_event(pod, node), Cause(COMPONENT, "Scheduled", placement=placement or Placement(node))
+    bind = Create(PODS, namespace, binding, succeeded=event, subresource="binding", name=name, cause=cause)
     if status.get("reason") or status.get("message"):
         return Patch(PODS, namespace, name, {"status": {"reason": None, "message": None}}, "status"), bind
     return (bind,)
 
 
 def unschedulable_actions(pod: JsonObject, message: str, now: str) -> tuple[Action, ...]:
-    """Tell that a stored pod fits nowhere; the condition is written only where it says something new."""
+    """Return a FailedScheduling event, preceded by a status update if the condition has changed."""
     event = failed_event(pod, message)
     old = scheduled_condition(pod)
     new = unschedulable(message, now, pod["metadata"].get("generation"))
     if all(old.get(key) == value for key, value in new.items() if key != "lastTransitionTime"):
         return (event,)
     status = with_condition(pod.get("status") or {}, new)
-    # that it fits nowhere still, for another reason, is no news to those who ask why
-    again = old.get("reason") == "Unschedulable"
-    cause = None if again else Cause(COMPONENT, "FailedScheduling", placement=Placement("", message=message))
+    # Record only the first failure for `why`, even if the message changes.
+    repeated = old.get("reason") == "Unschedulable"
+    cause = None if repeated else Cause(COMPONENT, "FailedScheduling", placement=Placement("", message=message))
     return Update(PODS, pod["metadata"]["namespace"], {**pod, "status": status}, "status", cause), event
 
 
 def retry_period(tries: int, waiting: int, interval: float) -> float:
-    """Seconds until a pod that fits nowhere is tried again though nothing has changed."""
+    """Return the seconds until an unschedulable pod is retried if nothing changes."""
     period = interval if tries < FAST_RETRIES else max(interval, MAX_BACKOFF)
     return max(period, waiting / RETRIES_PER_SECOND)
 
 
 class Scheduler(SweepingController):
-    """interval: of the retry loop (seconds); the runner is started with the same."""
+    """Binds pods to nodes. `interval` is the retry period in seconds, and must equal that of the runner."""
 
     name = "scheduler"
     watches: tuple[Resource, ...] = (PODS, NODES)
@@ -143,15 +141,13 @@ class Scheduler(SweepingController):
         self._has_backlog = False
 
     def load(self, store: Store) -> None:
-        """Read what is stored; the caller subscribes `cache.observe` to Nodes and Pods in the same breath."""
+        """Load the stored nodes and pods. The caller must subscribe `cache.observe` before yielding."""
         self.cache.load(store.list(("", "nodes")), store.list(("", "pods")))
 
-    # inside the create request
-
     def bind_on_create(self, pod: JsonObject, now: str) -> list[Emit]:
-        """Place a pod that is about to be stored (changed in place); answers the events to record once it is.
+        """Schedule a new pod in place, and return the events to record after it is stored.
 
-        Between this and the store's append nothing else may run: the cache learns of the binding from the append.
+        The caller must store the pod without yielding, because the cache learns of the binding from that write.
         """
         if not needs_scheduling(pod):
             return []
@@ -170,7 +166,7 @@ class Scheduler(SweepingController):
     def check_fit(self, pod: JsonObject, node: str) -> str:
         """Return the reason why a pod does not fit on a node, or ""."""
         if node not in self.cache.table.nodes:
-            return "there is no such node"
+            return "the node does not exist"
         return self.framework.explain(self.cache.read_pod(pod), [self.cache.table.nodes[node]])[node]
 
     def node_results(self, pod: JsonObject) -> dict[str, str]:
@@ -178,25 +174,23 @@ class Scheduler(SweepingController):
         info = self.cache.waiting.get(pod_key(pod)) or self.cache.read_pod(pod)
         return dict(sorted(self.framework.explain(info, self.cache.table.nodes.values()).items()))
 
-    # the retry loop
-
     def handle_heartbeat(self, event: Any) -> bool:
-        """A heartbeat matters where it makes the report of a node newer than its pods, and somebody waits."""
+        """Request a pass if pods are pending and the cache has changed since the last one."""
         return bool(self.cache.waiting) and self.cache.position != self._swept
 
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
-        """The unbound pods about which there is something new, those that now fit in the order of their creation.
+        """Yield the pending pods that can now be placed, in queue order, and then those with a new failure.
 
-        Computed as the pass goes on, so that each sees the bindings before it; None wherever others may run.
+        Evaluation is lazy, so each pod sees the earlier bindings. None tells the runner to yield to the event loop.
         """
         waiting = sorted(self.cache.waiting.values(), key=lambda pod: pod.order)
         self._tries = {pod.attempt: self._tries[pod.attempt] for pod in waiting if pod.attempt in self._tries}
-        still, self._swept = self.cache.position == self._swept, self.cache.position
+        unchanged, self._swept = self.cache.position == self._swept, self.cache.position
         rejected = []
-        for place, pod in enumerate(waiting, 1):
-            if place % BATCH_SIZE == 0:
+        for count, pod in enumerate(waiting, 1):
+            if count % BATCH_SIZE == 0:
                 yield None
-            if still and pod.attempt in self._tries and self.cache.position == self._swept:
+            if unchanged and pod.attempt in self._tries and self.cache.position == self._swept:
                 continue
             if self.cache.waiting.get(pod.key) is not pod:
                 continue
@@ -208,9 +202,9 @@ class Scheduler(SweepingController):
         yield from self._limit_failures(rejected)
 
     def _limit_failures(self, rejected: list[PodInfo]) -> list[str]:
-        """As many of the pods to be told no as one pass may tell, the others' turn being the next.
+        """Select up to `MAX_FAILURES_PER_PASS` rejected pods, continuing where the last pass stopped.
 
-        It is the last of them that brings the next pass about (see `reconcile`): no change of any object may.
+        `reconcile` requeues the last of them, because no object change may trigger another pass.
         """
         self._has_backlog = len(rejected) > MAX_FAILURES_PER_PASS
         if len(rejected) > MAX_FAILURES_PER_PASS:
@@ -230,10 +224,10 @@ class Scheduler(SweepingController):
         if decision.node is not None:
             return ReconcileResult(bind_actions(pod, decision.node, decision.placement(self.framework.runner_up())))
         tries = self._tries[record.attempt] = self._tries.get(record.attempt, 0) + 1
-        again = now + retry_period(tries, len(self.cache.waiting), self._interval)
+        requeue_at = now + retry_period(tries, len(self.cache.waiting), self._interval)
         if self._has_backlog and record.order == self._last_reported:
-            again = now + self._interval
-        return ReconcileResult(self._handle_failure(pod, decision, lister, rfc3339(now)), again)
+            requeue_at = now + self._interval
+        return ReconcileResult(self._handle_failure(pod, decision, lister, rfc3339(now)), requeue_at)
 
     def _handle_failure(self, pod: JsonObject, decision: Decision, lister: Lister, now: str) -> tuple[Action, ...]:
         """Mark a pod as unschedulable, update its nomination and evict its victims."""
@@ -255,18 +249,18 @@ def _nominate(pod: JsonObject, decision: Decision, now: str) -> tuple[Action, ..
         changed = with_condition(_with_nomination(status, decision.nominated), condition)
         return _update(pod, changed), failed_event(pod, decision.message)
     actions = unschedulable_actions(pod, decision.message, now)
-    return () if decision.nominated and len(actions) == 1 else actions  # what it waits for has been told
+    return () if decision.nominated and len(actions) == 1 else actions  # the nomination was already reported
 
 
 def _evict(victim: JsonObject, preemptor: JsonObject, node: str, now: str) -> tuple[Action, ...]:
-    """What kube-scheduler does to a victim; one for which only room was kept loses that."""
+    """Return the actions that preempt a victim. A victim that is only nominated loses its nomination."""
     metadata, status = victim["metadata"], victim.get("status") or {}
     if not victim["spec"].get("nodeName"):
         return (_update(victim, _with_nomination(status, "")),)
     target = disruption_target("PreemptionByScheduler", PREEMPTING, now)
     message = f"Preempted by pod {preemptor['metadata']['uid']} on node {node}"
-    whom = f"{preemptor['metadata']['namespace']}/{preemptor['metadata']['name']}"
-    text = f"it made room on {node} for pod {whom}, which has a higher priority"
+    preemptor_key = f"{preemptor['metadata']['namespace']}/{preemptor['metadata']['name']}"
+    text = f"it made room on {node} for the higher-priority pod {preemptor_key}"
     cause = Cause(COMPONENT, "Preempted", text, about=object_ref("Pod", preemptor))
     return (
         replace(_update(victim, with_condition(status, target)), cause=cause),

@@ -15,7 +15,7 @@ DEFAULT_ACCOUNT = "default"
 
 
 def reconcile_service_account(namespace: JsonObject | None, account: JsonObject | None) -> ReconcileResult:
-    """namespace and its `default` ServiceAccount, None where they are not there."""
+    """Create the default ServiceAccount if it is missing from an active namespace."""
     if namespace is None or account is not None or "deletionTimestamp" in namespace["metadata"]:
         return ReconcileResult()
     name = namespace["metadata"]["name"]
@@ -24,6 +24,8 @@ def reconcile_service_account(namespace: JsonObject | None, account: JsonObject 
 
 
 class ServiceAccountController(Controller):
+    """Ensures that every namespace has a default ServiceAccount."""
+
     name = "serviceaccount"
     watches = (NAMESPACES, SERVICE_ACCOUNTS)
 
@@ -39,9 +41,6 @@ class ServiceAccountController(Controller):
         )
 
 
-# The tokens controller: a Secret of type kubernetes.io/service-account-token gets the token of its ServiceAccount. It
-# goes with the account. Such tokens do not expire; they end with the Secret (`apiserver/registry/tokens`).
-
 SECRETS = Resource("", "v1", "secrets")
 TOKEN_SECRET_TYPE = "kubernetes.io/service-account-token"
 NAME_ANNOTATION, UID_ANNOTATION = "kubernetes.io/service-account.name", "kubernetes.io/service-account.uid"
@@ -50,19 +49,22 @@ NAME_ANNOTATION, UID_ANNOTATION = "kubernetes.io/service-account.name", "kuberne
 def reconcile_token(
     secret: JsonObject | None, account: JsonObject | None, ca: str, key: SigningKey = PROCESS_SIGNING_KEY
 ) -> ReconcileResult:
-    """secret and the ServiceAccount that it names, None where they are not there.  ca: of the server, PEM or ""."""
+    """Populate a token Secret, or delete it if its ServiceAccount no longer exists.
+
+    The token does not expire, and is valid as long as the Secret exists.
+    """
     if secret is None or secret.get("type") != TOKEN_SECRET_TYPE or "deletionTimestamp" in secret["metadata"]:
         return ReconcileResult()
     metadata = secret["metadata"]
-    known = metadata["annotations"].get(UID_ANNOTATION, "")
-    if account is None or known not in ("", account["metadata"]["uid"]):
+    account_uid = metadata["annotations"].get(UID_ANNOTATION, "")
+    if account is None or account_uid not in ("", account["metadata"]["uid"]):
         return ReconcileResult((Delete(SECRETS, metadata["namespace"], metadata["name"], metadata["uid"]),))
-    wanted = {"namespace": _base64(metadata["namespace"]), **({"ca.crt": _base64(ca)} if ca else {})}
-    has = secret.get("data") or {}
-    data = {key: value for key, value in wanted.items() if has.get(key) != value}
-    if not has.get("token"):
+    desired = {"namespace": _base64(metadata["namespace"]), **({"ca.crt": _base64(ca)} if ca else {})}
+    existing = secret.get("data") or {}
+    data = {key: value for key, value in desired.items() if existing.get(key) != value}
+    if not existing.get("token"):
         data["token"] = _base64(sign_token(legacy_claims(account["metadata"], metadata["name"]), key))
-    if not data and known:
+    if not data and account_uid:
         return ReconcileResult()
     patch = {"metadata": {"annotations": {UID_ANNOTATION: account["metadata"]["uid"]}}, "data": data}
     return ReconcileResult((Patch(SECRETS, metadata["namespace"], metadata["name"], patch),))
@@ -78,12 +80,7 @@ def _account_name(secret: JsonObject) -> str:
 
 
 class ServiceAccountTokenController(Controller):
-    """Populates ServiceAccount token Secrets.
-
-    ca: the certificate by which clients know the server, PEM; "" for none.
-
-    key: what tokens are signed with.
-    """
+    """Populates token Secrets with a token signed by `key` and, if given, the PEM certificate `ca`."""
 
     name = "serviceaccount-token"
     watches = (SECRETS, SERVICE_ACCOUNTS)

@@ -1,13 +1,10 @@
-"""Claims, volumes and classes that are being deleted go once nothing uses them: their finalizers are taken away then.
+"""Remove the protection finalizers that admission adds to storage objects, once they are unused.
 
-Admission gives each its finalizer (`apiserver/admission/plugins/storage.py`); without this loop none could ever be
-deleted.
-
-    PersistentVolumeClaim     in use while a pod that has a node names it
+    PersistentVolumeClaim     in use while a scheduled pod refers to it
     PersistentVolume          in use while it is Bound
-    VolumeAttributesClass     in use while a claim or a volume names it
+    VolumeAttributesClass     in use while a claim or volume refers to it
 
-The rules are those of Kubernetes' protection controllers.  Keys: `claim/NAMESPACE/NAME`, `volume/NAME`, `class/NAME`.
+The rules match Kubernetes. The keys are `claim/NAMESPACE/NAME`, `volume/NAME` and `class/NAME`.
 """
 
 from __future__ import annotations
@@ -30,19 +27,19 @@ _FINALIZERS = {
 
 
 def _is_deletion_candidate(resource: Resource, obj: JsonObject | None) -> bool:
-    """Whether it is being deleted and its protection is what keeps it, or is among what does."""
+    """Return whether the object is terminating and still has its protection finalizer."""
     return obj is not None and is_terminating(obj) and _FINALIZERS[resource] in obj["metadata"].get("finalizers", ())
 
 
 def _remove_finalizer(resource: Resource, obj: JsonObject) -> ReconcileResult:
     metadata = obj["metadata"]
-    others = [each for each in metadata["finalizers"] if each != _FINALIZERS[resource]]
-    told = {"uid": metadata["uid"], "resourceVersion": metadata["resourceVersion"], "finalizers": others}
-    return ReconcileResult((Patch(resource, metadata.get("namespace", ""), metadata["name"], {"metadata": told}),))
+    others = [name for name in metadata["finalizers"] if name != _FINALIZERS[resource]]
+    changes = {"uid": metadata["uid"], "resourceVersion": metadata["resourceVersion"], "finalizers": others}
+    return ReconcileResult((Patch(resource, metadata.get("namespace", ""), metadata["name"], {"metadata": changes}),))
 
 
 def pod_claim_names(pod: JsonObject) -> Iterable[str]:
-    """Names of the claims that a pod mounts, those made for its ephemeral volumes too."""
+    """Yield the names of the pod's claims, including those for ephemeral volumes."""
     for volume in (pod.get("spec") or {}).get("volumes") or ():
         if "persistentVolumeClaim" in volume:
             yield volume["persistentVolumeClaim"]["claimName"]
@@ -51,7 +48,7 @@ def pod_claim_names(pod: JsonObject) -> Iterable[str]:
 
 
 def reconcile_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> ReconcileResult:
-    """claim; pods of its namespace.  A pod without a node does not count: no kubelet starts it with such a claim."""
+    """Release a terminating claim unless a scheduled pod uses it."""
     if claim is None or not _is_deletion_candidate(CLAIMS, claim):
         return ReconcileResult()
     name = claim["metadata"]["name"]
@@ -60,7 +57,7 @@ def reconcile_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> Rec
 
 
 def reconcile_volume(volume: JsonObject | None) -> ReconcileResult:
-    """A PersistentVolume."""
+    """Release a terminating PersistentVolume unless it is Bound."""
     if (
         volume is None
         or not _is_deletion_candidate(VOLUMES, volume)
@@ -71,24 +68,26 @@ def reconcile_volume(volume: JsonObject | None) -> ReconcileResult:
 
 
 def attributes_class_name(obj: JsonObject) -> str:
-    """The VolumeAttributesClass of a claim (the one it has, or is to get) or of a volume; "" where it names none."""
+    """Return the desired or current VolumeAttributesClass of a claim or volume, or ""."""
     status = obj.get("status") or {}
     return obj["spec"].get("volumeAttributesClassName") or status.get("currentVolumeAttributesClassName") or ""
 
 
-def reconcile_attributes_class(found: JsonObject | None, users: Iterable[JsonObject]) -> ReconcileResult:
-    """A VolumeAttributesClass; all claims and volumes."""
-    if found is None or not _is_deletion_candidate(CLASSES, found):
+def reconcile_attributes_class(volume_class: JsonObject | None, users: Iterable[JsonObject]) -> ReconcileResult:
+    """Release a terminating VolumeAttributesClass unless a claim or volume in `users` refers to it."""
+    if volume_class is None or not _is_deletion_candidate(CLASSES, volume_class):
         return ReconcileResult()
-    name = found["metadata"]["name"]
+    name = volume_class["metadata"]["name"]
     return (
         ReconcileResult()
-        if any(attributes_class_name(each) == name for each in users)
-        else _remove_finalizer(CLASSES, found)
+        if any(attributes_class_name(user) == name for user in users)
+        else _remove_finalizer(CLASSES, volume_class)
     )
 
 
 class VolumeProtectionController(Controller):
+    """Lets terminating claims, volumes and attribute classes be deleted once they are unused."""
+
     name = "volume-protection"
     watches = (CLAIMS, VOLUMES, CLASSES, PODS)
 
@@ -117,7 +116,8 @@ class VolumeProtectionController(Controller):
             return reconcile_claim(claim, lister.list(PODS, namespace) if _is_deletion_candidate(CLAIMS, claim) else ())
         if kind == "volume":
             return reconcile_volume(lister.get(VOLUMES, "", rest))
-        found = lister.get(CLASSES, "", rest)
+        volume_class = lister.get(CLASSES, "", rest)
         return reconcile_attributes_class(
-            found, (*lister.list(CLAIMS), *lister.list(VOLUMES)) if _is_deletion_candidate(CLASSES, found) else ()
+            volume_class,
+            (*lister.list(CLAIMS), *lister.list(VOLUMES)) if _is_deletion_candidate(CLASSES, volume_class) else (),
         )

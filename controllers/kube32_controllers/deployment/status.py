@@ -1,7 +1,6 @@
-"""Status and conditions of a Deployment, as `kubectl rollout status` and `kubectl wait` read them.  Pure.
+"""Compute a Deployment's status and conditions.
 
-Reasons are Kubernetes'; where its messages speak of a ReplicaSet, which kube32 does not have, they speak of the
-Deployment.  `controller.py` decides about pods.
+Reasons match Kubernetes. Messages refer to the Deployment instead of a ReplicaSet, because kube32 has none.
 """
 
 from __future__ import annotations
@@ -14,22 +13,19 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
 from kube32_sim.apis.core.pod.state import is_ready
 
-REPLICA_FAILURE = "ReplicaFailure"
-"""Condition: pods are missing since the API refuses them."""
-NO_DEADLINE = 2**31 - 1  # progressDeadlineSeconds of this value means: none
+REPLICA_FAILURE = "ReplicaFailure"  # condition type, set while the API rejects new pods
+NO_DEADLINE = 2**31 - 1  # this progressDeadlineSeconds disables the deadline
 
 
 @dataclass(frozen=True, slots=True)
 class DeploymentState:
-    """What the status tells of: pods are those of the Deployment that are neither finished nor terminating."""
+    """The inputs to a Deployment's status. `pods` excludes finished and terminating pods."""
 
     deployment: JsonObject
     pods: Sequence[JsonObject]
-    updated: Sequence[JsonObject]
-    """Those of them that are made from the current template."""
+    updated: Sequence[JsonObject]  # pods that have the current template
     terminating: int
-    started: str = ""
-    """The pod-template-hash of a rollout that starts with this pass."""
+    started: str = ""  # template hash of a rollout that starts in this pass
 
     @property
     def spec(self) -> JsonObject:
@@ -53,7 +49,7 @@ class DeploymentState:
 
 
 def max_unavailable(spec: JsonObject) -> int:
-    """How many pods may be missing during a rollout: rounded down, and at least 1, for there is no surge."""
+    """Return maxUnavailable, rounded down but at least 1 because rollouts never surge."""
     return max(1, _rolling_update_value(spec, "maxUnavailable", up=False))
 
 
@@ -63,10 +59,9 @@ def _rolling_update_value(spec: JsonObject, field: str, *, up: bool) -> int:
 
 
 def minimum_available(spec: JsonObject) -> int:
-    """Pods that have to be available for condition Available.
+    """Return the number of available pods that the Available condition requires.
 
-    kube-controller-manager's rule: a maxUnavailable that comes to 0 stays 0 unless maxSurge comes to 0 as well, so that
-    a Deployment of one pod is not Available without it.
+    As in kube-controller-manager, a maxUnavailable that rounds to 0 becomes 1 only if maxSurge is also 0.
     """
     replicas: int = spec.get("replicas", 1)
     if spec.get("strategy", {}).get("type") == "Recreate" or replicas == 0:
@@ -78,22 +73,22 @@ def minimum_available(spec: JsonObject) -> int:
 
 
 def calculate_status(observed: DeploymentState, now: float) -> JsonObject:
-    """The whole status after this pass's observation; counts of 0 are left out, as the API shows them."""
+    """Compute the Deployment's status, omitting zero counts as the API does."""
     min_ready = observed.spec.get("minReadySeconds", 0)
-    usable = sum(is_available(pod, min_ready, now) for pod in observed.pods)
+    available = sum(is_available(pod, min_ready, now) for pod in observed.pods)
     counts = {
         "observedGeneration": observed.deployment["metadata"].get("generation", 0),
         "replicas": len(observed.pods),
         "updatedReplicas": len(observed.updated),
         "readyReplicas": sum(is_ready(pod) for pod in observed.pods),
-        "availableReplicas": usable,
-        "unavailableReplicas": max(0, observed.replicas - usable),
+        "availableReplicas": available,
+        "unavailableReplicas": max(0, observed.replicas - available),
     }
     status: JsonObject = {name: count for name, count in counts.items() if count}
     status["terminatingReplicas"] = observed.terminating
     if "collisionCount" in observed.status:
         status["collisionCount"] = observed.status["collisionCount"]
-    conditions = _with_available(observed, usable, now)
+    conditions = _with_available(observed, available, now)
     conditions = _with_rollout(observed, conditions, now)
     conditions = _with_progress(observed, conditions, status, now)
     if conditions:
@@ -102,53 +97,59 @@ def calculate_status(observed: DeploymentState, now: float) -> JsonObject:
 
 
 def with_replica_failure(observed: DeploymentState, status: JsonObject, now: float) -> JsonObject:
-    """`status` (as `calculate_status` made it) for the case that a pod is refused: `{error}` stands for why.
+    """Return `status` with a ReplicaFailure condition whose message is the placeholder `{error}`.
 
-    A failure that has been told of stays as it is, with the words of the first time.
+    An existing failure condition retains its original message.
     """
-    known = get_condition(observed.status, REPLICA_FAILURE)
-    conditions = [*status.get("conditions", []), *([known] if known is not None else [])]
+    existing = get_condition(observed.status, REPLICA_FAILURE)
+    conditions = [*status.get("conditions", []), *([existing] if existing is not None else [])]
     return {**status, "conditions": _set_condition(conditions, REPLICA_FAILURE, "True", "FailedCreate", "{error}", now)}
 
 
-def get_condition(status: JsonObject, kind: str) -> JsonObject | None:
-    return _find_condition(status.get("conditions", []), kind)
+def get_condition(status: JsonObject, condition_type: str) -> JsonObject | None:
+    return _find_condition(status.get("conditions", []), condition_type)
 
 
-def _find_condition(conditions: Sequence[JsonObject], kind: str) -> JsonObject | None:
-    return next((one for one in conditions if one["type"] == kind), None)
+def _find_condition(conditions: Sequence[JsonObject], condition_type: str) -> JsonObject | None:
+    return next((condition for condition in conditions if condition["type"] == condition_type), None)
 
 
 def _set_condition(
-    conditions: list[JsonObject], kind: str, value: str, reason: str, message: str, now: float
+    conditions: list[JsonObject], condition_type: str, value: str, reason: str, message: str, now: float
 ) -> list[JsonObject]:
-    """Set a condition; one with the same status and reason stays as it is, lastUpdateTime included."""
-    current = _find_condition(conditions, kind)
+    """Set a condition, unless it already has the same status and reason."""
+    current = _find_condition(conditions, condition_type)
     if current is not None and current["status"] == value and current.get("reason") == reason:
         return conditions
-    return _replace_condition(conditions, kind, value, reason, message, now)
+    return _replace_condition(conditions, condition_type, value, reason, message, now)
 
 
 def _replace_condition(
-    conditions: list[JsonObject], kind: str, value: str, reason: str, message: str, now: float
+    conditions: list[JsonObject], condition_type: str, value: str, reason: str, message: str, now: float
 ) -> list[JsonObject]:
-    current = _find_condition(conditions, kind)
-    moment = rfc3339(now)
-    since = current.get("lastTransitionTime", moment) if current is not None and current["status"] == value else moment
+    current = _find_condition(conditions, condition_type)
+    timestamp = rfc3339(now)
+    since = (
+        current.get("lastTransitionTime", timestamp)
+        if current is not None and current["status"] == value
+        else timestamp
+    )
     changed = {
         "lastTransitionTime": since,
-        "lastUpdateTime": moment,
+        "lastUpdateTime": timestamp,
         "message": message,
         "reason": reason,
         "status": value,
-        "type": kind,
+        "type": condition_type,
     }
-    return [one for one in conditions if one["type"] != kind] + [changed]
+    return [condition for condition in conditions if condition["type"] != condition_type] + [changed]
 
 
-def _with_available(observed: DeploymentState, usable: int, now: float) -> list[JsonObject]:
-    conditions = [one for one in observed.status.get("conditions", []) if one["type"] != REPLICA_FAILURE]
-    if usable >= minimum_available(observed.spec):
+def _with_available(observed: DeploymentState, available: int, now: float) -> list[JsonObject]:
+    conditions = [
+        condition for condition in observed.status.get("conditions", []) if condition["type"] != REPLICA_FAILURE
+    ]
+    if available >= minimum_available(observed.spec):
         message = "Deployment has minimum availability."
         return _set_condition(conditions, "Available", "True", "MinimumReplicasAvailable", message, now)
     message = "Deployment does not have minimum availability."
@@ -161,9 +162,9 @@ def progress_deadline(spec: JsonObject) -> int | None:
 
 
 def _with_rollout(observed: DeploymentState, conditions: list[JsonObject], now: float) -> list[JsonObject]:
-    """Paused, resumed, or a new template: the moments from which progress counts."""
+    """Update the Progressing condition when a rollout starts, pauses or resumes."""
     if progress_deadline(observed.spec) is None:
-        return [one for one in conditions if one["type"] != "Progressing"]
+        return [condition for condition in conditions if condition["type"] != "Progressing"]
     current = _find_condition(conditions, "Progressing")
     reason = current.get("reason") if current is not None else None
     paused = observed.spec.get("paused", False)
@@ -182,7 +183,7 @@ def _with_rollout(observed: DeploymentState, conditions: list[JsonObject], now: 
 def _with_progress(
     observed: DeploymentState, conditions: list[JsonObject], status: JsonObject, now: float
 ) -> list[JsonObject]:
-    """Complete, progressing, or past the deadline; a completed rollout is not looked at again until the next."""
+    """Mark an unfinished rollout as complete, progressing or past its deadline."""
     current = _find_condition(conditions, "Progressing")
     if progress_deadline(observed.spec) is None or observed.spec.get("paused"):
         return conditions
@@ -203,9 +204,9 @@ def _with_progress(
 
 
 def _has_progressed(old: JsonObject, new: JsonObject) -> bool:
-    """More updated, ready or available pods than before, or fewer old ones."""
-    rising = ("updatedReplicas", "readyReplicas", "availableReplicas")
-    if any(new.get(count, 0) > old.get(count, 0) for count in rising):
+    """Return whether there are more updated, ready or available pods, or fewer old ones."""
+    counters = ("updatedReplicas", "readyReplicas", "availableReplicas")
+    if any(new.get(count, 0) > old.get(count, 0) for count in counters):
         return True
     return _old_replicas(new) < _old_replicas(old)
 
@@ -216,7 +217,7 @@ def _old_replicas(status: JsonObject) -> int:
 
 
 def times_out_at(spec: JsonObject, progressing: JsonObject | None) -> float | None:
-    """After which moment a rollout without progress has failed; None where none is under way (or it has)."""
+    """Return the time of the progress deadline, or None if no deadline is running."""
     seconds = progress_deadline(spec)
     if seconds is None or progressing is None or spec.get("paused"):
         return None

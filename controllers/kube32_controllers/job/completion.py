@@ -1,4 +1,4 @@
-"""How far a Job has come, and whether its end is decided.  Pure; `controller.py` acts on it."""
+"""Count a Job's finished pods and determine whether it has succeeded or failed."""
 
 from __future__ import annotations
 
@@ -28,65 +28,61 @@ FAILED_INDEXES = ("FailedIndexes", "Job has failed indexes")
 
 def find_true_condition(status: JsonObject, kind: str) -> JsonObject | None:
     conditions = status.get("conditions", [])
-    return next((one for one in conditions if one["type"] == kind and one["status"] == "True"), None)
-
-
-# counting
+    return next(
+        (condition for condition in conditions if condition["type"] == kind and condition["status"] == "True"), None
+    )
 
 
 @dataclass(frozen=True, slots=True)
 class JobCounts:
-    """A Job's ended pods.  noted_*: uids of those, among them, that the counters of the status do not include yet."""
+    """Totals of a Job's finished pods. `uncounted_*` lists the UIDs that its status does not count yet."""
 
     succeeded: int
     failed: int
     uncounted_succeeded: tuple[str, ...] = ()
     uncounted_failed: tuple[str, ...] = ()
-    completed: IndexSet = NO_INDEXES
-    """Indexes done, in an Indexed Job."""
-    failed_indexes: IndexSet = NO_INDEXES
-    """Indexes that are not tried again."""
+    completed: IndexSet = NO_INDEXES  # for Indexed Jobs
+    failed_indexes: IndexSet = NO_INDEXES  # never retried
 
     def index_status(self) -> JsonObject:
-        """What the status says of them."""
+        """Return the non-empty completedIndexes and failedIndexes status fields."""
         texts = {
             "completedIndexes": format_indexes(self.completed),
             "failedIndexes": format_indexes(self.failed_indexes),
         }
         return {name: text for name, text in texts.items() if text}
 
-    def notes(self) -> JsonObject:
-        """What the status says of pods that have ended before they are let go."""
-        held = {"succeeded": list(self.uncounted_succeeded), "failed": list(self.uncounted_failed)}
-        return {"uncountedTerminatedPods": {key: uids for key, uids in held.items() if uids}} | self.index_status()
+    def tracking_status(self) -> JsonObject:
+        """Return the status fields that record finished pods before their finalizers are removed."""
+        uncounted = {"succeeded": list(self.uncounted_succeeded), "failed": list(self.uncounted_failed)}
+        return {"uncountedTerminatedPods": {key: uids for key, uids in uncounted.items() if uids}} | self.index_status()
 
 
 def count_finished_pods(job: JsonObject, observed: JobPods, pods: Sequence[JsonObject]) -> JobCounts:
-    """Add up what has ended: counted already, noted in the status, or new.  pods: all of the Job."""
+    """Add the uncounted and newly finished pods to the counters in the Job's status."""
     status = job.get("status", {})
-    noted = status.get("uncountedTerminatedPods", {})
-    real = [pod for pod in observed.failed if match_pod_failure_policy(job, pod)[0] != "Ignore"]
-    failures = _merge_uids(noted.get("failed", []), real)
+    recorded = status.get("uncountedTerminatedPods", {})
+    not_ignored = [pod for pod in observed.failed if match_pod_failure_policy(job, pod)[0] != "Ignore"]
+    failures = _merge_uids(recorded.get("failed", []), not_ignored)
     failed = status.get("failed", 0) + len(failures)
     if is_indexed(job):
-        known = parse_indexes(status.get("completedIndexes", ""))
-        completed = (known | to_index_set(map(completion_index, observed.succeeded))).below(job["spec"]["completions"])
+        previous = parse_indexes(status.get("completedIndexes", ""))
+        completed = (previous | to_index_set(map(completion_index, observed.succeeded))).below(
+            job["spec"]["completions"]
+        )
         return JobCounts(len(completed), failed, (), failures, completed, failed_indexes(job, pods))
-    successes = _merge_uids(noted.get("succeeded", []), observed.succeeded)
+    successes = _merge_uids(recorded.get("succeeded", []), observed.succeeded)
     return JobCounts(status.get("succeeded", 0) + len(successes), failed, successes, failures)
 
 
-def _merge_uids(noted: Sequence[str], pods: Iterable[JsonObject]) -> tuple[str, ...]:
-    """uids noted before, and those of pods that have newly ended."""
-    return tuple(dict.fromkeys([*noted, *(pod["metadata"]["uid"] for pod in pods)]))
-
-
-# the verdict
+def _merge_uids(recorded: Sequence[str], pods: Iterable[JsonObject]) -> tuple[str, ...]:
+    """Append the pods' UIDs to the recorded ones, without duplicates."""
+    return tuple(dict.fromkeys([*recorded, *(pod["metadata"]["uid"] for pod in pods)]))
 
 
 @dataclass(frozen=True, slots=True)
 class JobOutcome:
-    """How the Job ends, where that is decided: kind is FailureTarget or SuccessCriteriaMet."""
+    """The outcome of a Job. `kind` is the condition type, FailureTarget or SuccessCriteriaMet."""
 
     kind: str
     reason: str
@@ -96,12 +92,15 @@ class JobOutcome:
 def determine_outcome(
     job: JsonObject, observed: JobPods, counts: JobCounts, pods: Sequence[JsonObject], now: float
 ) -> JobOutcome | None:
-    """Once decided it stays, as the conditions tell; failure goes before success."""
+    """Return the Job's outcome, or None if it is still open.
+
+    An outcome recorded in the conditions is final. Failure takes precedence over success.
+    """
     status = job.get("status", {})
     for kind in ("FailureTarget", "SuccessCriteriaMet"):
-        decided = find_true_condition(status, kind)
-        if decided is not None:
-            return JobOutcome(kind, decided.get("reason", ""), decided.get("message", ""))
+        condition = find_true_condition(status, kind)
+        if condition is not None:
+            return JobOutcome(kind, condition.get("reason", ""), condition.get("message", ""))
     failure = _failure_reason(job, observed, counts, pods, now)
     if failure is not None:
         return JobOutcome("FailureTarget", *failure)
@@ -116,7 +115,7 @@ def determine_outcome(
 def _failure_reason(
     job: JsonObject, observed: JobPods, counts: JobCounts, pods: Sequence[JsonObject], now: float
 ) -> tuple[str, str] | None:
-    """(reason, message) of what fails the Job."""
+    """Return the (reason, message) for failing the Job, or None."""
     spec = job["spec"]
     message = fail_job_message(job, pods)
     if message:
@@ -126,8 +125,8 @@ def _failure_reason(
     due = active_deadline(job, job.get("status", {}))
     if due is not None and due <= now:
         return DEADLINE_EXCEEDED
-    most = spec.get("maxFailedIndexes")
-    if most is not None and len(counts.failed_indexes) > most:
+    limit = spec.get("maxFailedIndexes")
+    if limit is not None and len(counts.failed_indexes) > limit:
         return MAX_FAILED_INDEXES_EXCEEDED
     done = len(counts.completed) + len(counts.failed_indexes)
     if counts.failed_indexes and not observed.active and done >= spec["completions"]:
@@ -136,7 +135,7 @@ def _failure_reason(
 
 
 def active_deadline(job: JsonObject, status: JsonObject) -> float | None:
-    """When activeDeadlineSeconds are over; None where nothing runs against them."""
+    """Return the time when activeDeadlineSeconds expires, or None if no deadline is running."""
     seconds = job["spec"].get("activeDeadlineSeconds")
     if seconds is None or job["spec"].get("suspend") or not status.get("startTime"):
         return None

@@ -1,8 +1,7 @@
-"""Jobs: pods are started until enough of them have succeeded, or too many have failed.  Pure.
+"""Run a Job's pods until enough have succeeded or too many have failed.
 
-Conditions come in two steps, as Kubernetes has it: FailureTarget or SuccessCriteriaMet as soon as the end is decided,
-Failed or Complete when all pods have ended and are counted.  `pods.py` knows the pods, `completion.py` how far
-things have come.
+As in Kubernetes, FailureTarget or SuccessCriteriaMet is set as soon as the outcome is known. Failed or Complete follows
+once all pods have terminated and been counted.
 """
 
 from __future__ import annotations
@@ -73,131 +72,130 @@ from kube32_sim.client.runtime.controller import (
     object_reference,
 )
 
-ReasonAndMessage = tuple[str, str]
-"""(reason, message) of a condition."""
-
 CONTROLLER_NAME = "kubernetes.io/job-controller"
 
 
 def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> ReconcileResult:
-    """Everything to do for one Job.  pods: those that name it as their owner."""
+    """Compute the actions for a Job, given the pods that it owns."""
     if job["spec"].get("managedBy", CONTROLLER_NAME) != CONTROLLER_NAME:
         return ReconcileResult()
-    mine = filter_owned_pods(pods, "Job", job["metadata"])
+    owned = filter_owned_pods(pods, "Job", job["metadata"])
     if finished_condition(job) is not None:
-        return _reconcile_finished(job, mine, now)
-    observed = classify_pods(job, mine)
-    counts = count_finished_pods(job, observed, mine)
-    about = object_reference("batch/v1", "Job", job)
-    decided = determine_outcome(job, observed, counts, mine, now)
-    status, events = _calculate_status(job, about, observed, counts, decided, now)
-    actions = _track_status_and_remove_finalizers(job, about, observed, counts, status)
-    moments: list[float | None] = []
-    if decided is not None:
-        actions += _delete_active_pods(job, about, observed, decided)
+        return _reconcile_finished(job, owned, now)
+    observed = classify_pods(job, owned)
+    counts = count_finished_pods(job, observed, owned)
+    reference = object_reference("batch/v1", "Job", job)
+    outcome = determine_outcome(job, observed, counts, owned, now)
+    status, events = _calculate_status(job, reference, observed, counts, outcome, now)
+    actions = _track_status_and_remove_finalizers(job, reference, observed, counts, status)
+    requeue_times: list[float | None] = []
+    if outcome is not None:
+        actions += _delete_active_pods(job, reference, observed, outcome)
     else:
-        moments.append(active_deadline(job, status))
+        requeue_times.append(active_deadline(job, status))
         if "deletionTimestamp" not in job["metadata"]:
-            started, later = _pod_actions(job, about, observed, counts, mine, now)
-            actions += started
-            moments += later
+            pod_actions, resume_at = _pod_actions(job, reference, observed, counts, owned, now)
+            actions += pod_actions
+            requeue_times += resume_at
     return ReconcileResult(
-        (*actions, *events), min((at for at in moments if at is not None and at > now), default=None)
+        (*actions, *events), min((at for at in requeue_times if at is not None and at > now), default=None)
     )
 
 
 def _track_status_and_remove_finalizers(
-    job: JsonObject, about: JsonObject, observed: JobPods, counts: JobCounts, status: JsonObject
+    job: JsonObject, reference: JsonObject, observed: JobPods, counts: JobCounts, status: JsonObject
 ) -> list[Action]:
-    """Note the ended pods in the status, let them go, then count them: whatever fails in between, each counts once."""
+    """Record finished pods, remove their finalizers, then count them, so each is counted exactly once."""
     old = job.get("status", {})
     actions: list[Action] = []
     if observed.finished:
-        noted = {**old, **counts.notes()}
-        actions += [*_status_patch(about, old, noted), *(remove_finalizer_patch(pod) for pod in observed.finished)]
-        old = noted
-    return [*actions, *_status_patch(about, old, status)]
+        interim = {**old, **counts.tracking_status()}
+        actions += [
+            *_status_patch(reference, old, interim),
+            *(remove_finalizer_patch(pod) for pod in observed.finished),
+        ]
+        old = interim
+    return [*actions, *_status_patch(reference, old, status)]
 
 
-def _status_patch(about: JsonObject, old: JsonObject, new: JsonObject) -> list[Patch]:
+def _status_patch(reference: JsonObject, old: JsonObject, new: JsonObject) -> list[Patch]:
     patch = create_merge_patch(old, new)
-    return [Patch(JOBS, about["namespace"], about["name"], {"status": patch}, "status")] if patch else []
-
-
-# the end
+    return [Patch(JOBS, reference["namespace"], reference["name"], {"status": patch}, "status")] if patch else []
 
 
 def finished_condition(job: JsonObject) -> JsonObject | None:
-    """Condition Complete or Failed, once it is True."""
+    """Return the Complete or Failed condition if its status is True."""
     status = job.get("status", {})
     return find_true_condition(status, "Complete") or find_true_condition(status, "Failed")
 
 
 def _reconcile_finished(job: JsonObject, pods: Sequence[JsonObject], now: float) -> ReconcileResult:
-    """Nothing is started any more; pods are let go, and the Job itself goes when its time to live is over."""
+    """Remove the tracking finalizers of a finished Job's pods, and delete the Job when its TTL expires."""
     actions: list[Action] = [remove_finalizer_patch(pod) for pod in pods if has_tracking_finalizer(pod)]
     seconds = job["spec"].get("ttlSecondsAfterFinished")
-    end = finished_condition(job)
+    condition = finished_condition(job)
     metadata = job["metadata"]
-    if seconds is None or end is None or "deletionTimestamp" in metadata:
+    if seconds is None or condition is None or "deletionTimestamp" in metadata:
         return ReconcileResult(tuple(actions))
-    if not end.get("lastTransitionTime"):
-        return ReconcileResult(tuple(actions))  # somebody else has set the condition: nobody knows since when
-    due = parse_time(end["lastTransitionTime"]) + seconds
+    if not condition.get("lastTransitionTime"):
+        return ReconcileResult(tuple(actions))  # another client set the condition without a time
+    due = parse_time(condition["lastTransitionTime"]) + seconds
     if now < due:
         return ReconcileResult(tuple(actions), due)
-    cause = _job_cause(job, "TTLAfterFinished", f"it has ended, and its ttlSecondsAfterFinished of {seconds} s is over")
+    cause = _job_cause(
+        job, "TTLAfterFinished", f"the Job has finished, and ttlSecondsAfterFinished ({seconds}) expired"
+    )
     name, uid = metadata["name"], metadata["uid"]
     deletion = Delete(JOBS, metadata["namespace"], name, uid, propagation="Foreground", cause=cause)
     return ReconcileResult((*actions, deletion))
 
 
-# pods that come and go
-
-
-def _delete_active_pods(job: JsonObject, about: JsonObject, observed: JobPods, decided: JobOutcome) -> Iterator[Action]:
-    """The end is decided: what still runs goes, and counts as failed unless the Job has succeeded without it."""
+def _delete_active_pods(
+    job: JsonObject, reference: JsonObject, observed: JobPods, outcome: JobOutcome
+) -> Iterator[Action]:
+    """Delete the active pods once the outcome is known. They count as failed unless the Job succeeded."""
     if "deletionTimestamp" in job["metadata"]:
         return
-    end = "has succeeded without it" if decided.kind == "SuccessCriteriaMet" else f"has failed ({decided.reason})"
-    cause = _job_cause(job, "JobEnded", f"Job {about['name']} {end}")
-    if decided.kind == "SuccessCriteriaMet":
-        yield from delete_uncounted(observed.active, about, cause)
+    result = "has already succeeded" if outcome.kind == "SuccessCriteriaMet" else f"has failed ({outcome.reason})"
+    cause = _job_cause(job, "JobEnded", f"Job {reference['name']} {result}")
+    if outcome.kind == "SuccessCriteriaMet":
+        yield from delete_uncounted(observed.active, reference, cause)
         return
     for pod in observed.active[:BURST]:
-        yield from delete_pod_with_event(pod, about, COMPONENT, cause)
+        yield from delete_pod_with_event(pod, reference, COMPONENT, cause)
 
 
 def _pod_actions(
-    job: JsonObject, about: JsonObject, observed: JobPods, counts: JobCounts, pods: Sequence[JsonObject], now: float
+    job: JsonObject, reference: JsonObject, observed: JobPods, counts: JobCounts, pods: Sequence[JsonObject], now: float
 ) -> tuple[list[Action], list[float | None]]:
-    """Bring the number of active pods to what it should be, or nearer, and when to look again for more."""
+    """Return the actions that move the active pod count toward its target, and candidate requeue times."""
     if job["spec"].get("suspend"):
-        cause = _job_cause(job, "Suspended", f"Job {about['name']} is suspended")
-        return list(delete_uncounted(observed.active, about, cause)), []
+        cause = _job_cause(job, "Suspended", f"Job {reference['name']} is suspended")
+        return list(delete_uncounted(observed.active, reference, cause)), []
     done = counts.completed | counts.failed_indexes
     surplus = surplus_indexed_pods(job, observed.active, done) if is_indexed(job) else []
-    doubled = {id(pod) for pod in surplus}
-    running = [pod for pod in observed.active if id(pod) not in doubled]
-    wanted = _desired_active(job, counts)
-    if len(running) > wanted:
-        surplus += removal_order(running)[: len(running) - wanted]
-    taken = running + (observed.terminating if only_replace_failed_pods(job) else [])
-    missing = max(0, wanted - len(taken))
-    maximum, later = creation_budget(observed.active, now)
-    waiting = backoff_deadlines(job, pods, now) if missing else {}
-    if WHOLE_JOB in waiting:
+    surplus_ids = {id(pod) for pod in surplus}
+    running = [pod for pod in observed.active if id(pod) not in surplus_ids]
+    desired = _desired_active(job, counts)
+    if len(running) > desired:
+        surplus += removal_order(running)[: len(running) - desired]
+    existing = running + (observed.terminating if only_replace_failed_pods(job) else [])
+    missing = max(0, desired - len(existing))
+    maximum, resume_at = creation_budget(observed.active, now)
+    backoffs = backoff_deadlines(job, pods, now) if missing else {}
+    if WHOLE_JOB in backoffs:
         missing = 0
-    births = _first_pending_indexes(job, taken, min(maximum, missing), done | to_index_set(waiting))
-    wants = f"Job {about['name']} wants {wanted} pod{'s' if wanted != 1 else ''} to run and has {len(running)}"
-    counted = f"{wants} ({counts.succeeded} succeeded, {counts.failed} failed)"
-    arriving = _job_cause(job, "Missing", counted)
+    indexes = _first_pending_indexes(job, existing, min(maximum, missing), done | to_index_set(backoffs))
+    summary = f"Job {reference['name']} wants {desired} pod{'s' if desired != 1 else ''} to run and has {len(running)}"
+    details = f"{summary} ({counts.succeeded} succeeded, {counts.failed} failed)"
+    create_cause = _job_cause(job, "Missing", details)
     creates = [
-        create_pod(pod, about, COMPONENT, tell=True, cause=arriving) for pod in _build_pods(job, about, births, pods)
+        create_pod(pod, reference, COMPONENT, emit_success=True, cause=create_cause)
+        for pod in _build_pods(job, reference, indexes, pods)
     ]
-    return [*delete_uncounted(surplus, about, _job_cause(job, "ScaledDown", wants)), *creates], [
-        later,
-        *waiting.values(),
+    return [*delete_uncounted(surplus, reference, _job_cause(job, "ScaledDown", summary)), *creates], [
+        resume_at,
+        *backoffs.values(),
     ]
 
 
@@ -206,38 +204,36 @@ def _job_cause(job: JsonObject, reason: str, message: str) -> Cause:
 
 
 def _build_pods(
-    job: JsonObject, about: JsonObject, births: Iterable[int], pods: Sequence[JsonObject]
+    job: JsonObject, reference: JsonObject, indexes: Iterable[int], pods: Sequence[JsonObject]
 ) -> Iterator[JsonObject]:
     if not has_backoff_limit_per_index(job):
-        yield from (build_job_pod(job, about, index, {}) for index in births)
+        yield from (build_job_pod(job, reference, index, {}) for index in indexes)
         return
     failures = count_index_failures(pods, job)
     yield from (
-        build_job_pod(job, about, index, {FAILURE_COUNT_ANNOTATION: str(failures.get(index, 0))}) for index in births
+        build_job_pod(job, reference, index, {FAILURE_COUNT_ANNOTATION: str(failures.get(index, 0))})
+        for index in indexes
     )
 
 
 def _desired_active(job: JsonObject, counts: JobCounts) -> int:
-    """How many pods may run: parallelism, but no more than completions are still to come."""
+    """Return the parallelism, capped at the number of remaining completions."""
     parallelism: int = job["spec"].get("parallelism", 1)
     return min(parallelism, max(0, completions(job) - counts.succeeded - len(counts.failed_indexes)))
 
 
-def _first_pending_indexes(job: JsonObject, taken: Sequence[JsonObject], number: int, done: IndexSet) -> list[int]:
-    """The completion indexes of the pods to start (-1 each, where the Job is not Indexed)."""
+def _first_pending_indexes(job: JsonObject, existing: Sequence[JsonObject], number: int, done: IndexSet) -> list[int]:
+    """Return the completion indexes for new pods, or -1 for each if the Job is not Indexed."""
     if not is_indexed(job):
         return [-1] * number
-    unavailable = done | to_index_set(map(completion_index, taken))
+    unavailable = done | to_index_set(map(completion_index, existing))
     return list(islice(unavailable.missing(completions(job)), number))
 
 
-# status
-
-
 def _calculate_status(
-    job: JsonObject, about: JsonObject, observed: JobPods, tally: JobCounts, decided: JobOutcome | None, now: float
+    job: JsonObject, reference: JsonObject, observed: JobPods, tally: JobCounts, outcome: JobOutcome | None, now: float
 ) -> tuple[JsonObject, list[Emit]]:
-    """The whole status, and events of what has newly been decided."""
+    """Compute the Job's status and the events for its condition changes."""
     old = job.get("status", {})
     status: JsonObject = {
         "ready": sum(is_ready(pod) for pod in observed.active),
@@ -247,19 +243,19 @@ def _calculate_status(
     counts = {"active": len(observed.active), "succeeded": tally.succeeded, "failed": tally.failed}
     status |= {name: number for name, number in counts.items() if number} | tally.index_status()
     conditions, events = list(old.get("conditions", [])), list[Emit]()
-    if decided is None:
-        conditions, events = _update_suspended_condition(job, about, conditions, now)
+    if outcome is None:
+        conditions, events = _update_suspended_condition(job, reference, conditions, now)
     else:
-        conditions = _ensure_condition(conditions, decided.kind, "True", decided.reason, decided.message, now)
-    if decided is not None and not observed.active and not observed.terminating:
-        final = "Failed" if decided.kind == "FailureTarget" else "Complete"
-        conditions = _ensure_condition(conditions, final, "True", decided.reason, decided.message, now)
-        events.append(_finished_event(about, decided))
+        conditions = _ensure_condition(conditions, outcome.kind, "True", outcome.reason, outcome.message, now)
+    if outcome is not None and not observed.active and not observed.terminating:
+        final = "Failed" if outcome.kind == "FailureTarget" else "Complete"
+        conditions = _ensure_condition(conditions, final, "True", outcome.reason, outcome.message, now)
+        events.append(_finished_event(reference, outcome))
         if final == "Complete":
             status["completionTime"] = rfc3339(now)
     if conditions:
         status["conditions"] = conditions
-    if decided is not None or not job["spec"].get("suspend"):
+    if outcome is not None or not job["spec"].get("suspend"):
         status["startTime"] = old.get("startTime", rfc3339(now))
     return status, events
 
@@ -267,41 +263,43 @@ def _calculate_status(
 def _ensure_condition(
     conditions: list[JsonObject], kind: str, value: str, reason: str, message: str, now: float
 ) -> list[JsonObject]:
-    """Set a condition; one that has the same status already stays as it is."""
-    current = next((one for one in conditions if one["type"] == kind), None)
+    """Set a condition, unless it already has the same status."""
+    current = next((condition for condition in conditions if condition["type"] == kind), None)
     if current is not None and current["status"] == value:
         return conditions
-    moment = rfc3339(now)
+    timestamp = rfc3339(now)
     added = {
         "type": kind,
         "status": value,
-        "lastProbeTime": moment,
-        "lastTransitionTime": moment,
+        "lastProbeTime": timestamp,
+        "lastTransitionTime": timestamp,
         "reason": reason,
         "message": message,
     }
-    return [added if one["type"] == kind else one for one in conditions] + ([added] if current is None else [])
+    return [added if condition["type"] == kind else condition for condition in conditions] + (
+        [added] if current is None else []
+    )
 
 
 def _update_suspended_condition(
-    job: JsonObject, about: JsonObject, conditions: list[JsonObject], now: float
+    job: JsonObject, reference: JsonObject, conditions: list[JsonObject], now: float
 ) -> tuple[list[JsonObject], list[Emit]]:
-    suspended = any(one["type"] == "Suspended" and one["status"] == "True" for one in conditions)
+    suspended = any(condition["type"] == "Suspended" and condition["status"] == "True" for condition in conditions)
     if bool(job["spec"].get("suspend")) == suspended:
         return conditions, []
     value, word = ("False", "resumed") if suspended else ("True", "suspended")
-    event = Emit(about, "Normal", word.capitalize(), f"Job {word}", COMPONENT)
+    event = Emit(reference, "Normal", word.capitalize(), f"Job {word}", COMPONENT)
     return _ensure_condition(conditions, "Suspended", value, f"Job{word.capitalize()}", f"Job {word}", now), [event]
 
 
-def _finished_event(about: JsonObject, decided: JobOutcome) -> Emit:
-    if decided.kind == "FailureTarget":
-        return Emit(about, "Warning", decided.reason, decided.message, COMPONENT)
-    return Emit(about, "Normal", "Completed", "Job completed", COMPONENT)
+def _finished_event(reference: JsonObject, outcome: JobOutcome) -> Emit:
+    if outcome.kind == "FailureTarget":
+        return Emit(reference, "Warning", outcome.reason, outcome.message, COMPONENT)
+    return Emit(reference, "Normal", "Completed", "Job completed", COMPONENT)
 
 
 class JobController(Controller):
-    """A key `namespace//pod` is a pod that is tracked though no Job controls it."""
+    """Reconciles Jobs. The key `namespace//name` denotes a pod that has the tracking finalizer but no Job."""
 
     name = "job"
     watches = (JOBS, PODS)

@@ -1,6 +1,6 @@
-"""Completion indexes of Indexed Jobs, as runs: `0-999999999` is one pair of numbers, not a billion.  Pure.
+"""Represent the completion indexes of Indexed Jobs as intervals.
 
-What is read may come from anybody's status or spec, so it may be of any size and in any order.
+The input comes from clients, so it may be unsorted or as large as `0-999999999`.
 """
 
 from __future__ import annotations
@@ -9,21 +9,20 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-Interval = tuple[int, int]
-"""First and last index."""
+Interval = tuple[int, int]  # (first, last), inclusive
 
 
 @dataclass(frozen=True, slots=True)
 class IndexSet:
-    """A set of indexes.  intervals: in order, and neither overlapping nor touching."""
+    """A set of indexes, stored as sorted intervals that neither overlap nor touch."""
 
     intervals: tuple[Interval, ...] = ()
 
     def __contains__(self, index: object) -> bool:
         if not isinstance(index, int):
             return False
-        place = bisect_right(self.intervals, index, key=lambda run: run[0]) - 1
-        return place >= 0 and index <= self.intervals[place][1]
+        position = bisect_right(self.intervals, index, key=lambda interval: interval[0]) - 1
+        return position >= 0 and index <= self.intervals[position][1]
 
     def __len__(self) -> int:
         return sum(last - first + 1 for first, last in self.intervals)
@@ -33,19 +32,19 @@ class IndexSet:
 
     def __and__(self, other: IndexSet) -> IndexSet:
         common = []
-        mine, theirs = list(self.intervals[::-1]), list(other.intervals[::-1])
-        while mine and theirs:
-            first, last = max(mine[-1][0], theirs[-1][0]), min(mine[-1][1], theirs[-1][1])
+        left, right = list(self.intervals[::-1]), list(other.intervals[::-1])
+        while left and right:
+            first, last = max(left[-1][0], right[-1][0]), min(left[-1][1], right[-1][1])
             if first <= last:
                 common.append((first, last))
-            (mine if mine[-1][1] <= theirs[-1][1] else theirs).pop()
+            (left if left[-1][1] <= right[-1][1] else right).pop()
         return IndexSet(tuple(common))
 
     def below(self, end: int) -> IndexSet:
         return IndexSet(tuple((first, min(last, end - 1)) for first, last in self.intervals if first < end))
 
     def missing(self, end: int) -> Iterator[int]:
-        """The indexes below `end` that are not in it, one after the other as they are asked for."""
+        """Yield the indexes below `end` that are not in the set."""
         free = 0
         for first, last in self.below(end).intervals:
             yield from range(free, first)
@@ -56,14 +55,14 @@ class IndexSet:
 NO_INDEXES = IndexSet()
 
 
-def _merge_intervals(runs: Iterable[Interval]) -> IndexSet:
-    joined: list[Interval] = []
-    for first, last in sorted(runs):
-        if joined and first <= joined[-1][1] + 1:
-            joined[-1] = joined[-1][0], max(last, joined[-1][1])
+def _merge_intervals(intervals: Iterable[Interval]) -> IndexSet:
+    merged: list[Interval] = []
+    for first, last in sorted(intervals):
+        if merged and first <= merged[-1][1] + 1:
+            merged[-1] = merged[-1][0], max(last, merged[-1][1])
         else:
-            joined.append((first, last))
-    return IndexSet(tuple(joined))
+            merged.append((first, last))
+    return IndexSet(tuple(merged))
 
 
 def to_index_set(numbers: Iterable[int | None]) -> IndexSet:
@@ -71,14 +70,14 @@ def to_index_set(numbers: Iterable[int | None]) -> IndexSet:
 
 
 def parse_indexes(text: str) -> IndexSet:
-    """`0-2,5` -> 0, 1, 2 and 5; what is no number is left out."""
-    runs: list[Interval] = []
+    """Parse a list of indexes such as `0-2,5`, skipping invalid entries."""
+    intervals: list[Interval] = []
     for part in text.split(","):
         first, dash, last = part.partition("-")
         if _is_index(first) and _is_index(last if dash else first):
-            run = int(first), int(last if dash else first)
-            runs += [run] if run[0] <= run[1] else []
-    return _merge_intervals(runs)
+            interval = int(first), int(last if dash else first)
+            intervals += [interval] if interval[0] <= interval[1] else []
+    return _merge_intervals(intervals)
 
 
 def _is_index(text: str) -> bool:
@@ -86,7 +85,7 @@ def _is_index(text: str) -> bool:
 
 
 def format_indexes(indexes: IndexSet) -> str:
-    """0, 1, 2 and 5 -> `0-2,5`; two neighbours are `0,1`."""
+    """Format indexes such as `0-2,5`. Two consecutive indexes are written as `0,1`."""
     texts = []
     for first, last in indexes.intervals:
         separator = "-" if last - first > 1 else ","

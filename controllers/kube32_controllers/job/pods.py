@@ -1,7 +1,6 @@
-"""The pods of a Job: how each counts, which ones are made, which ones are too many.  Pure.
+"""Classify, build and delete the pods of a Job.
 
-A Job's pods carry the finalizer `batch.kubernetes.io/job-tracking` until they have been counted, so that a pod that
-ended and was deleted is counted all the same, once.  `controller.py` decides about the Job.
+Pods carry the finalizer `batch.kubernetes.io/job-tracking` until they are counted, so deleted pods are not missed.
 """
 
 from __future__ import annotations
@@ -32,17 +31,16 @@ INDEX_ENV_VAR = "JOB_COMPLETION_INDEX"
 
 @dataclass(slots=True)
 class JobPods:
-    """A Job's pods by how they count.
+    """A Job's pods, grouped by state.
 
-    succeeded and failed are those that have ended and are still tracked, so not yet counted for good; a pod that is
-    being deleted counts as failed at once, unless the Job replaces only pods that have failed.
+    `succeeded` and `failed` contain only pods that still have the tracking finalizer. A terminating pod counts as
+    failed immediately unless podReplacementPolicy is Failed.
     """
 
     active: list[JsonObject] = field(default_factory=list)
     succeeded: list[JsonObject] = field(default_factory=list)
     failed: list[JsonObject] = field(default_factory=list)
-    terminating: list[JsonObject] = field(default_factory=list)
-    """Being deleted and still running."""
+    terminating: list[JsonObject] = field(default_factory=list)  # being deleted, but not finished
 
     @property
     def finished(self) -> list[JsonObject]:
@@ -50,8 +48,9 @@ class JobPods:
 
 
 def classify_pods(job: JsonObject, pods: Iterable[JsonObject]) -> JobPods:
+    """Group a Job's pods by how they count toward its status."""
     observed = JobPods()
-    patient = only_replace_failed_pods(job)
+    wait_for_exit = only_replace_failed_pods(job)
     for pod in pods:
         if is_active(pod):
             observed.active.append(pod)
@@ -62,23 +61,23 @@ def classify_pods(job: JsonObject, pods: Iterable[JsonObject]) -> JobPods:
             continue
         if pod.get("status", {}).get("phase") == "Succeeded":
             observed.succeeded.append(pod)
-        elif is_finished(pod) or not patient or _is_abandoned(pod):
+        elif is_finished(pod) or not wait_for_exit or _is_abandoned(pod):
             observed.failed.append(pod)
     return observed
 
 
 def only_replace_failed_pods(job: JsonObject) -> bool:
-    """Whether a pod that is being deleted is replaced only when it has ended (podReplacementPolicy Failed)."""
+    """Return whether a terminating pod must finish before it is replaced."""
     return bool(job["spec"].get("podReplacementPolicy") == "Failed")
 
 
 def _is_abandoned(pod: JsonObject) -> bool:
-    """Nobody runs a pod that has no node, or that its kubelet has given up."""
+    """Return whether no kubelet will finish the pod, because it is unbound or force-deleted."""
     return not pod["spec"].get("nodeName") or pod["metadata"].get("deletionGracePeriodSeconds") == 0
 
 
 def completions(job: JsonObject) -> int:
-    """How many pods have to succeed: 1 where the Job does not say (kube32's rule; upstream means a work queue then)."""
+    """Return the required number of successes. Unset means 1 in kube32, not a work queue as in Kubernetes."""
     number: int = job["spec"].get("completions", 1)
     return number
 
@@ -88,15 +87,15 @@ def has_tracking_finalizer(pod: JsonObject) -> bool:
 
 
 def remove_finalizer_patch(pod: JsonObject) -> Patch:
-    """Take the tracking finalizer off a pod, as it was seen."""
+    """Build a patch that removes the tracking finalizer if the pod has not changed."""
     metadata = pod["metadata"]
-    left = [held for held in metadata["finalizers"] if held != TRACKING_FINALIZER]
-    patch = {"metadata": {"resourceVersion": metadata["resourceVersion"], "finalizers": left or None}}
+    remaining = [finalizer for finalizer in metadata["finalizers"] if finalizer != TRACKING_FINALIZER]
+    patch = {"metadata": {"resourceVersion": metadata["resourceVersion"], "finalizers": remaining or None}}
     return Patch(PODS, metadata["namespace"], metadata["name"], patch)
 
 
 def clean_up_orphans(pods: Iterable[JsonObject], cause: Cause | None = None) -> Iterator[Action]:
-    """The Job is gone: its pods are let go and deleted, as many as one plan may."""
+    """Untrack and delete up to `BURST` pods of a deleted Job."""
     for pod in islice((pod for pod in pods if has_tracking_finalizer(pod) or not is_terminating(pod)), BURST):
         if has_tracking_finalizer(pod):
             yield remove_finalizer_patch(pod)
@@ -104,16 +103,16 @@ def clean_up_orphans(pods: Iterable[JsonObject], cause: Cause | None = None) -> 
             yield delete_pod(pod, cause)
 
 
-def delete_uncounted(pods: Iterable[JsonObject], about: JsonObject, cause: Cause | None = None) -> Iterator[Action]:
-    """Delete pods that are not wanted any more, as many as one plan may, without counting them as failed."""
+def delete_uncounted(pods: Iterable[JsonObject], reference: JsonObject, cause: Cause | None = None) -> Iterator[Action]:
+    """Delete up to `BURST` pods without counting them as failed."""
     for pod in islice(pods, BURST):
         if has_tracking_finalizer(pod):
             yield remove_finalizer_patch(pod)
-        yield from delete_pod_with_event(pod, about, COMPONENT, cause)
+        yield from delete_pod_with_event(pod, reference, COMPONENT, cause)
 
 
 def removal_order(pods: Sequence[JsonObject]) -> list[JsonObject]:
-    """Which of the active pods go first: unscheduled, pending, not ready, newest."""
+    """Sort active pods for deletion: unscheduled first, then pending, then unready, then newest."""
     return sorted(
         newest_first(pods),
         key=lambda pod: (
@@ -124,21 +123,18 @@ def removal_order(pods: Sequence[JsonObject]) -> list[JsonObject]:
     )
 
 
-# indexes
-
-
 def is_indexed(job: JsonObject) -> bool:
     return bool(job["spec"].get("completionMode") == "Indexed")
 
 
 def completion_index(pod: JsonObject) -> int | None:
-    """The completion index of a pod; None where it has no valid one."""
+    """Return the pod's completion index, or None if it is missing or invalid."""
     text = pod["metadata"].get("annotations", {}).get(INDEX_ANNOTATION, "")
     return int(text) if text.isascii() and text.isdecimal() and len(text) <= 10 else None
 
 
 def surplus_indexed_pods(job: JsonObject, pods: Sequence[JsonObject], done: IndexSet) -> list[JsonObject]:
-    """Active pods of an index that is done, out of range, or taken by an older pod already."""
+    """Return the active pods whose index is invalid, finished or held by an older pod."""
     seen: set[int] = set()
     surplus = []
     for pod in reversed(newest_first(pods)):
@@ -150,14 +146,11 @@ def surplus_indexed_pods(job: JsonObject, pods: Sequence[JsonObject], done: Inde
     return surplus
 
 
-# making pods
-
-
-def build_job_pod(job: JsonObject, about: JsonObject, index: int, annotations: dict[str, str]) -> JsonObject:
-    """A new pod; index: its completion index, -1 where the Job is not Indexed."""
+def build_job_pod(job: JsonObject, reference: JsonObject, index: int, annotations: dict[str, str]) -> JsonObject:
+    """Build a pod from the Job's template. `index` is -1 if the Job is not Indexed."""
     name = job["metadata"]["name"]
     prefix = f"{name}-" if index < 0 else f"{name}-{index}-"
-    pod = pod_from_template(job["spec"]["template"], about, prefix)
+    pod = pod_from_template(job["spec"]["template"], reference, prefix)
     pod["metadata"].setdefault("finalizers", []).append(TRACKING_FINALIZER)
     if annotations:
         pod["metadata"].setdefault("annotations", {}).update(annotations)
@@ -176,5 +169,5 @@ def _add_completion_index(pod: JsonObject, name: str, index: str) -> None:
     }
     for container in (*pod["spec"].get("initContainers", ()), *pod["spec"]["containers"]):
         environment = container.setdefault("env", [])
-        if all(given["name"] != INDEX_ENV_VAR for given in environment):
+        if all(entry["name"] != INDEX_ENV_VAR for entry in environment):
             environment.append(variable)

@@ -11,38 +11,34 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.pod.state import is_terminating
 
-FAILURE_COUNT_ANNOTATION = "batch.kubernetes.io/job-index-failure-count"
-"""Annotation of a pod: how often its index had failed before it."""
-
-
-# which failures count how
+FAILURE_COUNT_ANNOTATION = "batch.kubernetes.io/job-index-failure-count"  # earlier failures of the pod's index
 
 
 def match_pod_failure_policy(job: JsonObject, pod: JsonObject) -> tuple[str, str]:
-    """(action, message) of the first rule of the podFailurePolicy that a failed pod matches; ("Count", "") by none."""
+    """Return the (action, message) of the first matching podFailurePolicy rule, or ("Count", "")."""
     if pod.get("status", {}).get("phase") != "Failed":
         return "Count", ""
-    for place, rule in enumerate(job["spec"].get("podFailurePolicy", {}).get("rules") or ()):
-        what = _match_on_exit_codes(rule, pod) or _match_on_pod_conditions(rule, pod)
-        if what:
-            return rule["action"], f"{what} matching {rule['action']} rule at index {place}"
+    for position, rule in enumerate(job["spec"].get("podFailurePolicy", {}).get("rules") or ()):
+        description = _match_on_exit_codes(rule, pod) or _match_on_pod_conditions(rule, pod)
+        if description:
+            return rule["action"], f"{description} matching {rule['action']} rule at index {position}"
     return "Count", ""
 
 
 def _match_on_exit_codes(rule: JsonObject, pod: JsonObject) -> str:
-    wanted = rule.get("onExitCodes")
-    if wanted is None:
+    required = rule.get("onExitCodes")
+    if required is None:
         return ""
     metadata = pod["metadata"]
     for name, code in _exit_codes(pod):
-        listed = code in wanted.get("values", [])
-        if wanted.get("containerName", name) == name and listed == (wanted["operator"] == "In"):
+        listed = code in required.get("values", [])
+        if required.get("containerName", name) == name and listed == (required["operator"] == "In"):
             return f"Container {name} for pod {metadata['namespace']}/{metadata['name']} failed with exit code {code}"
     return ""
 
 
 def _exit_codes(pod: JsonObject) -> Iterator[tuple[str, int]]:
-    """Containers that ended with a code other than 0."""
+    """Yield (name, exit code) for each container that exited with a non-zero code."""
     status = pod.get("status", {})
     for container in (*status.get("containerStatuses", ()), *status.get("initContainerStatuses", ())):
         code = container.get("state", {}).get("terminated", {}).get("exitCode", 0)
@@ -51,21 +47,18 @@ def _exit_codes(pod: JsonObject) -> Iterator[tuple[str, int]]:
 
 
 def _match_on_pod_conditions(rule: JsonObject, pod: JsonObject) -> str:
-    states = {one["type"]: one.get("status") for one in pod.get("status", {}).get("conditions", [])}
-    for wanted in rule.get("onPodConditions", []):
-        if states.get(wanted["type"]) == wanted.get("status", "True"):
+    states = {condition["type"]: condition.get("status") for condition in pod.get("status", {}).get("conditions", [])}
+    for required in rule.get("onPodConditions", []):
+        if states.get(required["type"]) == required.get("status", "True"):
             metadata = pod["metadata"]
-            return f"Pod {metadata['namespace']}/{metadata['name']} has condition {wanted['type']}"
+            return f"Pod {metadata['namespace']}/{metadata['name']} has condition {required['type']}"
     return ""
 
 
 def fail_job_message(job: JsonObject, pods: Iterable[JsonObject]) -> str:
-    """The message of the rule by which one of the failed pods fails the whole Job; "" where none does."""
+    """Return the message for the first pod that matches a FailJob rule, or ""."""
     matches = (match_pod_failure_policy(job, pod) for pod in pods)
     return next((message for action, message in matches if action == "FailJob"), "")
-
-
-# indexes that fail
 
 
 def has_backoff_limit_per_index(job: JsonObject) -> bool:
@@ -73,14 +66,14 @@ def has_backoff_limit_per_index(job: JsonObject) -> bool:
 
 
 def count_index_failures(pods: Iterable[JsonObject], job: JsonObject) -> dict[int, int]:
-    """How often each index has failed, as its pods tell; a failure that the policy ignores is none."""
+    """Count the failures of each index, excluding those that the podFailurePolicy ignores."""
     counts: dict[int, int] = {}
     for pod in pods:
         index = completion_index(pod)
         phase = pod.get("status", {}).get("phase")
-        # A pod that is let go and still stopping was withdrawn, or told its successor of its failure.
-        lost = phase == "Failed" or (phase != "Succeeded" and is_terminating(pod) and has_tracking_finalizer(pod))
-        if index is None or not lost:
+        # A terminating pod without the finalizer was either surplus or has already been counted.
+        failed = phase == "Failed" or (phase != "Succeeded" and is_terminating(pod) and has_tracking_finalizer(pod))
+        if index is None or not failed:
             continue
         ignored = match_pod_failure_policy(job, pod)[0] == "Ignore"
         counts[index] = max(counts.get(index, 0), prior_failure_count(pod) + (not ignored))
@@ -93,60 +86,54 @@ def prior_failure_count(pod: JsonObject) -> int:
 
 
 def failed_indexes(job: JsonObject, pods: Sequence[JsonObject]) -> IndexSet:
-    """Indexes that have failed for good, before or by these pods."""
+    """Return the indexes that have failed permanently."""
     if not has_backoff_limit_per_index(job):
         return NO_INDEXES
-    known = parse_indexes(job.get("status", {}).get("failedIndexes", ""))
+    previous = parse_indexes(job.get("status", {}).get("failedIndexes", ""))
     limit = job["spec"]["backoffLimitPerIndex"]
-    worn = {index for index, count in count_index_failures(pods, job).items() if count > limit}
-    cut = {completion_index(pod) for pod in pods if match_pod_failure_policy(job, pod)[0] == "FailIndex"}
-    return (known | to_index_set(worn | cut)).below(job["spec"]["completions"])
-
-
-# successes that are enough
+    exhausted = {index for index, count in count_index_failures(pods, job).items() if count > limit}
+    failed_by_policy = {completion_index(pod) for pod in pods if match_pod_failure_policy(job, pod)[0] == "FailIndex"}
+    return (previous | to_index_set(exhausted | failed_by_policy)).below(job["spec"]["completions"])
 
 
 def match_success_policy(job: JsonObject, completed: IndexSet) -> str:
-    """The message of the first rule of the successPolicy that holds; "" where none does."""
+    """Return the message for the first satisfied successPolicy rule, or ""."""
     if not is_indexed(job):
         return ""
-    for place, rule in enumerate(job["spec"].get("successPolicy", {}).get("rules", [])):
-        wanted = parse_indexes(rule["succeededIndexes"]) if "succeededIndexes" in rule else None
-        reached = completed if wanted is None else completed & wanted
+    for position, rule in enumerate(job["spec"].get("successPolicy", {}).get("rules", [])):
+        required = parse_indexes(rule["succeededIndexes"]) if "succeededIndexes" in rule else None
+        reached = completed if required is None else completed & required
         count = rule.get("succeededCount")
-        if len(reached) >= (count if count is not None else len(wanted or NO_INDEXES)):
-            return f"Matched rules at index {place}"
+        if len(reached) >= (count if count is not None else len(required or NO_INDEXES)):
+            return f"Matched rules at index {position}"
     return ""
 
 
-# How long a Job waits before it replaces pods that fail again and again. Pure; `controller.py` acts on it. The first
-# failures in a row are replaced in the next pass, as many as the default backoffLimit forgives. After that the wait
-# doubles from 10 s to 10 min, which in Kubernetes it does from the first failure on: a Job that may fail very often, or
-# whose failures a policy ignores, must not keep everybody busy.
+# The first consecutive failures, up to the default backoffLimit, are replaced immediately. After that, the delay
+# doubles from 10 s to 10 min. Kubernetes backs off from the first failure.
 
 IMMEDIATE_RETRIES = 6
-"""Failures in a row that are replaced without a wait."""
 INITIAL_BACKOFF, MAX_BACKOFF = 10.0, 600.0
 WHOLE_JOB = -1
 
 
 def backoff_deadlines(job: JsonObject, pods: Sequence[JsonObject], now: float) -> dict[int, float]:
-    """Completion indexes that wait, and until when (seconds since 1970).
+    """Return the Unix time at which the backoff ends for each index that is backing off.
 
-    Without backoffLimitPerIndex all pods of a Job wait together, as index `WHOLE_JOB`.  pods: all of the Job.
+    Without backoffLimitPerIndex, all pods share one backoff under the key `WHOLE_JOB`.
     """
     failed = [pod for pod in pods if _phase(pod) == "Failed"]
     if len(failed) <= IMMEDIATE_RETRIES:
         return {}
     succeeded = [pod for pod in pods if _phase(pod) == "Succeeded"]
-    alone = has_backoff_limit_per_index(job)
-    last_success = _last_finish_times(succeeded, alone)
+    per_index = has_backoff_limit_per_index(job)
+    last_success = _last_finish_times(succeeded, per_index)
     failures: dict[int, list[float]] = {}
     for pod in failed:
-        index, at = _backoff_key(pod, alone), finished_at(pod)
+        index, at = _backoff_key(pod, per_index), finished_at(pod)
         if at > last_success.get(index, 0.0):
             failures.setdefault(index, []).append(at)
-    until = {index: max(moments) + _backoff_delay(len(moments)) for index, moments in failures.items()}
+    until = {index: max(times) + _backoff_delay(len(times)) for index, times in failures.items()}
     return {index: at for index, at in until.items() if at > now}
 
 
@@ -156,16 +143,16 @@ def _backoff_delay(failures: int) -> float:
     return min(MAX_BACKOFF, INITIAL_BACKOFF * 2.0 ** min(failures - IMMEDIATE_RETRIES - 1, 10))
 
 
-def _last_finish_times(pods: Iterable[JsonObject], alone: bool) -> dict[int, float]:
+def _last_finish_times(pods: Iterable[JsonObject], per_index: bool) -> dict[int, float]:
     latest: dict[int, float] = {}
     for pod in pods:
-        index = _backoff_key(pod, alone)
+        index = _backoff_key(pod, per_index)
         latest[index] = max(latest.get(index, 0.0), finished_at(pod))
     return latest
 
 
-def _backoff_key(pod: JsonObject, alone: bool) -> int:
-    index = completion_index(pod) if alone else None
+def _backoff_key(pod: JsonObject, per_index: bool) -> int:
+    index = completion_index(pod) if per_index else None
     return WHOLE_JOB if index is None else index
 
 
@@ -174,12 +161,12 @@ def _phase(pod: JsonObject) -> str:
 
 
 def finished_at(pod: JsonObject) -> float:
-    """When the last container of a finished pod ended; of one that never ran, when it was created."""
+    """Return the time when the pod's last container exited, or its creation time if none ran."""
     return max(_container_finish_times(pod), default=creation_time(pod))
 
 
 def _container_finish_times(pod: JsonObject) -> Iterator[float]:
     for container in pod.get("status", {}).get("containerStatuses", ()):
-        ended = container.get("state", {}).get("terminated", {}).get("finishedAt")
-        if ended:
-            yield parse_time(ended)
+        timestamp = container.get("state", {}).get("terminated", {}).get("finishedAt")
+        if timestamp:
+            yield parse_time(timestamp)

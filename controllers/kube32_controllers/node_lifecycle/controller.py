@@ -1,12 +1,12 @@
-"""Node lifecycle: what happens to a node whose board stops renewing its Lease, and when it renews again.
+"""Mark and taint nodes that stop renewing their Lease, and restore them when they resume.
 
-    lease duration without renewal   Ready=Unknown, taint unreachable:NoSchedule, event NodeNotReady
-    + eviction timeout               taint unreachable:NoExecute with timeAdded
-    + what each pod tolerates        eviction (`taint_eviction`)
-    renewed                          both taints removed, event NodeReady
+    lease expires           Ready=Unknown, taint unreachable:NoSchedule, event NodeNotReady
+    + eviction timeout      taint unreachable:NoExecute with timeAdded
+    + pod's toleration      eviction (see `taint_eviction`)
+    lease is renewed        both taints removed, event NodeReady
 
-`reconcile_node` decides for one node, purely.  `NodeLifecycleController` remembers when it saw each Lease change: that
-moment counts, not the board's own clock.  A healthy node is looked at once per lease duration, not at each renewal.
+Expiry counts from when the controller observed a renewal, because the node's clock may be wrong. A healthy node is
+checked once per lease duration.
 """
 
 from __future__ import annotations
@@ -42,18 +42,20 @@ from kube32_sim.client.runtime.controller import (
 )
 
 LEASE_NAMESPACE = "kube-node-lease"
-DEFAULT_LEASE_SECONDS = 15.0
-"""Where a node's Lease names no duration, or the node has no Lease."""
+DEFAULT_LEASE_SECONDS = 15.0  # if the Lease or its duration is missing
 REASON_STATUS_UNKNOWN = "NodeStatusUnknown"
 PRESSURE_CONDITIONS = frozenset(("MemoryPressure", "DiskPressure", "PIDPressure"))
-"""Conditions besides Ready that only the kubelet can tell."""
 STALL_THRESHOLD = 5.0
-"""Seconds (besides two intervals) past a deadline after which the lateness is ours: the machine slept, say."""
+"""A check that is this many seconds plus two intervals late means that the controller stalled, as after a suspend."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodeTimeouts:
-    """not_ready: instead of the leases' durations.  eviction: from Unknown until NoExecute.  interval: of the loop."""
+    """Timing settings, in seconds.
+
+    `not_ready` overrides the lease duration, `eviction` is the delay from Unknown to the NoExecute taint, and
+    `interval` is the time between controller passes.
+    """
 
     not_ready: float | None = None
     eviction: float = 15.0
@@ -61,7 +63,7 @@ class NodeTimeouts:
 
 
 class LeaseRenewal(NamedTuple):
-    """A Lease as last seen.  at: when its renewTime was seen to change.  fresh: while we watched, not before."""
+    """A Lease's renewTime and when (`at`) it changed. `fresh` is false if it predates the controller's start."""
 
     time: str
     duration: float | None
@@ -71,10 +73,7 @@ class LeaseRenewal(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class NodeObservation:
-    """One node's circumstances.  expires: when it counts as lost.  unknown_since: None where it is not Unknown yet.
-
-    pods: those bound to it, where it is lost or was.
-    """
+    """The inputs to `reconcile_node`. `pods` is populated only for a node that is down or recovering."""
 
     node: JsonObject
     expires: float
@@ -102,22 +101,19 @@ def unreachable_taint(node: JsonObject, effect: str) -> JsonObject | None:
 
 
 def is_unknown(node: JsonObject) -> bool:
-    """Whether this controller has given the node up."""
+    """Return whether this controller has set the node's Ready condition to Unknown."""
     condition = ready_condition(node)
     return condition.get("status") == "Unknown" and condition.get("reason") == REASON_STATUS_UNKNOWN
 
 
 def is_down(node: JsonObject) -> bool:
-    """Whether there is anything to take back when the node renews."""
+    """Return whether the node is marked Unknown or has an unreachable taint."""
     return is_unknown(node) or any(unreachable_taint(node, effect) for effect in (NO_SCHEDULE, NO_EXECUTE))
 
 
 def taint_time_added(node: JsonObject) -> float | None:
-    """When the NoExecute taint was put on the node; None where it has none (or one without a time)."""
+    """Return the timeAdded of the unreachable:NoExecute taint, or None."""
     return parse_optional_time((unreachable_taint(node, NO_EXECUTE) or {}).get("timeAdded"))
-
-
-# decisions
 
 
 def _update_conditions(node: JsonObject, conditions: Sequence[JsonObject], cause: Cause) -> Update:
@@ -130,7 +126,7 @@ def _node_cause(node: JsonObject, reason: str, message: str) -> Cause:
 
 
 def _taint_patch(node: JsonObject, effects: dict[str, JsonObject], cause: Cause) -> tuple[Patch, ...]:
-    """The node with these unreachable taints (by effect) and no others of that key; nothing where it has just them."""
+    """Return a patch that sets the node's unreachable taints to exactly these, unless they already match."""
     old = (node.get("spec") or {}).get("taints") or []
     others = [taint for taint in old if taint.get("key") != UNREACHABLE]
     new = [*others, *effects.values()]
@@ -145,16 +141,18 @@ def _status_event(node: JsonObject, reason: str) -> Emit:
 
 
 def _recover(observed: NodeObservation, now: float) -> tuple[Action, ...]:
-    """Back in time: as it was, until the kubelet reports."""
-    node, moment = observed.node, rfc3339(now)
+    """Return the actions that restore a node and its pods after its lease is renewed."""
+    node, timestamp = observed.node, rfc3339(now)
     actions: list[Action] = []
-    cause = _node_cause(node, "LeaseRenewed", f"node {node['metadata']['name']} renews its lease again")
+    cause = _node_cause(node, "LeaseRenewed", f"node {node['metadata']['name']} resumed renewing its lease")
     if is_unknown(node):
         message = "kubelet is renewing its lease again"
         ready = {"type": "Ready", "status": "True", "reason": "KubeletReady", "message": message}
-        ready |= {"lastHeartbeatTime": moment, "lastTransitionTime": moment}
+        ready |= {"lastHeartbeatTime": timestamp, "lastTransitionTime": timestamp}
         actions.append(
-            _update_conditions(node, [ready if _is_ready_condition(one) else one for one in _conditions(node)], cause)
+            _update_conditions(
+                node, [ready if _is_ready_condition(condition) else condition for condition in _conditions(node)], cause
+            )
         )
     actions += (*_taint_patch(node, {}, cause), _status_event(node, "NodeReady"))
     for pod in observed.pods:
@@ -163,22 +161,24 @@ def _recover(observed: NodeObservation, now: float) -> tuple[Action, ...]:
 
 
 def _mark_unknown(node: JsonObject, expired: float, now: float) -> Action:
-    """Ready is Unknown now, and so is whatever else the kubelet alone can know."""
+    """Set the node's Ready and pressure conditions to Unknown."""
     unknown = {"status": "Unknown", "reason": REASON_STATUS_UNKNOWN, "message": "Kubelet stopped posting node status."}
     unknown["lastTransitionTime"] = rfc3339(now)
     conditions = [
-        {**one, **unknown} if _is_ready_condition(one) or one.get("type") in PRESSURE_CONDITIONS else one
-        for one in _conditions(node)
+        {**condition, **unknown}
+        if _is_ready_condition(condition) or condition.get("type") in PRESSURE_CONDITIONS
+        else condition
+        for condition in _conditions(node)
     ]
     if not ready_condition(node):
         conditions.append({"type": "Ready", **unknown, "message": "Kubelet never posted node status."})
     when = f" at {rfc3339(expired)}" if expired > 0 else ""
-    message = f"the lease of node {node['metadata']['name']} ran out{when} and was not renewed"
+    message = f"the lease of node {node['metadata']['name']} expired{when} and was not renewed"
     return _update_conditions(node, conditions, _node_cause(node, "LeaseExpired", message))
 
 
 def _desired_taints(node: JsonObject, execute: bool, now: float) -> dict[str, JsonObject]:
-    """One that is there already stays as it is, unless it is dated later than now: then the clock was set back."""
+    """Return the unreachable taints by effect. Reset a timeAdded that is in the future after a clock change."""
     taints = {NO_SCHEDULE: unreachable_taint(node, NO_SCHEDULE) or {"key": UNREACHABLE, "effect": NO_SCHEDULE}}
     added = taint_time_added(node)
     if added is not None and added <= now:
@@ -189,9 +189,9 @@ def _desired_taints(node: JsonObject, execute: bool, now: float) -> dict[str, Js
 
 
 def _toleration_start(taint: JsonObject | None, due: float, now: float) -> float:
-    """Since when tolerations of the NoExecute taint count; infinite where there is none.
+    """Return the time from which tolerationSeconds count, or infinity if there is no taint.
 
-    timeAdded tells whole seconds only; `due`, when the taint was to come, is more exact where they mean the same.
+    timeAdded is truncated to seconds, so prefer the exact time `due` if it falls in the same second.
     """
     if taint is None:
         return inf
@@ -204,12 +204,9 @@ def _toleration_start(taint: JsonObject | None, due: float, now: float) -> float
 def _pod_actions(
     observed: NodeObservation, added: float, lost_at: float, now: float
 ) -> tuple[tuple[Action, ...], float]:
-    """What to do about the pods of a lost node, and when the next of them has to go.
-
-    Those whose time was over first go first, then by namespace and name.
-    """
+    """Return the actions for an unreachable node's pods in eviction order, and the next eviction time."""
     actions: list[Action] = []
-    following = inf
+    next_eviction = inf
     name = observed.node["metadata"]["name"]
     due = [(eviction_time(pod, added), pod) for pod in observed.pods]
     for when, pod in sorted(due, key=lambda entry: entry[0]):
@@ -217,12 +214,12 @@ def _pod_actions(
             actions += evict_actions(pod, name, now)
         else:
             actions += mark_pod_not_ready(pod, lost_at, now)
-            following = min(following, when)
-    return tuple(actions), following
+            next_eviction = min(next_eviction, when)
+    return tuple(actions), next_eviction
 
 
 def reconcile_node(observed: NodeObservation, eviction_timeout: float, now: float) -> ReconcileResult:
-    """What to do about one node now, and when to look again though nothing changes."""
+    """Compute the actions for a node and the time of its next check."""
     node = observed.node
     if now < observed.expires:
         return ReconcileResult(_recover(observed, now) if is_down(node) else (), observed.expires)
@@ -231,26 +228,23 @@ def reconcile_node(observed: NodeObservation, eviction_timeout: float, now: floa
     due = since + eviction_timeout
     taints = _desired_taints(node, now >= due, now)
     name, effects = node["metadata"]["name"], " and ".join(taints)
-    cause = _node_cause(node, "Tainted", f"node {name} is not Ready: it is tainted {UNREACHABLE}:{effects}")
+    cause = _node_cause(node, "Tainted", f"node {name} is not Ready and was tainted {UNREACHABLE}:{effects}")
     actions = (*(() if unknown else (_mark_unknown(node, observed.expires, now),)), *_taint_patch(node, taints, cause))
     if not unknown:
         actions += (_status_event(node, "NodeNotReady"),)
-    told = parse_optional_time(ready_condition(node).get("lastTransitionTime")) if unknown else None
+    transition_time = parse_optional_time(ready_condition(node).get("lastTransitionTime")) if unknown else None
     added = _toleration_start(taints.get(NO_EXECUTE), due, now)
-    of_pods, following = _pod_actions(observed, added, now if told is None else told, now)
-    again = following if NO_EXECUTE in taints else due
-    return ReconcileResult(actions + of_pods, None if again == inf else again)
-
-
-# the loop
+    pod_actions, next_eviction = _pod_actions(observed, added, now if transition_time is None else transition_time, now)
+    requeue_at = next_eviction if NO_EXECUTE in taints else due
+    return ReconcileResult(actions + pod_actions, None if requeue_at == inf else requeue_at)
 
 
 @dataclass(slots=True)
 class _NodeHealth:
-    """What is remembered of a node.  grace_start: silence before this moment does not count.  lost_at: when it was
-    given up.
+    """The controller's state for one node.
 
-    deadline: when it would be lost without another renewal.  watched: anything that happens to it is of interest.
+    Missed renewals before `grace_start` are ignored. `lost_at` is when the lease expired, and `deadline` is the next
+    check. While `watched` is set, every change to the node's Lease or pods triggers a reconcile.
     """
 
     uid: str
@@ -261,7 +255,7 @@ class _NodeHealth:
 
 
 class NodeLifecycleController(Controller):
-    """now: the clock's; a Lease's change counts from when it is seen."""
+    """Tracks Lease renewals, timed by the clock function `now`, and reconciles node health."""
 
     name = "node-lifecycle"
     watches: tuple[Resource, ...] = (NODES, LEASES, PODS)
@@ -275,25 +269,20 @@ class NodeLifecycleController(Controller):
         self._renewals: dict[str, LeaseRenewal] = {}
         self._nodes: dict[str, _NodeHealth] = {}
 
-    # what changed
-
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         name: str = obj["metadata"]["name"]
         if resource == NODES:
             return (name,)
         if resource == PODS:
-            memory = self._nodes.get((obj.get("spec") or {}).get("nodeName", ""))
-            return (obj["spec"]["nodeName"],) if memory is not None and memory.watched else ()
+            health = self._nodes.get((obj.get("spec") or {}).get("nodeName", ""))
+            return (obj["spec"]["nodeName"],) if health is not None and health.watched else ()
         if obj["metadata"].get("namespace") != LEASE_NAMESPACE:
             return ()
         self._observe_lease(name, lister.get(LEASES, LEASE_NAMESPACE, name))
         return (name,) if self._needs_reconcile(name) else ()
 
     def _observe_lease(self, name: str, lease: JsonObject | None) -> None:
-        """Remember a Lease's present state, and when its renewTime changed.
-
-        One that is deleted, or loses its renewTime, was renewed nevertheless: that counts until its Node goes, too.
-        """
+        """Record when a Lease's renewTime changes. Keep the last renewal if the Lease or its time is removed."""
         if lease is None:
             return
         spec = lease.get("spec") or {}
@@ -306,17 +295,17 @@ class NodeLifecycleController(Controller):
                 time, duration, self._renewal_time(parse_optional_time(time)), self._has_reconciled
             )
 
-    def _renewal_time(self, said: float | None) -> float:
-        """When a renewal seen just now took place: as the board says, where that is plausible, for it is more exact."""
+    def _renewal_time(self, reported: float | None) -> float:
+        """Return the reported renewal time if it is plausible, and otherwise the current time."""
         now = self._now()
-        return said if said is not None and now - self._timeouts.interval - 1.0 <= said <= now else now
+        return reported if reported is not None and now - self._timeouts.interval - 1.0 <= reported <= now else now
 
     def _needs_reconcile(self, name: str) -> bool:
-        """Whether a Lease's change is of interest now; a healthy node's deadline only moves away."""
-        memory, renewal = self._nodes.get(name), self._renewals.get(name)
-        if memory is None or memory.watched or renewal is None:
+        """Return false if the Lease change only extends the deadline of a healthy node."""
+        health, renewal = self._nodes.get(name), self._renewals.get(name)
+        if health is None or health.watched or renewal is None:
             return True
-        return renewal.at + self._duration(renewal) < memory.deadline
+        return renewal.at + self._duration(renewal) < health.deadline
 
     def _duration(self, renewal: LeaseRenewal | None) -> float:
         if self._timeouts.not_ready is not None:
@@ -324,7 +313,7 @@ class NodeLifecycleController(Controller):
         return (renewal.duration if renewal is not None else None) or DEFAULT_LEASE_SECONDS
 
     def handle_heartbeat(self, event: Any) -> bool:
-        """A renewal is noted; it is of interest where it is not just one more of a healthy node."""
+        """Record a renewal, and return whether the node needs to be reconciled."""
         stored = event.stored
         if stored.namespace != LEASE_NAMESPACE:
             return False
@@ -334,22 +323,20 @@ class NodeLifecycleController(Controller):
             self._observe_lease(name, stored.object())
         else:
             self._renewals[name] = LeaseRenewal(event.heartbeat, old.duration, event.time, self._has_reconciled)
-        memory = self._nodes.get(name)
-        return memory is None or memory.watched
+        health = self._nodes.get(name)
+        return health is None or health.watched
 
     def postpone_until(self, key: str, now: float) -> float | None:
-        """A healthy node that has renewed meanwhile is looked at when it could be lost now."""
-        memory, renewal = self._nodes.get(key), self._renewals.get(key)
-        if memory is None or memory.watched or renewal is None or not renewal.time:
+        """Return the new expiry time of a healthy node, so that its reconcile can be skipped until then."""
+        health, renewal = self._nodes.get(key), self._renewals.get(key)
+        if health is None or health.watched or renewal is None or not renewal.time:
             return None
-        if not memory.deadline <= now <= memory.deadline + self._timeouts.interval or renewal.at > now:
+        if not health.deadline <= now <= health.deadline + self._timeouts.interval or renewal.at > now:
             return None
         due = renewal.at + self._duration(renewal)
         if due > now:
-            memory.deadline = due
+            health.deadline = due
         return due
-
-    # deciding
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         self._has_reconciled = True
@@ -360,42 +347,42 @@ class NodeLifecycleController(Controller):
                 self._renewals.pop(key, None)
             return ReconcileResult()
         uid = node["metadata"].get("uid", "")
-        memory = self._nodes.get(key)
-        if memory is None or memory.uid != uid:
-            memory = self._nodes[key] = _NodeHealth(uid, self._started)
+        health = self._nodes.get(key)
+        if health is None or health.uid != uid:
+            health = self._nodes[key] = _NodeHealth(uid, self._started)
         down = is_down(node)
-        expires = self._last_heartbeat(memory, node, is_unknown(node), now) + self._duration(self._renewals.get(key))
+        expires = self._last_heartbeat(health, node, is_unknown(node), now) + self._duration(self._renewals.get(key))
         lost = now >= expires
         if not lost:
-            memory.lost_at = None
-        elif memory.lost_at is not None:
-            memory.lost_at = min(memory.lost_at, now)  # the clock may have been set back
+            health.lost_at = None
+        elif health.lost_at is not None:
+            health.lost_at = min(health.lost_at, now)  # the clock may have been set back
         elif not is_unknown(node):
-            memory.lost_at = max(expires, now - self._timeouts.interval)
-        since = memory.lost_at
+            health.lost_at = max(expires, now - self._timeouts.interval)
+        since = health.lost_at
         if since is None:
             since = parse_optional_time(ready_condition(node).get("lastTransitionTime"))
         pods = lister.by_field(PODS, "spec.nodeName", key) if lost or down else ()
-        plan = reconcile_node(NodeObservation(node, expires, since, pods), self._timeouts.eviction, now)
-        memory.watched, memory.deadline = down or lost, inf if plan.requeue_at is None else plan.requeue_at
-        return plan
+        result = reconcile_node(NodeObservation(node, expires, since, pods), self._timeouts.eviction, now)
+        health.watched, health.deadline = down or lost, inf if result.requeue_at is None else result.requeue_at
+        return result
 
-    def _last_heartbeat(self, memory: _NodeHealth, node: JsonObject, unknown: bool, now: float) -> float:
-        """When the node last showed that it is there: its creation, or a renewal of its Lease.
+    def _last_heartbeat(self, health: _NodeHealth, node: JsonObject, unknown: bool, now: float) -> float:
+        """Return the last time that the node was known to be alive.
 
-        A node that is not given up gets a whole lease duration from our own start, and again after we overslept or the
-        clock was set back: we could not have seen its renewals.  One that is Unknown has to renew under our eyes.
+        After the controller starts or stalls, or the clock is set back, a node gets a full lease duration because
+        renewals may have been missed. A node that is already Unknown recovers only through a fresh renewal.
         """
         name = node["metadata"]["name"]
         created = parse_optional_time(node["metadata"].get("creationTimestamp"))
-        signs = [] if created is None or created > now else [created]
+        times = [] if created is None or created > now else [created]
         renewal = self._renewals.get(name)
         if not unknown:
             if renewal is not None and renewal.at > now:
                 renewal = self._renewals[name] = renewal._replace(at=now)
-            if memory.grace_start > now or now > memory.deadline + STALL_THRESHOLD + 2 * self._timeouts.interval:
-                memory.grace_start = now
-            signs.append(memory.grace_start)
+            if health.grace_start > now or now > health.deadline + STALL_THRESHOLD + 2 * self._timeouts.interval:
+                health.grace_start = now
+            times.append(health.grace_start)
         if renewal is not None and renewal.time and renewal.at <= now and (renewal.fresh or not unknown):
-            signs.append(renewal.at)
-        return max(signs, default=-inf)
+            times.append(renewal.at)
+        return max(times, default=-inf)

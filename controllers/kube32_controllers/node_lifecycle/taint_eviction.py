@@ -1,10 +1,8 @@
-"""What becomes of the pods of an unreachable node.  Pure; part of node lifecycle.
+"""Update and evict the pods of an unreachable node.
 
-    the node is given up      they are not Ready any longer, as upstream has it (their containers may well run on)
-    their toleration is over  they are evicted: not deleted, but without a node, waiting for the scheduler again
-    the node is back          those that are still there are Ready again
-
-Only the taint `node.kubernetes.io/unreachable:NoExecute` evicts.
+Pods become unready when their node is marked Unknown, and ready again if it recovers. When a pod's toleration of
+`node.kubernetes.io/unreachable:NoExecute` expires, the pod is unbound and rescheduled rather than deleted. No other
+taint causes evictions.
 """
 
 from __future__ import annotations
@@ -22,8 +20,7 @@ from kube32_sim.client.runtime.controller import Action, Delete, Emit, Update, o
 UNREACHABLE = "node.kubernetes.io/unreachable"
 NO_SCHEDULE, NO_EXECUTE = "NoSchedule", "NoExecute"
 COMPONENT = "node-controller"
-UNBIND = "unbind"
-"""Subresource, of the in-process client only, that takes a bound pod off its node (the API itself cannot)."""
+UNBIND = "unbind"  # in-process subresource that clears spec.nodeName, which the API forbids
 
 _CLEARED_STATUS_FIELDS = (
     "podIP",
@@ -39,7 +36,7 @@ _KUBELET_CONDITIONS = frozenset(("Ready", "ContainersReady", "Initialized", "Pod
 
 
 def _tolerates(toleration: JsonObject) -> bool:
-    """Whether it matches the taint (which has no value), by upstream's rules."""
+    """Return whether the toleration matches the unreachable:NoExecute taint."""
     if toleration.get("effect") not in (None, "", NO_EXECUTE):
         return False
     key, operator = toleration.get("key") or "", toleration.get("operator") or "Equal"
@@ -49,9 +46,9 @@ def _tolerates(toleration: JsonObject) -> bool:
 
 
 def tolerated_seconds(pod: JsonObject) -> float:
-    """How long after the taint's timeAdded the pod may stay: 0 without a toleration, infinite without a limit.
+    """Return how long the pod tolerates the taint: 0 without a toleration, or infinity without a limit.
 
-    As upstream the first toleration that matches decides.
+    As in Kubernetes, the first matching toleration applies.
     """
     for toleration in (pod.get("spec") or {}).get("tolerations") or ():
         if _tolerates(toleration):
@@ -61,33 +58,26 @@ def tolerated_seconds(pod: JsonObject) -> float:
 
 
 def is_eviction_exempt(pod: JsonObject) -> bool:
-    """Pods that are never evicted for this taint: those of DaemonSets, and finished ones.
-
-    A finished one that is being deleted has nothing to stay for, and goes as others do.
-    """
+    """Return whether the pod belongs to a DaemonSet, or has finished and is not being deleted."""
     owners = pod["metadata"].get("ownerReferences") or ()
     return any(map(_is_daemonset, owners)) or (is_finished(pod) and not is_terminating(pod))
 
 
 def _is_daemonset(owner: JsonObject) -> bool:
-    """A controller of another group may be called DaemonSet too."""
+    """Return whether the reference is to a controlling DaemonSet of the apps group."""
     group = str(owner.get("apiVersion", "")).partition("/")[0]
     return bool(owner.get("controller")) and owner.get("kind") == "DaemonSet" and group == "apps"
 
 
 def eviction_time(pod: JsonObject, time_added: float) -> float:
-    """When a pod on the node has to go (seconds since 1970); infinite where it may stay."""
+    """Return the Unix time at which to evict the pod, or infinity for never."""
     return inf if is_eviction_exempt(pod) else time_added + tolerated_seconds(pod)
 
 
-# readiness
-
-
 def mark_pod_not_ready(pod: JsonObject, lost_at: float, now: float) -> tuple[Action, ...]:
-    """What makes a pod not Ready whose node was given up at `lost_at` (seconds since 1970).
+    """Return the actions that set a pod's Ready condition to False after its node was lost at `lost_at`.
 
-    As upstream nothing else is changed, nor any other condition.  A pod that has become Ready since is left alone: who
-    wrote that still hears of it.
+    A pod that became Ready after that time is skipped, because its status is evidently still being reported.
     """
     old = ready_condition(pod)
     if old is None or _transition_time(old) > lost_at:
@@ -98,11 +88,11 @@ def mark_pod_not_ready(pod: JsonObject, lost_at: float, now: float) -> tuple[Act
 
 
 def restore_pod_readiness(pod: JsonObject, now: float) -> tuple[Action, ...]:
-    """What makes a pod Ready again that `mark_pod_not_ready` has made not Ready, until its kubelet tells more.
+    """Return the actions that undo `mark_pod_not_ready`.
 
-    A kubelet gives a reason with every Ready=False; this one has none, although its containers were ready.
+    Such pods have ready containers and no reason for Ready=False, whereas a kubelet always gives a reason.
     """
-    conditions = {one.get("type"): one for one in (pod.get("status") or {}).get("conditions") or ()}
+    conditions = {entry.get("type"): entry for entry in (pod.get("status") or {}).get("conditions") or ()}
     old, containers = conditions.get("Ready", {}), conditions.get("ContainersReady", {})
     if is_finished(pod) or old.get("status") != "False" or old.get("reason") or containers.get("status") != "True":
         return ()
@@ -121,14 +111,13 @@ def _status_update(pod: JsonObject, condition: JsonObject) -> Update:
     return Update(PODS, pod["metadata"]["namespace"], {**pod, "status": status}, "status")
 
 
-# eviction
-
-
 def build_evicted_pod(pod: JsonObject, message: str, now: str) -> JsonObject:
-    """The pod without its node: Pending, reason Evicted, and nothing left of its life there."""
+    """Return a copy of the pod that is unbound and Pending, with the kubelet's status fields cleared."""
     spec = {key: value for key, value in pod["spec"].items() if key != "nodeName"}
     status = {key: value for key, value in (pod.get("status") or {}).items() if key not in _CLEARED_STATUS_FIELDS}
-    status["conditions"] = [one for one in status.get("conditions") or () if one.get("type") not in _KUBELET_CONDITIONS]
+    status["conditions"] = [
+        entry for entry in status.get("conditions") or () if entry.get("type") not in _KUBELET_CONDITIONS
+    ]
     status |= {"phase": "Pending", "reason": "Evicted", "message": message}
     status = with_condition(status, {"type": "PodScheduled", "status": "False", "lastTransitionTime": now})
     status = with_condition(status, disruption_target("DeletionByTaintManager", message, now))
@@ -136,17 +125,16 @@ def build_evicted_pod(pod: JsonObject, message: str, now: str) -> JsonObject:
 
 
 def evict_actions(pod: JsonObject, node: str, now: float) -> tuple[Action, ...]:
-    """Take a pod off its unreachable node; one that is being deleted is removed for good, nobody else will do it.
-
-    It may stay on for its finalizers; then there is nothing more to do.
-    """
+    """Return the actions that unbind a pod from an unreachable node, or force-delete it if it is terminating."""
     metadata = pod["metadata"]
     namespace, name, uid = metadata["namespace"], metadata["name"], metadata["uid"]
-    about = ObjectRef("Node", "", node)
+    node_ref = ObjectRef("Node", "", node)
     if is_terminating(pod):
-        over = metadata.get("deletionGracePeriodSeconds") == 0
-        gone = Cause(COMPONENT, "NodeUnreachable", f"it was being deleted, and node {node} is unreachable", about)
-        return () if over else (Delete(PODS, namespace, name, uid, grace_period_seconds=0, cause=gone),)
+        force_deleted = metadata.get("deletionGracePeriodSeconds") == 0
+        cause = Cause(
+            COMPONENT, "NodeUnreachable", f"the pod was terminating, and node {node} is unreachable", node_ref
+        )
+        return () if force_deleted else (Delete(PODS, namespace, name, uid, grace_period_seconds=0, cause=cause),)
     message = f"Node {node} is unreachable and the pod does not tolerate {UNREACHABLE}:{NO_EXECUTE} any longer"
     return (
         Update(
@@ -154,7 +142,7 @@ def evict_actions(pod: JsonObject, node: str, now: float) -> tuple[Action, ...]:
             namespace,
             build_evicted_pod(pod, message, rfc3339(now)),
             UNBIND,
-            Cause(COMPONENT, "Evicted", message, about),
+            Cause(COMPONENT, "Evicted", message, node_ref),
         ),
         Emit(object_reference("v1", "Pod", pod), "Warning", "Evicted", message, COMPONENT),
     )

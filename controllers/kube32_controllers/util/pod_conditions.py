@@ -1,4 +1,4 @@
-"""Conditions that loops write into the status of pods."""
+"""Build and set pod status conditions."""
 
 from __future__ import annotations
 
@@ -6,16 +6,16 @@ from kube32_sim.apimachinery.types import JsonObject
 
 
 def with_condition(status: JsonObject, condition: JsonObject) -> JsonObject:
-    """A copy of a pod's status in which the condition stands in the place of the one of its type, or at the end.
+    """Return a copy of the status with the condition added or replaced.
 
-    lastTransitionTime is the old one's where the condition's status stays the same.
+    lastTransitionTime is preserved if the condition's status is unchanged.
     """
     conditions = list(status.get("conditions") or ())
-    for place, old in enumerate(conditions):
+    for index, old in enumerate(conditions):
         if old.get("type") == condition["type"]:
             if old.get("status") == condition["status"] and "lastTransitionTime" in old:
                 condition = {**condition, "lastTransitionTime": old["lastTransitionTime"]}
-            conditions[place] = condition
+            conditions[index] = condition
             break
     else:
         conditions.append(condition)
@@ -23,7 +23,7 @@ def with_condition(status: JsonObject, condition: JsonObject) -> JsonObject:
 
 
 def disruption_target(reason: str, message: str, now: str) -> JsonObject:
-    """The condition that tells why a pod is taken from where it runs; reason is of upstream's list."""
+    """Build a DisruptionTarget condition. `reason` must be one that Kubernetes defines."""
     return {
         "type": "DisruptionTarget",
         "status": "True",

@@ -1,7 +1,4 @@
-"""What the loops that own pods share: making a pod from a template, whose pod it is, what state it is in.
-
-Pure functions over plain pod objects.  Deployment, DaemonSet and Job build on this.
-"""
+"""Provide the pod helpers that the Deployment, DaemonSet and Job controllers share."""
 
 from __future__ import annotations
 
@@ -20,17 +17,12 @@ from kube32_sim.client import NAMESPACES, PODS, Resource
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Lister, ReconcileResult
 
 BURST = 500
-"""Pods that one plan creates, and deletes, at most (kube-controller-manager's burst replicas).
+"""Maximum pod creations or deletions per reconcile (kube-controller-manager's burst replicas).
 
-What a plan leaves over is the next one's: each pod that came or went has its owner looked at again.  So a plan that is
-refused is not, and waits as after any refusal.
+Each created or deleted pod requeues its owner, which then continues with the rest.
 """
 PENDING_THRESHOLD, THROTTLE_SECONDS = 10 * BURST, 50.0
-"""From so many pods of an owner on that wait for a node, more come after so many seconds; for twice as many after four
-times as long, and so on."""
-
-
-# names and hashes
+"""With this many unscheduled pods, an owner waits this long between bursts. The delay grows quadratically."""
 
 
 @lru_cache(maxsize=1024)
@@ -42,42 +34,39 @@ def _encoded_fnv(data: bytes) -> str:
 
 
 def template_hash(template: JsonObject) -> str:
-    """A function of the pod template alone: FNV-1a of its canonical JSON, written in the letters of generated names."""
+    """Return the FNV-1a hash of a template's canonical JSON, in the alphabet of generated names."""
     return _encoded_fnv(orjson.dumps(template, option=orjson.OPT_SORT_KEYS))
 
 
 def pod_from_template(
-    template: JsonObject, about: JsonObject, generate_name: str, labels: dict[str, str] | None = None
+    template: JsonObject, reference: JsonObject, generate_name: str, labels: dict[str, str] | None = None
 ) -> JsonObject:
-    """A new pod of the owner that `about` refers to; shares nothing with the template."""
+    """Build a pod that is controlled by `reference` from a deep copy of the template."""
     copy: JsonObject = orjson.loads(orjson.dumps(template))
-    metadata: JsonObject = {"generateName": generate_name, "namespace": about["namespace"]}
-    given = copy.get("metadata", {})
-    metadata["labels"] = {**given.get("labels", {}), **(labels or {})}
+    metadata: JsonObject = {"generateName": generate_name, "namespace": reference["namespace"]}
+    template_metadata = copy.get("metadata", {})
+    metadata["labels"] = {**template_metadata.get("labels", {}), **(labels or {})}
     for key in ("annotations", "finalizers"):
-        if given.get(key):
-            metadata[key] = given[key]
-    owner = {key: about[key] for key in ("apiVersion", "kind", "name", "uid")}
+        if template_metadata.get(key):
+            metadata[key] = template_metadata[key]
+    owner = {key: reference[key] for key in ("apiVersion", "kind", "name", "uid")}
     metadata["ownerReferences"] = [{**owner, "controller": True, "blockOwnerDeletion": True}]
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": copy["spec"]}
 
 
-# whose pod
-
-
 def get_controller_ref(pod: JsonObject) -> JsonObject | None:
-    """The ownerReference of the controller, or the first one where none is marked so."""
+    """Return the controlling owner reference, falling back to the first one."""
     owners: list[JsonObject] = pod["metadata"].get("ownerReferences", [])
     return next((owner for owner in owners if owner.get("controller")), owners[0] if owners else None)
 
 
 def filter_owned_pods(pods: Iterable[JsonObject], kind: str, owner: JsonObject) -> list[JsonObject]:
-    """Those of the pods that belong to the owner with this metadata: it is their controller, or they have no other."""
+    """Return the pods that belong to the owner with the given kind and metadata."""
     return [pod for pod in pods if _is_owned_by(pod, kind, owner["namespace"], owner["name"], owner["uid"])]
 
 
 def _is_owned_by(pod: JsonObject, kind: str, namespace: str, name: str, uid: str) -> bool:
-    """Anybody may write a uid into a reference: it means the owner only where all the rest does, too."""
+    """Match the owner by kind, namespace and name too, because a client can put any UID in a reference."""
     owner = get_controller_ref(pod)
     if owner is None or owner["uid"] != uid or pod["metadata"]["namespace"] != namespace:
         return False
@@ -85,9 +74,9 @@ def _is_owned_by(pod: JsonObject, kind: str, namespace: str, name: str, uid: str
 
 
 def owner_key(obj: JsonObject, resource: Resource, group: str, kind: str, lister: Lister) -> str | None:
-    """The key under which a loop looks at a pod's owner, when that is of its kind.
+    """Return the reconcile key of a pod's owner, or None if it has no owner of the given kind.
 
-    `namespace/name` where the owner is there; `namespace/name/uid` where it is gone and its pods are left over.
+    The key is `namespace/name` if the owner exists, and `namespace/name/uid` if it was deleted.
     """
     owner = get_controller_ref(obj)
     if owner is None or owner.get("kind") != kind or owner["apiVersion"].partition("/")[0] != group:
@@ -97,7 +86,7 @@ def owner_key(obj: JsonObject, resource: Resource, group: str, kind: str, lister
 
 
 def object_key(obj: JsonObject, resource: Resource, lister: Lister) -> str:
-    """The key of a loop's own object: as `owner_key`."""
+    """Return an object's own reconcile key, in the format of `owner_key`."""
     metadata = obj["metadata"]
     return _key(lister, resource, metadata["namespace"], metadata["name"], metadata["uid"])
 
@@ -110,10 +99,10 @@ def _key(lister: Lister, resource: Resource, namespace: str, name: str, uid: str
 
 
 def owned_pods_query(resource: Resource, key: str, lister: Lister) -> tuple[Resource, str] | None:
-    """`owned_by` of the loops whose keys `object_key` makes: the pods of the owner, by its uid."""
-    namespace, name, *gone = key.split("/")
-    if gone:
-        return PODS, gone[0]
+    """Implement `Controller.owned_by` for keys from `object_key`."""
+    namespace, name, *deleted_uid = key.split("/")
+    if deleted_uid:
+        return PODS, deleted_uid[0]
     owner = lister.get(resource, namespace, name)
     return None if owner is None else (PODS, owner["metadata"]["uid"])
 
@@ -124,36 +113,32 @@ def delete_pod(pod: JsonObject, cause: Cause | None = None) -> Delete:
 
 
 def orphaned_pods(lister: Lister, kind: str, key: str) -> Iterator[JsonObject]:
-    """Pods whose owner is gone.  key: as `owner_key` makes it for them."""
+    """Return the pods of the deleted owner whose key is `namespace/name/uid`."""
     namespace, name, uid = key.split("/")
     return (pod for pod in lister.owned(PODS, uid) if _is_owned_by(pod, kind, namespace, name, uid))
 
 
 def delete_orphaned_pods(lister: Lister, kind: str, key: str) -> ReconcileResult:
-    """The owner is gone: its pods go."""
-    left = (pod for pod in orphaned_pods(lister, kind, key) if not is_terminating(pod))
+    """Delete up to `BURST` pods of a deleted owner."""
+    remaining = (pod for pod in orphaned_pods(lister, kind, key) if not is_terminating(pod))
     cause = owner_deleted_cause(kind, key)
-    return ReconcileResult(tuple(delete_pod(pod, cause) for pod in islice(left, BURST)))
+    return ReconcileResult(tuple(delete_pod(pod, cause) for pod in islice(remaining, BURST)))
 
 
 def owner_deleted_cause(kind: str, key: str) -> Cause:
-    """Why pods go whose owner does not exist any more.  key: as `owner_key` makes it for them."""
+    """Explain the deletion of pods whose owner (`namespace/name/uid`) was deleted."""
     namespace, name, uid = key.split("/")
     owner = ObjectRef(kind, namespace, name, uid)
-    return Cause(f"{kind.lower()}-controller", "OwnerGone", f"{kind} {name}, which owned it, has gone", owner)
+    return Cause(f"{kind.lower()}-controller", "OwnerGone", f"its owner, {kind} {name}, was deleted", owner)
 
 
 def is_namespace_terminating(lister: Lister, namespace: str) -> bool:
-    """Nothing can be created any more in a namespace that is being deleted; what is there goes anyway."""
-    found = lister.get(NAMESPACES, "", namespace)
-    return found is not None and "deletionTimestamp" in found["metadata"]
-
-
-# what state
+    obj = lister.get(NAMESPACES, "", namespace)
+    return obj is not None and "deletionTimestamp" in obj["metadata"]
 
 
 def available_at(pod: JsonObject, min_ready_seconds: int) -> float | None:
-    """Since or from when a pod counts as available (seconds since 1970); None while it is not ready."""
+    """Return the Unix time from which a pod is available, or None if it is not ready."""
     condition = ready_condition(pod)
     if condition is None:
         return None
@@ -177,7 +162,7 @@ def newest_first(pods: Iterable[JsonObject]) -> list[JsonObject]:
 
 
 def int_or_percent(value: int | str, total: int, *, up: bool) -> int:
-    """`3`, `"3"` or `"25%"` of a total, rounded up or down."""
+    """Resolve a value such as `3`, `"3"` or `"25%"` against a total, rounding up or down."""
     if isinstance(value, str):
         number = int(value.removesuffix("%"))
         if value.endswith("%"):
@@ -186,13 +171,10 @@ def int_or_percent(value: int | str, total: int, *, up: bool) -> int:
     return value
 
 
-# how many at once
-
-
 def creation_budget(active: Sequence[JsonObject], now: float) -> tuple[int, float | None]:
-    """How many pods may be created now beside the active ones; if none, from when on.
+    """Return how many pods may be created now and, if none, the time to retry.
 
-    Pods for which there is no node come ever more slowly: nobody misses them, and each costs memory and time.
+    Creation slows down as unscheduled pods accumulate, to limit memory and CPU use.
     """
     waiting = [pod for pod in active if not pod["spec"].get("nodeName")]
     if len(waiting) < PENDING_THRESHOLD:
@@ -202,25 +184,26 @@ def creation_budget(active: Sequence[JsonObject], now: float) -> tuple[int, floa
     return (BURST, None) if due <= now else (0, due)
 
 
-# actions
-
-
-def create_pod(pod: JsonObject, about: JsonObject, component: str, *, tell: bool, cause: Cause | None = None) -> Create:
-    """Create a pod of the owner; a refusal becomes an event, success one where `tell`."""
-    told = Emit(about, "Normal", "SuccessfulCreate", "Created pod: {name}", component) if tell else None
-    refused = Emit(about, "Warning", "FailedCreate", "Error creating: {error}", component)
-    return Create(PODS, about["namespace"], pod, told, refused, cause=cause)
+def create_pod(
+    pod: JsonObject, reference: JsonObject, component: str, *, emit_success: bool, cause: Cause | None = None
+) -> Create:
+    """Build the action that creates a pod. It records an event on failure, and optionally on success."""
+    succeeded = (
+        Emit(reference, "Normal", "SuccessfulCreate", "Created pod: {name}", component) if emit_success else None
+    )
+    failed = Emit(reference, "Warning", "FailedCreate", "Error creating: {error}", component)
+    return Create(PODS, reference["namespace"], pod, succeeded, failed, cause=cause)
 
 
 def delete_pod_with_event(
-    pod: JsonObject, about: JsonObject, component: str, cause: Cause | None = None
+    pod: JsonObject, reference: JsonObject, component: str, cause: Cause | None = None
 ) -> tuple[Delete, Emit]:
     message = f"Deleted pod: {pod['metadata']['name']}"
-    return delete_pod(pod, cause), Emit(about, "Normal", "SuccessfulDelete", message, component)
+    return delete_pod(pod, cause), Emit(reference, "Normal", "SuccessfulDelete", message, component)
 
 
 def create_merge_patch(old: JsonObject, new: JsonObject) -> JsonObject:
-    """The merge patch that leads from old to new; empty when they are the same."""
+    """Return the JSON merge patch from `old` to `new`, which is empty if they are equal."""
     patch: JsonObject = {key: None for key in old if key not in new}
     for key, value in new.items():
         before = old.get(key)

@@ -1,9 +1,4 @@
-"""What loops listen to that are concerned with every stored type, custom resources included.
-
-An ordinary loop names the types it watches; the garbage collector and the namespace loop cannot.  An
-`AllResourcesSource` hears every change, keeps the keys that `concerned` finds in it, and wakes the runner only for
-those (see `client.runtime.runner`).
-"""
+"""Provide an event source for controllers that watch every resource type, including custom resources."""
 
 from __future__ import annotations
 
@@ -14,31 +9,34 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.client import Resource
 from kube32_sim.client.runtime.lister import Event, Store, StoreLister
 
-YIELD_EVERY = 16
-"""Keys handed out before others get their turn."""
+YIELD_EVERY = 16  # keys between yields to the event loop
 
 
 class AllResourcesSource(StoreLister):
-    def __init__(self, store: Store, concerned: Callable[[Any], Iterable[str]], initial: Iterable[str]) -> None:
-        """concerned(event) -> keys, called inside the write, so cheap; initial: keys of the first pass."""
+    """Lister that maps every store event to keys, and wakes the runner only if there are any.
+
+    `keys_for_event` runs during each write and must be cheap. `initial` holds the keys for the first pass.
+    """
+
+    def __init__(self, store: Store, keys_for_event: Callable[[Any], Iterable[str]], initial: Iterable[str]) -> None:
         super().__init__(store)
-        self._keys_for_event = concerned
+        self._keys_for_event = keys_for_event
         self._initial = initial
         self._pending: dict[str, None] = {}
 
     def subscribe(
         self, resources: Iterable[Resource], listener: Callable[[Event], None], heartbeats: Iterable[Resource] = ()
     ) -> Callable[[], None]:
-        def hear(event: Any) -> None:
+        def on_event(event: Any) -> None:
             keys = dict.fromkeys(self._keys_for_event(event))
             if keys:
                 self._pending.update(keys)
                 listener(event)
 
-        return self._store.subscribe(hear)
+        return self._store.subscribe(on_event)
 
-    def take(self) -> Iterator[str | None]:
-        """Keys to look at now, those that turn up meanwhile too; None every few, where others may run."""
+    def drain(self) -> Iterator[str | None]:
+        """Yield pending keys until none remain. A periodic None tells the runner to yield to the event loop."""
         initial, self._initial = self._initial, ()
         self._pending.update(dict.fromkeys(initial))
         done = 0
