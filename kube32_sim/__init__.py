@@ -15,7 +15,7 @@ __all__ = ["Cluster", "ServeOptions"]
 
 
 def __getattr__(name: str) -> Any:
-    """Import a part when it is asked for: the command line answers `--help` without importing everything."""
+    """Import the public classes lazily, so that `kube32-sim --help` starts quickly."""
     if name == "Cluster":
         from kube32_sim.cluster.cluster import Cluster
 

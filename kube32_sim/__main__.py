@@ -1,4 +1,4 @@
-"""`python -m kube32_sim` is `kube32-sim`."""
+"""Entry point for `python -m kube32_sim`."""
 
 from kube32_sim.cli.main import main
 

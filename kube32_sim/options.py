@@ -37,19 +37,19 @@ def one_of(choices: Iterable[str]) -> str:
     return f"must be one of {', '.join(choices)}"
 
 
-def pop_dataclass(kind: type[T], values: dict[str, Any]) -> T:
+def pop_dataclass(cls: type[T], values: dict[str, Any]) -> T:
     """Build a dataclass from parsed options, removing its fields from `values`."""
-    return kind(**{each.name: values.pop(each.name) for each in fields(kind)})
+    return cls(**{option.name: values.pop(option.name) for option in fields(cls)})
 
 
-def _limit_field(default: float, text: str, least: float = 1) -> Any:
-    """A field with its option: a number, or where the default is a float, a duration in seconds."""
-    return field(default=default, metadata={"text": text, "least": least})
+def _limit_field(default: float, text: str, minimum: float = 1) -> Any:
+    """Declare a limit with its help text and minimum. A float default marks a duration in seconds."""
+    return field(default=default, metadata={"text": text, "least": minimum})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Limits:
-    """Each field is an option of the same name; sizes are bytes, durations seconds.  Raises ValueError."""
+    """Server limits in bytes, counts or seconds, each with a flag. Invalid values raise ValueError."""
 
     max_request_body_bytes: int = _limit_field(3 << 20, "Maximum size of a request body. Larger requests get HTTP 413.")
     max_object_bytes: int = _limit_field(1536 << 10, "Maximum size of a stored object. Larger writes get HTTP 413.")
@@ -96,25 +96,24 @@ class Limits:
     )
 
     def __post_init__(self) -> None:
-        for bound in fields(self):
-            value, least = getattr(self, bound.name), bound.metadata["least"]
-            if value < least:
-                raise ValueError(invalid_value(flag_name(bound.name), value, f"must be at least {least}"))
+        for limit in fields(self):
+            value, minimum = getattr(self, limit.name), limit.metadata["least"]
+            if value < minimum:
+                raise ValueError(invalid_value(flag_name(limit.name), value, f"must be at least {minimum}"))
 
 
 DEFAULT_LIMITS = Limits()
 
-ELECTION_JITTER = 1.2
-"""Candidates wait up to this much of the retry period longer (client-go's JitterFactor)."""
+ELECTION_JITTER = 1.2  # client-go's JitterFactor: maximum extra wait as a multiple of the retry period
 
 
-def _option_field(default: Any, text: str, shown: str) -> Any:
-    return field(default=default, metadata={"text": text, "shown": shown})
+def _option_field(default: Any, text: str, default_text: str) -> Any:
+    return field(default=default, metadata={"text": text, "shown": default_text})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LeaderElectionOptions:
-    """Each field is an option of the same name; durations are seconds.  Raises ValueError."""
+    """The `--leader-elect*` options. Durations are in seconds. Invalid values raise ValueError."""
 
     leader_elect: bool | None = _option_field(
         None, "Elect one of the replicas that share an etcd to run the controllers and nodes.", "true with etcd"
@@ -165,21 +164,21 @@ class LeaderElectionOptions:
                 raise ValueError(invalid_value(flag_name(name), "", "must not be empty"))
 
 
-def add_election_flags(group: argparse._ArgumentGroup, duration: Callable[[str], float]) -> None:
-    """The options; duration: reads one."""
+def add_election_flags(group: argparse._ArgumentGroup, parse_duration: Callable[[str], float]) -> None:
+    """Add the leader election flags to an argument group."""
     for option in fields(LeaderElectionOptions):
         text = f"{option.metadata['text']} (default: {option.metadata['shown']})"
         add = partial(group.add_argument, flag_name(option.name), default=option.default, help=text)
         if option.default is None:
             add(type=_parse_bool, metavar="BOOL", nargs="?", const=True)
         elif isinstance(option.default, float):
-            add(type=duration, metavar="DURATION")
+            add(type=parse_duration, metavar="DURATION")
         else:
             add(metavar="NAME")
 
 
 def _parse_bool(text: str) -> bool:
-    """As Go's flags have it."""
+    """Parse a boolean flag value in the spellings that Go accepts."""
     if text.lower() in ("true", "t", "1"):
         return True
     if text.lower() in ("false", "f", "0"):
@@ -192,7 +191,7 @@ DEFAULT_ELECTION = LeaderElectionOptions()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EtcdTlsOptions:
-    """Each field is an option of the same name; without any, etcd is spoken to without TLS.  Raises ValueError."""
+    """The `--etcd-*` TLS options. TLS is off if none is set. Invalid combinations raise ValueError."""
 
     etcd_cafile: Path | None = field(
         default=None, metadata={"text": "Connect to etcd over TLS and verify it against this PEM CA bundle."}
@@ -207,7 +206,7 @@ class EtcdTlsOptions:
             raise ValueError("--etcd-certfile requires --etcd-cafile")
 
     @property
-    def given(self) -> bool:
+    def enabled(self) -> bool:
         return self.etcd_cafile is not None
 
 
@@ -230,45 +229,37 @@ CONTROLLER_NAMES = (
     "serviceaccount",
     "pod-garbage-collector",
 )
-"""The control loops by the names that `--controllers` knows."""
+"""Values of --controllers."""
 
-SCHEDULER_PROFILES = ("kube32", "kestrel")
-"""The rules by which the scheduler may go, by the names that `--scheduler-profile` knows."""
+SCHEDULER_PROFILES = ("kube32", "kestrel")  # values of --scheduler-profile
 
 BOARDS = ("esp32", "esp32-s3", "esp32-s3-psram8", "esp32-c3", "esp32-c6", "linux")
-"""Profiles of nodes; their figures are in `kubelet/boards.toml`, of `LINUX` in `kubelet/machines.toml`."""
+"""Node type names, defined in `kubelet/boards.toml` and `kubelet/machines.toml`."""
 
-LINUX = "linux"
-"""The one that is no board but an ordinary node."""
+LINUX = "linux"  # the only node type that is not a board
 
 DEFAULT_BOARD = "esp32-s3"
-MAX_BOARDS = 32768
-"""Boards in the process that have addresses of their own; in a mix an equal share of them is each kind's."""
-MAX_LINUX_NODES = 16384
-"""The same of ordinary nodes, in a mix or alone."""
+MAX_BOARDS = 32768  # limited by pod subnets; divided equally among board types in a mixed cluster
+MAX_LINUX_NODES = 16384  # limited by pod subnets
 
-AUTHORIZATION_MODES = ("AlwaysAllow", "RBAC", "AlwaysDeny")
-"""What `--authorization-mode` knows."""
-ETCD_PREFIX = "kube32-sim"
-"""Of keys in etcd unless the store's address says another."""
+AUTHORIZATION_MODES = ("AlwaysAllow", "RBAC", "AlwaysDeny")  # values of --authorization-mode
+ETCD_PREFIX = "kube32-sim"  # default key prefix
 
-KUBECONFIG = Path("~/.kube/kube32-sim")
-"""Where `serve` writes its kubeconfig unless told otherwise."""
+KUBECONFIG = Path("~/.kube/kube32-sim")  # default path that `serve` writes to
 
 
 class CommandError(Exception):
-    """What keeps a command from doing its work; the message, of one line or more, is for whoever called it."""
+    """A command failed. The message is shown to the user and may have several lines."""
 
 
 class OptionError(ValueError):
-    """An option with a value that cannot be; the message names both."""
+    """An option has an invalid value or conflicts with another option."""
 
 
 def parse_controllers(selection: str) -> frozenset[str]:
-    """The loops that a `--controllers` list switches on.
+    """Return the controllers that a `--controllers` list enables.
 
-    As kube-controller-manager reads it: `*` is all, `a` switches one on, `-a` off; an explicit name wins over `*`.
-    `none` is nothing at all.
+    As in kube-controller-manager, `*` enables all, `a` enables one and `-a` disables one. `none` disables all.
     """
     words = [word.strip() for word in selection.split(",") if word.strip()]
     if words == ["none"]:
@@ -276,13 +267,13 @@ def parse_controllers(selection: str) -> frozenset[str]:
     for word in words:
         if word != "*" and word.removeprefix("-") not in CONTROLLER_NAMES:
             raise OptionError(invalid_value("--controllers", word, one_of(CONTROLLER_NAMES)))
-    off = {word[1:] for word in words if word.startswith("-")}
-    on = set(CONTROLLER_NAMES) - off if "*" in words else set()
-    return frozenset(on | {word for word in words if word in CONTROLLER_NAMES})
+    disabled = {word[1:] for word in words if word.startswith("-")}
+    enabled = set(CONTROLLER_NAMES) - disabled if "*" in words else set()
+    return frozenset(enabled | {word for word in words if word in CONTROLLER_NAMES})
 
 
 def parse_authorization_modes(selection: str) -> tuple[str, ...]:
-    """The modes of an `--authorization-mode` list, in the order in which they are asked."""
+    """Parse an `--authorization-mode` list, preserving the evaluation order."""
     modes = [word.strip() for word in selection.split(",")]
     for mode in modes:
         if mode not in AUTHORIZATION_MODES:
@@ -295,20 +286,17 @@ def parse_authorization_modes(selection: str) -> tuple[str, ...]:
 
 @dataclass(frozen=True, slots=True)
 class StoreConfig:
-    """Where objects are kept.  kind: `memory`, `sqlite` or `etcd`."""
+    """The storage backend and its location. `kind` is `memory`, `sqlite` or `etcd`."""
 
     kind: str
-    path: Path = Path()
-    """Of the SQLite file."""
-    endpoints: tuple[tuple[str, int], ...] = ()
-    """(host, port) of etcd's members."""
-    prefix: str = ""
-    """Of all keys in etcd, with a slash at its beginning and none at its end."""
+    path: Path = Path()  # SQLite file
+    endpoints: tuple[tuple[str, int], ...] = ()  # (host, port) of each etcd member
+    prefix: str = ""  # etcd key prefix, with a leading but no trailing slash
     access: EtcdTlsOptions = NO_ETCD_TLS
 
 
 def parse_store_url(url: str) -> StoreConfig:
-    """`memory`, `sqlite:PATH` or `etcd://HOST:PORT[,HOST:PORT…][/PREFIX]`."""
+    """Parse `memory`, `sqlite:PATH` or `etcd://HOST:PORT[,HOST:PORT...][/PREFIX]`."""
     if url == "memory":
         return StoreConfig("memory")
     scheme, colon, rest = url.partition(":")
@@ -329,7 +317,7 @@ def parse_store_url(url: str) -> StoreConfig:
 
 
 def _parse_endpoint(url: str, text: str) -> tuple[str, int]:
-    if "@" in text:  # not repeated: it may be a password
+    if "@" in text:  # Do not echo the value, which may contain a password.
         raise OptionError(
             "invalid value for --store: etcd usernames and passwords are not supported; use etcd://HOST:PORT"
         )
@@ -341,8 +329,8 @@ def _parse_endpoint(url: str, text: str) -> tuple[str, int]:
 
 
 def parse_board_counts(text: str) -> dict[str, int]:
-    """How many boards of each kind, of a mix such as `esp32-s3=20,esp32-c3=5`."""
-    mix: dict[str, int] = {}
+    """Parse a list such as `esp32-s3=20,esp32-c3=5` into counts by node type."""
+    counts: dict[str, int] = {}
     for word in text.split(","):
         kind, equals, number = (part.strip() for part in word.partition("="))
         if not equals:
@@ -351,16 +339,16 @@ def parse_board_counts(text: str) -> dict[str, int]:
             )
         if kind not in BOARDS:
             raise OptionError(invalid_value("--nodes", text, f'node type "{kind}" {one_of(BOARDS)}'))
-        if kind in mix:
+        if kind in counts:
             raise OptionError(invalid_value("--nodes", text, f"{kind} must be listed only once"))
         if not _is_number(number):
             raise OptionError(invalid_value("--nodes", text, f"the {kind} count must be a non-negative integer"))
-        mix[kind] = int(number)
-    return mix
+        counts[kind] = int(number)
+    return counts
 
 
 def _parse_node_count(nodes: int | str) -> int | str:
-    """Digits as a number, everything else as it is."""
+    """Convert a numeric string to an integer, and return other values unchanged."""
     return int(nodes) if isinstance(nodes, str) and _is_number(nodes.strip().removeprefix("-")) else nodes
 
 
@@ -370,18 +358,19 @@ def _is_number(text: str) -> bool:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServeOptions:
-    """Defaults are the command line's, but for `kubeconfig`: None writes none.
+    """Options of a simulated cluster, named after the flags of `kube32-sim serve`.
 
-    Durations are seconds.  Raises OptionError for what cannot be.
+    Defaults match the command line, except that no kubeconfig is written. Durations are in seconds. Invalid values
+    raise OptionError.
     """
 
     host: str = "127.0.0.1"
     port: int = 6443
     kubeconfig: Path | None = None
     nodes: int | str = 2
-    """How many, or how many of each kind: `esp32-s3=20,esp32-c3=5`."""
+    """Number of nodes, or counts by node type such as `esp32-s3=20,esp32-c3=5`."""
     board: str | None = None
-    """Of which kind they are; None: `DEFAULT_BOARD`.  Not together with a mix."""
+    """Node type, `esp32-s3` by default. Cannot be used when `nodes` lists node types."""
     reconcile_interval: float = 1.0
     lease_check_interval: float = 0.5
     not_ready_timeout: float | None = None
@@ -389,7 +378,7 @@ class ServeOptions:
     default_toleration_seconds: int = 300
     controllers: str = "*"
     scheduler_profile: str = SCHEDULER_PROFILES[0]
-    """By which rules pods are scheduled: `SCHEDULER_PROFILES`."""
+    """Scheduling rules: `kube32` or `kestrel`."""
     store: str = "memory"
     clock: str = "real"
     token_file: Path | None = None
@@ -397,29 +386,29 @@ class ServeOptions:
     tls_key: Path | None = None
     tls_self_signed: bool = False
     client_ca_file: Path | None = None
-    """Authorities of the certificates by which callers are known."""
+    """CA bundle for verifying client certificates."""
     allow_anonymous: bool = False
     allowed_hosts: Sequence[str] = ()
-    """Names and addresses, besides its own, by which the server may be called, and whose pages may call it."""
+    """Additional hostnames and IP addresses of the server, which are also allowed as browser origins."""
     authorization_mode: str = ""
-    """Who decides what is allowed: `AUTHORIZATION_MODES`, several joined by commas.
+    """Comma-separated list of `AlwaysAllow`, `RBAC` and `AlwaysDeny`.
 
-    "": callers are administrators, and RBAC decides for ServiceAccounts and for whom a caller impersonates.
+    If empty, users are administrators, and RBAC applies only to ServiceAccounts and impersonated users.
     """
     node_lease_duration_seconds: int = 15
     node_status_update_frequency: float = 10.0
     service_cluster_ip_range: str = "10.96.0.0/16"
     service_node_port_range: str = "30000-32767"
     seed: int | None = None
-    """Of generated names and uids; None: from the machine, or 0 on a virtual clock."""
+    """Seed for generated names and UIDs. The default is random, or 0 with a virtual clock."""
     faults: Path | None = None
-    """A file with faults of the API, from the start on."""
+    """File with API faults to inject from startup."""
     limits: Limits = DEFAULT_LIMITS
-    """How much of anything the server takes; each of its fields is an option of the command line."""
+    """Limits on request sizes, concurrency and the watch history."""
     election: LeaderElectionOptions = DEFAULT_ELECTION
-    """How replicas elect who runs the loops; its fields are options too."""
+    """Leader election settings for replicas that share an etcd."""
     etcd: EtcdTlsOptions = NO_ETCD_TLS
-    """How an etcd is spoken to; its fields are options too."""
+    """TLS settings for connecting to etcd."""
 
     def __post_init__(self) -> None:
         _check_numbers(self)
@@ -428,10 +417,10 @@ class ServeOptions:
         _check_choices(self)
         _check_access(self)
         _check_replicas(self)
-        _ = self.loops, self.service_network, self.node_ports, self.authorization_modes, self.store_place
+        _ = self.enabled_controllers, self.service_network, self.node_ports, self.authorization_modes, self.store_config
 
     @property
-    def loops(self) -> frozenset[str]:
+    def enabled_controllers(self) -> frozenset[str]:
         return parse_controllers(self.controllers)
 
     @property
@@ -439,14 +428,14 @@ class ServeOptions:
         return parse_authorization_modes(self.authorization_mode) if self.authorization_mode else ("RBAC",)
 
     @property
-    def store_place(self) -> StoreConfig:
+    def store_config(self) -> StoreConfig:
         return replace(parse_store_url(self.store), access=self.etcd)
 
     @property
-    def elects(self) -> bool:
-        """Whether loops and boards run only while this process is the elected leader."""
-        wanted = self.election.leader_elect
-        return self.store_place.kind == "etcd" if wanted is None else wanted
+    def leader_election_enabled(self) -> bool:
+        """Whether controllers and kubelets run only while this process is the leader."""
+        explicit = self.election.leader_elect
+        return self.store_config.kind == "etcd" if explicit is None else explicit
 
     @property
     def tls(self) -> bool:
@@ -454,21 +443,22 @@ class ServeOptions:
 
     @property
     def authenticated(self) -> bool:
-        """Whether who shows no credentials is nobody; else everybody is an administrator."""
+        """Whether requests need credentials. Otherwise, every client is an administrator."""
         return self.token_file is not None or self.tls
 
     @property
     def boards(self) -> Sequence[tuple[str, str]]:
-        """(node name, board profile) of each board that runs in the process.
+        """The (name, node type) of each in-process node.
 
-        Of a number `esp32-0`, `esp32-1`, … (`linux-0`, … of that kind); of a mix each kind by its own name:
-        `esp32-s3-0`, …, `esp32-c3-0`, ….
+        A plain count gives names such as `esp32-0` or `linux-0`. Counts by type give names such as `esp32-s3-0`.
         """
         if isinstance(count := _parse_node_count(self.nodes), int):
-            family = LINUX if self.board == LINUX else "esp32"
-            return [(f"{family}-{number}", self.board or DEFAULT_BOARD) for number in range(count)]
+            prefix = LINUX if self.board == LINUX else "esp32"
+            return [(f"{prefix}-{number}", self.board or DEFAULT_BOARD) for number in range(count)]
         return [
-            (f"{kind}-{number}", kind) for kind, many in parse_board_counts(count).items() for number in range(many)
+            (f"{kind}-{number}", kind)
+            for kind, node_count in parse_board_counts(count).items()
+            for number in range(node_count)
         ]
 
     @property
@@ -487,7 +477,7 @@ class ServeOptions:
 
     @property
     def node_ports(self) -> range:
-        """Of a range as upstream writes it: `30000-32767`."""
+        """The NodePort range, parsed from a value such as `30000-32767`."""
         text = self.service_node_port_range
         low, dash, high = text.partition("-")
         if not (dash and low.isdecimal() and high.isdecimal() and 1 <= int(low) <= int(high) <= 65535):
@@ -519,18 +509,18 @@ def _check_boards(options: ServeOptions) -> None:
         if not 0 <= count <= maximum:
             raise OptionError(invalid_value("--nodes", count, f"must be between 0 and {maximum}"))
         return
-    mix = parse_board_counts(count)
+    counts = parse_board_counts(count)
     if options.board is not None:
         raise OptionError(f"--board cannot be used when --nodes lists node types ({options.nodes})")
     share = MAX_BOARDS // sum(kind != LINUX for kind in BOARDS)
-    for kind, many in mix.items():
+    for kind, node_count in counts.items():
         maximum = MAX_LINUX_NODES if kind == LINUX else share
-        if many > maximum:
+        if node_count > maximum:
             raise OptionError(invalid_value("--nodes", count, f"the {kind} count must be at most {maximum}"))
 
 
 def check_heartbeat_intervals(lease: int, report: float) -> None:
-    """What boards take for their leases' duration and the time between two reports (seconds)."""
+    """Validate the node Lease duration and the status report interval, both in seconds."""
     if lease < 1:
         raise OptionError(invalid_value("--node-lease-duration-seconds", lease, "must be at least 1"))
     if report < 0.1:
@@ -541,17 +531,17 @@ def _check_choices(options: ServeOptions) -> None:
     profile = options.scheduler_profile
     if profile not in SCHEDULER_PROFILES:
         raise OptionError(invalid_value("--scheduler-profile", profile, one_of(SCHEDULER_PROFILES)))
-    if profile != SCHEDULER_PROFILES[0] and "scheduler" not in options.loops:
+    if profile != SCHEDULER_PROFILES[0] and "scheduler" not in options.enabled_controllers:
         raise OptionError(f"--scheduler-profile {profile} requires the scheduler, which --controllers disables")
     if options.clock not in ("real", "virtual"):
         raise OptionError(invalid_value("--clock", options.clock, "must be one of real, virtual"))
 
 
 def _check_replicas(options: ServeOptions) -> None:
-    if options.store_place.kind != "etcd":
-        if options.etcd.given:
+    if options.store_config.kind != "etcd":
+        if options.etcd.enabled:
             raise OptionError(f"--etcd-cafile requires --store etcd://HOST:PORT, not {options.store}")
-        if options.elects:
+        if options.leader_election_enabled:
             raise OptionError(f"--leader-elect requires --store etcd://HOST:PORT, not {options.store}")
         return
     if options.clock == "virtual":

@@ -1,9 +1,7 @@
-"""The two versions, our own and that of the Kubernetes release whose API is answered, and our name as a provider."""
+"""Define the versions of kube32-sim and of the Kubernetes API that it serves."""
 
 VERSION = "0.1.0"
 KUBERNETES = "v1.36.0"
-GIT_VERSION = f"{KUBERNETES}+kube32-sim"
-"""As `GET /version` and the boards' nodeInfo say it."""
+GIT_VERSION = f"{KUBERNETES}+kube32-sim"  # reported by GET /version and in nodeInfo
 
-PROVIDER = "kube32-sim://"
-"""What the providerID of a simulated node begins with; then comes the name of its profile."""
+PROVIDER = "kube32-sim://"  # providerID prefix of simulated nodes, followed by the node type
