@@ -1,8 +1,4 @@
-"""Fixtures for every test: servers in processes of their own, kubectl, a cluster in this process on a virtual clock.
-
-Servers that many tests share are started once; a test that shares one works in a `namespace` of its own and leaves
-nothing else behind.
-"""
+"""Shared fixtures. Tests that use a shared server must confine themselves to their own `namespace`."""
 
 from __future__ import annotations
 
@@ -24,7 +20,7 @@ from tests.support.kubectl import Kubectl
 from tests.support.servers import ADMIN_TOKEN, FAST, Server, admin_token_file, running_server
 
 if TYPE_CHECKING:
-    from kube32_sim.cluster.cluster import Cluster  # a test of one small module does not pay for importing everything
+    from kube32_sim.cluster.cluster import Cluster  # Slow to import.
 
 
 # Property tests must not depend on the machine's speed, on randomness or on earlier runs.
@@ -32,6 +28,7 @@ settings.register_profile(
     "reproducible", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True, database=None
 )
 settings.load_profile("reproducible")
+gc.set_threshold(20_000, 20, 50)  # Frequent collections slow down both test collection and the tests.
 
 
 def pytest_sessionstart() -> None:
@@ -49,23 +46,22 @@ def _initialize_hypothesis(_: None) -> None:
 
 
 def pytest_collection_finish() -> None:
-    """What collecting made stays to the end: spare the garbage collector looking at it, an eighth of all CPU time."""
+    """Freeze the objects created during collection. Scanning them took an eighth of the CPU time."""
     _initialize_hypothesis()
     gc.collect()
     gc.freeze()
-    gc.set_threshold(20_000, 20, 50)
 
 
 @pytest.fixture(scope="session")
 def full_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    """All loops and two boards, quick on their feet; shared."""
+    """A shared server with all controllers, two nodes and short intervals."""
     with running_server(tmp_path_factory.mktemp("full"), *FAST) as server:
         yield server
 
 
 @pytest.fixture(scope="session")
 def bare_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    """An API server and nothing else, which asks for tokens; shared."""
+    """A shared API server with token authentication and no controllers or nodes."""
     directory = tmp_path_factory.mktemp("bare")
     options = ("--controllers", "none", "--nodes", "0", "--token-file", str(admin_token_file(directory)))
     with running_server(directory, *options, token=ADMIN_TOKEN) as server:
@@ -74,20 +70,20 @@ def bare_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 
 @pytest.fixture
 def start_server(tmp_path: Path) -> Callable[..., AbstractContextManager[Server]]:
-    """`with start_server("--nodes", "1") as server`: one for this test alone."""
+    """A context manager that runs a private server with the given flags."""
     return partial(running_server, tmp_path)
 
 
 @pytest.fixture(scope="session")
 def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Etcd]:
-    """A real etcd; shared: each test works under a prefix of its own."""
+    """A shared etcd. Each test must use its own key prefix."""
     with running_etcd(tmp_path_factory.mktemp("etcd")) as running:
         yield running
 
 
 @pytest.fixture
 def http(full_server: Server) -> Iterator[Http]:
-    """A plain client of the shared full server."""
+    """An HTTP client for `full_server`."""
     client = full_server.http()
     yield client
     client.close()
@@ -95,16 +91,16 @@ def http(full_server: Server) -> Iterator[Http]:
 
 @pytest.fixture
 def namespace(request: pytest.FixtureRequest, http: Http) -> Iterator[str]:
-    """A new namespace on the shared full server, its ServiceAccount there; deleted after the test."""
-    made = http.post("/api/v1/namespaces", {"metadata": {"generateName": "test-"}})
-    name: str = made["metadata"]["name"]
+    """A new namespace on `full_server`, deleted after the test."""
+    created = http.post("/api/v1/namespaces", {"metadata": {"generateName": "test-"}})
+    name: str = created["metadata"]["name"]
     yield name
     http("DELETE", f"/api/v1/namespaces/{name}")
 
 
 @pytest.fixture
 def kubectl(full_server: Server, namespace: str, tmp_path: Path) -> Kubectl:
-    """kubectl for the shared full server, in the test's namespace."""
+    """A kubectl for the shared full server, in the test's namespace."""
     home = tmp_path / "home"
     home.mkdir()
     return Kubectl(full_server.kubeconfig, home, namespace)
@@ -112,7 +108,7 @@ def kubectl(full_server: Server, namespace: str, tmp_path: Path) -> Kubectl:
 
 @pytest_asyncio.fixture
 async def virtual_cluster() -> AsyncIterator[Cluster]:
-    """Two boards and all loops in this process; time moves only when the test advances it."""
+    """An in-process cluster with two nodes, all controllers and a virtual clock."""
     from kube32_sim.cluster.cluster import Cluster
     from kube32_sim.options import ServeOptions
 

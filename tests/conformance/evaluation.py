@@ -1,7 +1,6 @@
-"""What is made of the results of played cases: a verdict on each, and the score of an area.
+"""Check conformance results against `known_gaps.json`, and compute scores by area.
 
-A step that differs is a known gap with a reason in `known_gaps.json`, or a failure; a known gap that agrees is one too,
-so that the list stays true, and so that the score can be told from the list alone.
+A mismatch fails unless it is a known gap. A known gap that matches also fails, so the file alone determines the scores.
 """
 
 from __future__ import annotations
@@ -26,52 +25,51 @@ Case = Mapping[str, Any]
 
 
 def all_cases() -> dict[str, dict[str, Any]]:
-    """Requests and commands, by ids `area/name`."""
+    """Return the HTTP and kubectl cases by ID (`area/name`)."""
     return load_cases() | load_commands()
 
 
-def countable(case: Case) -> int:
-    """How many steps of a case are compared."""
+def count_compared_steps(case: Case) -> int:
     steps = [inner for step in case["steps"] for inner in (step, *step.get("during", ()))]
     return sum("expect" in step and not step.get("unchecked") for step in steps)
 
 
-def judge(identity: str, case: Case, result: Result) -> None:
-    """The result must be the one that docs/compatibility.md tells: nothing differs but the known gaps."""
-    gap = KNOWN_GAPS.get(identity, NO_GAP)
+def check_result(case_id: str, case: Case, result: Result) -> None:
+    """Assert that exactly the known gaps differ, and mark the case as xfail if it has any."""
+    gap = KNOWN_GAPS.get(case_id, NO_GAP)
     new = [line for step, lines in result.differing.items() if step not in gap["steps"] for line in lines]
-    assert not new, "\n     ".join([f"{identity}: {len(new)} differences", *new[:12]])
-    agreeing = [step for step in gap["steps"] if step not in result.differing]
-    assert not agreeing, f"{identity}: steps {agreeing} agree by now: take them out of known_gaps.json"
-    assert result.compared == countable(case), f"{identity}: steps were left out"
+    assert not new, "\n     ".join([f"{case_id}: {len(new)} differences", *new[:12]])
+    matching = [step for step in gap["steps"] if step not in result.differing]
+    assert not matching, f"{case_id}: steps {matching} now match; remove them from known_gaps.json"
+    assert result.compared == count_compared_steps(case), f"{case_id}: steps were skipped"
     if gap["steps"]:
         pytest.xfail(f"{len(gap['steps'])} of {result.compared} steps: {gap['reason']}")
 
 
 @dataclass
 class Score:
-    """Of an area: cases in which nothing differs, of how many; steps likewise."""
+    """Passing and total counts of the cases and steps in one area."""
 
     passed: int = 0
     cases: int = 0
-    agreeing: int = 0
+    matching: int = 0
     steps: int = 0
 
     def __add__(self, other: Score) -> Score:
-        added = (getattr(self, name) + getattr(other, name) for name in ("passed", "cases", "agreeing", "steps"))
+        added = (getattr(self, name) + getattr(other, name) for name in ("passed", "cases", "matching", "steps"))
         return Score(*added)
 
     def count(self, case: Case, differing: int) -> None:
         self.passed += not differing
         self.cases += 1
-        self.agreeing += countable(case) - differing
-        self.steps += countable(case)
+        self.matching += count_compared_steps(case) - differing
+        self.steps += count_compared_steps(case)
 
 
 def scores() -> dict[str, Score]:
-    """By area, as the known gaps have it; `judge` holds every run to that."""
-    found: dict[str, Score] = {}
-    for identity, case in all_cases().items():
-        area = identity.partition("/")[0]
-        found.setdefault(area, Score()).count(case, len(KNOWN_GAPS.get(identity, NO_GAP)["steps"]))
-    return found
+    """Compute each area's score from the known gaps."""
+    by_area: dict[str, Score] = {}
+    for case_id, case in all_cases().items():
+        area = case_id.partition("/")[0]
+        by_area.setdefault(area, Score()).count(case, len(KNOWN_GAPS.get(case_id, NO_GAP)["steps"]))
+    return by_area

@@ -1,9 +1,7 @@
-"""Plays recorded kubectl commands against a server, and says where exit codes and output differ.
+"""Replay recorded kubectl commands and compare exit codes and output.
 
-A case: `{about, files, cleanup, steps}`.  Its namespace is kubectl's default; its files lie in the directory that
-kubectl runs in.  A step is a command to `run` with the `exit`, `stdout` and `stderr` to `expect`, or a `request` whose
-answer is not compared.  Recorded with kubectl 1.32 from the server that answered `cases`; what differs from run to run
-(names, times, ports, ...) is written `<so>` there, and runs of blanks are two.
+A case is `{about, files, cleanup, steps}`. Each step is a command to `run` with the result to `expect`, or an unchecked
+`request`. Recordings use `<placeholders>` for variable values, and collapse runs of spaces to two.
 """
 
 from __future__ import annotations
@@ -26,22 +24,20 @@ from tests.conformance.normalization import substitute
 from tests.conformance.player import Result, Session, extending_timeouts
 from tests.conformance.shapes import UUID
 from tests.support.http import Http
-from tests.support.waiting import PATIENCE, until
+from tests.support.waiting import WAIT_TIMEOUT, until
 
 COMMANDS = Path(__file__).parent / "commands"
-RELEASE = 32
-"""The minor version that the cases were recorded with: others say some things in other words."""
+RELEASE = 32  # kubectl minor version of the recordings; messages differ between versions
 
 
-_RECENT = r"20(?!24)\d\d"
-"""A year, but that of the times that cases write themselves."""
+_RECENT_YEAR = r"20(?!24)\d\d"  # any year except 2024, which the cases use for fixed timestamps
 
-_ALIKE: Sequence[tuple[str, str]] = (
+_REPLACEMENTS: Sequence[tuple[str, str]] = (
     (UUID, "<uid>"),
     (r"/tmp/(LIVE|MERGED)-\d+/", r"<\1>/"),
     (r"(?m)^(---|\+\+\+) (\S+)\t.*$", r"\1 \2"),
-    (rf"[A-Z][a-z]{{2}}, \d\d [A-Z][a-z]{{2}} {_RECENT} \d\d:\d\d:\d\d [+-]\d{{4}}", "<time>"),
-    (rf"\b{_RECENT}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z", "<time>"),
+    (rf"[A-Z][a-z]{{2}}, \d\d [A-Z][a-z]{{2}} {_RECENT_YEAR} \d\d:\d\d:\d\d [+-]\d{{4}}", "<time>"),
+    (rf"\b{_RECENT_YEAR}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z", "<time>"),
     (r'(resourceVersion"?: )"\d+"', r'\1"<rv>"'),
     (r"\b10\.96\.\d+\.\d+", "<ip>"),
     (r"\b3[0-2]\d{3}\b", "<port>"),
@@ -49,23 +45,22 @@ _ALIKE: Sequence[tuple[str, str]] = (
     (r"\b[EIW]\d{4} \d\d:\d\d:\d\d\.\d+ +\d+ [\w.]+:\d+\]", "<log>"),
 )
 _AGE = re.compile(r"(?<![\w.:/-])(\d+[smhdy]){1,2}(?![\w/-])")
-_NO_AGES = re.compile(r"cpu|memory|Reached expected")
-"""Lines in which `1m` is no age."""
+_NO_AGES = re.compile(r"cpu|memory|Reached expected")  # lines in which `1m` is not an age
 
 
 def load_commands() -> dict[str, dict[str, Any]]:
-    """All cases by their ids, `kubectl/name`."""
+    """Load all kubectl cases by ID (`kubectl/name`)."""
     files = sorted(COMMANDS.glob("*.json"))
     return {f"kubectl/{file.stem}": json.loads(file.read_text(encoding="utf-8")) for file in files}
 
 
 @extending_timeouts
 def play_commands(case: Mapping[str, Any], url: str, kubectl: Path) -> Result:
-    """What `player.replay_recording` answers, of a case of commands."""
+    """Replay a kubectl case and return its differences."""
     session = Session(case, url, "")
     try:
         with session.started(), tempfile.TemporaryDirectory() as directory:
-            Commands(session, case, url, kubectl, Path(directory)).play()
+            CommandPlayer(session, case, url, kubectl, Path(directory)).play()
     except (OSError, http.client.HTTPException, subprocess.TimeoutExpired, ValueError) as error:
         session.result.differing["end"] = [f"{type(error).__name__}: {error}"]
     finally:
@@ -73,8 +68,8 @@ def play_commands(case: Mapping[str, Any], url: str, kubectl: Path) -> Result:
     return session.result
 
 
-class Commands:
-    """One case being played."""
+class CommandPlayer:
+    """Runner for one kubectl case."""
 
     def __init__(self, session: Session, case: Mapping[str, Any], url: str, kubectl: Path, directory: Path) -> None:
         self._session = session
@@ -90,8 +85,8 @@ class Commands:
             self._write(name, content)
         for number, step in enumerate(self._case["steps"], 1):
             if "request" in step:
-                answer = self._session.ask(step["request"])
-                assert answer.status < 300, f"step {number}: {answer}"
+                response = self._session.send_unchecked(step["request"])
+                assert response.status < 300, f"step {number}: {response}"
             else:
                 self._command(step, str(number))
 
@@ -111,13 +106,13 @@ class Commands:
         }
 
     def _command(self, step: Mapping[str, Any], label: str) -> None:
-        done = self._run_with_writes(step) if step.get("during") else self._run(step)
-        got: dict[str, Any] = {"exit": done.returncode}
-        for stream, text in (("stdout", done.stdout), ("stderr", done.stderr)):
+        result = self._run_with_writes(step) if step.get("during") else self._run(step)
+        actual: dict[str, Any] = {"exit": result.returncode}
+        for stream, text in (("stdout", result.stdout), ("stderr", result.stderr)):
             if stream not in step.get("ignore", ()):
-                got[stream] = chosen(self._alike(text), step)
+                actual[stream] = filter_lines(self._normalize(text), step)
         expected = step["expect"]
-        differing = [line for what in got for line in differences(what, expected.get(what), got[what])]
+        differing = [line for field in actual for line in differences(field, expected.get(field), actual[field])]
         self._session.report(label, f"kubectl {step['run']}", differing)
 
     def _run_with_writes(self, step: Mapping[str, Any]) -> subprocess.CompletedProcess[str]:
@@ -131,7 +126,7 @@ class Commands:
             command = executor.submit(self._run, step)
             until(lambda: command.done() or self._sum_metric(metric) > before, "kubectl is waiting")
             for write in step["during"]:
-                self._session.ask(write["request"])
+                self._session.send_unchecked(write["request"])
             return command.result()
 
     def _sum_metric(self, pattern: str) -> float:
@@ -154,33 +149,33 @@ class Commands:
                 "TZ": "UTC",
             },
             cwd=self._directory,
-            timeout=PATIENCE,
+            timeout=WAIT_TIMEOUT,
         )
 
-    def _alike(self, text: str) -> list[str]:
-        """The lines of what kubectl said, without what is different every time."""
-        own = {name: self._session.variables[name] for name in ("ns", "sfx")}
-        for name, value in own.items():
+    def _normalize(self, text: str) -> list[str]:
+        """Split kubectl output into lines and replace variable values with placeholders."""
+        variables = {name: self._session.variables[name] for name in ("ns", "sfx")}
+        for name, value in variables.items():
             text = text.replace(value, f"${{{name}}}")
-        return alike(text.replace(self._url, "<server>").replace(str(self._directory), "<dir>"))
+        return normalize_output(text.replace(self._url, "<server>").replace(str(self._directory), "<dir>"))
 
 
-def alike(text: str) -> list[str]:
-    for pattern, replacement in _ALIKE:
+def normalize_output(text: str) -> list[str]:
+    for pattern, replacement in _REPLACEMENTS:
         text = re.sub(pattern, replacement, text)
     lines = [line if _NO_AGES.search(line) else _AGE.sub("<age>", line) for line in text.split("\n")]
     return "\n".join(re.sub(r" {2,}|\t+", "  ", line).rstrip() for line in lines).rstrip("\n").split("\n")
 
 
-def chosen(lines: list[str], step: Mapping[str, Any]) -> list[str]:
-    """The lines that a step wants compared: all, or those that match `grep`."""
+def filter_lines(lines: list[str], step: Mapping[str, Any]) -> list[str]:
+    """Return the lines that match the step's optional `grep` pattern."""
     return [line for line in lines if re.search(step.get("grep", ""), line)]
 
 
-def differences(what: str, expected: Any, got: Any) -> list[str]:
-    if expected == got:
+def differences(field: str, expected: Any, actual: Any) -> list[str]:
+    if expected == actual:
         return []
-    if not isinstance(got, list):
-        return [f"{what}: expected {expected}, got {got}"]
-    compared = difflib.unified_diff(expected or [], got, n=0, lineterm="")
-    return [f"{what}: {line}" for line in compared if not line.startswith(("---", "+++", "@@"))]
+    if not isinstance(actual, list):
+        return [f"{field}: expected {expected}, got {actual}"]
+    compared = difflib.unified_diff(expected or [], actual, n=0, lineterm="")
+    return [f"{field}: {line}" for line in compared if not line.startswith(("---", "+++", "@@"))]

@@ -1,4 +1,4 @@
-"""What a step of a case leaves out of the comparison, or picks for it; and its variables."""
+"""Substitute a case's variables, and select the parts of a response to compare."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ VARIABLE = re.compile(r"\$\{(\w+)\}")
 
 
 def substitute(value: Any, variables: Mapping[str, Any]) -> Any:
-    """With `${name}` replaced wherever it occurs in a string; an unknown name stays."""
+    """Replace `${name}` recursively in all strings, leaving unknown names unchanged."""
     if isinstance(value, str):
-        return VARIABLE.sub(lambda found: str(variables.get(found[1], found[0])), value)
+        return VARIABLE.sub(lambda match: str(variables.get(match[1], match[0])), value)
     if isinstance(value, dict):
         return {substitute(key, variables): substitute(item, variables) for key, item in value.items()}
     if isinstance(value, list):
@@ -27,7 +27,7 @@ def segments(pointer: str) -> list[str]:
 
 
 def resolve(value: Any, pointer: str) -> Any:
-    """What a JSON pointer points at; None where nothing is."""
+    """Return the value at a JSON pointer, or None."""
     for segment in segments(pointer):
         if isinstance(value, list):
             value = value[int(segment)] if segment.isdigit() and int(segment) < len(value) else None
@@ -39,7 +39,7 @@ def resolve(value: Any, pointer: str) -> Any:
 
 
 def drop(value: Any, path: Sequence[str]) -> None:
-    """Remove what a path names, in which `*` is any one segment and `**` any number of them."""
+    """Delete the values at a path, in which `*` matches one segment and `**` any number."""
     if not path:
         return
     first, rest = path[0], path[1:]
@@ -56,7 +56,7 @@ def drop(value: Any, path: Sequence[str]) -> None:
 
 
 def matching_keys(value: Any, pattern: str) -> list[Any]:
-    """Of a map or a list, the last first, so that each can be deleted in turn."""
+    """Return matching keys, or list indexes in reverse order so that they can be deleted in sequence."""
     if isinstance(value, dict):
         return [key for key in value if fnmatch.fnmatchcase(key, pattern)]
     if isinstance(value, list):
@@ -64,25 +64,25 @@ def matching_keys(value: Any, pattern: str) -> list[Any]:
     return []
 
 
-def shape(body: Any, step: Mapping[str, Any]) -> Any:
-    """A body as the step wants it compared."""
+def normalize_body(body: Any, step: Mapping[str, Any]) -> Any:
+    """Apply a step's `select` and `ignore` options to a copy of the body."""
     if not isinstance(body, dict | list):
         return body
     body = copy.deepcopy(body)
     if step.get("select"):
         body = select(body, step["select"])
-    left_out = ["/**/storageVersionHash", *step.get("ignore", ())]
+    ignored = ["/**/storageVersionHash", *step.get("ignore", ())]
     if not step.get("managedFields"):
-        left_out.append("/**/managedFields")
+        ignored.append("/**/managedFields")
     if not step.get("descriptions"):
-        left_out.append("/**/columnDefinitions/*/description")
-    for pointer in left_out:
+        ignored.append("/**/columnDefinitions/*/description")
+    for pointer in ignored:
         drop(body, segments(pointer))
     return body
 
 
 def select(body: Any, selection: Mapping[str, Any]) -> Any:
-    """`rows`, `rowsByMeta`: a list as a map by name, `only` some of it, `then` select in each; `pick`: pointers."""
+    """Index a list by name (`rows`, `rowsByMeta`) or extract JSON pointers (`pick`)."""
     if "rows" in selection:
         body = by_name(resolve(body, selection["rows"]), f"/{selection.get('key', 'name')}", selection)
     elif "rowsByMeta" in selection:

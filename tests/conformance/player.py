@@ -1,9 +1,8 @@
-"""Plays a recorded conversation with a real API server against another one, and says where the answers differ.
+"""Replay requests recorded against Kubernetes 1.36 without controllers, and compare the responses.
 
-A case: `{about, namespace, namespaceLabels, requires, steps}`.  Each has a namespace `${ns}` of its own and a suffix
-`${sfx}` for the names of what is not namespaced, so that cases can run side by side; what they made is removed.
-A step is a `request` with the answer to `expect`, or a `watch` (see `watch_steps.py`).  Cases were recorded from
-Kubernetes 1.36 without controllers.
+A case is `{about, namespace, namespaceLabels, requires, steps}`. Its own namespace `${ns}` and name suffix `${sfx}` let
+it run concurrently with others. A step is a `request` with the response to `expect`, or a `watch` (see
+`watch_steps.py`).
 """
 
 from __future__ import annotations
@@ -22,9 +21,9 @@ from typing import Any
 
 import yaml
 
-from tests.conformance.normalization import resolve, shape, substitute
+from tests.conformance.normalization import normalize_body, resolve, substitute
 from tests.conformance.shapes import Bindings, Comparison
-from tests.support.waiting import PATIENCE, poll
+from tests.support.waiting import WAIT_TIMEOUT, poll
 
 CASES = Path(__file__).parent / "cases"
 WARNING = re.compile(r'299 \S+ "((?:[^"\\]|\\.)*)"')
@@ -32,13 +31,13 @@ JSON = {"Content-Type": "application/json"}
 
 
 def load_cases() -> dict[str, dict[str, Any]]:
-    """All cases by their ids, `area/name`."""
+    """Load all HTTP cases by ID (`area/name`)."""
     files = sorted(CASES.glob("*/*.json"))
     return {f"{file.parent.name}/{file.stem}": json.loads(file.read_text(encoding="utf-8")) for file in files}
 
 
 @dataclass
-class Answer:
+class Response:
     status: int
     type: str
     warnings: list[str]
@@ -47,9 +46,9 @@ class Answer:
 
 @dataclass
 class Result:
-    """Of a case: how many steps were compared, and the differences of those that differ.
+    """The number of compared steps, and the differences by step label.
 
-    Steps are numbered from 1, those of `during` as `3.1`; `end` is an accident that broke the conversation off.
+    Labels start at 1, nested steps look like `3.1`, and `end` marks an error that aborted the case.
     """
 
     compared: int = 0
@@ -76,7 +75,7 @@ def extending_timeouts(player: Callable[..., Result]) -> Callable[..., Result]:
 
 @extending_timeouts
 def play(case: Mapping[str, Any], url: str, token: str = "") -> Result:
-    """A connection that breaks or a body that cannot be read is a difference too."""
+    """Replay a case. Connection and decoding errors are reported as differences."""
     session = Session(case, url, token)
     try:
         session.play()
@@ -88,7 +87,7 @@ def play(case: Mapping[str, Any], url: str, token: str = "") -> Result:
 
 
 class Session:
-    """One case being played."""
+    """The state of one case during replay."""
 
     def __init__(self, case: Mapping[str, Any], url: str, token: str) -> None:
         suffix = f"x{secrets.token_hex(3)}x"
@@ -98,19 +97,19 @@ class Session:
         self._address = urllib.parse.urlsplit(url)
         self._token = token
         self._bindings = Bindings()
-        self._made: list[str] = []
+        self._cleanup_paths: list[str] = []
         self._connection = self.connect()
 
     def connect(self) -> http.client.HTTPConnection:
         assert self._address.hostname is not None
-        return http.client.HTTPConnection(self._address.hostname, self._address.port, timeout=PATIENCE)
+        return http.client.HTTPConnection(self._address.hostname, self._address.port, timeout=WAIT_TIMEOUT)
 
-    def headers(self, more: Mapping[str, str | None]) -> dict[str, str]:
-        """The usual ones and more; None takes one away."""
-        usual = {"user-agent": "conformance/1.0", "accept": "application/json"}
+    def headers(self, overrides: Mapping[str, str | None]) -> dict[str, str]:
+        """Merge `overrides` into the default headers. None removes a header."""
+        defaults = {"user-agent": "conformance/1.0", "accept": "application/json"}
         if self._token:
-            usual["authorization"] = f"Bearer {self._token}"
-        merged = usual | {name.lower(): value for name, value in more.items()}
+            defaults["authorization"] = f"Bearer {self._token}"
+        merged = defaults | {name.lower(): value for name, value in overrides.items()}
         return {name: value for name, value in merged.items() if value is not None}
 
     def play(self) -> None:
@@ -120,13 +119,13 @@ class Session:
 
     @contextmanager
     def started(self) -> Iterator[None]:
-        """The case's namespace is there; what was made is removed at the end."""
+        """Create the case's namespace, and delete all created objects on exit."""
         try:
             if self._case.get("namespace", True):
-                self._make_namespace()
+                self._create_namespace()
             yield
         finally:
-            for path in reversed(self._made):
+            for path in reversed(self._cleanup_paths):
                 self._remove(path)
 
     def close(self) -> None:
@@ -143,51 +142,51 @@ class Session:
             self._request_step(step, label)
 
     def _request_step(self, step: Mapping[str, Any], label: str) -> None:
-        method, path, headers, body = self._prepared(step["request"])
-        answers: list[Answer] = []
+        method, path, headers, body = self._prepare(step["request"])
+        responses: list[Response] = []
 
         def settled() -> bool:
-            answers.append(self.request(method, path, headers, body))
-            return holds(step.get("until") or {}, answers[-1])
+            responses.append(self.request(method, path, headers, body))
+            return satisfies(step.get("until") or {}, responses[-1])
 
         poll(settled)
-        answer = answers[-1]
-        self._remember(method, path, answer)
+        response = responses[-1]
+        self._track_created(method, path, response)
         for name, pointer in (step.get("capture") or {}).items():
-            value = resolve(answer.body, pointer)
+            value = resolve(response.body, pointer)
             if value is not None:
                 self.variables[name] = value
-        self.compare(step, answer, label, f"{method} {path}")
+        self.compare(step, response, label, f"{method} {path}")
 
-    def ask(self, request: Mapping[str, Any]) -> Answer:
-        """A request of a case, whose answer is not compared."""
-        method, path, headers, body = self._prepared(request)
-        answer = self.request(method, path, headers, body)
-        self._remember(method, path, answer)
-        return answer
+    def send_unchecked(self, request: Mapping[str, Any]) -> Response:
+        """Send a request without comparing its response."""
+        method, path, headers, body = self._prepare(request)
+        response = self.request(method, path, headers, body)
+        self._track_created(method, path, response)
+        return response
 
-    def _prepared(self, request: Mapping[str, Any]) -> tuple[str, str, dict[str, str | None], bytes | None]:
-        """Method, path, headers and body of a request as cases write it."""
+    def _prepare(self, request: Mapping[str, Any]) -> tuple[str, str, dict[str, str | None], bytes | None]:
+        """Return the method, path, headers and body of a recorded request."""
         request = substitute(request, self.variables)
         headers, body = dict(request.get("headers") or {}), request_body(request)
         if body is not None and not any(name.lower() == "content-type" for name in headers):
             headers |= JSON
         return request["method"], quote(request["path"]), headers, body
 
-    def request(self, method: str, path: str, headers: Mapping[str, str | None], body: bytes | None = None) -> Answer:
+    def request(self, method: str, path: str, headers: Mapping[str, str | None], body: bytes | None = None) -> Response:
         self._connection.request(method, path, body, self.headers(headers))
-        return read_answer(self._connection.getresponse())
+        return read_response(self._connection.getresponse())
 
-    def compare(self, step: Mapping[str, Any], answer: Answer, label: str, request: str) -> None:
+    def compare(self, step: Mapping[str, Any], response: Response, label: str, request: str) -> None:
         if step.get("unchecked"):
             return
         expected = substitute(step["expect"], self.variables)
         comparison = self.comparison(step)
-        comparison.compare(expected["status"], answer.status, "status")
+        comparison.compare(expected["status"], response.status, "status")
         if step.get("only") != "status":
-            comparison.compare(expected.get("type", answer.type), answer.type, "content-type")
-            comparison.compare(expected.get("warnings", []), answer.warnings, "warnings")
-            comparison.compare(expected.get("body"), shape(answer.body, step))
+            comparison.compare(expected.get("type", response.type), response.type, "content-type")
+            comparison.compare(expected.get("warnings", []), response.warnings, "warnings")
+            comparison.compare(expected.get("body"), normalize_body(response.body, step))
         self.report(label, request, comparison.differences)
 
     def comparison(self, step: Mapping[str, Any]) -> Comparison:
@@ -198,34 +197,34 @@ class Session:
         if differences:
             self.result.differing[label] = [f"step {label} {request}: {difference}" for difference in differences]
 
-    def _make_namespace(self) -> None:
+    def _create_namespace(self) -> None:
         labels = {"case": "yes", **(self._case.get("namespaceLabels") or {})}
         body = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.variables["ns"], "labels": labels}}
-        answer = self.request("POST", "/api/v1/namespaces", JSON, json.dumps(body).encode())
-        assert answer.status == 201, f"no namespace for the case: {answer}"
-        self._made.append(f"/api/v1/namespaces/{self.variables['ns']}")
+        response = self.request("POST", "/api/v1/namespaces", JSON, json.dumps(body).encode())
+        assert response.status == 201, f"cannot create the case's namespace: {response}"
+        self._cleanup_paths.append(f"/api/v1/namespaces/{self.variables['ns']}")
 
-    def _remember(self, method: str, path: str, answer: Answer) -> None:
-        """What was made outside the case's namespace, to remove it."""
+    def _track_created(self, method: str, path: str, response: Response) -> None:
+        """Schedule a newly created cluster-scoped object for cleanup."""
         collection = path.split("?")[0].rstrip("/")
-        if answer.status != 201 or "dryRun" in path or "/namespaces/" in collection:
+        if response.status != 201 or "dryRun" in path or "/namespaces/" in collection:
             return
-        name = resolve(answer.body, "/metadata/name") or resolve(answer.body, "/rows/0/object/metadata/name")
+        name = resolve(response.body, "/metadata/name") or resolve(response.body, "/rows/0/object/metadata/name")
         if name:
-            self._made.append(collection if collection.endswith(f"/{name}") else f"{collection}/{name}")
+            self._cleanup_paths.append(collection if collection.endswith(f"/{name}") else f"{collection}/{name}")
 
     def remove_later(self, paths: Sequence[str]) -> None:
-        """What the case made in other ways, and its namespace does not take with it."""
-        self._made.extend(paths)
+        """Schedule additional paths for cleanup."""
+        self._cleanup_paths.extend(paths)
 
     def _remove(self, path: str) -> None:
-        """Delete, finalizers or not."""
+        """Delete an object, removing its finalizers if necessary."""
         self.request("DELETE", f"{path}?gracePeriodSeconds=0", {})
-        answer = self.request("GET", path, {})
-        if answer.status != 200:
+        response = self.request("GET", path, {})
+        if response.status != 200:
             return
         if path.startswith("/api/v1/namespaces/"):
-            emptied = json.dumps(answer.body | {"spec": {"finalizers": []}}).encode()
+            emptied = json.dumps(response.body | {"spec": {"finalizers": []}}).encode()
             self.request("PUT", f"{path}/finalize", JSON, emptied)
         else:
             patch = b'{"metadata": {"finalizers": null}}'
@@ -247,36 +246,36 @@ def quote(path: str) -> str:
     return urllib.parse.quote(path, safe="/?&=%:,;@!$'()*+~.-_[]")
 
 
-def holds(wanted: Mapping[str, Any], answer: Answer) -> bool:
-    """Whether an answer is as a step waits for it to be: `status` is a code, `condition` the type of a true one."""
-    if "condition" in wanted:
-        conditions = resolve(answer.body, "/status/conditions") or []
-        return any(one.get("type") == wanted["condition"] and one.get("status") == "True" for one in conditions)
-    return wanted.get("status", answer.status) == answer.status
+def satisfies(expected: Mapping[str, Any], response: Response) -> bool:
+    """Return whether a response has the status code or true condition that a step waits for."""
+    if "condition" in expected:
+        conditions = resolve(response.body, "/status/conditions") or []
+        return any(item.get("type") == expected["condition"] and item.get("status") == "True" for item in conditions)
+    return expected.get("status", response.status) == response.status
 
 
-def read_answer(response: http.client.HTTPResponse) -> Answer:
+def read_response(response: http.client.HTTPResponse) -> Response:
     text = response.read().decode("utf-8", "replace")
-    kind = response.getheader("Content-Type") or ""
+    content_type = response.getheader("Content-Type") or ""
     warnings = [
-        found[1].replace('\\"', '"').replace("\\\\", "\\")
+        match[1].replace('\\"', '"').replace("\\\\", "\\")
         for header in response.headers.get_all("Warning") or ()
-        for found in WARNING.finditer(header)
+        for match in WARNING.finditer(header)
     ]
-    return Answer(response.status, kind, warnings, parse_body(text, kind.split(";")[0]))
+    return Response(response.status, content_type, warnings, parse_body(text, content_type.split(";")[0]))
 
 
-def parse_body(text: str, kind: str) -> Any:
-    if kind == "application/json":
+def parse_body(text: str, content_type: str) -> Any:
+    if content_type == "application/json":
         return parse_json(text)
-    if kind == "application/yaml":
+    if content_type == "application/yaml":
         dates_as_texts = {"default": lambda date: date.strftime("%Y-%m-%dT%H:%M:%SZ")}
         return json.loads(json.dumps(yaml.safe_load(text), **dates_as_texts))
     return text
 
 
 def parse_json(text: str) -> Any:
-    """The text itself where it is not JSON (there is none in the answer to HEAD), for the comparison to show."""
+    """Parse JSON, or return the text unchanged so that the comparison shows it."""
     try:
         return json.loads(text)
     except ValueError:

@@ -1,52 +1,50 @@
-"""What acts on each type that is served, for docs/compatibility.md; the types that nothing acts on are
-`apis/unreconciled_kinds.py`'s.
+"""Describe the behavior of each served resource for docs/reference/compatibility.md.
 
-`test_compatibility.py` sees to it that every type is in one of the tables, and none in two.
+`test_compatibility.py` checks that each resource is in exactly one of these tables or in `UNRECONCILED_KINDS`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
-Key = tuple[str, str]
-"""(group, plural): of stored objects, as `ResourceType.group_resource`."""
+Key = tuple[str, str]  # (group, plural)
 
-_COMPUTED = "computed from Services and pods; writes are refused (405) while the loop `endpoints` runs"
-_RBAC = "what they allow ServiceAccounts may do, with `--authorization-mode=RBAC` all callers"
-_REVIEWED = "answered as `--authorization-mode` has it"
+_COMPUTED = "Computed from Services and pods"
+_RBAC = "Authorize ServiceAccounts, or all users with `--authorization-mode=RBAC`"
+_REVIEWED = "Evaluated according to `--authorization-mode`"
 
-ACTED_ON: Mapping[Key, str] = {
-    ("", "pods"): "the scheduler places them, boards run them; lost ones are evicted, finished ones collected",
-    ("", "nodes"): "boards register them and report; without a renewed Lease a node counts as lost",
-    ("coordination.k8s.io", "leases"): "boards renew those of their nodes",
-    ("", "namespaces"): "emptied when they are deleted, then gone",
-    ("", "serviceaccounts"): "every namespace gets `default`; tokens are issued",
-    ("", "services"): "get addresses and node ports, and Endpoints",
+RECONCILED: Mapping[Key, str] = {
+    ("", "pods"): "Scheduled, simulated by kubelets, evicted and garbage collected",
+    ("", "nodes"): "Registered by kubelets, and marked unreachable when their Lease expires",
+    ("coordination.k8s.io", "leases"): "Used for node heartbeats and leader election",
+    ("", "namespaces"): "Emptied before they are removed",
+    ("", "serviceaccounts"): "Each namespace gets a `default` account; tokens are issued on request",
+    ("", "services"): "Assigned cluster IPs, node ports and endpoints",
     ("", "endpoints"): _COMPUTED,
     ("discovery.k8s.io", "endpointslices"): _COMPUTED,
-    ("", "events"): "recorded by whatever acts, gone after an hour; `v1` and `events.k8s.io/v1` are two views of them",
-    ("", "limitranges"): "pods and claims are given defaults, and refused where they go beyond limits",
-    ("", "resourcequotas"): "what a namespace has no room for is refused; use is counted",
-    ("apps", "deployments"): "kube32's own rule: they make their pods themselves, without ReplicaSets",
-    ("apps", "daemonsets"): "a pod on every node",
-    ("batch", "jobs"): "pods until they have completed, with back-off and policies",
+    ("", "events"): "Recorded by components and deleted after an hour",
+    ("", "limitranges"): "Apply defaults and limits to pods and claims",
+    ("", "resourcequotas"): "Enforced at admission; usage is reported in the status",
+    ("apps", "deployments"): "Manage pods directly, without ReplicaSets",
+    ("apps", "daemonsets"): "Run a pod on each matching node",
+    ("batch", "jobs"): "Run pods to completion",
     ("rbac.authorization.k8s.io", "roles"): _RBAC,
     ("rbac.authorization.k8s.io", "rolebindings"): _RBAC,
-    ("rbac.authorization.k8s.io", "clusterroles"): f"{_RBAC}; those with an `aggregationRule` are made of others",
+    ("rbac.authorization.k8s.io", "clusterroles"): f"{_RBAC}; aggregation is supported",
     ("rbac.authorization.k8s.io", "clusterrolebindings"): _RBAC,
-    ("policy", "poddisruptionbudgets"): "status is kept, evictions go by it",
-    ("apiextensions.k8s.io", "customresourcedefinitions"): "their resources are served",
-    ("admissionregistration.k8s.io", "validatingwebhookconfigurations"): "their webhooks are called",
-    ("admissionregistration.k8s.io", "mutatingwebhookconfigurations"): "their webhooks are called",
-    ("admissionregistration.k8s.io", "validatingadmissionpolicies"): "writes are refused or warned of by them",
-    ("admissionregistration.k8s.io", "validatingadmissionpolicybindings"): "put policies to use",
-    ("admissionregistration.k8s.io", "mutatingadmissionpolicies"): "objects are changed by them as they are written",
-    ("admissionregistration.k8s.io", "mutatingadmissionpolicybindings"): "put policies to use",
-    ("scheduling.k8s.io", "priorityclasses"): "pods get their priorities",
-    ("storage.k8s.io", "storageclasses"): "claims get the default class",
-    ("networking.k8s.io", "ingressclasses"): "Ingresses get the default class",
-    ("networking.k8s.io", "ipaddresses"): "kept for cluster addresses of Services, which never get those of your own",
-    ("networking.k8s.io", "servicecidrs"): "Services get their cluster addresses from them",
+    ("policy", "poddisruptionbudgets"): "Enforced by the Eviction API",
+    ("apiextensions.k8s.io", "customresourcedefinitions"): "Add custom resources to the API",
+    ("admissionregistration.k8s.io", "validatingwebhookconfigurations"): "Webhooks are called at admission",
+    ("admissionregistration.k8s.io", "mutatingwebhookconfigurations"): "Webhooks are called at admission",
+    ("admissionregistration.k8s.io", "validatingadmissionpolicies"): "Evaluated at admission",
+    ("admissionregistration.k8s.io", "validatingadmissionpolicybindings"): "Evaluated at admission",
+    ("admissionregistration.k8s.io", "mutatingadmissionpolicies"): "Evaluated at admission",
+    ("admissionregistration.k8s.io", "mutatingadmissionpolicybindings"): "Evaluated at admission",
+    ("scheduling.k8s.io", "priorityclasses"): "Set pod priority",
+    ("storage.k8s.io", "storageclasses"): "The default class is applied at admission",
+    ("networking.k8s.io", "ingressclasses"): "The default class is applied at admission",
+    ("networking.k8s.io", "ipaddresses"): "Record and reserve cluster IPs",
+    ("networking.k8s.io", "servicecidrs"): "Provide ranges for cluster IPs",
 }
 
 DATA: Mapping[Key, str] = {
@@ -55,38 +53,38 @@ DATA: Mapping[Key, str] = {
     ("", "podtemplates"): "",
     ("apps", "controllerrevisions"): "",
 }
-"""Plain data: what reads them are users, and containers, which do not run here."""
+"""Plain data that needs no controller."""
 
-SILENT: Mapping[Key, str] = {
-    ("", "componentstatuses"): "the list is empty",
-    ("flowcontrol.apiserver.k8s.io", "flowschemas"): "limit nothing",
-    ("flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations"): "limit nothing",
-    ("node.k8s.io", "runtimeclasses"): "no containers run",
-    ("storage.k8s.io", "csidrivers"): "no volumes are attached",
-    ("storage.k8s.io", "csinodes"): "no volumes are attached",
-    ("storage.k8s.io", "csistoragecapacities"): "no volumes are provisioned",
-    ("storage.k8s.io", "volumeattachments"): "no volumes are attached",
-    ("storage.k8s.io", "volumeattributesclasses"): "no volumes are changed",
-    ("resource.k8s.io", "deviceclasses"): "no devices are allocated",
-    ("resource.k8s.io", "resourceclaimtemplates"): "no claims are made of them",
-    ("resource.k8s.io", "resourceslices"): "no devices are allocated",
+STORED_ONLY: Mapping[Key, str] = {
+    ("", "componentstatuses"): "The list is empty",
+    ("flowcontrol.apiserver.k8s.io", "flowschemas"): "Not enforced",
+    ("flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations"): "Not enforced",
+    ("node.k8s.io", "runtimeclasses"): "No containers run",
+    ("storage.k8s.io", "csidrivers"): "Volumes are not provisioned, attached or modified",
+    ("storage.k8s.io", "csinodes"): "Volumes are not provisioned, attached or modified",
+    ("storage.k8s.io", "csistoragecapacities"): "Volumes are not provisioned, attached or modified",
+    ("storage.k8s.io", "volumeattachments"): "Volumes are not provisioned, attached or modified",
+    ("storage.k8s.io", "volumeattributesclasses"): "Volumes are not provisioned, attached or modified",
+    ("resource.k8s.io", "deviceclasses"): "Devices are not allocated",
+    ("resource.k8s.io", "resourceclaimtemplates"): "Devices are not allocated",
+    ("resource.k8s.io", "resourceslices"): "Devices are not allocated",
 }
-"""Stored only, and no warning says so: what a cluster's machinery writes and reads."""
+"""Stored only, without a warning."""
 
-ANSWERED: Mapping[Key, str] = {
-    ("", "bindings"): "binds a pod to a node",
-    ("authentication.k8s.io", "selfsubjectreviews"): "tells who asks",
-    ("authentication.k8s.io", "tokenreviews"): "tells whose a token is",
+VIRTUAL: Mapping[Key, str] = {
+    ("", "bindings"): "Bind a pod to a node",
+    ("authentication.k8s.io", "selfsubjectreviews"): "Identify the caller",
+    ("authentication.k8s.io", "tokenreviews"): "Authenticate a token",
     ("authorization.k8s.io", "localsubjectaccessreviews"): _REVIEWED,
     ("authorization.k8s.io", "selfsubjectaccessreviews"): _REVIEWED,
     ("authorization.k8s.io", "selfsubjectrulesreviews"): _REVIEWED,
     ("authorization.k8s.io", "subjectaccessreviews"): _REVIEWED,
-    ("sim.kube32.io", "clocks"): "tells the cluster's time and moves a virtual clock",
-    ("sim.kube32.io", "recordings"): "tells what clients write and where pods go",
-    ("sim.kube32.io", "explanations"): "tells why a pod is where it is",
-    ("sim.kube32.io", "forks"): "branches the cluster, with a server of its own",
-    ("sim.kube32.io", "faultscenarios"): "makes requests fail, late or cut off, for clients to be tried with",
-    ("sim.kube32.io", "snapshots"): "loads the state of another cluster",
-    ("sim.kube32.io", "schedulingpreviews"): "tells where pods would go ([preview.md](preview.md))",
+    ("sim.kube32.io", "clocks"): "See [Simulator API types](api-types.md)",
+    ("sim.kube32.io", "recordings"): "See [Simulator API types](api-types.md)",
+    ("sim.kube32.io", "explanations"): "See [Simulator API types](api-types.md)",
+    ("sim.kube32.io", "forks"): "See [Simulator API types](api-types.md)",
+    ("sim.kube32.io", "faultscenarios"): "See [Simulator API types](api-types.md)",
+    ("sim.kube32.io", "snapshots"): "See [Simulator API types](api-types.md)",
+    ("sim.kube32.io", "schedulingpreviews"): "See [Simulator API types](api-types.md)",
 }
-"""Nothing is stored, a request is answered."""
+"""Requests are evaluated but not stored."""

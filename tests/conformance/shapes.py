@@ -1,6 +1,6 @@
-"""Comparing an answer with a recorded one, in which placeholders such as `<uid:1>` or `<time>` stand for shapes.
+"""Compare a response with a recording that contains placeholders such as `<uid:1>` or `<time>`.
 
-A number makes a placeholder a variable: the same `<rv:2>` is the same value wherever it occurs in a case.
+A numbered placeholder must have the same value throughout a case.
 """
 
 from __future__ import annotations
@@ -27,21 +27,19 @@ SHAPES = {
     "any": r"[\s\S]*",
 }
 PLACEHOLDER = re.compile(r"<(" + "|".join(SHAPES) + r")(?::(\d+))?>")
-DISTINCT = ("uid", "rv", "ip")
-"""`<uid:1>` and `<uid:2>` must be different values."""
+DISTINCT = ("uid", "rv", "ip")  # `<uid:1>` and `<uid:2>` must differ
 
-TIME_WINDOW = 36 * 3600
-"""Seconds that a `<time>` may be away from now."""
+TIME_WINDOW = 36 * 3600  # maximum seconds between a `<time>` and now
 
 
 class Bindings:
-    """The values of the numbered placeholders of one case, as far as they are known."""
+    """The values bound to a case's numbered placeholders."""
 
     def __init__(self) -> None:
         self.values: dict[tuple[str, str], str] = {}
 
     def bind(self, kind: str, number: str, value: str) -> bool:
-        """Whether the placeholder can have this value; from then on it has."""
+        """Bind a placeholder, and return whether the value is consistent with earlier bindings."""
         known = self.values.get((kind, number))
         if known is not None:
             return known == value
@@ -52,7 +50,7 @@ class Bindings:
 
 
 class Comparison:
-    """Collects how one answer differs from the recorded one, as `path: expected X, got Y`."""
+    """Collector of the differences between a response and its recording."""
 
     def __init__(self, bindings: Bindings, unordered: Sequence[str] = ()) -> None:
         self.differences: list[str] = []
@@ -60,54 +58,60 @@ class Comparison:
         self._unordered = unordered
 
     def compare(self, expected: Any, got: Any, path: str = "") -> None:
-        """The order of fields does not matter, that of lists does; null and absent are the same."""
+        """Compare recursively. Field order is ignored, list order matters, and null equals absent."""
         if isinstance(expected, dict) and isinstance(got, dict):
             self._compare_maps(without_nulls(expected), without_nulls(got), path)
         elif isinstance(expected, list) and isinstance(got, list):
             self._compare_lists(expected, got, path)
         elif isinstance(expected, str) and PLACEHOLDER.search(expected):
             if not self._has_shape(expected, got):
-                self._differs(path or "/", show(expected) + self._known_values(expected), show(got))
+                self._add_difference(
+                    path or "/", format_value(expected) + self._known_values(expected), format_value(got)
+                )
         elif not same_scalar(expected, got):
-            self._differs(path or "/", show(expected), show(got))
+            self._add_difference(path or "/", format_value(expected), format_value(got))
 
-    def _differs(self, path: str, expected: str, got: str) -> None:
+    def _add_difference(self, path: str, expected: str, got: str) -> None:
         self.differences.append(f"{path}: expected {expected}, got {got}")
 
     def _compare_maps(self, expected: dict[str, Any], got: dict[str, Any], path: str) -> None:
         unused = dict(got)
         for key in sorted(expected):
-            actual = key if key in got else next((k for k in got if k not in expected and self._fits(key, k)), None)
-            here = f"{path}/{key.replace('~', '~0').replace('/', '~1')}"
+            actual = (
+                key
+                if key in got
+                else next((k for k in got if k not in expected and self._matches_pattern(key, k)), None)
+            )
+            field_path = f"{path}/{key.replace('~', '~0').replace('/', '~1')}"
             if actual is None:
-                self._differs(here, show(expected[key]), "nothing")
+                self._add_difference(field_path, format_value(expected[key]), "nothing")
             else:
-                self.compare(expected[key], unused.pop(actual), here)
+                self.compare(expected[key], unused.pop(actual), field_path)
         for key in sorted(unused):
-            self._differs(f"{path}/{key}", "nothing", show(unused[key]))
+            self._add_difference(f"{path}/{key}", "nothing", format_value(unused[key]))
 
     def _compare_lists(self, expected: list[Any], got: list[Any], path: str) -> None:
         in_any_order = path.endswith("/managedFields") or any(fnmatch.fnmatchcase(path, p) for p in self._unordered)
         if in_any_order and len(expected) == len(got):
-            self._compare_bags(expected, got, path)
+            self._compare_unordered(expected, got, path)
             return
-        for index, (one, other) in enumerate(zip(expected, got, strict=False)):
-            self.compare(one, other, f"{path}/{index}")
+        for index, (item, other) in enumerate(zip(expected, got, strict=False)):
+            self.compare(item, other, f"{path}/{index}")
         for index in range(len(got), len(expected)):
-            self._differs(f"{path}/{index}", show(expected[index]), "nothing")
+            self._add_difference(f"{path}/{index}", format_value(expected[index]), "nothing")
         for index in range(len(expected), len(got)):
-            self._differs(f"{path}/{index}", "nothing", show(got[index]))
+            self._add_difference(f"{path}/{index}", "nothing", format_value(got[index]))
 
-    def _compare_bags(self, expected: list[Any], got: list[Any], path: str) -> None:
+    def _compare_unordered(self, expected: list[Any], got: list[Any], path: str) -> None:
         rest = list(got)
         for index, item in enumerate(expected):
-            found = next((number for number, other in enumerate(rest) if self._agrees(item, other)), None)
-            if found is None:
-                self._differs(f"{path}/{index}", f"(in any order) {show(item)}", show(rest))
+            match = next((number for number, other in enumerate(rest) if self._matches(item, other)), None)
+            if match is None:
+                self._add_difference(f"{path}/{index}", f"(in any order) {format_value(item)}", format_value(rest))
             else:
-                del rest[found]
+                del rest[match]
 
-    def _agrees(self, expected: Any, got: Any) -> bool:
+    def _matches(self, expected: Any, got: Any) -> bool:
         trial = Comparison(self._bindings, self._unordered)
         saved = dict(self._bindings.values)
         trial.compare(expected, got)
@@ -119,17 +123,17 @@ class Comparison:
         whole = PLACEHOLDER.fullmatch(expected)
         if whole and whole[1] == "port" and isinstance(got, int) and not isinstance(got, bool):
             got = str(got)
-        return isinstance(got, str) and self._fits(expected, got)
+        return isinstance(got, str) and self._matches_pattern(expected, got)
 
-    def _fits(self, expected: str, got: str) -> bool:
+    def _matches_pattern(self, expected: str, got: str) -> bool:
         placeholders = list(PLACEHOLDER.finditer(expected))
         texts = re.split(PLACEHOLDER.pattern, expected)[::3]
         pattern = "".join(re.escape(text) + f"({SHAPES[p[1]]})" for text, p in zip(texts, placeholders, strict=False))
-        found = re.fullmatch(pattern + re.escape(texts[-1]), got)
-        return found is not None and all(
+        match = re.fullmatch(pattern + re.escape(texts[-1]), got)
+        return match is not None and all(
             (p[1] not in ("time", "microtime") or is_recent(value))
             and (p[2] is None or self._bindings.bind(p[1], p[2], value))
-            for p, value in zip(placeholders, found.groups(), strict=True)
+            for p, value in zip(placeholders, match.groups(), strict=True)
         )
 
     def _known_values(self, expected: str) -> str:
@@ -146,13 +150,13 @@ def without_nulls(value: dict[str, Any]) -> dict[str, Any]:
 
 
 def same_scalar(expected: Any, got: Any) -> bool:
-    """Equal and of one JSON type: 1 and 1.0 are, 1 and true are not."""
+    """Compare JSON scalars, treating 1 as equal to 1.0 but not to true."""
     if isinstance(expected, bool) or isinstance(got, bool) or not isinstance(expected, int | float):
         return type(expected) is type(got) and expected == got
     return isinstance(got, int | float) and expected == got
 
 
-def show(value: Any) -> str:
+def format_value(value: Any) -> str:
     text = json.dumps(value, ensure_ascii=False, sort_keys=True)
     return text if len(text) <= 300 else f"{text[:140]} ... {text[-140:]}"
 

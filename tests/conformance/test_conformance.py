@@ -1,4 +1,4 @@
-"""Recorded answers of a real API server, played against a bare one of ours; `evaluation` says what is made of them."""
+"""Replay recorded kube-apiserver cases against a server without controllers."""
 
 from __future__ import annotations
 
@@ -10,25 +10,24 @@ import pytest
 
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from tests.conformance.evaluation import KNOWN_GAPS, all_cases, judge
+from tests.conformance.evaluation import KNOWN_GAPS, all_cases, check_result
 from tests.conformance.player import Result, load_cases, play
 from tests.support.servers import Server
 
 CASES = load_cases()
 SPECIAL = {identity for identity, case in CASES.items() if case.get("requires")}
 ORDINARY = sorted(CASES.keys() - SPECIAL)
-PLAYERS = 16
-"""Cases played at once: most of their time is waiting."""
+CONCURRENT_CASES = 16  # cases spend most of their time waiting
 
 Outcome = Callable[[str], Result]
 
 
 @pytest.fixture(scope="module")
 def outcome(request: pytest.FixtureRequest, bare_server: Server) -> Iterator[Outcome]:
-    """Plays the cases that this run of pytest asks for, many at once; answers the result of one."""
+    """Replay the selected cases concurrently, and yield a function that returns a case's result."""
     chosen = [item.callspec.params["identity"] for item in request.session.items if hasattr(item, "callspec")
               and item.path == request.path]  # fmt: skip
-    with ThreadPoolExecutor(PLAYERS) as players:
+    with ThreadPoolExecutor(CONCURRENT_CASES) as players:
         results: dict[str, Future[Result]] = {
             identity: players.submit(play, CASES[identity], bare_server.url, bare_server.token) for identity in chosen
         }
@@ -37,16 +36,15 @@ def outcome(request: pytest.FixtureRequest, bare_server: Server) -> Iterator[Out
 
 
 @pytest.mark.parametrize("identity", ORDINARY)
-def test_case(identity: str, outcome: Outcome) -> None:
-    judge(identity, CASES[identity], outcome(identity))
+def test_responses_match_recording(identity: str, outcome: Outcome) -> None:
+    check_result(identity, CASES[identity], outcome(identity))
 
 
-async def test_resource_versions_from_before_the_kept_history() -> None:
-    """The case that needs a server which has forgotten its first events."""
+async def test_compacted_resource_versions_match_recording() -> None:
     (identity,) = SPECIAL
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="none")) as cluster:
         cluster.store.compact(cluster.store.revision)
-        judge(identity, CASES[identity], await asyncio.to_thread(play, CASES[identity], cluster.url))
+        check_result(identity, CASES[identity], await asyncio.to_thread(play, CASES[identity], cluster.url))
 
 
 def test_known_gaps_are_cases_with_reasons() -> None:

@@ -1,4 +1,4 @@
-"""The recorded server went by RBAC: cases that differ without it agree with it, step by step."""
+"""Replay the cases that match the recording only when RBAC is enabled."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def options() -> ServeOptions:
     return ServeOptions(port=0, nodes=0, controllers="none", authorization_mode="RBAC")
 
 
-async def test_an_account_without_bindings_may_do_nothing() -> None:
+async def test_service_account_token_case_matches_with_rbac() -> None:
     case = load_cases()["subresources/serviceaccount-token"]
     async with Cluster(options()) as cluster:
         result = await asyncio.to_thread(play, case, cluster.url)
@@ -26,7 +26,7 @@ async def test_an_account_without_bindings_may_do_nothing() -> None:
 
 
 @pytest.mark.slow
-async def test_a_stranger_may_do_nothing() -> None:
+async def test_kubectl_discovery_case_matches_with_rbac() -> None:
     case = load_commands()["kubectl/discovery"]
     async with Cluster(options()) as cluster:
         kubectl = Path(await asyncio.to_thread(programs.KUBECTL[RELEASE].path))

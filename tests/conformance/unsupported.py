@@ -1,6 +1,6 @@
-"""What is refused by name, for docs/compatibility.md; `test_compatibility.py` asks for each and is refused so.
+"""List the unsupported requests for docs/reference/compatibility.md.
 
-Requests go to a simulator with all loops and a board, in a namespace with a running pod and a Service, both named `it`.
+`test_compatibility.py` sends each one to a namespace with a running pod and a Service, both named `it`.
 """
 
 from __future__ import annotations
@@ -11,14 +11,14 @@ from typing import Any
 
 NAMESPACED = "/api/v1/namespaces/{namespace}"
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
-NOTHING_RUNS = "{what} is not supported: {kind} it is simulated, nothing runs in it"
+NOTHING_RUNS = "{what} is not supported: {kind} it is simulated and runs no code"
 
 
 @dataclass(frozen=True)
-class Refusal:
-    """what: in the words of the page.  message: how the answer's begins."""
+class UnsupportedRequest:
+    """An unsupported request, with the expected status code and message prefix."""
 
-    what: str
+    description: str
     method: str
     path: str
     status: int
@@ -27,40 +27,40 @@ class Refusal:
     headers: Mapping[str, str] = field(default_factory=dict)
 
 
-def _nothing_runs(what: str, told: str) -> Refusal:
-    message = NOTHING_RUNS.format(what=what, kind="pod")
-    return Refusal(told, "POST", f"{NAMESPACED}/pods/it/{what}", 501, message)
+def _pod_subresource(subresource: str, description: str) -> UnsupportedRequest:
+    message = NOTHING_RUNS.format(what=subresource, kind="pod")
+    return UnsupportedRequest(description, "POST", f"{NAMESPACED}/pods/it/{subresource}", 501, message)
 
 
-REFUSALS = (
-    _nothing_runs("exec", "`kubectl exec`, `kubectl cp`"),
-    _nothing_runs("attach", "`kubectl attach`, `kubectl run -it`"),
-    _nothing_runs("portforward", "`kubectl port-forward`"),
-    _nothing_runs("proxy", "the proxy to a pod"),
-    Refusal(
-        "the proxy to a Service",
+UNSUPPORTED_REQUESTS = (
+    _pod_subresource("exec", "`kubectl exec`, `kubectl cp`"),
+    _pod_subresource("attach", "`kubectl attach`, `kubectl run -it`"),
+    _pod_subresource("portforward", "`kubectl port-forward`"),
+    _pod_subresource("proxy", "Proxying to a pod"),
+    UnsupportedRequest(
+        "Proxying to a Service",
         "GET",
         f"{NAMESPACED}/services/it/proxy/",
         501,
         NOTHING_RUNS.format(what="proxy", kind="service"),
     ),
-    Refusal(
-        "the proxy to a node",
+    UnsupportedRequest(
+        "Proxying to a node",
         "GET",
         "/api/v1/nodes/{node}/proxy/stats",
         501,
-        "proxy is not supported: node {node} is simulated, nothing runs in it",
+        "proxy is not supported: node {node} is simulated and runs no code",
     ),
-    Refusal(
-        "writing Endpoints",
+    UnsupportedRequest(
+        "Writing Endpoints",
         "POST",
         f"{NAMESPACED}/endpoints",
         405,
         'create is not supported on resources of kind "endpoints": they are computed from Services and Pods',
         {"metadata": {"name": "mine"}},
     ),
-    Refusal(
-        "writing EndpointSlices",
+    UnsupportedRequest(
+        "Writing EndpointSlices",
         "POST",
         SLICES,
         405,
@@ -68,16 +68,18 @@ REFUSALS = (
         ": they are computed from Services and Pods",
         {"metadata": {"name": "mine"}, "addressType": "IPv4", "endpoints": []},
     ),
-    Refusal(
-        "versions that are not stable (as in a cluster that does not enable them)",
+    UnsupportedRequest(
+        "Alpha and beta versions of built-in APIs",
         "GET",
         "/apis/policy/v1beta1/poddisruptionbudgets",
         404,
         "the server could not find the requested resource",
     ),
-    Refusal("the metrics API: `kubectl top`", "GET", "/apis/metrics.k8s.io/v1beta1/pods", 404, "404 page not found"),
-    Refusal(
-        "bodies in CBOR",
+    UnsupportedRequest(
+        "The metrics API (`kubectl top`)", "GET", "/apis/metrics.k8s.io/v1beta1/pods", 404, "404 page not found"
+    ),
+    UnsupportedRequest(
+        "CBOR request bodies",
         "POST",
         f"{NAMESPACED}/configmaps",
         415,
@@ -85,8 +87,8 @@ REFUSALS = (
         {"metadata": {"name": "mine"}},
         {"Content-Type": "application/cbor"},
     ),
-    Refusal(
-        "answers in CBOR only",
+    UnsupportedRequest(
+        "Requests that accept only CBOR",
         "GET",
         f"{NAMESPACED}/configmaps",
         406,

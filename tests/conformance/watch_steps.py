@@ -1,7 +1,7 @@
-"""The watch steps of a case: open the watch, wait for its first events, make the writes, compare all events.
+"""Replay a watch step: open the watch, wait for the initial events, write, and compare all events.
 
-`to_end`: the server must end it by itself, no sooner than the first value of `between`, in seconds.
-`bookmarks` says which of them count.
+With `to_end`, the server must close the watch, no sooner than `between[0]` seconds. `bookmarks` selects the bookmarks
+to compare.
 """
 
 from __future__ import annotations
@@ -11,12 +11,11 @@ import threading
 from collections.abc import Mapping
 from typing import Any
 
-from tests.conformance.normalization import resolve, shape, substitute
-from tests.conformance.player import Session, parse_json, quote, read_answer
-from tests.support.waiting import PATIENCE, Stopwatch, observe_for, poll
+from tests.conformance.normalization import normalize_body, resolve, substitute
+from tests.conformance.player import Session, parse_json, quote, read_response
+from tests.support.waiting import WAIT_TIMEOUT, Stopwatch, observe_for, poll
 
-AFTERMATH = 0.3
-"""Seconds to wait for events that should not come."""
+QUIET_SECONDS = 0.3  # wait for unexpected events
 
 
 class Stream:
@@ -37,15 +36,15 @@ class Stream:
                 if line.strip():
                     self.events.append(parse_json(line.decode("utf-8", "replace")))
         except (OSError, http.client.HTTPException):
-            pass  # closed by us: `close` shuts the socket down under the reader
+            pass  # `close` shut down the socket.
         self.ended = True
 
     def wait_for(self, count: int) -> None:
-        """Until there are so many events, or it ended, or it takes too long (which the comparison then shows)."""
+        """Wait for `count` events or the end of the stream. A timeout shows up in the comparison."""
         poll(lambda: len(self.events) >= count or self.ended)
 
     def wait_for_end(self) -> None:
-        self._thread.join(PATIENCE)
+        self._thread.join(WAIT_TIMEOUT)
 
     def close(self) -> None:
         if not self.ended:
@@ -64,11 +63,11 @@ def watch_step(session: Session, step: Mapping[str, Any], label: str) -> None:
     response = connection.getresponse()
     during = [(inner, f"{label}.{number}") for number, inner in enumerate(step.get("during", ()), 1)]
     if response.status != 200:
-        answer = read_answer(response)
+        error_response = read_response(response)
         connection.close()
         for inner, inner_label in during:
             session.step(inner, inner_label)
-        session.compare(step, answer, label, f"WATCH {path}")
+        session.compare(step, error_response, label, f"WATCH {path}")
         return
     expected = step.get("expect") or {}
     stream = Stream(connection, response)
@@ -76,10 +75,10 @@ def watch_step(session: Session, step: Mapping[str, Any], label: str) -> None:
         stream.wait_for(expected.get("initial", 0))
         for inner, inner_label in during:
             session.step(inner, inner_label)
-        end_differences = _follow(stream, watch, expected, stopwatch)
+        end_differences = _finish_watch(stream, watch, expected, stopwatch)
     finally:
         stream.close()
-    events = [shape(event, step) for event in counting(stream.events, watch.get("bookmarks"))]
+    events = [normalize_body(event, step) for event in drop_optional_bookmarks(stream.events, watch.get("bookmarks"))]
     comparison = session.comparison(step)
     expected = substitute(expected, session.variables)
     comparison.compare(expected.get("status"), 200, "status")
@@ -88,11 +87,13 @@ def watch_step(session: Session, step: Mapping[str, Any], label: str) -> None:
     session.report(label, f"WATCH {path}", comparison.differences + end_differences)
 
 
-def _follow(stream: Stream, watch: Mapping[str, Any], expected: Mapping[str, Any], stopwatch: Stopwatch) -> list[str]:
+def _finish_watch(
+    stream: Stream, watch: Mapping[str, Any], expected: Mapping[str, Any], stopwatch: Stopwatch
+) -> list[str]:
     """Wait for the remaining events, and return the differences in how the watch ended."""
     if not watch.get("to_end"):
         stream.wait_for(len(expected.get("events", ())))
-        observe_for(AFTERMATH)
+        observe_for(QUIET_SECONDS)
         return []
     stream.wait_for_end()
     if not stream.ended:
@@ -101,13 +102,13 @@ def _follow(stream: Stream, watch: Mapping[str, Any], expected: Mapping[str, Any
     return [] if stopwatch.reached(earliest) else [f"watch: the server ended it in less than {earliest} s"]
 
 
-def counting(events: list[Any], bookmarks: str | None) -> list[Any]:
-    """Without the bookmarks that a real server may or may not send at any time."""
+def drop_optional_bookmarks(events: list[Any], bookmarks: str | None) -> list[Any]:
+    """Drop the bookmarks that a real server sends at arbitrary times."""
     last = len(events) - 1
-    return [event for number, event in enumerate(events) if counts(event, number == last, bookmarks)]
+    return [event for number, event in enumerate(events) if is_compared(event, number == last, bookmarks)]
 
 
-def counts(event: Any, is_last: bool, bookmarks: str | None) -> bool:
+def is_compared(event: Any, is_last: bool, bookmarks: str | None) -> bool:
     if resolve(event, "/type") != "BOOKMARK" or bookmarks is None:
         return True
     if bookmarks == "last":

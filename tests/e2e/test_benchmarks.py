@@ -1,4 +1,4 @@
-"""The benchmarks run: a few of them, with little work; how fast things are is not asked here."""
+"""Smoke tests for the benchmarks."""
 
 from __future__ import annotations
 
@@ -16,39 +16,39 @@ from tests.support.waiting import WORKLOAD_TIMEOUT
 ROOT = Path(__file__).resolve().parents[2]
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="CPU clocks of other processes are Linux's")
+@pytest.mark.skipif(sys.platform != "linux", reason="reading another process's CPU clock requires Linux")
 @pytest.mark.slow
 def test_quick_benchmarks_print_a_table(tmp_path: Path) -> None:
-    found = tmp_path / "figures.json"
+    output = tmp_path / "figures.json"
     command = [
         sys.executable,
         "-m",
         "benchmarks",
         "--quick",
         "--json",
-        str(found),
+        str(output),
         "--only",
         "get",
         "lease",
         "watch-all",
         "kestrel-choose",
     ]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=WORKLOAD_TIMEOUT, check=False)
-    assert done.returncode == 0, done.stderr
-    figures = {figure["name"]: figure for figure in json.loads(found.read_bytes())}
-    assert list(figures) == [
+    process = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=WORKLOAD_TIMEOUT, check=False)
+    assert process.returncode == 0, process.stderr
+    results = {result["name"]: result for result in json.loads(output.read_bytes())}
+    assert list(results) == [
         *("get", "lease", "watch-all", "watch-all-1", "watch-rate"),
         *("choose-1000", "choose-5000"),
     ]
-    assert all(figures[name]["value"] > 0 and figures[name]["bound"] > 0 for name in ("get", "lease", "watch-rate"))
-    head, rule, *rows = done.stdout.splitlines()
+    assert all(results[name]["value"] > 0 and results[name]["bound"] > 0 for name in ("get", "lease", "watch-rate"))
+    head, rule, *rows = process.stdout.splitlines()
     assert "measured" in head
     assert "ratio" in head
-    assert len(rows) == len(figures)
+    assert len(rows) == len(results)
     assert {len(line) for line in (head, rule, *rows)} == {len(head)}
 
 
-def test_what_misses_its_goal_is_marked() -> None:
+def test_table_marks_met_and_missed_goals() -> None:
     missed = Figure("a", "slow", 2.0, "ms", 1.0, bound=0.5)
     met = Figure("b", "many", 2.0, "/s", 1.0, more_is_better=True, bound=4.0)
     plain = Figure("c", "no goal", 2.0, "ms")

@@ -1,4 +1,4 @@
-"""The same story and the same seed are the same to the last byte, whatever else differs from run to run."""
+"""Tests that a scenario with a fixed seed produces identical output."""
 
 from __future__ import annotations
 
@@ -13,38 +13,38 @@ from tests.support.servers import CLONE, command_environment
 from tests.support.waiting import WORKLOAD_TIMEOUT
 
 
-def in_another_process(manner: str, seed: int, hashes: str) -> list[str]:
-    """The story as a process of its own tells it, in which sets of texts have another order."""
-    done = subprocess.run(
-        [sys.executable, "-m", "tests.support.scenario", manner, str(seed)],
+def run_in_subprocess(driver: str, seed: int, hash_seed: str) -> list[str]:
+    """Run the scenario in a subprocess with the given PYTHONHASHSEED."""
+    process = subprocess.run(
+        [sys.executable, "-m", "tests.support.scenario", driver, str(seed)],
         capture_output=True,
         text=True,
-        env=command_environment(PYTHONHASHSEED=hashes),
+        env=command_environment(PYTHONHASHSEED=hash_seed),
         cwd=CLONE,
         timeout=WORKLOAD_TIMEOUT,
         check=False,
     )
-    assert done.returncode == 0, done.stderr
-    return done.stdout.splitlines()
+    assert process.returncode == 0, process.stderr
+    return process.stdout.splitlines()
 
 
-def assert_same(one: Sequence[str], other: Sequence[str]) -> None:
-    """Tells the first difference; pytest would take minutes to tell all."""
-    different = next(((a, b) for a, b in zip(one, other, strict=False) if a != b), None)
+def assert_same(expected: Sequence[str], other: Sequence[str]) -> None:
+    """Report only the first difference, because pytest's full diff would take minutes."""
+    different = next(((a, b) for a, b in zip(expected, other, strict=False) if a != b), None)
     assert different is None
-    assert len(one) == len(other)
+    assert len(expected) == len(other)
 
 
-@pytest.mark.parametrize("manner", scenario.MANNERS)
+@pytest.mark.parametrize("driver", scenario.DRIVERS)
 @pytest.mark.slow
-async def test_the_same_seed_tells_the_same_story_in_every_process(manner: str) -> None:
-    here = await scenario.run(manner, 0)
-    assert len(here) > 500
-    for hashes in ("1", "2"):
-        assert_same(here, in_another_process(manner, 0, hashes))
+async def test_same_seed_gives_same_output_across_processes(driver: str) -> None:
+    expected = await scenario.run(driver, 0)
+    assert len(expected) > 500
+    for hash_seed in ("1", "2"):
+        assert_same(expected, run_in_subprocess(driver, 0, hash_seed))
 
 
-async def test_the_seed_decides_and_is_0_where_none_is_given() -> None:
+async def test_seed_changes_output_and_defaults_to_zero() -> None:
     first, again, other = [await scenario.run("in_process", seed) for seed in (0, None, 6)]
     assert_same(first, again)
     assert first != other

@@ -1,4 +1,4 @@
-"""The examples in manifests/, applied by the real kubectl to `serve` with its two boards."""
+"""Tests that apply the examples in manifests/ with kubectl."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -18,23 +18,23 @@ MANIFESTS = CLONE / "manifests"
 
 @pytest.fixture(scope="module")
 def kubectl(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kubectl]:
-    """A server of their own, for nodes belong to no namespace."""
+    """Use a dedicated server, because the examples create nodes."""
     directory = tmp_path_factory.mktemp("manifests")
     with running_server(directory, "--reconcile-interval", "100ms") as server:
         yield Kubectl(server.kubeconfig, directory)
 
 
-def pods(kubectl: Kubectl) -> dict[str, list[str]]:
-    """Phases by the part of the names before the first dash."""
-    found: dict[str, list[str]] = {}
+def pod_phases(kubectl: Kubectl) -> dict[str, list[str]]:
+    """Return the pod phases grouped by name prefix."""
+    by_prefix: dict[str, list[str]] = {}
     for pod in kubectl.json("get", "pods")["items"]:
-        found.setdefault(pod["metadata"]["name"].partition("-")[0], []).append(pod["status"]["phase"])
-    return {name: sorted(phases) for name, phases in found.items()}
+        by_prefix.setdefault(pod["metadata"]["name"].partition("-")[0], []).append(pod["status"]["phase"])
+    return {name: sorted(phases) for name, phases in by_prefix.items()}
 
 
-def test_the_oversized_pod_alone_is_told_what_the_seed_tells(kubectl: Kubectl) -> None:
+def test_oversized_pod_reports_expected_scheduling_failure(kubectl: Kubectl) -> None:
     kubectl("apply", "-f", str(MANIFESTS / "oversized-pod.yaml"))
-    event = until(lambda: events_of(kubectl, "oversized-pod"), "the scheduler says why")[0]
+    event = until(lambda: events_of(kubectl, "oversized-pod"), "the scheduler records an event")[0]
     assert event["message"] == (
         "0/2 nodes are available: 1 Insufficient esp32.io/psram, 1 node(s) didn't match Pod's node affinity/selector."
     )
@@ -46,7 +46,7 @@ def events_of(kubectl: Kubectl, name: str) -> list[dict[str, Any]]:
 
 
 @pytest.mark.slow
-def test_applied_as_a_whole_everything_else_runs_or_is_done(kubectl: Kubectl) -> None:
+def test_all_examples_reach_expected_state(kubectl: Kubectl) -> None:
     kubectl("apply", "-f", str(MANIFESTS))
     expected = {
         "blinky": ["Running"] * 3,
@@ -54,12 +54,12 @@ def test_applied_as_a_whole_everything_else_runs_or_is_done(kubectl: Kubectl) ->
         "calibration": ["Succeeded"] * 4,
         "oversized": ["Pending"],
     }
-    until(lambda: pods(kubectl) == expected, "everything runs, but for the oversized pod")
+    until(lambda: pod_phases(kubectl) == expected, "everything runs except the oversized pod")
     kubectl("wait", "--for=condition=Available", "deployment/blinky")
     kubectl("wait", "--for=condition=Complete", "job/calibration")
     assert kubectl("logs", "-l", "app=sensor", "--tail=1") == "t=21.5 C\n" * 2
     slices = kubectl.json("get", "endpointslices", "-l", "kubernetes.io/service-name=board-status")["items"]
-    assert sorted(one["ports"][0]["port"] for one in slices) == [8080, 9090]
+    assert sorted(item["ports"][0]["port"] for item in slices) == [8080, 9090]
     nodes = {node["metadata"]["name"]: node["spec"] for node in kubectl.json("get", "nodes")["items"]}
     assert [name for name, spec in nodes.items() if spec.get("unschedulable")] == [
         "greenhouse-0",
@@ -68,26 +68,26 @@ def test_applied_as_a_whole_everything_else_runs_or_is_done(kubectl: Kubectl) ->
     ]
 
 
-def test_applied_again_nothing_changes_but_nodes_that_report_their_status(kubectl: Kubectl) -> None:
+def test_reapplying_leaves_everything_but_nodes_unchanged(kubectl: Kubectl) -> None:
     kubectl("apply", "-f", str(MANIFESTS))
     lines = kubectl("apply", "-f", str(MANIFESTS)).splitlines()
     assert [line for line in lines if not line.startswith("node/") and not line.endswith(" unchanged")] == []
 
 
 @pytest.mark.parametrize("path", sorted(MANIFESTS.glob("*.yaml")), ids=lambda path: path.name)
-def test_each_says_what_to_look_at(path: Path) -> None:
+def test_manifest_has_header_comment_with_kubectl_commands(path: Path) -> None:
     text = path.read_text()
     assert text.startswith("# ")
-    assert "# Look at\n" in text
+    assert "# Try:\n" in text
     assert "kubectl" in text
 
 
-def test_boards_on_paper_have_the_figures_of_their_profile() -> None:
+def test_fleet_nodes_match_their_node_type() -> None:
     nodes = list(yaml.safe_load_all((MANIFESTS / "fleet.yaml").read_text()))
     assert len(nodes) == 3
     for node in nodes:
         metadata, status = node["metadata"], node["status"]
-        profile = builtin_node_types()[metadata["labels"]["esp32.io/board"]]
-        assert status["capacity"].items() <= format_amounts(profile.capacity()).items()
-        assert status["allocatable"].items() <= format_amounts(profile.allocatable()).items()
-        assert metadata["labels"].items() - node_labels(metadata["name"], profile).items() == {("site", "greenhouse")}
+        node_type = builtin_node_types()[metadata["labels"]["esp32.io/board"]]
+        assert status["capacity"].items() <= format_amounts(node_type.capacity()).items()
+        assert status["allocatable"].items() <= format_amounts(node_type.allocatable()).items()
+        assert metadata["labels"].items() - node_labels(metadata["name"], node_type).items() == {("site", "greenhouse")}

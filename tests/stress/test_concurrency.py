@@ -1,6 +1,6 @@
-"""50 writers and 50 watchers at once: every watcher sees every change of its selection once, in order.
+"""Check with 50 writers and 50 watchers that every matching change is delivered once and in order.
 
-What happened is known from the answers to the writes alone; a list or initial state has to be what was then.
+The expected history is derived only from the responses to the writes.
 """
 
 from __future__ import annotations
@@ -14,51 +14,54 @@ from typing import Any
 import aiohttp
 import pytest
 
-from tests.support.concurrent_clients import GROUPS, NAMESPACES, NODES, SHARED, Watcher, Writer, pods
+from tests.support.concurrent_clients import GROUPS, NAMESPACES, NODES, SHARED_PODS, Watcher, Writer, pods_path
 from tests.support.servers import Server
-from tests.support.waiting import PATIENCE, WORKLOAD_TIMEOUT, eventually, observe_for
-from tests.support.watch_oracle import Selection, Truth
+from tests.support.waiting import WAIT_TIMEOUT, WORKLOAD_TIMEOUT, eventually, observe_for
+from tests.support.watch_oracle import Selection, WatchOracle
 
 ACTIONS = 60
 """Number of actions per writer."""
 WRITERS = 50
 WATCHERS = 50
 
-AFTERMATH = 0.3
-"""Seconds in which nothing more may come."""
+QUIET_SECONDS = 0.3  # time to wait for unexpected extra events
 
 
 def selections() -> list[tuple[str, dict[str, str], Selection]]:
-    """(path, query, what it selects), one a watcher: everything, by namespace, label, node, name, and combined."""
-    everywhere = "/api/v1/pods"
-    chosen: list[tuple[str, dict[str, str], Selection]] = []
+    """Return a path, a query and the equivalent predicate for each watcher."""
+    all_pods = "/api/v1/pods"
+    cases: list[tuple[str, dict[str, str], Selection]] = []
     for number in range(WATCHERS // 5):
         namespace, group, node = NAMESPACES[number % len(NAMESPACES)], GROUPS[number], NODES[number]
-        name, two = f"shared-{number % SHARED}", {group, GROUPS[number - 1]}
-        chosen += [
-            (everywhere, {}, lambda state: True)
+        name, two = f"shared-{number % SHARED_PODS}", {group, GROUPS[number - 1]}
+        cases += [
+            (all_pods, {}, lambda state: True)
             if number % 2
-            else (everywhere, {"labelSelector": f"group notin ({group})"}, lambda s, g=group: s.labels["group"] != g),
-            (pods(namespace), {}, lambda s, n=namespace: s.key[0] == n),
-            (everywhere, {"labelSelector": f"group in ({','.join(two)})"}, lambda s, t=two: s.labels["group"] in t),
-            (everywhere, {"fieldSelector": f"spec.nodeName={node}"}, lambda s, n=node: s.node == n),
-            (pods(namespace), {"fieldSelector": f"metadata.name={name}"}, lambda s, k=(namespace, name): s.key == k),
+            else (all_pods, {"labelSelector": f"group notin ({group})"}, lambda s, g=group: s.labels["group"] != g),
+            (pods_path(namespace), {}, lambda s, n=namespace: s.key[0] == n),
+            (all_pods, {"labelSelector": f"group in ({','.join(two)})"}, lambda s, t=two: s.labels["group"] in t),
+            (all_pods, {"fieldSelector": f"spec.nodeName={node}"}, lambda s, n=node: s.node == n),
+            (
+                pods_path(namespace),
+                {"fieldSelector": f"metadata.name={name}"},
+                lambda s, k=(namespace, name): s.key == k,
+            ),
         ]
-    return chosen
+    return cases
 
 
-async def join(watcher: Watcher, number: int, begin: int, writer: Writer) -> None:
-    """Every other one is there from the start, the others come while it is busy, in one of three ways."""
+async def join(watcher: Watcher, number: int, start_revision: int, writer: Writer) -> None:
+    """Start a watcher: half start immediately, and the rest join mid-run in one of three ways."""
     if number % 2 == 0:
-        await watcher.watch_from(begin)
+        await watcher.watch_from(start_revision)
     progress = random.Random(number).uniform(0.05, 0.6) * ACTIONS
-    await eventually(lambda: writer.effective + writer.refused >= progress, "the writers progress", WORKLOAD_TIMEOUT)
-    ways: list[Callable[[], Coroutine[Any, Any, None]]] = [
+    await eventually(lambda: writer.effective + writer.rejected >= progress, "the writers progress", WORKLOAD_TIMEOUT)
+    strategies: list[Callable[[], Coroutine[Any, Any, None]]] = [
         watcher.list_and_watch,
         watcher.watch_with_initial_events,
-        lambda: watcher.watch_from(begin),
+        lambda: watcher.watch_from(start_revision),
     ]
-    await ways[number // 2 % 3]()
+    await strategies[number // 2 % 3]()
 
 
 @pytest.fixture
@@ -69,62 +72,68 @@ def server(start_server: Callable[..., AbstractContextManager[Server]]):
 
 @pytest.mark.slow
 async def test_every_watcher_sees_every_change_once_and_in_order(server: Server) -> None:
-    truth = Truth()
+    oracle = WatchOracle()
     connector = aiohttp.TCPConnector(limit=0)
     timeout = aiohttp.ClientTimeout(total=None)
     async with aiohttp.ClientSession(server.url, connector=connector, timeout=timeout) as session:
-        begin = await make_namespaces(session)
+        start_revision = await create_namespaces(session)
         watchers = [Watcher(path, query, selection, session) for path, query, selection in selections()]
-        writers = [Writer(number, session, truth) for number in range(WRITERS)]
+        writers = [Writer(number, session, oracle) for number in range(WRITERS)]
         watching = [
-            asyncio.create_task(join(watcher, number, begin, writers[number]))
+            asyncio.create_task(join(watcher, number, start_revision, writers[number]))
             for number, watcher in enumerate(watchers)
         ]
         try:
             await asyncio.gather(*(writer.write(ACTIONS) for writer in writers))
-            await caught_up(watchers, truth, watching)
+            await wait_until_caught_up(watchers, oracle, watching)
         finally:
             for task in watching:
                 task.cancel()
             await asyncio.gather(*watching, return_exceptions=True)
-    check(watchers, truth, begin)
+    check(watchers, oracle, start_revision)
     assert all(writer.effective > 5 for writer in writers)
-    assert sum(writer.refused for writer in writers) > WRITERS
+    assert sum(writer.rejected for writer in writers) > WRITERS
 
 
-async def make_namespaces(session: aiohttp.ClientSession) -> int:
-    """Answers the revision at which it all begins."""
+async def create_namespaces(session: aiohttp.ClientSession) -> int:
+    """Create the namespaces and return the starting revision."""
     for name in NAMESPACES:
-        async with session.post("/api/v1/namespaces", json={"metadata": {"name": name}}) as answer:
-            assert answer.status == 201, await answer.text()
-            begin = int((await answer.json())["metadata"]["resourceVersion"])
-    return begin
+        async with session.post("/api/v1/namespaces", json={"metadata": {"name": name}}) as response:
+            assert response.status == 201, await response.text()
+            start_revision = int((await response.json())["metadata"]["resourceVersion"])
+    return start_revision
 
 
-async def caught_up(watchers: list[Watcher], truth: Truth, watching: list[asyncio.Task[None]]) -> None:
-    """Wait until each has seen as much as it has to, and a little for what it must not see."""
+async def wait_until_caught_up(
+    watchers: list[Watcher], oracle: WatchOracle, watching: list[asyncio.Task[None]]
+) -> None:
+    """Wait until each watcher has all expected events, and a little longer to catch extra ones."""
     await eventually(lambda: all(watcher.start for watcher in watchers), "all watchers have started")
-    with suppress(TimeoutError):  # `check` then says what is missing
-        async with asyncio.timeout(PATIENCE):
+    with suppress(TimeoutError):  # `check` reports the missing events
+        async with asyncio.timeout(WAIT_TIMEOUT):
             for watcher in watchers:
-                await watcher.has_seen(sum(1 for _ in truth.events(watcher.start, watcher.selection)))
-    await asyncio.to_thread(observe_for, AFTERMATH)
+                await watcher.wait_for_events(sum(1 for _ in oracle.events(watcher.start, watcher.selection)))
+    await asyncio.to_thread(observe_for, QUIET_SECONDS)
     for task in watching:
         assert not task.done(), task.result()
 
 
-def check(watchers: list[Watcher], truth: Truth, begin: int) -> None:
-    revisions = truth.revisions()
-    assert revisions == list(range(begin + 1, begin + 1 + len(revisions))), "a revision that no answer accounts for"
+def check(watchers: list[Watcher], oracle: WatchOracle, start_revision: int) -> None:
+    revisions = oracle.revisions()
+    assert revisions == list(range(start_revision + 1, start_revision + 1 + len(revisions))), (
+        "a revision has no matching response"
+    )
     for watcher in watchers:
         if watcher.initial is not None:
-            assert watcher.initial == truth.at(watcher.start, watcher.selection), f"{watcher} began with another state"
-        wanted = list(truth.events(watcher.start, watcher.selection))
+            assert watcher.initial == oracle.at(watcher.start, watcher.selection), (
+                f"{watcher} has the wrong initial state"
+            )
+        expected = list(oracle.events(watcher.start, watcher.selection))
         first = next(
-            (n for n, (one, other) in enumerate(zip(wanted, watcher.seen, strict=False)) if one != other), None
+            (n for n, (left, right) in enumerate(zip(expected, watcher.seen, strict=False)) if left != right), None
         )
-        assert first is None, f"{watcher}: event {first} should be {wanted[first]}, was {watcher.seen[first]}"
-        assert len(watcher.seen) == len(wanted), f"{watcher} saw {len(watcher.seen)} events of {len(wanted)}"
+        assert first is None, f"{watcher}: event {first} should be {expected[first]}, was {watcher.seen[first]}"
+        assert len(watcher.seen) == len(expected), f"{watcher} saw {len(watcher.seen)} events of {len(expected)}"
 
 
 def pod(name: str, revision: int, group: str) -> dict[str, Any]:
@@ -132,28 +141,28 @@ def pod(name: str, revision: int, group: str) -> dict[str, Any]:
     return {"metadata": metadata, "spec": {}}
 
 
-def small_truth() -> Truth:
-    truth = Truth()
-    truth.wrote(pod("a", 3, "red"))
-    truth.wrote(pod("a", 2, "blue"))
-    truth.removed(pod("a", 6, "blue"))
-    truth.wrote(pod("a", 4, "blue"))
-    truth.wrote(pod("a", 4, "blue"))
-    return truth
+def sample_oracle() -> WatchOracle:
+    oracle = WatchOracle()
+    oracle.record_write(pod("a", 3, "red"))
+    oracle.record_write(pod("a", 2, "blue"))
+    oracle.record_delete(pod("a", 6, "blue"))
+    oracle.record_write(pod("a", 4, "blue"))
+    oracle.record_write(pod("a", 4, "blue"))
+    return oracle
 
 
-def test_a_selection_turns_changes_into_additions_and_deletions() -> None:
+def test_oracle_maps_selector_transitions_to_added_and_deleted() -> None:
     a = ("n", "a")
-    blue = small_truth().events(1, lambda state: state.labels["group"] == "blue")
+    blue = sample_oracle().events(1, lambda state: state.labels["group"] == "blue")
     assert [event[:2] for event in blue] == [
         ("ADDED", 2), ("DELETED", 3), ("ADDED", 4), ("MODIFIED", 5), ("DELETED", 6),
     ]  # fmt: skip
-    assert small_truth().at(3, lambda state: True) == {a: 3}
-    assert small_truth().at(6, lambda state: True) == {}
+    assert sample_oracle().at(3, lambda state: True) == {a: 3}
+    assert sample_oracle().at(6, lambda state: True) == {}
 
 
 @pytest.mark.parametrize(
-    "spoil",
+    "corrupt",
     [
         lambda seen: seen.pop(1),
         lambda seen: seen.pop(),
@@ -164,13 +173,13 @@ def test_a_selection_turns_changes_into_additions_and_deletions() -> None:
     ],
     ids=["lost", "last lost", "doubled", "last doubled", "out of order", "wrong type"],
 )
-async def test_the_check_notices(spoil: Callable[[list[Any]], object]) -> None:
-    truth = small_truth()
+async def test_check_detects_corrupted_event_streams(corrupt: Callable[[list[Any]], object]) -> None:
+    oracle = sample_oracle()
     async with aiohttp.ClientSession() as session:
         watcher = Watcher("/", {}, lambda state: True, session)
     watcher.start = 1
-    watcher.seen = list(truth.events(1, watcher.selection))
-    check([watcher], truth, 1)
-    spoil(watcher.seen)
+    watcher.seen = list(oracle.events(1, watcher.selection))
+    check([watcher], oracle, 1)
+    corrupt(watcher.seen)
     with pytest.raises(AssertionError):
-        check([watcher], truth, 1)
+        check([watcher], oracle, 1)

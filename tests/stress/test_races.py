@@ -1,7 +1,4 @@
-"""Loops, boards and clients at the same objects at once, on a virtual clock: what is left must be in order.
-
-Everything random is seeded, so a failure comes again.
-"""
+"""Seeded tests in which controllers, kubelets and clients race on the same objects."""
 
 from __future__ import annotations
 
@@ -23,7 +20,7 @@ from kube32_sim.options import ServeOptions
 from tests.support.objects import ENDPOINTS, MAPS, config_map, pod, pod_spec, service
 from tests.support.seeds import seeds
 
-EXPECTED = (404, 409, 403, 422, 429)
+EXPECTED_ERROR_CODES = (404, 409, 403, 422, 429)
 
 
 def template(app: str, **spec: Any) -> JsonObject:
@@ -38,33 +35,33 @@ def workload(name: str, **spec: Any) -> JsonObject:
     }
 
 
-class Crowd:
-    """Clients that do as they like with a few names."""
+class RandomClients:
+    """Clients that perform random operations on a small set of names."""
 
     def __init__(self, cluster: Cluster, seed: int) -> None:
         self._cluster = cluster
         self._rng = random.Random(seed)
-        self.done: Counter[str] = Counter()
+        self.outcomes: Counter[str] = Counter()
 
-    async def one(self, steps: int) -> None:
+    async def run(self, steps: int) -> None:
         for _ in range(steps):
             action = self._rng.choice(self._actions())
             try:
                 await action()
             except ApiError as error:
-                if error.code not in EXPECTED:
+                if error.code not in EXPECTED_ERROR_CODES:
                     raise
-                self.done[str(error.code)] += 1
+                self.outcomes[str(error.code)] += 1
             else:
-                self.done["done"] += 1
+                self.outcomes["done"] += 1
             await asyncio.sleep(0)
 
     def _actions(self) -> list[Any]:
         client, rng = self._cluster.client, self._rng
         name, app, node = f"x{rng.randrange(4)}", f"d{rng.randrange(2)}", f"esp32-{rng.randrange(2)}"
         pods = [stored.name for stored in self._cluster.store.list(("", "pods"), "default")] or ["none"]
-        some = rng.choice(pods)
-        binding = {"metadata": {"name": some}, "target": {"kind": "Node", "name": node}}
+        pod_name = rng.choice(pods)
+        binding = {"metadata": {"name": pod_name}, "target": {"kind": "Node", "name": node}}
         grace = {"gracePeriodSeconds": rng.choice([0, 1, 30])}
         kind = rng.choice([DEPLOYMENTS, DAEMONSETS])
         job = {"metadata": {"name": "j"}, "spec": {"template": {"spec": pod_spec(restartPolicy="Never")}}}
@@ -73,14 +70,16 @@ class Crowd:
             lambda: client.create(
                 PODS, "default", pod(name, labels={"app": app}, spec={"schedulingGates": [{"name": "g"}]})
             ),
-            lambda: client.create(PODS, "default", binding, subresource="binding", name=some),
-            lambda: client.create(PODS, "default", {"metadata": {"name": some}}, subresource="eviction", name=some),
-            lambda: client.delete(PODS, "default", some, options=grace),
-            lambda: client.patch(PODS, "default", some, {"metadata": {"labels": {"app": app}}}),
-            lambda: client.patch(
-                PODS, "default", some, {"metadata": {"finalizers": rng.choice([None, ["x.example/f"]])}}
+            lambda: client.create(PODS, "default", binding, subresource="binding", name=pod_name),
+            lambda: client.create(
+                PODS, "default", {"metadata": {"name": pod_name}}, subresource="eviction", name=pod_name
             ),
-            lambda: client.patch(PODS, "default", some, {"spec": {"schedulingGates": None}}),
+            lambda: client.delete(PODS, "default", pod_name, options=grace),
+            lambda: client.patch(PODS, "default", pod_name, {"metadata": {"labels": {"app": app}}}),
+            lambda: client.patch(
+                PODS, "default", pod_name, {"metadata": {"finalizers": rng.choice([None, ["x.example/f"]])}}
+            ),
+            lambda: client.patch(PODS, "default", pod_name, {"spec": {"schedulingGates": None}}),
             lambda: client.create(kind, "default", workload(app)),
             lambda: client.delete(
                 kind, "default", app, options={"propagationPolicy": rng.choice(["Foreground", "Orphan"])}
@@ -101,61 +100,61 @@ class Crowd:
 
 
 async def settle_down(cluster: Cluster) -> None:
-    """Nobody interferes any more: lift what keeps things from their end, and give the loops their time."""
+    """Uncordon the nodes, remove pod finalizers and let the controllers converge."""
     assert isinstance(cluster.clock, VirtualClock)
     for node in (await cluster.client.list(NODES)).items:
         await cluster.client.patch(NODES, "", node["metadata"]["name"], {"spec": {"unschedulable": False}})
-    for one in (await cluster.client.list(PODS)).items:
-        namespace, name = one["metadata"]["namespace"], one["metadata"]["name"]
-        if one["metadata"].get("finalizers"):
+    for item in (await cluster.client.list(PODS)).items:
+        namespace, name = item["metadata"]["namespace"], item["metadata"]["name"]
+        if item["metadata"].get("finalizers"):
             await cluster.client.patch(PODS, namespace, name, {"metadata": {"finalizers": None}})
     await cluster.clock.advance(120)
 
 
 @pytest.mark.parametrize("seed", seeds(range(4)))
-async def test_a_crowd_and_all_loops(seed: int, caplog: pytest.LogCaptureFixture) -> None:
+async def test_cluster_converges_after_random_concurrent_writes(seed: int, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.WARNING)
     async with Cluster(ServeOptions(port=0, nodes=2, clock="virtual", seed=seed)) as cluster:
         assert isinstance(cluster.clock, VirtualClock)
-        crowd = Crowd(cluster, seed)
+        clients = RandomClients(cluster, seed)
         for _ in range(12):
-            await asyncio.gather(*(crowd.one(6) for _ in range(5)), cluster.clock.advance(1.5))
+            await asyncio.gather(*(clients.run(6) for _ in range(5)), cluster.clock.advance(1.5))
             cluster.store.check()
         await settle_down(cluster)
         cluster.store.check()
         pods = (await cluster.client.list(PODS)).items
         check_owners(cluster, pods)
-        check_room(cluster, pods)
+        check_capacity(cluster, pods)
         await check_workloads(cluster, pods)
-    assert crowd.done["done"] > 100
+    assert clients.outcomes["done"] > 100
     assert not [record for record in caplog.records if record.levelno >= logging.ERROR]
 
 
 def check_owners(cluster: Cluster, pods: list[JsonObject]) -> None:
-    for one in pods:
-        for owner in one["metadata"].get("ownerReferences", ()):
-            assert cluster.store.by_uid(owner["uid"]) is not None, f"{one['metadata']['name']} outlived its owner"
-        assert "deletionTimestamp" not in one["metadata"], one["metadata"]
+    for item in pods:
+        for owner in item["metadata"].get("ownerReferences", ()):
+            assert cluster.store.by_uid(owner["uid"]) is not None, f"{item['metadata']['name']} outlived its owner"
+        assert "deletionTimestamp" not in item["metadata"], item["metadata"]
 
 
-def check_room(cluster: Cluster, pods: list[JsonObject]) -> None:
-    """The scheduler never put more on a board than fits (clients bound pods by hand that ask for nothing)."""
+def check_capacity(cluster: Cluster, pods: list[JsonObject]) -> None:
+    """Assert that no node's memory is overcommitted. Manually bound pods have no requests."""
     for node in cluster.store.list(("", "nodes")):
         capacity = node.object()["status"]["capacity"]["memory"]
         requests = [
             container.get("resources", {}).get("requests", {}).get("memory", "0")
-            for one in pods
-            if one["spec"].get("nodeName") == node.name
-            for container in one["spec"]["containers"]
+            for item in pods
+            if item["spec"].get("nodeName") == node.name
+            for container in item["spec"]["containers"]
         ]
         assert sum(map(quantity.value, requests)) <= quantity.value(capacity)
 
 
 async def check_workloads(cluster: Cluster, pods: list[JsonObject]) -> None:
-    for kind, wanted in ((DEPLOYMENTS, lambda o: o["spec"]["replicas"]), (DAEMONSETS, lambda o: 2)):
+    for kind, desired in ((DEPLOYMENTS, lambda o: o["spec"]["replicas"]), (DAEMONSETS, lambda o: 2)):
         for obj in (await cluster.client.list(kind)).items:
-            mine = [p for p in pods if owner_of(p) == obj["metadata"]["uid"]]
-            assert len(mine) == wanted(obj), (obj["metadata"]["name"], [p["metadata"]["name"] for p in mine])
+            owned = [p for p in pods if owner_of(p) == obj["metadata"]["uid"]]
+            assert len(owned) == desired(obj), (obj["metadata"]["name"], [p["metadata"]["name"] for p in owned])
             assert obj["status"]["observedGeneration"] == obj["metadata"]["generation"]
 
 
@@ -164,13 +163,13 @@ def owner_of(obj: JsonObject) -> str:
 
 
 @pytest.mark.parametrize("seed", seeds(range(3)))
-async def test_a_namespace_that_goes_takes_everything_though_others_go_on_creating(seed: int) -> None:
+async def test_namespace_deletion_removes_concurrently_created_objects(seed: int) -> None:
     rng = random.Random(seed)
     async with Cluster(ServeOptions(port=0, nodes=1, clock="virtual", seed=seed)) as cluster:
         assert isinstance(cluster.clock, VirtualClock)
         client = cluster.client
         await client.create(NAMESPACES, "", {"metadata": {"name": "going"}})
-        refusals: Counter[str] = Counter()
+        rejections: Counter[str] = Counter()
 
         async def create(number: int) -> None:
             for step in range(20):
@@ -180,27 +179,29 @@ async def test_a_namespace_that_goes_takes_everything_though_others_go_on_creati
                     await client.create(DEPLOYMENTS, "going", workload(name, replicas=rng.randrange(3)))
                     await client.create(SERVICES, "going", service(name, {"app": name}))
                 except ApiError as error:
-                    refusals[error.reason] += 1
+                    rejections[error.reason] += 1
                 await asyncio.sleep(0)
 
-        async def end() -> None:
+        async def delete_namespace() -> None:
             await asyncio.sleep(0)
             await client.delete(NAMESPACES, "", "going")
 
-        await asyncio.gather(*(create(number) for number in range(3)), end(), cluster.clock.advance(2))
+        await asyncio.gather(*(create(number) for number in range(3)), delete_namespace(), cluster.clock.advance(2))
         await cluster.clock.advance(120)
         await client.list(ENDPOINTS)
         await client.list(Resource("discovery.k8s.io", "v1", "endpointslices"))
-        left = [f"{s[1]}/{o.name}" for s in cluster.store.group_resources() for o in cluster.store.list(s, "going")]
-        assert left == []
+        remaining = [
+            f"{s[1]}/{o.name}" for s in cluster.store.group_resources() for o in cluster.store.list(s, "going")
+        ]
+        assert remaining == []
         with pytest.raises(ApiError, match="not found"):
             await client.get(NAMESPACES, "", "going")
-        assert set(refusals) <= {"Forbidden", "NotFound"}
-        assert refusals
+        assert set(rejections) <= {"Forbidden", "NotFound"}
+        assert rejections
         cluster.store.check()
 
 
-async def test_many_owners_and_dependents_deleted_at_once() -> None:
+async def test_concurrent_owner_deletion_collects_dependents() -> None:
     async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual")) as cluster:
         assert isinstance(cluster.clock, VirtualClock)
         client = cluster.client
@@ -221,27 +222,25 @@ async def test_many_owners_and_dependents_deleted_at_once() -> None:
         policies = ("Background", "Foreground", "Background", "Foreground")
         await asyncio.gather(*(delete(number, policy) for number, policy in enumerate(policies)))
         await cluster.clock.advance(30)
-        left = (await client.list(MAPS, "default")).items
+        remaining = (await client.list(MAPS, "default")).items
         alive = owners[4]["metadata"]["uid"]
-        assert [o["metadata"]["name"] for o in left if o["metadata"]["name"].startswith("owner")] == ["owner4"]
-        for obj in left:
+        assert [o["metadata"]["name"] for o in remaining if o["metadata"]["name"].startswith("owner")] == ["owner4"]
+        for obj in remaining:
             owned_by = [ref["uid"] for ref in obj["metadata"].get("ownerReferences", ())]
             assert owned_by in ([], [alive]), obj["metadata"]
         cluster.store.check()
 
 
-async def test_the_same_seed_gives_the_same_history() -> None:
-    """Whatever goes on inside: the log of two runs is the same, byte for byte."""
-
+async def test_same_seed_produces_identical_history() -> None:
     async def history() -> list[bytes]:
         async with Cluster(ServeOptions(port=0, nodes=2, clock="virtual", seed=7)) as cluster:
             assert isinstance(cluster.clock, VirtualClock)
             seen: list[bytes] = []
             cluster.store.subscribe(lambda event: seen.append(event.type.encode() + event.stored.raw))
             await cluster.client.create(SERVICES, "default", service("d0", {"app": "d0"}))
-            crowd = Crowd(cluster, 7)
+            clients = RandomClients(cluster, 7)
             for _ in range(5):
-                await crowd.one(20)
+                await clients.run(20)
                 await cluster.clock.advance(3)
             await cluster.clock.advance(60)
             return seen

@@ -1,1 +1,1 @@
-"""What tests share: servers to talk to, kubectl, a plain HTTP client, waiting without sleeping blindly."""
+"""Shared test helpers: servers, clients, object builders and polling."""

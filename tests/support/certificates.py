@@ -1,4 +1,4 @@
-"""Certificates as somebody else would have made them."""
+"""Generate certificates that stand in for user-provided ones."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from kube32_sim.apiserver.server.certificate_authority import generate_ca, issue
 
 
 def certificates_for(host: str) -> tuple[bytes, bytes, bytes]:
-    """(authority, a server's certificate, its key), in PEM."""
+    """Return a PEM CA certificate, server certificate and server key."""
     authority = generate_ca(time.time())
     return authority.certificate, *issue_server_certificate([host], time.time(), authority)
 
@@ -30,8 +30,8 @@ PEM = serialization.Encoding.PEM
 
 
 @dataclass
-class Maker:
-    """An authority that makes certificates into files of a directory."""
+class CertificateAuthority:
+    """A certificate authority that writes its certificates to a directory."""
 
     directory: Path
     name: str = "authority"
@@ -47,21 +47,23 @@ class Maker:
 
     def client(
         self,
-        common: str,
+        common_name: str,
         groups: Sequence[str] = (),
         days: tuple[int, int] = (-1, 1),
         usage: ObjectIdentifier = ExtendedKeyUsageOID.CLIENT_AUTH,
         uid: str = "",
     ) -> Path:
-        """One file with certificate and key."""
+        """Issue a client certificate and return the file that holds it and its key."""
         key = ec.generate_private_key(ec.SECP256R1())
         parts = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, group) for group in groups]
-        parts += [x509.NameAttribute(NameOID.COMMON_NAME, common)] if common else []
+        parts += [x509.NameAttribute(NameOID.COMMON_NAME, common_name)] if common_name else []
         parts += [x509.NameAttribute(ObjectIdentifier(UID_OID), uid)] if uid else []
         start, end = (NOW + day * DAY for day in days)
         builder = x509.CertificateBuilder(self.certificate.subject, x509.Name(parts), key.public_key(), 2, start, end)
-        made = builder.add_extension(x509.ExtendedKeyUsage([usage]), critical=False).sign(self.key, hashes.SHA256())
-        path = self.directory / f"{self.name}-client-{common}.pem"
+        certificate = builder.add_extension(x509.ExtendedKeyUsage([usage]), critical=False).sign(
+            self.key, hashes.SHA256()
+        )
+        path = self.directory / f"{self.name}-client-{common_name}.pem"
         private = key.private_bytes(PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
-        path.write_bytes(made.public_bytes(PEM) + private)
+        path.write_bytes(certificate.public_bytes(PEM) + private)
         return path

@@ -1,7 +1,4 @@
-"""A round of everything that comes and goes in a cluster, under names that no other round has.
-
-What it leaves behind is nothing: when its events have expired, the cluster is as it was.
-"""
+"""Create, change and delete many kinds of objects, leaving nothing but Events behind."""
 
 from __future__ import annotations
 
@@ -15,10 +12,10 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support import policies
-from tests.support.crds import CRDS, custom, definition, object_schema, served, version
+from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
 from tests.support.objects import BUDGETS, ENDPOINTS, MAPS, SLICES, config_map, node, pod, service
 from tests.support.scenario import FAULT, template, workload
-from tests.support.wire import Wire, connected
+from tests.support.wire import RawConnection, connected
 
 ADMISSION = "admissionregistration.k8s.io"
 POLICIES = Resource(ADMISSION, "v1", "validatingadmissionpolicies")
@@ -29,61 +26,59 @@ QUOTAS = Resource("", "v1", "resourcequotas")
 CLAIMS = Resource("", "v1", "persistentvolumeclaims")
 
 
-class Round:
-    """One round; `number` is in every name.  Needs a virtual clock and boards esp32-0 and esp32-1 at least."""
+class ChurnRound:
+    """One round of churn with unique names. Requires a virtual clock and the nodes esp32-0 and esp32-1."""
 
     def __init__(self, cluster: Cluster, number: int) -> None:
         self._cluster = cluster
         self._client = cluster.client
         self._number = number
-        self._space = f"round-{number}"
+        self._namespace = f"round-{number}"
         self._group = f"round-{number}.example.com"
         self._kind = f"Thing{number}"
-        self._things = served(f"thing{number}s", group=self._group)
+        self._things = crd_resource(f"thing{number}s", group=self._group)
 
     async def run(self) -> None:
         async with AsyncExitStack() as watchers:
-            await self._client.create(NAMESPACES, "", {"metadata": {"name": self._space}})
-            await self._define()
+            await self._client.create(NAMESPACES, "", {"metadata": {"name": self._namespace}})
+            await self._create_crd_and_policy()
             await self._watch(watchers)
-            await self._begin()
+            await self._create_objects()
             await self._advance("40s")
             await self._change()
-            await self._suffer()
-        await self._watch_and_vanish()
-        await self._end()
+            await self._inject_faults()
+        await self._abandon_requests()
+        await self._clean_up()
 
     async def _advance(self, duration: str) -> None:
         await self._cluster.advance(duration)
 
     async def _create(self, resource: Resource, obj: JsonObject, namespace: str | None = None) -> None:
-        await self._client.create(resource, self._space if namespace is None else namespace, obj)
+        await self._client.create(resource, self._namespace if namespace is None else namespace, obj)
 
-    # what comes
-
-    async def _define(self) -> None:
-        """A type with a rule, objects of it, and a policy on them."""
+    async def _create_crd_and_policy(self) -> None:
+        """Create a CRD with a validation rule, some custom resources, and an admission policy."""
         size = {"type": "integer", "maximum": 100 + self._number}
         rule = {"rule": f"self.size < {90 + self._number}"}
         spec = object_schema(size=size) | {"x-kubernetes-validations": [rule]}
         schema = object_schema(spec=spec, status=object_schema(seen={"type": "string"}))
-        made = version(schema=schema, subresources={"status": {}})
-        crd = definition(self._things.plural, self._kind, made, group=self._group)
+        crd_version = version(schema=schema, subresources={"status": {}})
+        crd = definition(self._things.plural, self._kind, crd_version, group=self._group)
         await self._create(CRDS, crd, "")
         for name in ("one", "two"):
             spec = {"size": len(name)}
-            await self._create(self._things, custom(name, self._kind, f"{self._group}/v1", spec=spec))
-        wrong = custom("wrong", self._kind, f"{self._group}/v1", spec={"size": 95 + self._number})
+            await self._create(self._things, custom_object(name, self._kind, f"{self._group}/v1", spec=spec))
+        invalid = custom_object("wrong", self._kind, f"{self._group}/v1", spec={"size": 95 + self._number})
         with pytest.raises(ApiError):
-            await self._create(self._things, wrong)
+            await self._create(self._things, invalid)
         rules = [{"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["configmaps"]}]
-        policy = policies.policy(f"object.metadata.name != 'no-{self._number}'", name=self._space, rules=rules)
+        policy = policies.policy(f"object.metadata.name != 'no-{self._number}'", name=self._namespace, rules=rules)
         await self._create(POLICIES, policy, "")
-        await self._create(BINDINGS, policies.binding(self._space, self._space), "")
+        await self._create(BINDINGS, policies.binding(self._namespace, self._namespace), "")
         with pytest.raises(ApiError):
             await self._create(MAPS, config_map(f"no-{self._number}"))
 
-    async def _begin(self) -> None:
+    async def _create_objects(self) -> None:
         for app in ("web", "agent"):
             await self._create(SERVICES, service(app, {"app": app, "round": str(self._number)}, type="NodePort"))
         await self._create(DEPLOYMENTS, workload("web", self._template("web"), replicas=4))
@@ -97,57 +92,55 @@ class Round:
         await self._create(MAPS, config_map("kept", number=str(self._number)))
         rules = [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]
         await self._create(ROLES, {"metadata": {"name": "reader"}, "rules": rules})
-        subject = {"kind": "User", "name": self._space, "apiGroup": "rbac.authorization.k8s.io"}
+        subject = {"kind": "User", "name": self._namespace, "apiGroup": "rbac.authorization.k8s.io"}
         role = {"kind": "Role", "name": "reader", "apiGroup": "rbac.authorization.k8s.io"}
         await self._create(ROLE_BINDINGS, {"metadata": {"name": "reader"}, "subjects": [subject], "roleRef": role})
-        asked = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-        await self._create(CLAIMS, {"metadata": {"name": "disk"}, "spec": asked})
+        claim_spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+        await self._create(CLAIMS, {"metadata": {"name": "disk"}, "spec": claim_spec})
         volume = {"name": "disk", "persistentVolumeClaim": {"claimName": "disk"}}
         await self._create(PODS, pod("user", spec={"volumes": [volume]}))
-        await self._create(NODES, node(self._space), "")
+        await self._create(NODES, node(self._namespace), "")
 
-    def _template(self, app: str, image: str = "i", **more: Any) -> JsonObject:
-        made = template(app, image, **more)
-        made["metadata"]["labels"]["round"] = str(self._number)
-        return made
+    def _template(self, app: str, image: str = "i", **fields: Any) -> JsonObject:
+        pod_template = template(app, image, **fields)
+        pod_template["metadata"]["labels"]["round"] = str(self._number)
+        return pod_template
 
     async def _create_jobs(self) -> None:
         quick = {"sim.kube32.io/run-seconds": "3"}
-        for name, steered, spec in (
+        for name, behavior, spec in (
             ("done", quick, {"completions": 3, "parallelism": 2, "ttlSecondsAfterFinished": 120}),
             ("deleted", quick, {}),
             ("failing", quick | {"sim.kube32.io/exit-code": "1"}, {"backoffLimit": 20, "activeDeadlineSeconds": 86400}),
         ):
-            made = self._template("batch", annotations=steered, restartPolicy="Never")
-            await self._create(JOBS, {"metadata": {"name": name}, "spec": {**spec, "template": made}})
-
-    # who looks
+            pod_template = self._template("batch", annotations=behavior, restartPolicy="Never")
+            await self._create(JOBS, {"metadata": {"name": name}, "spec": {**spec, "template": pod_template}})
 
     async def _watch(self, watchers: AsyncExitStack) -> None:
-        """Over HTTP, with time-outs and without, and in process."""
-        space = f"namespaces/{self._space}"
+        """Open watches in process and over HTTP, with and without timeouts."""
+        prefix = f"namespaces/{self._namespace}"
         for path in (
-            f"/api/v1/{space}/pods?watch=1&timeoutSeconds=86400&labelSelector=round={self._number}",
+            f"/api/v1/{prefix}/pods?watch=1&timeoutSeconds=86400&labelSelector=round={self._number}",
             "/api/v1/events?watch=1&allowWatchBookmarks=1",
-            f"/apis/discovery.k8s.io/v1/{space}/endpointslices?watch=1",
+            f"/apis/discovery.k8s.io/v1/{prefix}/endpointslices?watch=1",
             f"/apis/{self._group}/v1/{self._things.plural}?watch=1",
-            f"/api/v1/nodes?watch=1&fieldSelector=metadata.name={self._space}",
+            f"/api/v1/nodes?watch=1&fieldSelector=metadata.name={self._namespace}",
         ):
             wire = await watchers.enter_async_context(connected(self._cluster.port))
-            await self._opened(wire, path)
+            await self._open_watch(wire, path)
         for resource in (PODS, self._things):
-            await watchers.enter_async_context(self._client.watch(resource, self._space))
+            await watchers.enter_async_context(self._client.watch(resource, self._namespace))
 
     @staticmethod
-    async def _opened(wire: Wire, path: str) -> None:
-        await wire.ask("GET", path)
-        assert (await wire.begin()).status == 200
+    async def _open_watch(wire: RawConnection, path: str) -> None:
+        await wire.send_request("GET", path)
+        assert (await wire.read_head()).status == 200
 
-    async def _watch_and_vanish(self) -> None:
-        for path in ("/api/v1/pods?watch=1", f"/api/v1/namespaces/{self._space}/pods/user/log?follow=1"):
+    async def _abandon_requests(self) -> None:
+        for path in ("/api/v1/pods?watch=1", f"/api/v1/namespaces/{self._namespace}/pods/user/log?follow=1"):
             async with connected(self._cluster.port) as wire:
-                await wire.ask("GET", path)
-                await wire.begin()
+                await wire.send_request("GET", path)
+                await wire.read_head()
                 wire.abort()
         async with connected(self._cluster.port) as wire:
             listed = await wire("GET", "/api/v1/pods?limit=1")
@@ -155,37 +148,35 @@ class Round:
             assert (await wire("GET", f"/apis/{self._group}/v1")).status == 200
             assert (await wire("GET", f"/openapi/v3/apis/{self._group}/v1")).status == 200
 
-    # what becomes of it
-
     async def _change(self) -> None:
-        """Rollouts, scaling, an image that comes and one that is no more, things deleted in the middle of it all."""
-        await self._client.delete(JOBS, self._space, "deleted", options={"propagationPolicy": "Foreground"})
+        """Roll out, scale, patch and delete objects."""
+        await self._client.delete(JOBS, self._namespace, "deleted", options={"propagationPolicy": "Foreground"})
         for image in ("j", "k"):
             await self._client.patch(
-                DEPLOYMENTS, self._space, "web", {"spec": {"template": self._template("web", image)}}
+                DEPLOYMENTS, self._namespace, "web", {"spec": {"template": self._template("web", image)}}
             )
             await self._advance("20s")
-        await self._client.patch(DEPLOYMENTS, self._space, "web", {"spec": {"replicas": 2}}, subresource="scale")
+        await self._client.patch(DEPLOYMENTS, self._namespace, "web", {"spec": {"replicas": 2}}, subresource="scale")
         for resource in (ENDPOINTS, SLICES):
             await self._client.list(resource)
-        await self._client.patch(self._things, self._space, "one", {"spec": {"size": 5}})
-        await self._client.delete(self._things, self._space, "two")
+        await self._client.patch(self._things, self._namespace, "one", {"spec": {"size": 5}})
+        await self._client.delete(self._things, self._namespace, "two")
         await self._advance("60s")
 
-    async def _suffer(self) -> None:
-        """A board is lost until its pods have moved, another one is switched off and on; a node goes for good."""
-        for name, fault, lasts in (("esp32-1", "stopped", "400s"), ("esp32-0", "partitioned", "30s")):
+    async def _inject_faults(self) -> None:
+        """Stop one node until its pods are evicted, partition another briefly, and delete a third."""
+        for name, fault, duration in (("esp32-1", "stopped", "400s"), ("esp32-0", "partitioned", "30s")):
             await self._client.patch(NODES, "", name, {"metadata": {"annotations": {FAULT: fault}}})
-            await self._advance(lasts)
+            await self._advance(duration)
             await self._client.patch(NODES, "", name, {"metadata": {"annotations": {FAULT: None}}})
-        await self._client.delete(NODES, "", self._space)
+        await self._client.delete(NODES, "", self._namespace)
         await self._advance("90s")
 
-    async def _end(self) -> None:
+    async def _clean_up(self) -> None:
         await self._client.delete(CRDS, "", f"{self._things.plural}.{self._group}")
-        await self._client.delete(BINDINGS, "", self._space)
-        await self._client.delete(POLICIES, "", self._space)
-        await self._client.delete(NAMESPACES, "", self._space)
+        await self._client.delete(BINDINGS, "", self._namespace)
+        await self._client.delete(POLICIES, "", self._namespace)
+        await self._client.delete(NAMESPACES, "", self._namespace)
         await self._advance("2m")
-        names = [found["metadata"]["name"] for found in (await self._client.list(NAMESPACES)).items]
-        assert self._space not in names
+        names = [item["metadata"]["name"] for item in (await self._client.list(NAMESPACES)).items]
+        assert self._namespace not in names

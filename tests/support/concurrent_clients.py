@@ -1,4 +1,4 @@
-"""Writers and watchers that use one server at the same time, each through a connection of its own."""
+"""Concurrent writers and watchers, each with its own connection to the server."""
 
 from __future__ import annotations
 
@@ -11,37 +11,41 @@ from typing import Any
 import aiohttp
 import orjson
 
-from tests.support.watch_oracle import Seen, Selection, Truth, revision
+from tests.support.watch_oracle import EventSummary, Selection, WatchOracle, revision
 
 NAMESPACES = [f"crowd-{number}" for number in range(5)]
 GROUPS = [f"g{number}" for number in range(10)]
 NODES = [f"board-{number}" for number in range(10)]
-SHARED = 40
-"""Pods of each namespace that all writers quarrel about."""
+SHARED_PODS = 40  # per namespace; all writers compete for them
 
 
 class Writer:
-    """Creates, changes, binds and deletes pods at random, and tells the truth about it.
+    """Client that writes pods at random, including conflicting and no-op writes, and records the results."""
 
-    Also does what must have no effect: stale updates, second creations, patches that change nothing.
-    """
-
-    def __init__(self, number: int, session: aiohttp.ClientSession, truth: Truth) -> None:
+    def __init__(self, number: int, session: aiohttp.ClientSession, truth: WatchOracle) -> None:
         self._random = random.Random(number)
-        self._own = (f"own-{number}-{count}" for count in itertools.count())
+        self._private_names = (f"own-{number}-{count}" for count in itertools.count())
         self._session = session
         self._truth = truth
         self.effective = 0
-        self.refused = 0
+        self.rejected = 0
 
     async def write(self, count: int) -> None:
-        actions = [self._create, self._patch, self._patch, self._patch, self._update, self._delete, self._live]
+        actions = [
+            self._create,
+            self._patch,
+            self._patch,
+            self._patch,
+            self._update,
+            self._delete,
+            self._run_pod_lifecycle,
+        ]
         for _ in range(count):
             await self._random.choice(actions)()
 
-    def _shared(self) -> tuple[str, str]:
+    def _pick_shared_pod(self) -> tuple[str, str]:
         namespace = self._random.choice(NAMESPACES)
-        return namespace, f"shared-{self._random.randrange(SHARED)}"
+        return namespace, f"shared-{self._random.randrange(SHARED_PODS)}"
 
     def _pod(self, name: str, node: str) -> dict[str, Any]:
         labels = {"group": self._random.choice(GROUPS)}
@@ -49,72 +53,69 @@ class Writer:
         return {"metadata": {"name": name, "labels": labels}, "spec": spec}
 
     async def _create(self) -> None:
-        namespace, name = self._shared()
-        await self._write("POST", pods(namespace), self._pod(name, self._random.choice(["", *NODES])))
+        namespace, name = self._pick_shared_pod()
+        await self._write("POST", pods_path(namespace), self._pod(name, self._random.choice(["", *NODES])))
 
     async def _patch(self) -> None:
-        """Mostly to another group; now and then to the one it is in."""
-        namespace, name = self._shared()
+        """Set a random group label, which is sometimes a no-op."""
+        namespace, name = self._pick_shared_pod()
         labels = {"group": self._random.choice(GROUPS)}
-        await self._write("PATCH", f"{pods(namespace)}/{name}", {"metadata": {"labels": labels}})
+        await self._write("PATCH", f"{pods_path(namespace)}/{name}", {"metadata": {"labels": labels}})
 
     async def _update(self) -> None:
-        """Read, change, write back; somebody else may have been there meanwhile."""
-        namespace, name = self._shared()
-        path = f"{pods(namespace)}/{name}"
+        """Read, modify and update a pod, possibly conflicting with another writer."""
+        namespace, name = self._pick_shared_pod()
+        path = f"{pods_path(namespace)}/{name}"
         status, pod = await self._request("GET", path)
         if status == 200:
             pod["metadata"].setdefault("annotations", {})["count"] = str(self._random.random())
             await self._write("PUT", path, pod)
 
     async def _delete(self) -> None:
-        namespace, name = self._shared()
-        status, answer = await self._request("DELETE", f"{pods(namespace)}/{name}?gracePeriodSeconds=0")
+        namespace, name = self._pick_shared_pod()
+        status, response = await self._request("DELETE", f"{pods_path(namespace)}/{name}?gracePeriodSeconds=0")
         self._count(status)
         if status == 200:
-            self._truth.removed(answer)
+            self._truth.record_delete(response)
 
-    async def _live(self) -> None:
-        """The whole life of a pod of its own: made, bound, gone."""
-        namespace, name = self._random.choice(NAMESPACES), next(self._own)
-        path = f"{pods(namespace)}/{name}"
-        await self._write("POST", pods(namespace), self._pod(name, ""))
+    async def _run_pod_lifecycle(self) -> None:
+        """Create, bind and delete a pod that no other writer uses."""
+        namespace, name = self._random.choice(NAMESPACES), next(self._private_names)
+        path = f"{pods_path(namespace)}/{name}"
+        await self._write("POST", pods_path(namespace), self._pod(name, ""))
         target = {"metadata": {"name": name}, "target": {"kind": "Node", "name": self._random.choice(NODES)}}
-        status, answer = await self._request("POST", f"{path}/binding", target)
-        assert status == 201, answer
+        status, response = await self._request("POST", f"{path}/binding", target)
+        assert status == 201, response
         status, bound = await self._request("GET", path)
         assert status == 200, bound
-        self._truth.wrote(bound)
-        status, gone = await self._request("DELETE", f"{path}?gracePeriodSeconds=0")
-        assert status == 200, gone
-        self._truth.removed(gone)
+        self._truth.record_write(bound)
+        status, deleted = await self._request("DELETE", f"{path}?gracePeriodSeconds=0")
+        assert status == 200, deleted
+        self._truth.record_delete(deleted)
         self.effective += 2
 
     async def _write(self, method: str, path: str, body: Mapping[str, Any]) -> None:
-        status, answer = await self._request(method, path, body)
+        status, response = await self._request(method, path, body)
         self._count(status)
         if status in (200, 201):
-            self._truth.wrote(answer)
+            self._truth.record_write(response)
 
     def _count(self, status: int) -> None:
         assert status in (200, 201, 404, 409), status
         if status in (200, 201):
             self.effective += 1
         else:
-            self.refused += 1
+            self.rejected += 1
 
     async def _request(self, method: str, path: str, body: Mapping[str, Any] | None = None) -> tuple[int, Any]:
-        kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        content_type = "application/merge-patch+json" if method == "PATCH" else "application/json"
         data = None if body is None else orjson.dumps(body)
-        async with self._session.request(method, path, data=data, headers={"Content-Type": kind}) as answer:
-            return answer.status, orjson.loads(await answer.read())
+        async with self._session.request(method, path, data=data, headers={"Content-Type": content_type}) as response:
+            return response.status, orjson.loads(await response.read())
 
 
 class Watcher:
-    """Keeps what a watch of a selection shows, over as many connections as it takes.
-
-    initial: the objects it began with, as {key: revision}; start: the revision they were of.
-    """
+    """Client that records watch events across reconnects. `initial` maps keys to revisions as of `start`."""
 
     def __init__(
         self, path: str, query: Mapping[str, str], selection: Selection, session: aiohttp.ClientSession
@@ -122,27 +123,26 @@ class Watcher:
         self.selection = selection
         self.initial: dict[tuple[str, str], int] | None = None
         self.start = 0
-        self.seen: list[Seen] = []
-        self._more = asyncio.Event()
+        self.seen: list[EventSummary] = []
+        self._event_received = asyncio.Event()
         self._path, self._query, self._session = path, query, session
 
     def __str__(self) -> str:
         return f"watcher of {self._path} {dict(self._query)} from {self.start}"
 
     async def watch_from(self, start: int) -> None:
-        """Everything after a revision, which the caller got from somewhere."""
         self.start = start
-        await self._follow({"resourceVersion": str(start)})
+        await self._watch_forever({"resourceVersion": str(start)})
 
     async def list_and_watch(self) -> None:
-        async with self._session.get(self._path, params=self._query) as answer:
-            listed = orjson.loads(await answer.read())
-            assert answer.status == 200, listed
+        async with self._session.get(self._path, params=self._query) as response:
+            listed = orjson.loads(await response.read())
+            assert response.status == 200, listed
         self.initial = {key_of(item): revision(item) for item in listed["items"]}
         await self.watch_from(revision(listed))
 
     async def watch_with_initial_events(self) -> None:
-        """As a reflector of the newer kind does: the state arrives as events, up to a bookmark."""
+        """Receive the initial state as events up to a bookmark, like a WatchList reflector."""
         initial = {}
         query = {"sendInitialEvents": "true", "resourceVersionMatch": "NotOlderThan", "allowWatchBookmarks": "true"}
         async for event in self._events(query):
@@ -152,42 +152,41 @@ class Watcher:
                 assert event["type"] == "ADDED", event
                 initial[key_of(event["object"])] = revision(event["object"])
             else:
-                self._see(event)
-        await self._follow({"resourceVersion": self._last()})
+                self._record(event)
+        await self._watch_forever({"resourceVersion": self._last_revision()})
 
-    async def _follow(self, query: Mapping[str, str]) -> None:
-        """Watch on for ever, from where it was cut off."""
+    async def _watch_forever(self, query: Mapping[str, str]) -> None:
+        """Watch until cancelled, resuming after each disconnect."""
         while True:
             async for event in self._events(query):
-                self._see(event)
-            query = {"resourceVersion": self._last()}
+                self._record(event)
+            query = {"resourceVersion": self._last_revision()}
 
-    async def has_seen(self, count: int) -> None:
-        """Wait until there were so many events."""
+    async def wait_for_events(self, count: int) -> None:
         while len(self.seen) < count:
-            self._more.clear()
-            await self._more.wait()
+            self._event_received.clear()
+            await self._event_received.wait()
 
-    def _last(self) -> str:
+    def _last_revision(self) -> str:
         return str(self.seen[-1][1] if self.seen else self.start)
 
-    def _see(self, event: Mapping[str, Any]) -> None:
+    def _record(self, event: Mapping[str, Any]) -> None:
         if event["type"] != "BOOKMARK":
             assert event["type"] != "ERROR", event
             self.seen.append((event["type"], revision(event["object"]), key_of(event["object"])))
-            self._more.set()
+            self._event_received.set()
 
     async def _events(self, query: Mapping[str, str]) -> AsyncIterator[Any]:
-        async with self._session.get(self._path, params={"watch": "1", **self._query, **query}) as answer:
-            assert answer.status == 200, await answer.text()
+        async with self._session.get(self._path, params={"watch": "1", **self._query, **query}) as response:
+            assert response.status == 200, await response.text()
             rest = b""
-            async for chunk in answer.content.iter_any():
+            async for chunk in response.content.iter_any():
                 *lines, rest = (rest + chunk).split(b"\n")
                 for line in lines:
                     yield orjson.loads(line)
 
 
-def pods(namespace: str) -> str:
+def pods_path(namespace: str) -> str:
     return f"/api/v1/namespaces/{namespace}/pods"
 
 

@@ -1,4 +1,4 @@
-"""Store, registry, in-process client, recorder and loops on a virtual clock, without a server."""
+"""Run the store, registry and controllers on a virtual clock without an HTTP server."""
 
 from contextlib import asynccontextmanager
 
@@ -28,13 +28,13 @@ from kube32_sim.storage.watch import WatchBroadcaster
 class Client(LocalClient):
     async def update(self, resource, namespace, obj, *, subresource=""):
         if subresource == UNBIND:
-            asked = self._build_request(self._resolve_type(resource), namespace, obj["metadata"]["name"], subresource)
-            return await unbind(self._registry, asked, obj)
+            request = self._build_request(self._resolve_type(resource), namespace, obj["metadata"]["name"], subresource)
+            return await unbind(self._registry, request, obj)
         return await super().update(resource, namespace, obj, subresource=subresource)
 
 
 class ControlPlane:
-    """`run(loop, interval)` starts a loop; `clock.advance` and `clock.settle` drive everything."""
+    """A minimal control plane. Start controllers with `run`, and drive them through `clock`."""
 
     def __init__(self, binds=True):
         self.clock = VirtualClock()
@@ -45,22 +45,24 @@ class ControlPlane:
         self.scheduler.load(self.store)
         self.store.subscribe(self.scheduler.cache.observe, [("", "nodes"), ("", "pods")], [("", "nodes")])
         ids = IdGenerator(0)
-        hub = WatchBroadcaster(self.store, self.clock.task_counter)
+        broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
         self.journal = Journal(self.clock)
         addresses = ServiceAllocators(ids, "10.96.0.0/16", (30000, 32767))
-        hooks = WriteHooks(addresses, self.scheduler if binds else None, self._announce, ids, [self.journal])
+        hooks = WriteHooks(
+            addresses, self.scheduler if binds else None, self._record_creation_events, ids, [self.journal]
+        )
         config = AdmissionConfig(default_toleration_seconds=300, taint_new_nodes=False, service_accounts=False)
         registry = Registry(table, self.store, self.clock, ids, config, hooks)
-        self.client = Client(registry, hub)
+        self.client = Client(registry, broadcaster)
         self.recorder = EventRecorder(self.client, self.clock)
         self._running = []
 
-    def _announce(self, pod):
+    def _record_creation_events(self, pod):
         for event in creation_events(pod):
             self.recorder.record(event)
 
-    def run(self, loop, interval):
-        runner = ControllerRunner(loop, self.view, self.client, self.recorder, self.clock, interval)
+    def run(self, controller, interval):
+        runner = ControllerRunner(controller, self.view, self.client, self.recorder, self.clock, interval)
         runner.start()
         self._running.append(runner)
         return runner

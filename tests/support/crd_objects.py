@@ -1,4 +1,4 @@
-"""CustomResourceDefinitions for tests: a good one, and changes of it."""
+"""Build and validate variations of a valid CustomResourceDefinition."""
 
 from __future__ import annotations
 
@@ -6,56 +6,57 @@ import copy
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import changed, created, texts
+from tests.support.strategies import error_texts, run_create, run_update
 
-AT = "spec.validation.openAPIV3Schema"
-"""Where messages see the schema of the only version."""
-LOWER = (
+SCHEMA_PATH = "spec.validation.openAPIV3Schema"  # error path of a single version's schema
+DNS_1035_MESSAGE = (
     "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, "
     "and end with an alphanumeric character (e.g. 'my-name',  or 'abc-123', regex used for validation is "
     "'[a-z]([-a-z0-9]*[a-z0-9])?')"
 )
 
 
-def version(name: str = "v1", schema: JsonObject | None = None, **more: Any) -> JsonObject:
-    """The first is the one that is stored, unless `storage` says otherwise."""
-    whole = {"openAPIV3Schema": {"type": "object"} if schema is None else schema}
-    return {"name": name, "served": True, "storage": name == "v1", "schema": whole} | more
+def version(name: str = "v1", schema: JsonObject | None = None, **overrides: Any) -> JsonObject:
+    """Build a CRD version. By default, only v1 is the storage version."""
+    validation = {"openAPIV3Schema": {"type": "object"} if schema is None else schema}
+    return {"name": name, "served": True, "storage": name == "v1", "schema": validation} | overrides
 
 
 def crd(schema: JsonObject | None = None, **spec: Any) -> JsonObject:
-    """One version with this schema; spec: fields that are different."""
+    """Build a CRD with one version. `spec` overrides fields of its spec."""
     names = {"plural": "widgets", "kind": "Widget"}
-    whole = {"group": "g.example.com", "scope": "Namespaced", "names": names, "versions": [version(schema=schema)]}
+    defaults = {"group": "g.example.com", "scope": "Namespaced", "names": names, "versions": [version(schema=schema)]}
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
         "metadata": {"name": "widgets.g.example.com"},
-        "spec": copy.deepcopy(whole | spec),
+        "spec": copy.deepcopy(defaults | spec),
     }
 
 
-def one_version(**more: Any) -> JsonObject:
-    return crd(versions=[version(**more)])
+def one_version(**overrides: Any) -> JsonObject:
+    return crd(versions=[version(**overrides)])
 
 
 def with_fields(**properties: JsonObject) -> JsonObject:
-    """A definition whose schema has these fields."""
+    """Build a CRD whose schema has these properties."""
     return crd({"type": "object", "properties": properties})
 
 
-def refusals(body: JsonObject) -> list[str]:
-    """What a POST is refused for."""
-    return texts(created(body)[1])
+def crd_create_errors(body: JsonObject) -> list[str]:
+    """Return the validation errors for creating a CRD."""
+    return error_texts(run_create(body)[1])
 
 
 def stored(body: JsonObject, *conditions: str) -> JsonObject:
-    """What a POST made of a good definition, with these conditions."""
-    obj, failures, _ = created(body)
-    assert failures == []
-    return obj | {"status": obj["status"] | {"conditions": [{"type": each, "status": "True"} for each in conditions]}}
+    """Return a valid CRD as stored after creation, with these conditions set to True."""
+    obj, errors, _ = run_create(body)
+    assert errors == []
+    return obj | {
+        "status": obj["status"] | {"conditions": [{"type": condition, "status": "True"} for condition in conditions]}
+    }
 
 
-def change_refusals(old: JsonObject, body: JsonObject) -> list[str]:
-    """What a PUT is refused for.  old: from `stored`."""
-    return texts(changed(old, body)[1])
+def crd_update_errors(old: JsonObject, body: JsonObject) -> list[str]:
+    """Return the validation errors for updating `old`, a result of `stored`."""
+    return error_texts(run_update(old, body)[1])

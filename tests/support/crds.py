@@ -1,4 +1,4 @@
-"""CustomResourceDefinitions for tests, small and valid."""
+"""Build small, valid CustomResourceDefinitions and custom resources."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ def object_schema(**properties: JsonObject) -> JsonObject:
     return {"type": "object", "properties": properties}
 
 
-ANYTHING = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+ANY_OBJECT_SCHEMA = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
 
 
-def version(name: str = "v1", *, schema: JsonObject | None = None, stored: bool = True, **more: Any) -> JsonObject:
-    schema = object_schema(spec=ANYTHING, status=ANYTHING) if schema is None else schema
-    return {"name": name, "served": True, "storage": stored, "schema": {"openAPIV3Schema": schema}, **more}
+def version(name: str = "v1", *, schema: JsonObject | None = None, stored: bool = True, **fields: Any) -> JsonObject:
+    schema = object_schema(spec=ANY_OBJECT_SCHEMA, status=ANY_OBJECT_SCHEMA) if schema is None else schema
+    return {"name": name, "served": True, "storage": stored, "schema": {"openAPIV3Schema": schema}, **fields}
 
 
 def definition(
@@ -40,10 +40,10 @@ def definition(
     return {"metadata": {"name": f"{plural}.{group}"}, "spec": spec}
 
 
-def served(plural: str = "widgets", name: str = "v1", group: str = GROUP) -> Resource:
+def crd_resource(plural: str = "widgets", name: str = "v1", group: str = GROUP) -> Resource:
     return Resource(group, name, plural)
 
 
-def custom(name: str, kind: str = "Widget", api_version: str = f"{GROUP}/v1", **parts: Any) -> JsonObject:
+def custom_object(name: str, kind: str = "Widget", api_version: str = f"{GROUP}/v1", **parts: Any) -> JsonObject:
     metadata = {"name": name, **parts.pop("metadata", {})}
     return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **parts}

@@ -1,4 +1,4 @@
-"""All that reads text or bytes from outside: functions of bytes, what each may raise, and texts to begin with."""
+"""Fuzz targets for every decoder of untrusted input, with expected errors and seed inputs."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from kube32_sim.apiserver.registry.lists import decode_continue
 from tests.support.fuzzing import protobuf_bodies
 
 TABLE = builtin_table()
-POD = next(row for row in TABLE if row.kind == "Pod" and row.plural == "pods")
+POD = next(entry for entry in TABLE if entry.kind == "Pod" and entry.plural == "pods")
 CURRENT: dict[str, Any] = {
     "metadata": {"name": "p", "namespace": "d", "labels": {"a/b": "c"}, "finalizers": ["x.io/y"]},
     "spec": {"containers": [{"name": "c", "image": "i", "env": [{"name": "E", "value": "v"}]}], "tolerations": []},
@@ -35,27 +35,26 @@ CURRENT: dict[str, Any] = {
 ENVIRONMENT = Environment({"object": DYN})
 
 
-def text(data: bytes) -> str:
-    """As a request line or a string of JSON may hold it."""
+def to_text(data: bytes) -> str:
     return data.decode("utf-8", "replace")
 
 
-def body(kind: str) -> Callable[[bytes], object]:
+def body_decoder(kind: str) -> Callable[[bytes], object]:
     return lambda data: bodies.decode_body(data, kind, POD, "Strict" if len(data) % 2 else "Warn")
 
 
-def patch(kind: str) -> Callable[[bytes], object]:
+def patch_decoder(kind: str) -> Callable[[bytes], object]:
     def apply(data: bytes) -> object:
         patcher = bodies.create_patcher(data, f"application/{kind}", POD)
-        made, _ = patcher.apply(CURRENT, "Warn", "status" if len(data) % 5 == 0 else "")
-        return orjson.dumps(made)
+        patched, _ = patcher.apply(CURRENT, "Warn", "status" if len(data) % 5 == 0 else "")
+        return orjson.dumps(patched)
 
     return apply
 
 
-def query(data: bytes) -> object:
-    found = paths.parse_query(text(data))
-    made: list[object] = []
+def decode_query(data: bytes) -> object:
+    params = paths.parse_query(to_text(data))
+    results: list[object] = []
     for read in (
         options.parse_get_options,
         lambda q: options.parse_list_options(q, POD),
@@ -67,49 +66,49 @@ def query(data: bytes) -> object:
         lambda q: parse_timeout(q) if "timeout" in q else 0,
     ):
         try:
-            made.append(read(found))
+            results.append(read(params))
         except ApiError as error:
             orjson.dumps(error.status())
-    return made
+    return results
 
 
-def path(data: bytes) -> object:
-    info = paths.parse("GET", text(data).partition("?")[0])
+def decode_path(data: bytes) -> object:
+    info = paths.parse("GET", to_text(data).partition("?")[0])
     return paths.not_found_is_plain(TABLE, info) if info.kind == "resource" else info
 
 
-def accept(data: bytes) -> object:
-    negotiation.negotiate(text(data), POD, collection=True)
-    return negotiation.body_encoding(text(data))
+def decode_accept(data: bytes) -> object:
+    negotiation.negotiate(to_text(data), POD, collection=True)
+    return negotiation.body_encoding(to_text(data))
 
 
 DECODERS: dict[str, Callable[[bytes], object]] = {
     "json": jsontext.loads,
     "json-exact": jsontext.loads_exact,
     "yaml": yamltext.loads,
-    "body-json": body("json"),
-    "body-yaml": body("yaml"),
-    "body-protobuf": body("protobuf"),
+    "body-json": body_decoder("json"),
+    "body-yaml": body_decoder("yaml"),
+    "body-protobuf": body_decoder("protobuf"),
     "body-delete": lambda data: options.parse_delete_options({}, bodies.decode_untyped(data, "json")),
     "apply": lambda data: ApplyConfiguration(data, POD, "Warn").value,
-    "patch-json": patch("json-patch+json"),
-    "patch-merge": patch("merge-patch+json"),
-    "patch-strategic": patch("strategic-merge-patch+json"),
-    "labels": lambda data: selectors.parse_label_selector(text(data)).matches({"a": "b"}),
-    "fields": lambda data: parse_field_selector(text(data)).matches({"metadata.name": "b"}),
-    "quantity": lambda data: quantity.is_quantity(text(data)) and quantity.canonicalize(text(data)),
-    "time": lambda data: (gotime.canonicalize(text(data)), gotime.canonicalize_micro(text(data))),
-    "duration": lambda data: parse_duration(text(data)),
-    "path": path,
-    "query": query,
-    "accept": accept,
-    "continue": lambda data: decode_continue(text(data)),
+    "patch-json": patch_decoder("json-patch+json"),
+    "patch-merge": patch_decoder("merge-patch+json"),
+    "patch-strategic": patch_decoder("strategic-merge-patch+json"),
+    "labels": lambda data: selectors.parse_label_selector(to_text(data)).matches({"a": "b"}),
+    "fields": lambda data: parse_field_selector(to_text(data)).matches({"metadata.name": "b"}),
+    "quantity": lambda data: quantity.is_quantity(to_text(data)) and quantity.canonicalize(to_text(data)),
+    "time": lambda data: (gotime.canonicalize(to_text(data)), gotime.canonicalize_micro(to_text(data))),
+    "duration": lambda data: parse_duration(to_text(data)),
+    "path": decode_path,
+    "query": decode_query,
+    "accept": decode_accept,
+    "continue": lambda data: decode_continue(to_text(data)),
     "managed-fields": lambda data: fieldset.parse_fields_v1(jsontext.loads(data)),
-    "pattern": lambda data: compile_matcher(text(data))("aaaa"),
-    "expression": lambda data: ENVIRONMENT.check(text(data)),
+    "pattern": lambda data: compile_matcher(to_text(data))("aaaa"),
+    "expression": lambda data: ENVIRONMENT.check(to_text(data)),
 }
-REFUSALS = (ApiError, jsontext.JsonError, yamltext.YamlError, PatternError, CompileError)
-ALSO: dict[str, tuple[type[Exception], ...]] = {"duration": (ValueError,), "time": (ValueError,)}
+EXPECTED_ERRORS = (ApiError, jsontext.JsonError, yamltext.YamlError, PatternError, CompileError)
+EXTRA_ERRORS: dict[str, tuple[type[Exception], ...]] = {"duration": (ValueError,), "time": (ValueError,)}
 
 _POD = json.dumps({"apiVersion": "v1", "kind": "Pod", **CURRENT}).encode()
 _YAML = (
@@ -128,13 +127,13 @@ _STRATEGIC = (
     b'}]}],"$retainKeys":["containers"]},"metadata":{"$deleteFromPrimitiveList/finalizers":["x.io/y"]}}'
 )
 _TOKEN = base64.urlsafe_b64encode(b'{"v":"meta.k8s.io/v1","rv":5,"start":"default/a\\u0000"}').rstrip(b"=")
-_TWICE = b'{"a":1,"a":{"b":1e400},"c":"\\ud800"}'
+_DUPLICATE_KEYS = b'{"a":1,"a":{"b":1e400},"c":"\\ud800"}'
 _CEL = (
     b"object.spec.containers.all(c, c.image.matches('^a+$') && has(c.env)) "
     b"? [1, 2u, 1.5].map(x, x * 2)[0] : {'a': b'x'}"
 )
 SEEDS: dict[str, list[bytes]] = {
-    **{name: [_POD, _TWICE] for name in ("json", "json-exact", "body-json", "patch-merge")},
+    **{name: [_POD, _DUPLICATE_KEYS] for name in ("json", "json-exact", "body-json", "patch-merge")},
     **{name: [_YAML, _POD, b"a: &a [1, 2]\nb: [*a, *a]\n"] for name in ("yaml", "body-yaml", "apply")},
     "body-protobuf": [data for kind, data in protobuf_bodies() if kind == "Pod"] or [b"k8s\0"],
     "body-delete": [b'{"kind":"DeleteOptions","gracePeriodSeconds":1,"preconditions":{"uid":"x"},"dryRun":["All"]}'],
@@ -157,17 +156,17 @@ SEEDS: dict[str, list[bytes]] = {
 }
 
 
-def tried(name: str, data: bytes) -> None:
-    """Fails where a decoder does anything but answer or refuse; what a refusal says must be fit for an answer."""
+def check_decoder(name: str, data: bytes) -> None:
+    """Assert that a decoder either succeeds or raises a serializable client error."""
     try:
         DECODERS[name](data)
         return
     except ApiError as error:
-        refusal: ApiError | Exception = error
-    except (*REFUSALS, *ALSO.get(name, ())) as error:
-        refusal = error
-    if isinstance(refusal, ApiError):
-        assert 400 <= refusal.code < 500, refusal
-        orjson.dumps(refusal.status())
+        raised: ApiError | Exception = error
+    except (*EXPECTED_ERRORS, *EXTRA_ERRORS.get(name, ())) as error:
+        raised = error
+    if isinstance(raised, ApiError):
+        assert 400 <= raised.code < 500, raised
+        orjson.dumps(raised.status())
     else:
-        orjson.dumps(str(refusal))
+        orjson.dumps(str(raised))

@@ -1,4 +1,4 @@
-"""Documents whose examples are run: their fenced blocks, and their output without what differs from run to run."""
+"""Run the examples in Markdown pages, and check or update the output that the pages show."""
 
 from __future__ import annotations
 
@@ -6,47 +6,48 @@ import os
 import re
 import subprocess
 import sys
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from tests.support.programs import DEFAULT_KUBECTL
 from tests.support.servers import CLONE, command_environment
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import WAIT_TIMEOUT
+
+UPDATE = os.environ.get("UPDATE_DOCS") == "1"
+UPDATE_HINT = "if the change is intended, run this test again with UPDATE_DOCS=1"
+
+_COMMAND = re.compile(r"^\$ (.*)\n((?:(?!\$ |```).*\n)*)", re.M)
 
 
 @dataclass(frozen=True)
 class Command:
-    """A line after `$ ` in a block of the kind `console`, and the output printed below it."""
+    """A `$` line in a `console` block, and the output shown below it."""
 
     text: str
     output: str
 
 
-def blocks(document: str, kind: str) -> list[str]:
-    """The contents of the fenced blocks of a kind, such as `console`."""
-    return re.findall(rf"^```{kind}\n(.*?)^```$", document, re.M | re.S)
+def blocks(document: str, language: str) -> list[str]:
+    """Return the contents of the fenced code blocks in one language."""
+    return re.findall(rf"^```{language}\n(.*?)^```$", document, re.M | re.S)
 
 
 def commands(document: str) -> list[Command]:
-    found = []
-    for block in blocks(document, "console"):
-        for part in re.split(r"^\$ ", block, flags=re.M)[1:]:
-            text, _, output = part.partition("\n")
-            found.append(Command(text, output))
-    return found
+    return [Command(text, output) for text, output in _COMMAND.findall(document)]
 
 
 def user_environment(home: Path, kubeconfig: Path) -> dict[str, str]:
-    """The environment of a user who has kubectl and reads a document."""
-    path = os.pathsep.join((str(Path(DEFAULT_KUBECTL.path()).parent), os.environ["PATH"]))
-    return command_environment(HOME=str(home), PATH=path, KUBECONFIG=str(kubeconfig))
+    """Return the environment of a reader who has kubectl and has activated the virtual environment."""
+    directories = (Path(DEFAULT_KUBECTL.path()).parent, Path(sys.executable).parent, os.environ["PATH"])
+    return command_environment(HOME=str(home), PATH=os.pathsep.join(map(str, directories)), KUBECONFIG=str(kubeconfig))
 
 
 def run(command: str, environment: dict[str, str]) -> str:
-    """What it prints in a terminal, started in the clone.  What run.py would prepare is there already."""
+    """Run a shell command in the repository root, require success, and return stdout and stderr combined."""
     command = command.replace("python3 run.py", f"{sys.executable} -m kube32_sim")
-    command = command.replace(" wait --for", f" wait --timeout={PATIENCE}s --for")
-    done = subprocess.run(
+    command = command.replace(" wait --for", f" wait --timeout={WAIT_TIMEOUT}s --for")
+    result = subprocess.run(
         ["sh", "-c", command],
         check=False,
         stdin=subprocess.DEVNULL,
@@ -55,15 +56,64 @@ def run(command: str, environment: dict[str, str]) -> str:
         text=True,
         cwd=CLONE,
         env=environment,
-        timeout=PATIENCE,
+        timeout=WAIT_TIMEOUT,
     )
-    assert done.returncode == 0, f"{command}: {done.returncode}\n{done.stdout}"
-    return done.stdout
+    assert result.returncode == 0, f"{command}: {result.returncode}\n{result.stdout}"
+    return result.stdout.replace(environment["HOME"], "/home/me")
 
 
-def timeless(output: str) -> str:
-    """Without ages, generated parts of names, the widths of columns, and lines that only say what is waited for."""
-    output = re.sub(r"^Waiting for .*\n", "", output, flags=re.M)
-    output = re.sub(r"(?<!-)\b(\d+[smh])+\b", "<age>", output)  # after a hyphen it ends a name
-    output = re.sub(r"(-[0-9a-z]{8,10})?-[bcdfghjklmnpqrstvwxz2456789]{5}\b", "-<generated>", output)
+def normalize_virtual(output: str) -> str:
+    """Mask the output that varies even on a virtual clock: ports, elapsed real time and column widths."""
+    output = re.sub(r"127\.0\.0\.1:\d+", "<address>", output)
+    output = re.sub(r"\bin \d+\.\d+s\b", "in <elapsed>", output)
     return "\n".join(re.sub(r" {2,}", "  ", line).strip() for line in output.strip().splitlines())
+
+
+def normalize_real(output: str) -> str:
+    """Mask the output that varies on a real clock, which also includes ages and generated names."""
+    output = re.sub(r"(?<!-)\b(\d+[smh])+\b", "<age>", normalize_virtual(output))
+    return re.sub(r"(-[0-9a-z]{8,10})?-[bcdfghjklmnpqrstvwxz2456789]{5}\b", "-<generated>", output)
+
+
+def markdown_table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
+    lines = [header, ["---"] * len(header), *rows]
+    return "".join(f"| {' | '.join(str(cell).replace('|', '&#124;') for cell in line)} |\n" for line in lines)
+
+
+class Page:
+    """A Markdown file under test. With UPDATE_DOCS=1, its checks rewrite outdated text instead of failing."""
+
+    def __init__(self, path: str | Path) -> None:
+        self.path = CLONE / path
+
+    @property
+    def text(self) -> str:
+        return self.path.read_text(encoding="utf-8")
+
+    def check_text(self, actual: str) -> None:
+        """Check the whole of a generated page."""
+        self._check((0, len(self.text)), actual, "page")
+
+    def check_table(self, header: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
+        """Check the table that has this header."""
+        (match,) = re.finditer(re.escape(f"| {' | '.join(header)} |\n") + r"(\|.*\n)*", self.text)
+        self._check(match.span(), markdown_table(header, rows), "table")
+
+    def check_block(self, language: str, actual: str) -> None:
+        """Check the page's only code block in this language."""
+        (match,) = re.finditer(rf"^```{language}\n(.*?)^```$", self.text, re.M | re.S)
+        self._check(match.span(1), actual, f"{language} block")
+
+    def check_output(self, index: int, actual: str, normalize: Callable[[str], str] = normalize_real) -> None:
+        """Check the output of a command, given its index among all commands of the page."""
+        match = list(_COMMAND.finditer(self.text))[index]
+        actual = "".join(f"{line.rstrip()}\n" for line in actual.rstrip().splitlines())
+        if normalize(actual) != normalize(match[2]):
+            self._check(match.span(2), actual, f"output of `{match[1]}`")
+
+    def _check(self, span: tuple[int, int], actual: str, subject: str) -> None:
+        text, (start, end) = self.text, span
+        if UPDATE:
+            self.path.write_text(text[:start] + actual + text[end:], encoding="utf-8")
+        else:
+            assert text[start:end] == actual, f"{self.path.name}: outdated {subject}; {UPDATE_HINT}. Actual:\n{actual}"

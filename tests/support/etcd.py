@@ -1,4 +1,4 @@
-"""A real etcd of one member, on free ports of loopback, with its data in a directory."""
+"""Run a real single-member etcd on free loopback ports."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from typing import TYPE_CHECKING
 from tests.support.loop_time import pace_event_loop
 from tests.support.ports import reserve_port
 from tests.support.programs import ETCD
-from tests.support.waiting import PATIENCE, until
+from tests.support.waiting import WAIT_TIMEOUT, until
 
 if TYPE_CHECKING:
-    from kube32_sim.storage.etcd.store import EtcdStore  # a test of one small module does not pay for gRPC
+    from kube32_sim.storage.etcd.store import EtcdStore  # Importing gRPC is slow.
 
 
 class Etcd:
-    """One that can be killed and started again on the same data.  tls: etcd's options of its certificates."""
+    """An etcd process that can be killed and restarted with the same data. `tls` holds its TLS flags."""
 
     def __init__(self, directory: Path, tls: Sequence[str] = ()) -> None:
         self.directory = directory
@@ -48,7 +48,7 @@ class Etcd:
                     *("--data-dir", str(self.directory / "data")),
                     *("--listen-client-urls", client, "--advertise-client-urls", client),
                     *("--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer),
-                    *("--listen-metrics-urls", f"http://127.0.0.1:{self._health}"),  # which has /health, without TLS
+                    *("--listen-metrics-urls", f"http://127.0.0.1:{self._health}"),  # Serves /health without TLS.
                     *self._tls,
                     *("--initial-cluster", f"default={peer}", "--logger", "zap", "--log-level", "warn"),
                 ],
@@ -56,32 +56,32 @@ class Etcd:
                 stdout=log,
                 stderr=log,
             )
-        until(self._is_healthy, "etcd answers")
+        until(self._is_healthy, "etcd is healthy")
 
     def _is_healthy(self) -> bool:
-        """It has a leader; it listens well before that."""
+        """Return whether etcd has a leader, which happens well after it starts listening."""
         assert self._process is not None
         assert self._process.poll() is None, (self.directory / "etcd.log").read_text(errors="replace")
         try:
-            with closing(HTTPConnection("127.0.0.1", self._health, timeout=PATIENCE)) as connection:
+            with closing(HTTPConnection("127.0.0.1", self._health, timeout=WAIT_TIMEOUT)) as connection:
                 connection.request("GET", "/health")
                 return connection.getresponse().status == 200
         except (OSError, HTTPException):
             return False
 
     def kill(self) -> None:
-        """As kill -9 does."""
+        """Kill etcd with SIGKILL."""
         if self._process is not None:
             self._process.kill()
             self._process.wait()
             self._process = None
 
     def pause(self) -> None:
-        """It hangs, once this has returned."""
+        """Suspend etcd and wait until it has stopped."""
         os.kill(self.pid, signal.SIGSTOP)
         os.waitpid(self.pid, os.WUNTRACED)
 
-    def go_on(self) -> None:
+    def resume(self) -> None:
         os.kill(self.pid, signal.SIGCONT)
 
     @property
@@ -101,7 +101,7 @@ def running_etcd(directory: Path, tls: Sequence[str] = ()) -> Iterator[Etcd]:
 
 
 class Stores:
-    """Stores on one prefix, as several processes have them; closed together."""
+    """Stores that share one etcd prefix, as replicas do."""
 
     def __init__(self, etcd: Etcd, prefix: str) -> None:
         self.etcd = etcd
@@ -109,21 +109,21 @@ class Stores:
         self._open: list[EtcdStore] = []
 
     async def open(self, **options: float) -> EtcdStore:
-        """One more, with a table and a clock of its own."""
+        """Open another store with its own resource table and clock."""
         from kube32_sim.apimachinery.util.clock import RealClock
         from kube32_sim.apis.builtin import builtin_table
         from kube32_sim.storage.etcd.store import EtcdStore
 
         store = await EtcdStore.open(builtin_table(), RealClock(), [self.etcd.endpoint], self.prefix, **options)
-        store._etcd.timeout = PATIENCE
+        store._etcd.timeout = WAIT_TIMEOUT
         self._open.append(store)
         return store
 
-    async def agree(self) -> None:
-        """Wait until all of them have heard of everything that any of them has."""
+    async def wait_until_all_synced(self) -> None:
+        """Wait until all stores have reached the newest revision among them."""
         newest = max(store.revision for store in self._open)
         for store in self._open:
-            assert await store.wait_until_synced(newest, PATIENCE), "a store does not hear of what others have written"
+            assert await store.wait_until_synced(newest, WAIT_TIMEOUT), "a store did not catch up"
 
     async def close(self) -> None:
         while self._open:
@@ -134,16 +134,16 @@ _PREFIXES = count()
 
 
 def fresh_prefix() -> str:
-    """One that nobody has used."""
+    """Return an unused key prefix."""
     return f"/test-{os.getpid()}-{next(_PREFIXES)}"
 
 
 @asynccontextmanager
 async def stores_on(etcd: Etcd) -> AsyncIterator[Stores]:
-    """On a fresh prefix."""
+    """Yield a store group on an unused prefix, and close it afterwards."""
     pace_event_loop()
-    made = Stores(etcd, fresh_prefix())
+    stores = Stores(etcd, fresh_prefix())
     try:
-        yield made
+        yield stores
     finally:
-        await made.close()
+        await stores.close()

@@ -13,16 +13,16 @@ def emit(message="m", about=POD, reason="Started"):
     return Emit(about, "Normal", reason, message, "kubelet")
 
 
-class Kept:
-    """Keeps created events, applies patches; `refuses` is what the next writes answer."""
+class FakeEventClient:
+    """Fake client that stores Events. Writes raise `write_error` if it is set."""
 
     def __init__(self):
-        self.events, self.writes, self.refuses = {}, 0, None
+        self.events, self.writes, self.write_error = {}, 0, None
 
     def _write(self):
         self.writes += 1
-        if self.refuses is not None:
-            raise self.refuses
+        if self.write_error is not None:
+            raise self.write_error
 
     async def create(self, resource, namespace, obj):
         assert resource == EVENTS
@@ -36,5 +36,5 @@ class Kept:
             raise errors.not_found("", "events", name)
         self.events[namespace, name].update(patch)
 
-    def told(self):
+    def message_counts(self):
         return [(event["message"], event["count"]) for event in self.events.values()]

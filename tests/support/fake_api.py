@@ -1,4 +1,4 @@
-"""A server that answers the page as a test wants it: with what no real one would store, and with failures."""
+"""A scriptable API server for dashboard tests, which can return invalid objects and errors."""
 
 from __future__ import annotations
 
@@ -18,46 +18,48 @@ END = object()
 
 
 class FakeApi:
-    """objects: what lists answer.  asked: (method, path, body) of all requests but those for files of the page.
+    """The state of the fake server.
 
-    answers: (method, path) -> (code, object) of what is neither list nor watch.
+    Attributes:
+        objects: Items that lists return, by plural.
+        requests: The (method, path, body) of every API request.
+        responses: Maps (method, path) to (code, object) for requests other than lists and watches.
     """
 
     def __init__(self) -> None:
         self.objects: dict[str, list[JsonObject]] = {plural: [] for plural in PLURALS}
-        self.asked: list[tuple[str, str, str]] = []
-        self.answers: dict[tuple[str, str], tuple[int, JsonObject]] = {}
+        self.requests: list[tuple[str, str, str]] = []
+        self.responses: dict[tuple[str, str], tuple[int, JsonObject]] = {}
         self.revision = 10
-        self.refusal: tuple[int, JsonObject] | None = None
-        """Of every list and watch, where there is one."""
+        self.list_error: tuple[int, JsonObject] | None = None  # returned for every list and watch if set
         self.url = ""
-        self._open: dict[str, list[queue.Queue[Any]]] = {plural: [] for plural in PLURALS}
+        self._watchers: dict[str, list[queue.Queue[Any]]] = {plural: [] for plural in PLURALS}
 
     def send(self, plural: str, kind: str, obj: JsonObject) -> None:
-        """An event to all who watch."""
-        for stream in list(self._open[plural]):
+        """Send an event to all watchers."""
+        for stream in list(self._watchers[plural]):
             stream.put({"type": kind, "object": obj})
 
     def end(self, plural: str) -> None:
-        for stream in list(self._open[plural]):
+        for stream in list(self._watchers[plural]):
             stream.put(END)
 
-    def count(self, start: str) -> int:
-        """How many requests were for paths that begin so."""
-        return sum(path.startswith(start) for _, path, _ in self.asked)
+    def count(self, prefix: str) -> int:
+        """Count the requests whose path starts with `prefix`."""
+        return sum(path.startswith(prefix) for _, path, _ in self.requests)
 
     def watching(self) -> bool:
-        return all(self._open.values())
+        return all(self._watchers.values())
 
     @contextmanager
     def watch(self, plural: str) -> Iterator[Iterator[JsonObject]]:
         """Register a watcher and yield its event stream."""
         stream: queue.Queue[Any] = queue.Queue()
-        self._open[plural].append(stream)
+        self._watchers[plural].append(stream)
         try:
             yield iter(stream.get, END)
         finally:
-            self._open[plural].remove(stream)
+            self._watchers[plural].remove(stream)
 
 
 def _handler(api: FakeApi) -> type[BaseHTTPRequestHandler]:
@@ -69,33 +71,35 @@ def _handler(api: FakeApi) -> type[BaseHTTPRequestHandler]:
             path, _, query = self.path.partition("?")
             file = ui.load_files().get(path)
             if file is not None:
-                self._answer(
+                self._respond(
                     200, file.content, file.content_type, **{"Content-Security-Policy": ui.CONTENT_SECURITY_POLICY}
                 )
                 return
-            api.asked.append(("GET", self.path, ""))
+            api.requests.append(("GET", self.path, ""))
             plural = path.rpartition("/")[2]
-            if plural in PLURALS and api.refusal is not None:
-                self._object(*api.refusal)
+            if plural in PLURALS and api.list_error is not None:
+                self._respond_json(*api.list_error)
             elif plural in PLURALS and "watch=true" in query:
                 self._stream(plural)
             elif plural in PLURALS:
-                self._object(200, {"items": api.objects[plural], "metadata": {"resourceVersion": str(api.revision)}})
+                self._respond_json(
+                    200, {"items": api.objects[plural], "metadata": {"resourceVersion": str(api.revision)}}
+                )
             else:
-                self._object(*api.answers.get(("GET", path), (404, {"message": "not found"})))
+                self._respond_json(*api.responses.get(("GET", path), (404, {"message": "not found"})))
 
         def _write(self) -> None:
             body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
             path = self.path.partition("?")[0]
-            api.asked.append((self.command, path, body))
-            self._object(*api.answers.get((self.command, path), (200, {})))
+            api.requests.append((self.command, path, body))
+            self._respond_json(*api.responses.get((self.command, path), (200, {})))
 
         do_POST = do_PATCH = _write  # noqa: N815
 
-        def _object(self, code: int, obj: JsonObject) -> None:
-            self._answer(code, json.dumps(obj).encode(), "application/json")
+        def _respond_json(self, code: int, obj: JsonObject) -> None:
+            self._respond(code, json.dumps(obj).encode(), "application/json")
 
-        def _answer(self, code: int, body: bytes, kind: str, **headers: str) -> None:
+        def _respond(self, code: int, body: bytes, kind: str, **headers: str) -> None:
             self.send_response(code)
             for name, value in {"Content-Type": kind, "Content-Length": str(len(body)), **headers}.items():
                 self.send_header(name, value)
@@ -118,7 +122,7 @@ def _handler(api: FakeApi) -> type[BaseHTTPRequestHandler]:
 
 @contextmanager
 def fake_api() -> Iterator[FakeApi]:
-    """Listens on a free port until the block ends."""
+    """Run the fake server on a free port."""
     api = FakeApi()
     server = ThreadingHTTPServer(("127.0.0.1", 0), _handler(api))
     server.daemon_threads = True

@@ -1,4 +1,4 @@
-"""Scenarios of faults, as objects and set over HTTP."""
+"""Build FaultScenario objects."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ SCENARIOS = "/apis/sim.kube32.io/v1alpha1/faultscenarios"
 SCENARIO = f"{SCENARIOS}/cluster"
 
 
-def rule(name: str = "rule", effect: JsonObject | None = None, match: JsonObject | None = None, **more: Any) -> Any:
-    return {"name": name, "match": match or {}, "effect": {"status": 503} if effect is None else effect, **more}
+def rule(name: str = "rule", effect: JsonObject | None = None, match: JsonObject | None = None, **fields: Any) -> Any:
+    return {"name": name, "match": match or {}, "effect": {"status": 503} if effect is None else effect, **fields}
 
 
 def scenario(*rules: JsonObject, seed: int = 0) -> JsonObject:

@@ -1,4 +1,4 @@
-"""Requests nobody would send on purpose: recorded ones, spoiled by chance, and worse; the same for the same seed."""
+"""Generate malformed requests deterministically from a seed, mostly by mutating recorded ones."""
 
 from __future__ import annotations
 
@@ -80,8 +80,8 @@ PARAMETERS = {
 
 
 @dataclass
-class Attempt:
-    """One request as it goes on the wire."""
+class FuzzRequest:
+    """A raw HTTP request."""
 
     method: str
     path: str
@@ -89,113 +89,111 @@ class Attempt:
     headers: dict[str, str] = field(default_factory=dict)
 
     @property
-    def watches(self) -> bool:
+    def is_watch(self) -> bool:
         return "watch" in self.path
 
 
 @cache
 def conversations() -> list[list[dict[str, Any]]]:
-    """The requests of each recorded conversation."""
+    """Return the requests of each conformance case."""
     files = sorted((TESTS / "conformance" / "cases").glob("*/*.json"))
     cases = [json.loads(file.read_text(encoding="utf-8")) for file in files]
-    found = [[step["request"] for step in case["steps"] if "request" in step] for case in cases]
-    return [[request for request in requests if request["path"].startswith("/")] for requests in found]
+    by_case = [[step["request"] for step in case["steps"] if "request" in step] for case in cases]
+    return [[request for request in requests if request["path"].startswith("/")] for requests in by_case]
 
 
 @cache
-def recorded() -> list[dict[str, Any]]:
+def recorded_requests() -> list[dict[str, Any]]:
     return [request for requests in conversations() for request in requests]
 
 
 @cache
 def protobuf_bodies() -> list[tuple[str, bytes]]:
-    """(kind, body) of what kubectl sends."""
+    """Return the (kind, body) of recorded kubectl protobuf requests."""
     sent = json.loads((TESTS / "unit/apimachinery/serializer/protobuf_bodies.json").read_text(encoding="utf-8"))
-    return [(one["object"]["kind"], base64.b64decode(one["body"])) for one in sent]
+    return [(entry["object"]["kind"], base64.b64decode(entry["body"])) for entry in sent]
 
 
-def places(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]]:
+def json_paths(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]]:
     yield path
     entries = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
     for key, inner in entries:
-        yield from places(inner, (*path, key))
+        yield from json_paths(inner, (*path, key))
 
 
 class Fuzzer:
-    """`attempt()` makes the next request."""
+    """Seeded generator of malformed requests."""
 
     def __init__(self, seed: int) -> None:
         self._rng = random.Random(seed)
-        self._made: list[tuple[int, Callable[[], Attempt]]] = [
-            (60, self._spoiled),
+        self._generators: list[tuple[int, Callable[[], FuzzRequest]]] = [
+            (60, self._mutated_request),
             (12, self._patch),
             (6, self._protobuf),
-            (4, self._heavy),
-            (4, self._strange_path),
+            (4, self._oversized_request),
+            (4, self._malformed_path),
         ]
-        self._weights = [weight for weight, _ in self._made]
+        self._weights = [weight for weight, _ in self._generators]
         self._in_flight: list[dict[str, Any]] = []
         self._namespace = NAMESPACES[0]
 
-    def attempt(self) -> Attempt:
+    def next_request(self) -> FuzzRequest:
         while True:
-            make = self._rng.choices(self._made, self._weights)[0][1]
-            made = make()
-            self._spoil_query(made)
-            self._spoil_headers(made)
-            if not self._ends_everything(made):
-                return made
+            generate = self._rng.choices(self._generators, self._weights)[0][1]
+            fuzzed = generate()
+            self._mutate_query(fuzzed)
+            self._mutate_headers(fuzzed)
+            if not self._deletes_namespace(fuzzed):
+                return fuzzed
 
     @staticmethod
-    def _ends_everything(made: Attempt) -> bool:
-        """Deleting the namespaces in which all this happens would make the rest dull."""
-        where = made.path.partition("?")[0].rstrip("/")
-        return made.method == "DELETE" and where.endswith(("/namespaces", *NAMESPACES))
-
-    # parts
+    def _deletes_namespace(fuzzed: FuzzRequest) -> bool:
+        """Return whether a request would delete the namespaces that later requests need."""
+        path = fuzzed.path.partition("?")[0].rstrip("/")
+        return fuzzed.method == "DELETE" and path.endswith(("/namespaces", *NAMESPACES))
 
     def _value(self) -> Any:
         return copy.deepcopy(self._rng.choice(VALUES))
 
     def _fill(self, text: str) -> str:
-        return re.sub(r"\$\{(\w+)\}", lambda found: self._namespace if found[1] == "ns" else "s0", text)
+        return re.sub(r"\$\{(\w+)\}", lambda match: self._namespace if match[1] == "ns" else "s0", text)
 
     def mutate(self, obj: Any) -> Any:
         rng, obj = self._rng, copy.deepcopy(obj)
         for _ in range(rng.choice((1, 1, 1, 2, 3))):
-            found = [place for place in places(obj) if place]
-            if not found:
+            paths = [path for path in json_paths(obj) if path]
+            if not paths:
                 return self._value()
-            *way, last = rng.choice(found)
-            holder = obj
-            for key in way:
-                holder = holder[key]
-            chance = rng.random()
-            if chance < 0.7:
-                holder[last] = self._value()
-            elif chance < 0.85 and isinstance(holder, dict):
-                del holder[last]
-            elif isinstance(holder, dict):
-                holder[rng.choice(KEYS)] = self._value()
+            *parents, last = rng.choice(paths)
+            container = obj
+            for key in parents:
+                container = container[key]
+            roll = rng.random()
+            if roll < 0.7:
+                container[last] = self._value()
+            elif roll < 0.85 and isinstance(container, dict):
+                del container[last]
+            elif isinstance(container, dict):
+                container[rng.choice(KEYS)] = self._value()
             else:
-                holder.insert(last, self._value())
+                container.insert(last, self._value())
         return obj
 
-    def _spoil_query(self, made: Attempt) -> None:
+    def _mutate_query(self, fuzzed: FuzzRequest) -> None:
         while self._rng.random() < 0.15:
             name = self._rng.choice(sorted(PARAMETERS))
             value = self._rng.choice(PARAMETERS[name])
-            mark = "&" if "?" in made.path else "?"
-            made.path += f"{mark}{name}={quote(value, safe='')}" if self._rng.random() < 0.95 else f"{mark}{name}"
+            mark = "&" if "?" in fuzzed.path else "?"
+            fuzzed.path += f"{mark}{name}={quote(value, safe='')}" if self._rng.random() < 0.95 else f"{mark}{name}"
         if self._rng.random() < 0.02:
-            made.path = made.path.replace("=", "=%00%ff", 1)
+            fuzzed.path = fuzzed.path.replace("=", "=%00%ff", 1)
 
-    def _spoil_headers(self, made: Attempt) -> None:
+    def _mutate_headers(self, fuzzed: FuzzRequest) -> None:
         rng = self._rng
         if rng.random() < 0.08:
-            made.headers["Accept"] = rng.choice(MEDIA)
+            fuzzed.headers["Accept"] = rng.choice(MEDIA)
         if rng.random() < 0.03:
-            made.headers["Content-Type"] = rng.choice(MEDIA)
+            fuzzed.headers["Content-Type"] = rng.choice(MEDIA)
         if rng.random() < 0.02:
             names = (
                 "Accept-Encoding",
@@ -209,44 +207,46 @@ class Fuzzer:
                 "Impersonate-Group",
                 "Impersonate-Extra-%ff",
             )
-            made.headers[rng.choice(names)] = rng.choice(("gzip", "*", "x", "", "Bearer x", "bytes=0-1", "é", '"' * 50))
+            fuzzed.headers[rng.choice(names)] = rng.choice(
+                ("gzip", "*", "x", "", "Bearer x", "bytes=0-1", "é", '"' * 50)
+            )
 
-    # kinds of requests
-
-    def _spoiled(self) -> Attempt:
-        """The next request of a conversation, so that there is something to talk about; not always as it was."""
+    def _mutated_request(self) -> FuzzRequest:
+        """Return the next request of a conformance case, possibly mutated."""
         rng = self._rng
         while not self._in_flight:
             self._in_flight, self._namespace = list(rng.choice(conversations())), rng.choice(NAMESPACES)
         request = self._in_flight.pop(0)
         headers = {key: self._fill(value) for key, value in (request.get("headers") or {}).items() if value is not None}
-        made = Attempt(request["method"], self._fill(request["path"]), None, headers)
+        fuzzed = FuzzRequest(request["method"], self._fill(request["path"]), None, headers)
         if request.get("body") is not None:
             body = json.loads(self._fill(json.dumps(request["body"])))
-            made.body = json.dumps(self.mutate(body) if rng.random() < 0.6 else body).encode("utf-8", "surrogatepass")
+            fuzzed.body = json.dumps(self.mutate(body) if rng.random() < 0.6 else body).encode("utf-8", "surrogatepass")
         elif request.get("raw") is not None:
-            made.body = self._fill(request["raw"]).encode()
-        if made.body is not None:
+            fuzzed.body = self._fill(request["raw"]).encode()
+        if fuzzed.body is not None:
             headers.setdefault("Content-Type", "application/json")
             if rng.random() < 0.05:
-                made.body = made.body[: rng.randrange(len(made.body) + 1)]
-            if rng.random() < 0.03 and made.body:
-                place = rng.randrange(len(made.body))
-                made.body = made.body[:place] + bytes([rng.randrange(256)]) + made.body[place + 1 :]
-        return made
+                fuzzed.body = fuzzed.body[: rng.randrange(len(fuzzed.body) + 1)]
+            if rng.random() < 0.03 and fuzzed.body:
+                offset = rng.randrange(len(fuzzed.body))
+                fuzzed.body = fuzzed.body[:offset] + bytes([rng.randrange(256)]) + fuzzed.body[offset + 1 :]
+        return fuzzed
 
     def _object_path(self) -> str:
-        """Of an object that may well exist."""
-        requests = [r for r in recorded() if r["method"] in ("GET", "PATCH", "PUT", "DELETE") and "?" not in r["path"]]
+        """Return the path of an object that is likely to exist."""
+        requests = [
+            r for r in recorded_requests() if r["method"] in ("GET", "PATCH", "PUT", "DELETE") and "?" not in r["path"]
+        ]
         return self._fill(self._rng.choice(requests)["path"])
 
-    def _some_body(self) -> Any:
-        bodies = [r["body"] for r in recorded() if isinstance(r.get("body"), dict)]
+    def _random_body(self) -> Any:
+        bodies = [r["body"] for r in recorded_requests() if isinstance(r.get("body"), dict)]
         return json.loads(self._fill(json.dumps(self._rng.choice(bodies))))
 
-    def _patch(self) -> Attempt:
+    def _patch(self) -> FuzzRequest:
         rng, media = self._rng, self._rng.choice(PATCHES)
-        patch: Any = self.mutate(self._some_body())
+        patch: Any = self.mutate(self._random_body())
         if media == "application/json-patch+json":
             patch = [self._operation() for _ in range(rng.choice((1, 2, 5)))]
         elif rng.random() < 0.3:
@@ -255,7 +255,7 @@ class Fuzzer:
                 if isinstance(patch, dict)
                 else []
             )
-        return Attempt("PATCH", self._object_path(), json.dumps(patch).encode(), {"Content-Type": media})
+        return FuzzRequest("PATCH", self._object_path(), json.dumps(patch).encode(), {"Content-Type": media})
 
     def _operation(self) -> dict[str, Any]:
         rng = self._rng
@@ -269,7 +269,7 @@ class Fuzzer:
             operation["from"] = rng.choice(pointers)
         return self.mutate(operation) if rng.random() < 0.1 else operation
 
-    def _protobuf(self) -> Attempt:
+    def _protobuf(self) -> FuzzRequest:
         rng = self._rng
         kind, body = rng.choice(protobuf_bodies())
         changed = bytearray(body)
@@ -284,9 +284,9 @@ class Fuzzer:
             "roles": "/apis/rbac.authorization.k8s.io/v1",
         }
         path = f"{group.get(plural, '/api/v1')}/namespaces/{rng.choice(NAMESPACES)}/{plural}"
-        return Attempt("POST", path, bytes(changed), {"Content-Type": "application/vnd.kubernetes.protobuf"})
+        return FuzzRequest("POST", path, bytes(changed), {"Content-Type": "application/vnd.kubernetes.protobuf"})
 
-    def _strange_path(self) -> Attempt:
+    def _malformed_path(self) -> FuzzRequest:
         rng, path = self._rng, self._object_path()
         parts = path.split("/")
         parts[rng.randrange(1, len(parts))] = rng.choice(
@@ -296,12 +296,12 @@ class Fuzzer:
             parts.append(rng.choice(("status", "scale", "log", "exec", "binding", "eviction", "token", "x", "proxy")))
         method = rng.choice(("GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"))
         body = json.dumps(self._value()).encode() if rng.random() < 0.5 else None
-        return Attempt(method, quote("/".join(parts), safe="/%?=&*~"), body, {"Content-Type": rng.choice(MEDIA)})
+        return FuzzRequest(method, quote("/".join(parts), safe="/%?=&*~"), body, {"Content-Type": rng.choice(MEDIA)})
 
-    def _heavy(self) -> Attempt:
-        """Much of something."""
+    def _oversized_request(self) -> FuzzRequest:
+        """Return a very large or deeply nested request."""
         rng = self._rng
-        where = f"/api/v1/namespaces/{rng.choice(NAMESPACES)}/configmaps"
+        path = f"/api/v1/namespaces/{rng.choice(NAMESPACES)}/configmaps"
         depth = rng.choice((50, 990, 1100, 10_000, 60_000))
         text = rng.choice(string.ascii_letters) * rng.choice((300, 70_000))
         bodies = [
@@ -316,7 +316,7 @@ class Fuzzer:
             json.dumps({"metadata": {"name": "n"}, "data": {"\x00": "\x00", text[:200]: text}}).encode(),
         ]
         if rng.random() < 0.5:
-            return Attempt("POST", where, rng.choice(bodies), {"Content-Type": rng.choice(MEDIA[:2])})
+            return FuzzRequest("POST", path, rng.choice(bodies), {"Content-Type": rng.choice(MEDIA[:2])})
         operations = [
             [{"op": "add", "path": "/metadata/labels", "value": {}}] * 1_000,
             [{"op": "copy", "from": "/metadata", "path": f"/metadata/x{n}"} for n in range(1_000)],
@@ -324,5 +324,5 @@ class Fuzzer:
         ]
         if rng.random() < 0.6:
             body = json.dumps(rng.choice(operations)).encode()
-            return Attempt("PATCH", f"{where}/kept", body, {"Content-Type": "application/json-patch+json"})
-        return Attempt("PATCH", f"{where}/kept", rng.choice(bodies), {"Content-Type": rng.choice(PATCHES)})
+            return FuzzRequest("PATCH", f"{path}/kept", body, {"Content-Type": "application/json-patch+json"})
+        return FuzzRequest("PATCH", f"{path}/kept", rng.choice(bodies), {"Content-Type": rng.choice(PATCHES)})

@@ -1,5 +1,5 @@
-# What `kubectl get -A -o yaml` of a cluster of kind prints: a node for the control plane, and three workers of which
-# one is lost; coredns, kube-proxy, a shop in three pods, and a type of its own.
+# A kind cluster in the format of `kubectl get -A -o yaml`: a control plane node, three workers (one unreachable),
+# CoreDNS, kube-proxy, an application with three pods, and a CRD.
 apiVersion: v1
 kind: List
 metadata:

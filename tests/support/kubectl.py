@@ -15,15 +15,12 @@ from pathlib import Path
 from typing import Any
 
 from tests.support.programs import DEFAULT_KUBECTL
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import WAIT_TIMEOUT
 
 
 @dataclass(frozen=True)
 class Kubectl:
-    """kubectl with a kubeconfig, a default namespace and a home; call it with kubectl's arguments.
-
-    binary: of another kubectl.  minor: which one that is, of 1.x.
-    """
+    """A callable kubectl with its own kubeconfig and home. `binary` and `minor` select another version."""
 
     kubeconfig: Path
     home: Path
@@ -32,28 +29,34 @@ class Kubectl:
     minor: int = 0
 
     def __call__(self, *arguments: str, stdin: str | None = None, **environment: str) -> str:
-        """stdout of a command that must succeed."""
-        done = self.run(*arguments, stdin=stdin, **environment)
-        assert done.returncode == 0, f"kubectl {' '.join(arguments)}: {done.returncode}\n{done.stdout}{done.stderr}"
-        return done.stdout
+        """Run a command that must succeed, and return its stdout."""
+        result = self.run(*arguments, stdin=stdin, **environment)
+        assert result.returncode == 0, (
+            f"kubectl {' '.join(arguments)}: {result.returncode}\n{result.stdout}{result.stderr}"
+        )
+        return result.stdout
 
     def quietly(self, *arguments: str, stdin: str | None = None, **environment: str) -> str:
-        """stdout of a command that must succeed and have nothing to remark."""
-        done = self.run(*arguments, stdin=stdin, **environment)
-        assert (done.returncode, done.stderr) == (0, ""), f"kubectl {' '.join(arguments)}\n{done.stdout}{done.stderr}"
-        return done.stdout
+        """Run a command that must succeed with empty stderr, and return its stdout."""
+        result = self.run(*arguments, stdin=stdin, **environment)
+        assert (result.returncode, result.stderr) == (0, ""), (
+            f"kubectl {' '.join(arguments)}\n{result.stdout}{result.stderr}"
+        )
+        return result.stdout
 
-    def remarks(self, *arguments: str, stdin: str | None = None) -> str:
-        """stderr of a command that must succeed."""
-        done = self.run(*arguments, stdin=stdin)
-        assert done.returncode == 0, f"kubectl {' '.join(arguments)}: {done.returncode}\n{done.stdout}{done.stderr}"
-        return done.stderr
+    def stderr_of(self, *arguments: str, stdin: str | None = None) -> str:
+        """Run a command that must succeed, and return its stderr."""
+        result = self.run(*arguments, stdin=stdin)
+        assert result.returncode == 0, (
+            f"kubectl {' '.join(arguments)}: {result.returncode}\n{result.stdout}{result.stderr}"
+        )
+        return result.stderr
 
     def fails(self, *arguments: str, stdin: str | None = None) -> str:
-        """stderr of a command that must not succeed."""
-        done = self.run(*arguments, stdin=stdin)
-        assert done.returncode != 0, f"kubectl {' '.join(arguments)} succeeded:\n{done.stdout}"
-        return done.stderr
+        """Run a command that must fail, and return its stderr."""
+        result = self.run(*arguments, stdin=stdin)
+        assert result.returncode != 0, f"kubectl {' '.join(arguments)} succeeded:\n{result.stdout}"
+        return result.stderr
 
     def json(self, *arguments: str) -> Any:
         return json.loads(self(*arguments, "-o", "json"))
@@ -67,12 +70,12 @@ class Kubectl:
             text=True,
             env=self._environment(environment),
             cwd=self.home,
-            timeout=PATIENCE,
+            timeout=WAIT_TIMEOUT,
         )
 
     @contextmanager
-    def streaming(self, *arguments: str) -> Iterator[Lines]:
-        """A command that goes on, such as `get -w`: its output line by line; it is stopped when the block ends."""
+    def streaming(self, *arguments: str) -> Iterator[LineReader]:
+        """Stream the output of a long-running command such as `get -w`, and stop it on exit."""
         process = subprocess.Popen(
             self._command(arguments),
             stdin=subprocess.DEVNULL,
@@ -84,7 +87,7 @@ class Kubectl:
         )
         assert process.stdout is not None
         with process.stdout:
-            lines = Lines(iter(process.stdout.readline, ""))
+            lines = LineReader(iter(process.stdout.readline, ""))
             try:
                 yield lines
             finally:
@@ -94,7 +97,7 @@ class Kubectl:
 
     def _command(self, arguments: tuple[str, ...]) -> list[str]:
         if arguments[:1] == ("wait",):  # Replace kubectl's default of 30s. A later --timeout takes precedence.
-            arguments = ("wait", f"--timeout={PATIENCE}s", *arguments[1:])
+            arguments = ("wait", f"--timeout={WAIT_TIMEOUT}s", *arguments[1:])
         return [
             self.binary or DEFAULT_KUBECTL.path(),
             f"--kubeconfig={self.kubeconfig}",
@@ -102,13 +105,13 @@ class Kubectl:
             *arguments,
         ]
 
-    def _environment(self, more: Mapping[str, str]) -> dict[str, str]:
-        kept = {name: value for name, value in os.environ.items() if not name.startswith("KUBE")}
-        return kept | {"HOME": str(self.home), "KUBECACHEDIR": str(self.home / "cache")} | dict(more)
+    def _environment(self, extra: Mapping[str, str]) -> dict[str, str]:
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith("KUBE")}
+        return inherited | {"HOME": str(self.home), "KUBECACHEDIR": str(self.home / "cache")} | dict(extra)
 
 
-class Lines:
-    """The lines of a stream, read by a thread of their own so that waiting for one can have a deadline."""
+class LineReader:
+    """Reads a stream's lines in a background thread, so that waiting for one can time out."""
 
     def __init__(self, source: Iterator[str]) -> None:
         self.seen: list[str] = []
@@ -124,29 +127,29 @@ class Lines:
         self._thread.join()
 
     def rest(self) -> list[str]:
-        """All that was not waited for, once the stream has ended."""
-        found = []
+        """Return the unread lines. Call this after the stream has closed."""
+        lines = []
         while not self._queue.empty():
-            found.append(self._queue.get())
-        return found
+            lines.append(self._queue.get())
+        return lines
 
-    def poll(self, wanted: Callable[[str], bool], patience: float = 0.2) -> str:
-        """The first line that is wanted and comes soon; "" if none does."""
+    def poll(self, predicate: Callable[[str], bool], timeout: float = 0.2) -> str:
+        """Return the next matching line, or "" if none arrives within the timeout."""
         try:
-            return self._next(wanted, time.monotonic() + patience)
+            return self._next(predicate, time.monotonic() + timeout)
         except queue.Empty:
             return ""
 
-    def wait_for(self, wanted: Callable[[str], bool], what: str) -> str:
-        """Read on to the first line that is wanted."""
+    def wait_for(self, predicate: Callable[[str], bool], description: str) -> str:
+        """Return the next matching line, or fail the test on timeout."""
         try:
-            return self._next(wanted, time.monotonic() + PATIENCE)
+            return self._next(predicate, time.monotonic() + WAIT_TIMEOUT)
         except queue.Empty:
-            raise AssertionError(f"no {what} among {self.seen}") from None
+            raise AssertionError(f"no {description} among {self.seen}") from None
 
-    def _next(self, wanted: Callable[[str], bool], deadline: float) -> str:
+    def _next(self, predicate: Callable[[str], bool], deadline: float) -> str:
         while True:
             line = self._queue.get(timeout=max(0.0, deadline - time.monotonic()))
             self.seen.append(line)
-            if wanted(line):
+            if predicate(line):
                 return line

@@ -1,4 +1,4 @@
-"""What the tests of kubectl give it to read: manifests as users write them, and a pod that runs."""
+"""Sample manifests for the kubectl tests."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ spec:
       - {name: web, image: "web:1", env: [{name: A, value: "1"}, {name: B, value: "2"}], ports: [{containerPort: 80}]}
       - {name: side, image: "side:1"}
 """
-MISTAKEN = """
+POD_WITH_UNKNOWN_FIELD = """
 apiVersion: v1
 kind: Pod
 metadata: {name: mistaken}

@@ -1,7 +1,7 @@
-"""What a process holds, counted: the sizes of all containers that the simulator's own objects keep, and what is open.
+"""Detect leaks by counting the simulator's objects, container entries, tasks and file descriptors.
 
-A leak is a container that grows with what has happened instead of with what there is: two censuses taken in the same
-state, with any amount of churn in between, are to be equal.  What is kept for speed, and bounded, is left out.
+Two counts taken in the same cluster state must be equal, regardless of the churn between them. Bounded caches are
+excluded.
 """
 
 from __future__ import annotations
@@ -20,9 +20,8 @@ from typing import Any
 
 from kube32_sim.storage.objects import DecodeCache
 
-OURS = ("kube32_sim", "kube32_controllers")
-DEPTH = 4
-"""How many containers within containers are counted."""
+PROJECT_PACKAGES = ("kube32_sim", "kube32_controllers")
+MAX_DEPTH = 4  # nesting depth up to which containers are counted
 _CONTAINERS = (dict, list, set, frozenset, deque, bytearray)
 _CACHE = type(functools.lru_cache(lambda: None))
 NUMBER = re.compile(r"\d+")
@@ -31,54 +30,53 @@ BOUNDED = re.compile(
     "|".join(
         re.escape(name)
         for name in (
-            "kube32_sim.apimachinery.util.clock.TimerQueue._",  # what was cancelled, while it is the smaller part
-            "kube32_sim.kestrel.nodes.NodeTable._journal",  # 1,024, and some for each node
-            "kube32_sim.apimachinery.managedfields.shapes.Shape.elements",  # comparing.ELEMENTS
-            "kube32_sim.apimachinery.resources.ResourceTable._gone",  # resources.MOST_GONE
-            "kube32_controllers.garbage_collector.GarbageCollector._gone",  # MANY, or twice what is needed
-            "kube32_sim.client.runtime.recorder.EventRecorder._entries",  # of the last hour in which there were any
+            "kube32_sim.apimachinery.util.clock.TimerQueue._",  # cancelled timers, until they are the majority
+            "kube32_sim.kestrel.nodes.NodeTable._journal",  # 1,024 entries plus a few per node
+            "kube32_sim.apimachinery.managedfields.shapes.Shape.elements",  # a size-limited cache
+            "kube32_sim.apimachinery.resources.ResourceTable._removed",  # resources.MAX_REMOVED_TYPES
+            "kube32_controllers.garbage_collector.GarbageCollector._absent_owners",  # pruned at a threshold
+            "kube32_sim.client.runtime.recorder.EventRecorder._entries",  # one hour of events
             "kube32_sim.client.runtime.recorder._Entry",
             "kube32_sim.client.runtime.controller.Emit",
-            "kube32_sim.apimachinery.resources.ResourceType",  # those of ResourceTable._gone, with what they have
+            "kube32_sim.apimachinery.resources.ResourceType",  # referenced by ResourceTable._removed
             "kube32_sim.apimachinery.resources.Subresource",
             "kube32_sim.apimachinery.strategy.Strategy",
-            "kube32_sim.apiserver.metrics.requests.",  # for each verb, type, scope and code one
-            "kube32_sim.storage.watch.WatchBroadcaster.events_sent",  # for each type one
+            "kube32_sim.apiserver.metrics.requests.",  # one series per verb, resource, scope and code
+            "kube32_sim.storage.watch.WatchBroadcaster.events_sent",  # one counter per resource
         )
     )
 )
-"""What may be more, up to a bound of its own: `bounded` checks these."""
+"""Names that may grow up to their own limit and are therefore not compared."""
 
 Census = Counter[str]
 
 
 def census() -> Census:
-    """{what: how much}: objects by class, entries by attribute (`[]`: of those within), unbounded caches, tasks."""
+    """Count objects by class, container entries by attribute (`[]` if nested), unbounded caches and tasks."""
     gc.unfreeze()
-    _forget()
+    _clear_bounded_caches()
     gc.collect()
-    counted: Census = Counter()
+    counts: Census = Counter()
     for obj in gc.get_objects():
         kind = type(obj)
         if kind is _CACHE:
             if obj.cache_info().maxsize is None:
-                counted[f"cache {obj.__module__}.{obj.__qualname__}"] += obj.cache_info().currsize
-        elif str(kind.__module__).partition(".")[0] in OURS:
+                counts[f"cache {obj.__module__}.{obj.__qualname__}"] += obj.cache_info().currsize
+        elif str(kind.__module__).partition(".")[0] in PROJECT_PACKAGES:
             name = f"{kind.__module__}.{kind.__qualname__}"
-            counted[name] += 1
+            counts[name] += 1
             for attribute, value in _attributes(obj):
-                _count(f"{name}.{attribute}", value, counted)
-    for name in [name for name in sys.modules if name.partition(".")[0] in OURS]:
+                _count(f"{name}.{attribute}", value, counts)
+    for name in [name for name in sys.modules if name.partition(".")[0] in PROJECT_PACKAGES]:
         for attribute, value in vars(sys.modules[name]).items():
-            _count(f"{name}:{attribute}", value, counted)
+            _count(f"{name}:{attribute}", value, counts)
     for task in asyncio.all_tasks():
-        counted[f"task {NUMBER.sub('N', task.get_name())}"] += 1
-    counted["file descriptors"] = len(os.listdir("/proc/self/fd"))
-    return counted
+        counts[f"task {NUMBER.sub('N', task.get_name())}"] += 1
+    counts["file descriptors"] = len(os.listdir("/proc/self/fd"))
+    return counts
 
 
-def _forget() -> None:
-    """Empty what is kept for speed and bounded by itself: caches, and the decoded forms of objects."""
+def _clear_bounded_caches() -> None:
     for obj in gc.get_objects():
         if type(obj) is _CACHE and obj.cache_info().maxsize is not None:
             obj.cache_clear()
@@ -102,35 +100,32 @@ def _slots(kind: type) -> tuple[str, ...]:
     return (slots,) if isinstance(slots, str) else tuple(slots)
 
 
-def _count(name: str, value: Any, counted: Census, depth: int = DEPTH) -> None:
+def _count(name: str, value: Any, counts: Census, depth: int = MAX_DEPTH) -> None:
     if not isinstance(value, _CONTAINERS) or depth == 0:
         return
-    counted[name] += len(value)
+    counts[name] += len(value)
     for inner in value.values() if isinstance(value, dict) else value:
         if isinstance(inner, (*_CONTAINERS, tuple)):
-            _count(f"{name}[]", inner, counted, depth - 1)
+            _count(f"{name}[]", inner, counts, depth - 1)
 
 
-def grown(before: Mapping[str, int], after: Mapping[str, int]) -> dict[str, tuple[int, int]]:
-    """{what: (before, after)} of what is another number now, unless it is `BOUNDED`."""
+def changed_counts(before: Mapping[str, int], after: Mapping[str, int]) -> dict[str, tuple[int, int]]:
+    """Return `{name: (before, after)}` for every changed count that is not `BOUNDED`."""
     names = sorted(name for name in before.keys() | after.keys() if not BOUNDED.match(name))
-    both = {name: (before.get(name, 0), after.get(name, 0)) for name in names}
-    return {name: (one, other) for name, (one, other) in both.items() if one != other}
+    pairs = {name: (before.get(name, 0), after.get(name, 0)) for name in names}
+    return {name: (old, new) for name, (old, new) in pairs.items() if old != new}
 
 
-def resident() -> int:
-    """Bytes of this process that are in memory, less what Python's allocator keeps for later.
-
-    An arena of a megabyte goes back only when nothing at all is left on it, so what is kept is a matter of chance.
-    """
+def resident_bytes() -> int:
+    """Return the resident set size in bytes, minus the unpredictable free space in Python's arenas."""
     gc.collect()
     ctypes.CDLL(None).malloc_trim(0)
     with open("/proc/self/statm") as file:
-        return int(file.read().split()[1]) * os.sysconf("SC_PAGE_SIZE") - _kept()
+        return int(file.read().split()[1]) * os.sysconf("SC_PAGE_SIZE") - _free_arena_bytes()
 
 
-def _kept() -> int:
-    """Bytes on the arenas of Python's allocator that nothing uses (it tells of them on stderr only)."""
+def _free_arena_bytes() -> int:
+    """Return the free bytes in Python's allocator arenas, which Python reports only on stderr."""
     with tempfile.TemporaryFile() as file:
         stderr = os.dup(2)
         os.dup2(file.fileno(), 2)
@@ -141,9 +136,11 @@ def _kept() -> int:
             os.close(stderr)
         file.seek(0)
         text = file.read().decode()
-    found = re.findall(r"^(?:# bytes in available blocks|\d+ unused pools \* .*?)\s+=\s+([\d,]+)$", text, re.MULTILINE)
-    assert len(found) == 2, text
-    return sum(int(number.replace(",", "")) for number in found)
+    matches = re.findall(
+        r"^(?:# bytes in available blocks|\d+ unused pools \* .*?)\s+=\s+([\d,]+)$", text, re.MULTILINE
+    )
+    assert len(matches) == 2, text
+    return sum(int(number.replace(",", "")) for number in matches)
 
 
 class _Mallinfo(ctypes.Structure):
@@ -154,12 +151,9 @@ class _Mallinfo(ctypes.Structure):
 
 
 def in_use() -> tuple[int, int]:
-    """(bytes that were allocated from the C library and not freed, Python's own blocks that are in use).
-
-    What is resident is more: pages are given back when nothing on them is used any more, which is a matter of chance.
-    """
+    """Return the bytes in use by malloc and the number of live Python blocks. Both are steadier than RSS."""
     gc.collect()
     library = ctypes.CDLL(None)
     library.mallinfo2.restype = _Mallinfo
-    found = library.mallinfo2()
-    return found.uordblks + found.hblkhd, sys.getallocatedblocks()
+    info = library.mallinfo2()
+    return info.uordblks + info.hblkhd, sys.getallocatedblocks()

@@ -12,7 +12,7 @@ REPLICASETS = Resource("apps", "v1", "replicasets")
 BUDGETS = Resource("policy", "v1", "poddisruptionbudgets")
 ENDPOINTS = Resource("", "v1", "endpoints")
 SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
-PLENTY = {
+AMPLE_RESOURCES = {
     "memory": "300Ki",
     "esp32.io/psram": "8Mi",
     "esp32.io/gpio": "30",
@@ -22,7 +22,7 @@ PLENTY = {
     "esp32.io/rmt-tx": "4",
     "esp32.io/rmt-rx": "4",
 }
-"""Enough, for most pods, of everything that the scheduler looks at."""
+"""Node resources that are sufficient for most test pods."""
 
 
 DEPLOYMENT = {
@@ -107,10 +107,10 @@ def node(name: str, *, metadata: JsonObject | None = None, **status: Any) -> Jso
 
 
 def service(name: str, selector: dict[str, str] | None, *, ports: Any = None, **spec: Any) -> JsonObject:
-    wanted = ports or [{"port": 80, "targetPort": 8080}]
+    service_ports = ports or [{"port": 80, "targetPort": 8080}]
     return {
         "metadata": {"name": name},
-        "spec": {**({"selector": selector} if selector else {}), "ports": wanted, **spec},
+        "spec": {**({"selector": selector} if selector else {}), "ports": service_ports, **spec},
     }
 
 

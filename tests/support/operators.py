@@ -1,4 +1,4 @@
-"""Operators of examples/operators as their users run them: processes of their own, as ServiceAccounts, against RBAC."""
+"""Run the example operators as subprocesses that authenticate as ServiceAccounts."""
 
 from __future__ import annotations
 
@@ -14,62 +14,59 @@ import yaml
 
 from tests.support.kubectl import Kubectl
 from tests.support.servers import CLONE, command_environment
-from tests.support.waiting import PATIENCE, until
+from tests.support.waiting import WAIT_TIMEOUT, until
 
 OPERATORS = CLONE / "examples/operators"
-SERVING = (
+OPERATOR_SERVER_OPTIONS = (
     *("--authorization-mode", "RBAC", "--tls-self-signed", "--nodes", "esp32-s3=2,esp32-c3=1"),
     *("--reconcile-interval", "100ms", "--lease-check-interval", "100ms"),
 )
-"""Options of a server for them, quick on its feet."""
+"""Server options with RBAC, TLS and short reconcile intervals."""
 
 
 @dataclass
 class Operator:
-    """A process that runs, and the file of what it says."""
+    """A running operator process and its log file."""
 
     process: subprocess.Popen[bytes]
     log: Path
 
-    def said(self) -> str:
+    def read_log(self) -> str:
         return self.log.read_text()
 
-    def says(self, text: str) -> None:
-        """Wait until it has said that."""
-        until(lambda: text in self.said() or self._ended(), f"{text!r} is said")
-        assert text in self.said(), self.said()
+    def wait_for_log(self, text: str) -> None:
+        """Wait until the log contains `text`."""
+        until(lambda: text in self.read_log() or self._has_exited(), f"{text!r} is logged")
+        assert text in self.read_log(), self.read_log()
 
-    def _ended(self) -> bool:
+    def _has_exited(self) -> bool:
         return self.process.poll() is not None
 
     def stop(self) -> int:
-        """As a cluster stops it; its exit code."""
+        """Send SIGTERM and return the exit code."""
         self.process.send_signal(signal.SIGTERM)
-        return self.process.wait(PATIENCE)
+        return self.process.wait(WAIT_TIMEOUT)
 
     def kill(self) -> None:
-        """As a power cut does: nothing is released, nobody is told."""
+        """Send SIGKILL, so that the operator cannot clean up."""
         self.process.kill()
-        self.process.wait(PATIENCE)
+        self.process.wait(WAIT_TIMEOUT)
 
 
 def kubeconfig_of(kubectl: Kubectl, account: str) -> Path:
-    """A kubeconfig with a token of that ServiceAccount, and with nobody else's credentials."""
-    made = yaml.safe_load(kubectl.kubeconfig.read_text())
-    made["users"] = [{"name": account, "user": {"token": kubectl("create", "token", account).strip()}}]
-    for context in made["contexts"]:
+    """Write a kubeconfig whose only credential is a token for the ServiceAccount."""
+    config = yaml.safe_load(kubectl.kubeconfig.read_text())
+    config["users"] = [{"name": account, "user": {"token": kubectl("create", "token", account).strip()}}]
+    for context in config["contexts"]:
         context["context"]["user"] = account
     path = kubectl.home / f"{account}.kubeconfig"
-    path.write_text(yaml.safe_dump(made))
+    path.write_text(yaml.safe_dump(config))
     return path
 
 
 @contextmanager
 def running_operator(kubeconfig: Path, *arguments: str, log: str = "operator") -> Iterator[Operator]:
-    """`python ARGUMENTS` until the block ends; whatever becomes of it, it does not outlive that.
-
-    log: what the file is called, where one kubeconfig is many operators'.
-    """
+    """Run `python ARGUMENTS` for the duration of the block, with its output in `<log>.log`."""
     path = kubeconfig.parent / f"{log}.log"
     environment = command_environment(KUBECONFIG=str(kubeconfig), PYTHONUNBUFFERED="1")
     with path.open("wb") as output:
@@ -87,12 +84,12 @@ def running_operator(kubeconfig: Path, *arguments: str, log: str = "operator") -
         if process.poll() is None:
             process.terminate()
             try:
-                process.wait(PATIENCE)
+                process.wait(WAIT_TIMEOUT)
             except subprocess.TimeoutExpired:
                 process.kill()
                 process.wait()
 
 
-def kopf(file: str, *more: str) -> Sequence[str]:
-    """The arguments that run an operator of kopf in the namespace `default`, alone unless told otherwise."""
-    return ("-m", "kopf", "run", "--namespace", "default", *(more or ("--standalone",)), str(OPERATORS / file))
+def kopf(file: str, *options: str) -> Sequence[str]:
+    """Return the arguments that run a kopf operator in the `default` namespace, standalone by default."""
+    return ("-m", "kopf", "run", "--namespace", "default", *(options or ("--standalone",)), str(OPERATORS / file))

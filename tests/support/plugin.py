@@ -1,4 +1,4 @@
-"""Small suites that are run by a pytest of their own, which finds the plugin as in any project: by its entry point."""
+"""Run small test suites in a pytest subprocess that discovers the plugin through its entry point."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from tests.support.programs import DEFAULT_KUBECTL
 from tests.support.servers import CLONE
 
 SETTINGS = "[pytest]\nasyncio_default_fixture_loop_scope = function\n"
-OTHERS = ("-p", "no:schemathesis", "-p", "no:cacheprovider", "-p", "no:hypothesispytest")
+DISABLED_PLUGINS = ("-p", "no:schemathesis", "-p", "no:cacheprovider", "-p", "no:hypothesispytest")
 
 
-def installed(directory: Path) -> Path:
-    """What an installation leaves for pytest to find: the entry points of this clone."""
+def install_entry_points(directory: Path) -> Path:
+    """Write package metadata with this checkout's pytest entry points to `directory`, and return it."""
     with (CLONE / "pyproject.toml").open("rb") as file:
         points = tomllib.load(file)["project"]["entry-points"]["pytest11"]
     folder = directory / "kube32_sim_here-0.dist-info"
@@ -28,13 +28,13 @@ def installed(directory: Path) -> Path:
 
 
 class Suite:
-    """Files that are tests of somebody else's."""
+    """A temporary user project whose tests use the plugin."""
 
     def __init__(self, pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch, entry: Path) -> None:
         self.home = pytester.path
         self._pytester = pytester
         monkeypatch.setenv(
-            "PYTHONPATH", os.pathsep.join((str(CLONE), str(CLONE / "controllers"), str(installed(entry))))
+            "PYTHONPATH", os.pathsep.join((str(CLONE), str(CLONE / "controllers"), str(install_entry_points(entry))))
         )
         monkeypatch.setenv("PATH", str(Path(DEFAULT_KUBECTL.path()).parent), prepend=os.pathsep)
         for name in ("KUBECONFIG", "KUBECACHEDIR", "PYTEST_ADDOPTS"):
@@ -48,4 +48,4 @@ class Suite:
         self._pytester.makepyfile(**files)
 
     def run(self, *options: str) -> pytest.RunResult:
-        return self._pytester.runpytest_subprocess(*OTHERS, *options)
+        return self._pytester.runpytest_subprocess(*DISABLED_PLUGINS, *options)

@@ -1,4 +1,4 @@
-"""Pods for tests of their rules, and what is refused of them."""
+"""Helpers that build pods and return their validation errors."""
 
 from __future__ import annotations
 
@@ -6,21 +6,21 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.objects import pod_manifest
-from tests.support.strategies import changed, created, texts
+from tests.support.strategies import error_texts, run_create, run_update
 
 AT = "spec.containers[0]"
 
 
-def refused(container: JsonObject | None = None, **spec: Any) -> list[str]:
-    return texts(created(pod_manifest(container, **spec))[1])
+def pod_errors(container: JsonObject | None = None, **spec: Any) -> list[str]:
+    return error_texts(run_create(pod_manifest(container, **spec))[1])
 
 
-def annotated(annotations: dict[str, str], container: JsonObject | None = None, **spec: Any) -> JsonObject:
+def annotated_pod(annotations: dict[str, str], container: JsonObject | None = None, **spec: Any) -> JsonObject:
     body = pod_manifest(container, **spec)
     body["metadata"]["annotations"] = annotations
     return body
 
 
-def after(old: JsonObject, status: JsonObject) -> list[str]:
-    """What is refused of a report."""
-    return texts(changed(old, {**pod_manifest(), "status": status}, "status")[1])
+def pod_status_errors(old: JsonObject, status: JsonObject) -> list[str]:
+    """Return the errors of a status update."""
+    return error_texts(run_update(old, {**pod_manifest(), "status": status}, "status")[1])

@@ -1,4 +1,4 @@
-"""Admission policies and requests for tests: what they have in common, once."""
+"""Build and evaluate admission policies, bindings and requests."""
 
 from __future__ import annotations
 
@@ -17,34 +17,38 @@ from kube32_sim.apiserver.admission.policy.compiled import PolicyWithBindings, c
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 from tests.support import objects
 
-Storage = tuple[str, str]
+GroupResource = tuple[str, str]
 
 TABLE = builtin_table()
 
 
 class Cluster:
-    """What is stored: (storage, namespace, name) -> object."""
+    """An in-memory object lookup, keyed by group-resource, namespace and name."""
 
-    def __init__(self, *objects: tuple[Storage, JsonObject]) -> None:
-        self._objects = {self._key(storage, obj["metadata"]): obj for storage, obj in objects}
+    def __init__(self, *objects: tuple[GroupResource, JsonObject]) -> None:
+        self._objects = {self._key(group_resource, obj["metadata"]): obj for group_resource, obj in objects}
 
     @staticmethod
-    def _key(storage: Storage, metadata: JsonObject) -> tuple[Storage, str, str]:
-        return (storage, metadata.get("namespace", ""), metadata["name"])
+    def _key(group_resource: GroupResource, metadata: JsonObject) -> tuple[GroupResource, str, str]:
+        return (group_resource, metadata.get("namespace", ""), metadata["name"])
 
-    def get(self, storage: Storage, namespace: str, name: str) -> JsonObject | None:
-        return self._objects.get((storage, namespace, name))
+    def get(self, group_resource: GroupResource, namespace: str, name: str) -> JsonObject | None:
+        return self._objects.get((group_resource, namespace, name))
 
-    def list(self, storage: Storage, namespace: str = "") -> Sequence[JsonObject]:
-        return [obj for key, obj in sorted(self._objects.items()) if key[0] == storage and namespace in ("", key[1])]
+    def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[JsonObject]:
+        return [
+            obj for key, obj in sorted(self._objects.items()) if key[0] == group_resource and namespace in ("", key[1])
+        ]
 
 
-def namespace(name: str = "default", **labels: str) -> tuple[Storage, JsonObject]:
+def namespace(name: str = "default", **labels: str) -> tuple[GroupResource, JsonObject]:
     metadata = {"name": name, "labels": labels, "managedFields": []}
     return (("", "namespaces"), {"metadata": metadata, "spec": {"finalizers": ["kubernetes"]}, "status": {}})
 
 
-def config_map(name: str, data: JsonObject, namespace: str = "default", **labels: str) -> tuple[Storage, JsonObject]:
+def config_map(
+    name: str, data: JsonObject, namespace: str = "default", **labels: str
+) -> tuple[GroupResource, JsonObject]:
     metadata = {"name": name, "namespace": namespace, "labels": labels}
     return (("", "configmaps"), {"metadata": metadata, "data": data})
 
@@ -53,7 +57,7 @@ DEFAULT = Cluster(namespace())
 
 
 def deployment(name: str = "web", replicas: int = 1, **metadata: Any) -> JsonObject:
-    """As it is stored."""
+    """Build a Deployment in its stored form."""
     containers = [{"name": "main", "image": "nginx"}]
     body = objects.deployment(name, replicas, template=objects.pod_template(name, containers=containers))
     body["metadata"] |= {"namespace": "default", **metadata}
@@ -65,34 +69,36 @@ def request(
     old: JsonObject | None = None,
     *,
     path: str = "apps/v1/deployments",
-    where: str = "default",
+    namespace: str = "default",
     cluster: Cluster = DEFAULT,
     user: User = ADMIN,
     table: ResourceTable = TABLE,
-    **more: Any,
+    **extra: Any,
 ) -> AdmissionRequest:
-    """path: group/version/plural, and a subresource where there is one.  What is done follows from what there is."""
+    """Build an admission request for `group/version/plural[/subresource]`, inferring the operation."""
     group, version, plural, *sub = path.split("/")
-    row = table.by_path(group, version, plural)
-    assert row is not None
-    operation = more.pop("operation", "DELETE" if obj is None else "CREATE" if old is None else "UPDATE")
-    name = more.pop("name", (obj or old or {}).get("metadata", {}).get("name", ""))
-    return AdmissionRequest(row, operation, where, name, table, cluster, "".join(sub), user, obj=obj, old=old, **more)
+    resource_type = table.by_path(group, version, plural)
+    assert resource_type is not None
+    operation = extra.pop("operation", "DELETE" if obj is None else "CREATE" if old is None else "UPDATE")
+    name = extra.pop("name", (obj or old or {}).get("metadata", {}).get("name", ""))
+    return AdmissionRequest(
+        resource_type, operation, namespace, name, table, cluster, "".join(sub), user, obj=obj, old=old, **extra
+    )
 
 
 def policy(
     *validations: str | JsonObject, name: str = "p", rules: Sequence[JsonObject] | None = None, **spec: Any
 ) -> JsonObject:
-    """A ValidatingAdmissionPolicy for everything, with its defaults."""
-    every = {"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*/*"]}
+    """Build a defaulted ValidatingAdmissionPolicy that matches all resources."""
+    match_all = {"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*/*"]}
     match = {"matchPolicy": "Equivalent", "namespaceSelector": {}, "objectSelector": {}}
-    wanted = [{"expression": each} if isinstance(each, str) else each for each in validations]
-    made = {
+    entries = [{"expression": item} if isinstance(item, str) else item for item in validations]
+    defaults = {
         "failurePolicy": "Fail",
-        "matchConstraints": {**match, "resourceRules": [every] if rules is None else rules},
-        "validations": wanted,
+        "matchConstraints": {**match, "resourceRules": [match_all] if rules is None else rules},
+        "validations": entries,
     }
-    return {"metadata": {"name": name}, "spec": {**made, **spec}}
+    return {"metadata": {"name": name}, "spec": {**defaults, **spec}}
 
 
 def mutation(expression: str) -> JsonObject:
@@ -101,59 +107,65 @@ def mutation(expression: str) -> JsonObject:
     return {"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": expression}}
 
 
-def mutating_policy(*expressions: str, again: str = "Never", **more: Any) -> JsonObject:
-    """A MutatingAdmissionPolicy; a list is a JSON patch, everything else a configuration."""
-    made = policy(**more)
-    del made["spec"]["validations"]
-    made["spec"] |= {"mutations": list(map(mutation, expressions)), "reinvocationPolicy": again}
-    return made
+def mutating_policy(*expressions: str, reinvocation_policy: str = "Never", **extra: Any) -> JsonObject:
+    """Build a MutatingAdmissionPolicy. List expressions are JSON patches; others are apply configurations."""
+    result = policy(**extra)
+    del result["spec"]["validations"]
+    result["spec"] |= {"mutations": list(map(mutation, expressions)), "reinvocationPolicy": reinvocation_policy}
+    return result
 
 
 def binding(policy_name: str = "p", name: str = "b", actions: Sequence[str] = ("Deny",), **spec: Any) -> JsonObject:
-    made = {"policyName": policy_name, "validationActions": list(actions), **spec}
-    return {"metadata": {"name": name}, "spec": made}
+    result = {"policyName": policy_name, "validationActions": list(actions), **spec}
+    return {"metadata": {"name": name}, "spec": result}
 
 
-def params_of(name: str = "", **more: Any) -> JsonObject:
-    return {**({"name": name} if name else {}), "parameterNotFoundAction": "Deny", **more}
+def params_of(name: str = "", **extra: Any) -> JsonObject:
+    return {**({"name": name} if name else {}), "parameterNotFoundAction": "Deny", **extra}
 
 
 def validate(
-    asked: AdmissionRequest,
-    of: JsonObject | Sequence[JsonObject],
+    admission: AdmissionRequest,
+    policies: JsonObject | Sequence[JsonObject],
     bindings: Sequence[JsonObject] | None = None,
     authorizer: Authorizer = ALWAYS_ALLOW,
 ) -> list[str]:
-    """Warnings; raises ApiError."""
-    bound = _bound(of, bindings, validating.compile_validating)
-    return validating.validate(bound, asked, EquivalentResourceMapper(asked.table), authorizer)
+    """Evaluate validating policies and return the warnings, or raise `ApiError`."""
+    bound = _bind_policies(policies, bindings, validating.compile_validating)
+    return validating.validate(bound, admission, EquivalentResourceMapper(admission.table), authorizer)
 
 
 def mutate(
-    asked: AdmissionRequest,
-    of: JsonObject | Sequence[JsonObject],
+    admission: AdmissionRequest,
+    policies: JsonObject | Sequence[JsonObject],
     bindings: Sequence[JsonObject] | None = None,
     *,
-    again: bool = False,
+    reinvocation: bool = False,
 ) -> JsonObject:
-    """The object that comes out; raises ApiError."""
-    bound = _bound(of, bindings, mutating.compile_mutating)
-    mutating.mutate(bound, asked, EquivalentResourceMapper(asked.table), ALWAYS_ALLOW, again=again)
-    return asked.obj or {}
+    """Apply mutating policies and return the resulting object, or raise `ApiError`."""
+    bound = _bind_policies(policies, bindings, mutating.compile_mutating)
+    mutating.mutate(
+        bound, admission, EquivalentResourceMapper(admission.table), ALWAYS_ALLOW, reinvocation=reinvocation
+    )
+    return admission.obj or {}
 
 
-def _bound(
-    of: JsonObject | Sequence[JsonObject], bindings: Sequence[JsonObject] | None, compiled: Any
+def _bind_policies(
+    source: JsonObject | Sequence[JsonObject], bindings: Sequence[JsonObject] | None, compile_policy: Any
 ) -> list[PolicyWithBindings]:
-    policies = [of] if isinstance(of, Mapping) else of
-    made: list[PolicyWithBindings] = []
-    for each in policies:
-        name = each["metadata"]["name"]
-        theirs = [binding(name)] if bindings is None else [one for one in bindings if one["spec"]["policyName"] == name]
-        made.append((compiled(each), [compile_binding(one) for one in theirs]))
-    return made
+    policies = [source] if isinstance(source, Mapping) else source
+    result: list[PolicyWithBindings] = []
+    for item in policies:
+        name = item["metadata"]["name"]
+        matching = (
+            [binding(name)]
+            if bindings is None
+            else [entry for entry in bindings if entry["spec"]["policyName"] == name]
+        )
+        result.append((compile_policy(item), [compile_binding(entry) for entry in matching]))
+    return result
 
 
-def refused(error: ApiError) -> str:
-    """Why, without what is said of everything that is forbidden."""
+def denial_reason(error: ApiError) -> str:
+    """Return the message of a denial without its "... is forbidden: " prefix."""
     return error.message.partition(" is forbidden: ")[2] or error.message

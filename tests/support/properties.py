@@ -1,7 +1,6 @@
-"""How properties are tried, and what they are tried with: JSON documents, and objects of real kinds from their schemas.
+"""Hypothesis settings, and strategies for JSON documents and schema-conforming objects.
 
-The examples are the same every time, so that nobody's run fails by chance; `PROPERTY_EXAMPLES=20` tries twenty times as
-many, and others every time.
+Examples are deterministic by default. `PROPERTY_EXAMPLES=20` runs twenty times as many, chosen at random.
 """
 
 from __future__ import annotations
@@ -16,23 +15,20 @@ from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.patch.strategic import lookup_patch_meta
 from kube32_sim.apimachinery.types import JsonObject
 
-_MORE = int(os.environ.get("PROPERTY_EXAMPLES", "1"))
+_EXAMPLE_MULTIPLIER = int(os.environ.get("PROPERTY_EXAMPLES", "1"))
 
 
-def trying(examples: int) -> settings:
-    """As decorator of a property: how often it is tried."""
+def property_settings(examples: int) -> settings:
+    """Return Hypothesis settings for `examples` examples, scaled by `PROPERTY_EXAMPLES`."""
     return settings(
-        max_examples=examples * _MORE,
-        derandomize=_MORE == 1,
+        max_examples=examples * _EXAMPLE_MULTIPLIER,
+        derandomize=_EXAMPLE_MULTIPLIER == 1,
         suppress_health_check=list(HealthCheck),
     )
 
 
-# documents
-
 names = st.sampled_from(["a", "b", "c", "d"])
-leaves = st.sampled_from(["", "x", "y", 2, 3.5, True, False])
-"""None equals another in Python, as 1 and true do."""
+leaves = st.sampled_from(["", "x", "y", 2, 3.5, True, False])  # avoids 0 and 1, which equal False and True
 
 values = st.recursive(
     leaves, lambda inner: st.lists(inner, max_size=3) | st.dictionaries(names, inner, max_size=3), max_leaves=8
@@ -45,10 +41,8 @@ patches = st.recursive(
 )
 
 
-# objects of kinds
-
-MOST_DEPTH = 7
-_PLAIN: dict[str, st.SearchStrategy[Any]] = {
+MAX_DEPTH = 7
+_SCALARS: dict[str, st.SearchStrategy[Any]] = {
     "string": st.sampled_from(["", "x", "y", "z"]),
     "integer": st.integers(2, 5),
     "number": st.sampled_from([2.5, 3]),
@@ -58,45 +52,46 @@ _PLAIN: dict[str, st.SearchStrategy[Any]] = {
 
 @st.composite
 def objects(draw: st.DrawFn, key: str, lists: bool = True) -> JsonObject:
-    """Objects that fit a definition, lists and all: those that merge name no key twice."""
+    """Generate objects that match a schema definition, with unique merge keys in lists."""
     return _struct(draw, key, lists, 0)
 
 
 def _struct(draw: st.DrawFn, key: str, lists: bool, depth: int) -> JsonObject:
-    described = schema.definition(key).get("properties", {})
-    chosen = draw(st.lists(st.sampled_from(sorted(described)), max_size=3, unique=True)) if described else []
-    made = {name: _value(draw, described[name], key, name, lists, depth + 1) for name in chosen}
-    return {name: value for name, value in made.items() if value is not None}
+    definition = schema.definition(key).get("properties", {})
+    chosen = draw(st.lists(st.sampled_from(sorted(definition)), max_size=3, unique=True)) if definition else []
+    result = {name: _value(draw, definition[name], key, name, lists, depth + 1) for name in chosen}
+    return {name: value for name, value in result.items() if value is not None}
 
 
-def _value(draw: st.DrawFn, described: JsonObject, key: str, name: str, lists: bool, depth: int) -> Any:
-    if depth > MOST_DEPTH:
+def _value(draw: st.DrawFn, definition: JsonObject, key: str, name: str, lists: bool, depth: int) -> Any:
+    if depth > MAX_DEPTH:
         return None
-    inner = schema.ref_key(described)
+    inner = schema.ref_key(definition)
     if inner is not None:
         return (
-            _struct(draw, inner, lists, depth) if "properties" in schema.definition(inner) else draw(_PLAIN["string"])
+            _struct(draw, inner, lists, depth) if "properties" in schema.definition(inner) else draw(_SCALARS["string"])
         )
-    kind = schema.json_type(described)
+    kind = schema.json_type(definition)
     if kind == "array":
-        return _list(draw, described, key, name, depth) if lists else None
+        return _list(draw, definition, key, name, depth) if lists else None
     if kind == "object":
-        item = described.get("additionalProperties")
-        made = {each: _value(draw, item or {}, "", "", lists, depth + 1) for each in draw(st.sets(names))}
-        return None if item is None or None in made.values() else made
-    return draw(_PLAIN[kind or "string"])
+        item = definition.get("additionalProperties")
+        result = {entry: _value(draw, item or {}, "", "", lists, depth + 1) for entry in draw(st.sets(names))}
+        return None if item is None or None in result.values() else result
+    return draw(_SCALARS[kind or "string"])
 
 
-def _list(draw: st.DrawFn, described: JsonObject, key: str, name: str, depth: int) -> list[Any] | None:
+def _list(draw: st.DrawFn, definition: JsonObject, key: str, name: str, depth: int) -> list[Any] | None:
     meta = lookup_patch_meta(key).get(name)
     count = draw(st.integers(0, 3))
-    made = [_value(draw, described["items"], "", "", True, depth + 1) for _ in range(count)]
-    if None in made:
+    result = [_value(draw, definition["items"], "", "", True, depth + 1) for _ in range(count)]
+    if None in result:
         return None
     if meta is None or not meta.merge:
-        return made
+        return result
     if not meta.merge_key:
-        return [item for at, item in enumerate(made) if item not in made[:at]]
+        return [item for index, item in enumerate(result) if item not in result[:index]]
     return [
-        item | {meta.merge_key: f"k{at}"} for at, item in zip(draw(st.permutations(range(count))), made, strict=True)
+        item | {meta.merge_key: f"k{index}"}
+        for index, item in zip(draw(st.permutations(range(count))), result, strict=True)
     ]

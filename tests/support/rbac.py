@@ -1,4 +1,4 @@
-"""Roles and bindings in few words, and a plain reading of them that the indexed one is held against."""
+"""Builders for RBAC objects, and a naive authorizer to compare the indexed one against."""
 
 from __future__ import annotations
 
@@ -12,20 +12,20 @@ GROUP = "rbac.authorization.k8s.io"
 
 
 def rule(verbs: str, resources: str = "", groups: str = "", names: str = "", urls: str = "") -> JsonObject:
-    """Each a list joined by commas; no groups: the core group."""
-    made: JsonObject = {"verbs": verbs.split(",")}
+    """Build a PolicyRule from comma-separated lists. The API group defaults to the core group."""
+    result: JsonObject = {"verbs": verbs.split(",")}
     if resources:
-        made |= {"apiGroups": groups.split(","), "resources": resources.split(",")}
+        result |= {"apiGroups": groups.split(","), "resources": resources.split(",")}
     if names:
-        made["resourceNames"] = names.split(",")
+        result["resourceNames"] = names.split(",")
     if urls:
-        made["nonResourceURLs"] = urls.split(",")
-    return made
+        result["nonResourceURLs"] = urls.split(",")
+    return result
 
 
-def subject(word: str) -> JsonObject:
-    """`User:ann`, `Group:devs`, `ServiceAccount:namespace/name`, the namespace may be missing."""
-    kind, _, name = word.partition(":")
+def subject(text: str) -> JsonObject:
+    """Parse `User:ann`, `Group:devs` or `ServiceAccount:[namespace/]name` into a subject."""
+    kind, _, name = text.partition(":")
     if kind != "ServiceAccount":
         return {"kind": kind, "name": name, "apiGroup": GROUP}
     namespace, slash, account = name.rpartition("/")
@@ -34,14 +34,11 @@ def subject(word: str) -> JsonObject:
 
 def binding(name: str, role: str, *subjects: str, kind: str = "ClusterRole") -> JsonObject:
     reference = {"apiGroup": GROUP, "kind": kind, "name": role}
-    return {"metadata": {"name": name}, "roleRef": reference, "subjects": [subject(word) for word in subjects]}
+    return {"metadata": {"name": name}, "roleRef": reference, "subjects": [subject(text) for text in subjects]}
 
 
-class PlainPolicy:
-    """All of it read from the first binding to the last for every question.
-
-    roles, bindings: by namespace ("" for those of the cluster) and name.
-    """
+class ReferenceAuthorizer:
+    """A reference authorizer that scans all bindings. Roles and bindings are keyed by (namespace, name)."""
 
     def __init__(
         self, roles: Mapping[tuple[str, str], Sequence[JsonObject]], bindings: Mapping[tuple[str, str], JsonObject]
@@ -49,55 +46,58 @@ class PlainPolicy:
         self._roles = roles
         self._bindings = bindings
 
-    def decide(self, user: User, asked: Attributes) -> Decision:
+    def decide(self, user: User, attributes: Attributes) -> Decision:
         failures: list[str] = []
-        for namespace in ("", asked.namespace) if asked.namespace else ("",):
-            for (place, name), obj in sorted(self._bindings.items()):
-                subjects = [one for one in obj["subjects"] if self._means(one, namespace, user)]
-                if place != namespace or not subjects:
+        for namespace in ("", attributes.namespace) if attributes.namespace else ("",):
+            for (binding_namespace, name), obj in sorted(self._bindings.items()):
+                subjects = [item for item in obj["subjects"] if self._matches_user(item, namespace, user)]
+                if binding_namespace != namespace or not subjects:
                     continue
                 reference = obj["roleRef"]
-                where = "" if reference["kind"] == "ClusterRole" else namespace or "nowhere"
-                rules = self._roles.get((where, reference["name"]))
+                role_namespace = "" if reference["kind"] == "ClusterRole" else namespace or "nowhere"
+                rules = self._roles.get((role_namespace, reference["name"]))
                 if rules is None:
                     failures.append(f'{reference["kind"].lower()}.{GROUP} "{reference["name"]}" not found')
-                elif any(self._allows(one, asked) for one in rules):
+                elif any(self._allows(item, attributes) for item in rules):
                     return Decision(True, self._reason(name, namespace, reference, subjects[0]))
-        once = list(dict.fromkeys(failures))
-        if not once:
+        unique = list(dict.fromkeys(failures))
+        if not unique:
             return Decision(False)
-        return Decision(False, f"RBAC: {once[0]}" if len(once) == 1 else f"RBAC: [{', '.join(once)}]")
+        return Decision(False, f"RBAC: {unique[0]}" if len(unique) == 1 else f"RBAC: [{', '.join(unique)}]")
 
     @staticmethod
-    def _means(one: JsonObject, namespace: str, user: User) -> bool:
-        if one["kind"] == "User":
-            return user.name == one["name"]
-        if one["kind"] == "Group":
-            return one["name"] in user.groups
-        place = one.get("namespace") or namespace
-        return bool(place) and user.name == f"system:serviceaccount:{place}:{one['name']}"
+    def _matches_user(entry: JsonObject, namespace: str, user: User) -> bool:
+        if entry["kind"] == "User":
+            return user.name == entry["name"]
+        if entry["kind"] == "Group":
+            return entry["name"] in user.groups
+        account_namespace = entry.get("namespace") or namespace
+        return bool(account_namespace) and user.name == f"system:serviceaccount:{account_namespace}:{entry['name']}"
 
     @staticmethod
-    def _allows(one: JsonObject, asked: Attributes) -> bool:
-        if asked.verb not in one["verbs"] and "*" not in one["verbs"]:
+    def _allows(policy_rule: JsonObject, attributes: Attributes) -> bool:
+        if attributes.verb not in policy_rule["verbs"] and "*" not in policy_rule["verbs"]:
             return False
-        if asked.path:
-            urls: Iterable[str] = one.get("nonResourceURLs") or ()
-            return any(url == asked.path or (url[-1] == "*" and asked.path.startswith(url[:-1])) for url in urls)
-        combined = f"{asked.resource}/{asked.subresource}" if asked.subresource else asked.resource
-        names = one.get("resourceNames")
-        return (
-            any(group in ("*", asked.group) for group in one.get("apiGroups") or ())
-            and any(
-                each in ("*", combined) or (asked.subresource != "" and each == f"*/{asked.subresource}")
-                for each in one.get("resources") or ()
+        if attributes.path:
+            urls: Iterable[str] = policy_rule.get("nonResourceURLs") or ()
+            return any(
+                url == attributes.path or (url[-1] == "*" and attributes.path.startswith(url[:-1])) for url in urls
             )
-            and (not names or asked.name in names)
+        combined = f"{attributes.resource}/{attributes.subresource}" if attributes.subresource else attributes.resource
+        names = policy_rule.get("resourceNames")
+        return (
+            any(group in ("*", attributes.group) for group in policy_rule.get("apiGroups") or ())
+            and any(
+                resource in ("*", combined)
+                or (attributes.subresource != "" and resource == f"*/{attributes.subresource}")
+                for resource in policy_rule.get("resources") or ()
+            )
+            and (not names or attributes.name in names)
         )
 
     @staticmethod
-    def _reason(name: str, namespace: str, reference: JsonObject, one: JsonObject) -> str:
-        of = f'RoleBinding "{name}/{namespace}"' if namespace else f'ClusterRoleBinding "{name}"'
-        place = one.get("namespace") or namespace
-        who = f"{one['name']}/{place}" if one["kind"] == "ServiceAccount" else one["name"]
-        return f'RBAC: allowed by {of} of {reference["kind"]} "{reference["name"]}" to {one["kind"]} "{who}"'
+    def _reason(name: str, namespace: str, reference: JsonObject, entry: JsonObject) -> str:
+        source = f'RoleBinding "{name}/{namespace}"' if namespace else f'ClusterRoleBinding "{name}"'
+        account_namespace = entry.get("namespace") or namespace
+        display = f"{entry['name']}/{account_namespace}" if entry["kind"] == "ServiceAccount" else entry["name"]
+        return f'RBAC: allowed by {source} of {reference["kind"]} "{reference["name"]}" to {entry["kind"]} "{display}"'

@@ -1,4 +1,4 @@
-"""Several servers on one etcd, each in a process of its own that can be killed, paused and stopped."""
+"""Run several server processes on one etcd, and kill, pause or stop them individually."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from typing import Any
 
 from kube32_sim.options import LeaderElectionOptions
 from tests.support.http import Http
-from tests.support.servers import put_away, ready_line, start_command
-from tests.support.waiting import NEVER, PATIENCE, until
+from tests.support.servers import clean_up_process, start_command, wait_for_server_url
+from tests.support.waiting import NEVER, WAIT_TIMEOUT, until
 
 LEASE = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube32-sim"
 STABLE = (
@@ -36,7 +36,7 @@ ELECTION = LeaderElectionOptions(
 
 
 class Replica:
-    """One server.  It must end cleanly unless it is killed."""
+    """One server process, which must exit cleanly unless it is killed."""
 
     def __init__(self, directory: Path, store: str, *options: str) -> None:
         directory.mkdir()
@@ -48,14 +48,14 @@ class Replica:
         self._clients: list[Http] = []
 
     def ready(self) -> None:
-        self.url = ready_line(self._process, self.log)
+        self.url = wait_for_server_url(self._process, self.log)
 
     @property
     def port(self) -> int:
         return urllib.parse.urlsplit(self.url).port or 0
 
     def http(self) -> Http:
-        """A new client, closed with the replica."""
+        """Return a new client that is closed with the replica."""
         self._clients.append(Http(self.url))
         return self._clients[-1]
 
@@ -71,61 +71,61 @@ class Replica:
         self._process.wait()
 
     def stop(self) -> None:
-        """By SIGTERM; it has had no accident."""
+        """Send SIGTERM and assert a clean exit without tracebacks."""
         self.signal(signal.SIGTERM)
-        code = self._process.wait(timeout=PATIENCE)
+        code = self._process.wait(timeout=WAIT_TIMEOUT)
         text = self.log.read_text()
         assert (code, "Traceback" in text) == (0, False), text
 
-    def says(self, text: str) -> bool:
+    def has_logged(self, text: str) -> bool:
         return text in self.log.read_text()
 
     def close(self) -> None:
         for client in self._clients:
             client.close()
-        put_away(self._process)
+        clean_up_process(self._process)
 
 
 class Replicas(list[Replica]):
-    """Those of one prefix."""
+    """The replicas that share one etcd prefix."""
 
     def leader(self) -> Replica:
-        """Who runs the loops, as its log says."""
+        """Wait until the logs show exactly one running leader, and return it."""
 
         def leading() -> list[Replica]:
-            leaders = [one for one in self if one.running and _leads(one.log.read_text())]
+            leaders = [replica for replica in self if replica.running and _is_leader(replica.log.read_text())]
             return leaders if len(leaders) == 1 else []
 
-        (found,) = until(leading, "exactly one replica leads")
-        return found
+        (leader,) = until(leading, "exactly one replica leads")
+        return leader
 
-    def others(self, one: Replica) -> list[Replica]:
-        return [each for each in self if each is not one]
+    def others(self, replica: Replica) -> list[Replica]:
+        return [other for other in self if other is not replica]
 
 
-def _leads(log: str) -> bool:
+def _is_leader(log: str) -> bool:
     return log.rfind("became leader") > log.rfind("stopped leading")
 
 
 @contextmanager
 def running_replicas(directory: Path, store: str, count: int, *options: str) -> Iterator[Replicas]:
-    """All of them started at the same moment.  Those that still run at the end must end cleanly."""
+    """Start replicas concurrently. Those still running at the end must exit cleanly."""
     with ExitStack() as stack:
-        found = Replicas()
+        replicas = Replicas()
         for number in range(count):
             replica = Replica(directory / f"replica-{number}", store, *options)
             stack.callback(replica.close)
-            found.append(replica)
-        for replica in found:
+            replicas.append(replica)
+        for replica in replicas:
             replica.ready()
-        yield found
-        for replica in found:
+        yield replicas
+        for replica in replicas:
             if replica.running:
                 replica.stop()
 
 
 def holder(client: Http) -> str:
-    """Who has the lease; "" for nobody."""
+    """Return the identity of the lease holder, or "" if there is none."""
     status, lease = client.request("GET", LEASE)
     return str(lease["spec"].get("holderIdentity", "")) if status == 200 else ""
 
@@ -146,55 +146,55 @@ def expire_lease(client: Http) -> None:
     until(taken_over, "another replica takes over")
 
 
-class Story:
-    """What a watch of a namespace's pods tells, from when it begins.  events: (type, pod) in order."""
+class PodWatchRecorder:
+    """Records the watch events of a namespace's pods as (type, pod) pairs."""
 
     def __init__(self, url: str, namespace: str) -> None:
         address = urllib.parse.urlsplit(url)
         assert address.hostname is not None
         self._connection = http.client.HTTPConnection(address.hostname, address.port, timeout=NEVER)
         self._connection.request("GET", f"/api/v1/namespaces/{namespace}/pods?watch=1&timeoutSeconds={NEVER}")
-        self._answer = self._connection.getresponse()
-        assert self._answer.status == 200
+        self._response = self._connection.getresponse()
+        assert self._response.status == 200
         self.events: list[tuple[str, dict[str, Any]]] = []
         self._thread = threading.Thread(target=self._read, daemon=True)
         self._thread.start()
 
     def _read(self) -> None:
-        while line := self._answer.readline():
+        while line := self._response.readline():
             event = json.loads(line)
             self.events.append((event["type"], event["object"]))
 
     def nodes(self) -> dict[str, list[str]]:
-        """Of each pod (by uid) the nodes it was on, one after the other."""
-        found: dict[str, list[str]] = defaultdict(list)
+        """Return the sequence of nodes that each pod was bound to, by UID."""
+        nodes: dict[str, list[str]] = defaultdict(list)
         for _, pod in self.events:
-            on = pod["spec"].get("nodeName", "")
-            if on and on not in found[pod["metadata"]["uid"]][-1:]:
-                found[pod["metadata"]["uid"]].append(on)
-        return found
+            node = pod["spec"].get("nodeName", "")
+            if node and node not in nodes[pod["metadata"]["uid"]][-1:]:
+                nodes[pod["metadata"]["uid"]].append(node)
+        return nodes
 
-    def made(self, label: str, value: str) -> set[str]:
-        """The uids of all pods that ever had a label."""
+    def pod_uids(self, label: str, value: str) -> set[str]:
+        """Return the UIDs of all pods that were seen with a label."""
         return {pod["metadata"]["uid"] for _, pod in self.events if pod["metadata"]["labels"].get(label) == value}
 
-    def most(self, label: str, value: str) -> int:
-        """How many pods with a label there were at most at a time, without those that were done or going."""
-        there: set[str] = set()
-        most = 0
+    def peak_active(self, label: str, value: str) -> int:
+        """Return the peak number of concurrently active pods with a label."""
+        active: set[str] = set()
+        peak = 0
         for kind, pod in self.events:
             if pod["metadata"]["labels"].get(label) != value:
                 continue
             done = pod["status"].get("phase") in ("Succeeded", "Failed")
-            gone = done or kind == "DELETED" or "deletionTimestamp" in pod["metadata"]
-            (there.discard if gone else there.add)(pod["metadata"]["uid"])
-            most = max(most, len(there))
-        return most
+            inactive = done or kind == "DELETED" or "deletionTimestamp" in pod["metadata"]
+            (active.discard if inactive else active.add)(pod["metadata"]["uid"])
+            peak = max(peak, len(active))
+        return peak
 
     def close(self) -> None:
-        """Hear no more; what was told until now is there."""
+        """Stop watching. The recorded events remain available."""
         assert self._connection.sock is not None
         self._connection.sock.shutdown(socket.SHUT_RDWR)
-        self._thread.join(PATIENCE)
-        self._answer.close()
+        self._thread.join(WAIT_TIMEOUT)
+        self._response.close()
         self._connection.close()

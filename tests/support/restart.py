@@ -1,4 +1,4 @@
-"""A cluster whose objects outlive it: stopped or cut off, and started again on what it has left."""
+"""A cluster with persistent storage that tests can stop or crash and then restart."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from typing import Any, Literal
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 
-Manner = Literal["stop", "crash"]
+RestartMode = Literal["stop", "crash"]
 
 
-class Outliving:
-    """On a SQLite file in a directory.  options: of every start, in the fields of `ServeOptions`."""
+class RestartableCluster:
+    """A cluster backed by a SQLite file in `directory`. `options` are `ServeOptions` fields."""
 
     cluster: Cluster
 
@@ -28,25 +28,25 @@ class Outliving:
         return self._directory / f"store-{self._number}"
 
     async def start(self, **options: Any) -> Cluster:
-        """options: others from now on."""
+        """Start the cluster. `options` also apply to later restarts."""
         self._options |= options
         self.cluster = Cluster(ServeOptions(**{"store": f"sqlite:{self.path}", **self._options}))
         await self.cluster.start()
         return self.cluster
 
-    async def restart(self, manner: Manner = "crash", **options: Any) -> Cluster:
-        """crash: as by kill -9, all that is left is what is in the files once everything so far is kept."""
-        left, store = self.path, self.cluster.store
-        if manner == "crash":
+    async def restart(self, mode: RestartMode = "crash", **options: Any) -> Cluster:
+        """Restart the cluster. A "crash" simulates SIGKILL by copying the durable files before shutdown."""
+        old_path, store = self.path, self.cluster.store
+        if mode == "crash":
             await store.wait_until_durable(store.revision)
             self._number += 1
-            for file in (left, left.with_name(f"{left.name}-wal")):
+            for file in (old_path, old_path.with_name(f"{old_path.name}-wal")):
                 if file.exists():
-                    shutil.copy(file, file.with_name(file.name.replace(left.name, self.path.name)))
+                    shutil.copy(file, file.with_name(file.name.replace(old_path.name, self.path.name)))
         await self.cluster.stop()
         return await self.start(**options)
 
-    async def __aenter__(self) -> Outliving:
+    async def __aenter__(self) -> RestartableCluster:
         await self.start()
         return self
 
@@ -57,10 +57,10 @@ class Outliving:
 
 
 def contents(cluster: Cluster) -> dict[tuple[str, str, str], bytes]:
-    """(group, plural, key) -> the bytes of everything that is stored."""
+    """Return the raw bytes of every stored object, keyed by (group, plural, key)."""
     store = cluster.store
     return {
-        (*storage, stored.key): stored.raw
-        for storage in store.group_resources()
-        for stored in store.list_unordered(storage)
+        (*group_resource, stored.key): stored.raw
+        for group_resource in store.group_resources()
+        for stored in store.list_unordered(group_resource)
     }

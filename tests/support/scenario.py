@@ -1,6 +1,6 @@
-"""A story in which nearly everything happens once, and all that a store has of it: for comparing runs.
+"""A scenario that exercises most features and records all store events, for comparing runs.
 
-As a program, on the event loop that `serve` runs on, it prints that: `python -m tests.support.scenario MANNER SEED`.
+`python -m tests.support.scenario DRIVER SEED` prints the record, using the same event loop as `serve`.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ FINISHES = {"sim.kube32.io/run-seconds": "3"}
 
 
 def template(app: str, image: str = "i", annotations: JsonObject | None = None, **spec: Any) -> JsonObject:
-    """Of pods that are asked for by several labels, so that an order of labels would show."""
+    """Build a pod template with several labels, to expose any dependence on label order."""
     labels = {"app": app, "tier": "back", "team": "blue"}
     return {
         "metadata": {"labels": labels, **({"annotations": annotations} if annotations else {})},
@@ -38,7 +38,7 @@ def workload(name: str, template: JsonObject, **spec: Any) -> JsonObject:
     return {"metadata": {"name": name}, "spec": {"selector": {"matchLabels": labels}, "template": template, **spec}}
 
 
-async def begin(client: Client, advance: Advance) -> None:
+async def create_workloads(client: Client, advance: Advance) -> None:
     await client.create(NAMESPACES, "", {"metadata": {"name": "shop"}})
     for app in ("web", "agent"):
         await client.create(SERVICES, "shop", service(app, {"app": app, "team": "blue"}))
@@ -57,8 +57,8 @@ async def begin(client: Client, advance: Advance) -> None:
         await client.list(resource)
 
 
-async def suffer(client: Client, advance: Advance) -> None:
-    """Two boards are lost, one after the other, while a rollout is under way; both come back."""
+async def fail_and_recover_nodes(client: Client, advance: Advance) -> None:
+    """Fail two nodes in turn during a rollout, and then recover both."""
     await client.patch(NODES, "", "esp32-1", {"metadata": {"annotations": {FAULT: "stopped"}}})
     new = {"spec": {"replicas": 7, "template": template("web", "j")}}
     await client.patch(DEPLOYMENTS, "shop", "web", new)
@@ -70,7 +70,7 @@ async def suffer(client: Client, advance: Advance) -> None:
     await advance("1m")
 
 
-async def end(client: Client, advance: Advance) -> None:
+async def tear_down(client: Client, advance: Advance) -> None:
     await client.patch(DEPLOYMENTS, "shop", "web", {"spec": {"replicas": 2}}, subresource="scale")
     await advance("10s")
     await client.delete(JOBS, "shop", "batch", options={"propagationPolicy": "Foreground"})
@@ -82,42 +82,44 @@ async def end(client: Client, advance: Advance) -> None:
     await advance("1h")
 
 
-async def tell(client: Client, advance: Advance) -> None:
-    for part in (begin, suffer, end):
-        await part(client, advance)
+async def run_phases(client: Client, advance: Advance) -> None:
+    for phase in (create_workloads, fail_and_recover_nodes, tear_down):
+        await phase(client, advance)
 
 
 async def in_process(cluster: Cluster) -> None:
-    await tell(cluster.client, cluster.advance)
+    await run_phases(cluster.client, cluster.advance)
     await cluster.settle()
 
 
 async def over_http(cluster: Cluster) -> None:
-    """Requests, one at a time."""
+    """Run the scenario with sequential HTTP requests."""
     async with HttpClient(cluster.access) as client:
 
         async def advance(duration: str) -> None:
             await client.create(CLOCKS, "", {"spec": {"duration": duration}}, subresource="advance", name="cluster")
 
-        await tell(client, advance)
+        await run_phases(client, advance)
 
 
-MANNERS = {"in_process": in_process, "over_http": over_http}
+DRIVERS = {"in_process": in_process, "over_http": over_http}
 
 
-async def run(manner: str, seed: int | None) -> list[str]:
-    """A line for everything that happened, in order, then one for each object that is left."""
+async def run(driver: str, seed: int | None) -> list[str]:
+    """Run the scenario and return one line per store event, followed by one per remaining object."""
     lines = []
 
-    def note(event: Event) -> None:
+    def record(event: Event) -> None:
         lines.append(f"{event.type} {event.stored.group_resource} {event.stored.key} {event.stored.raw.decode()}")
 
     async with Cluster(nodes=4, clock="virtual", seed=seed) as cluster:
-        cluster.store.subscribe(note)
-        await MANNERS[manner](cluster)
-        for storage in sorted(cluster.store.group_resources()):
-            lines += [f"{storage} {stored.key} {stored.raw.decode()}" for stored in cluster.store.list(storage)]
-        # The Service of the API itself and its endpoints lead to the port, which is a free one.
+        cluster.store.subscribe(record)
+        await DRIVERS[driver](cluster)
+        for group_resource in sorted(cluster.store.group_resources()):
+            lines += [
+                f"{group_resource} {stored.key} {stored.raw.decode()}" for stored in cluster.store.list(group_resource)
+            ]
+        # The `kubernetes` Service and its endpoints contain the server's random port.
         for before, after in (('"targetPort":', "}"), ('"port":', ',"protocol":"TCP"}')):
             free, fixed = f"{before}{cluster.port}{after}", f"{before}6443{after}"
             lines = [line.replace(free, fixed) for line in lines]

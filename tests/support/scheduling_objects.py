@@ -1,4 +1,4 @@
-"""Nodes and pods as the scheduler's and the node lifecycle's tests want them."""
+"""Node and pod builders for the scheduler and node lifecycle tests."""
 
 READY = [{"type": "Ready", "status": "True"}]
 

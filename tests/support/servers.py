@@ -1,4 +1,4 @@
-"""The simulator as its users run it: `kube32-sim serve` in a process of its own."""
+"""Run `kube32-sim serve` in a subprocess."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.support.http import Http
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import WAIT_TIMEOUT
 
 FAST = ("--reconcile-interval", "100ms", "--lease-check-interval", "100ms")
 
@@ -25,7 +25,7 @@ ADMIN_TOKEN = "admin-token"
 
 @dataclass(frozen=True)
 class Server:
-    """A server that runs.  log: the file with its stderr."""
+    """A running server. `log` is the file that receives its stderr."""
 
     url: str
     kubeconfig: Path
@@ -37,11 +37,11 @@ class Server:
         return Http(self.url, self.token)
 
 
-def command_environment(**more: str) -> dict[str, str]:
-    """The environment in which `python -m kube32_sim` finds this clone, and nothing of the caller's cluster."""
+def command_environment(**extra: str) -> dict[str, str]:
+    """Return an environment that imports this checkout and ignores the caller's kubeconfig."""
     environment = {name: value for name, value in os.environ.items() if name not in ("KUBECONFIG", "KUBECACHEDIR")}
     environment["PYTHONPATH"] = os.pathsep.join((str(CLONE), str(CLONE / "controllers")))
-    return environment | more
+    return environment | extra
 
 
 def start_command(arguments: Sequence[str], log: Path, module: str = "kube32_sim") -> subprocess.Popen[str]:
@@ -60,38 +60,35 @@ def start_command(arguments: Sequence[str], log: Path, module: str = "kube32_sim
 
 @contextmanager
 def running_server(directory: Path, *options: str, token: str = "") -> Iterator[Server]:
-    """Serve on a free port until the block ends; it must then end by itself, and have had no accident.
-
-    token: of an administrator, where the options ask for tokens.
-    """
+    """Run a server on a free port and assert that it exits cleanly. `token` is the admin token, if needed."""
     kubeconfig, log = directory / "kubeconfig", directory / "server.log"
     process = start_command(["serve", "--port", "0", "--kubeconfig", str(kubeconfig), *options], log)
     try:
-        url = ready_line(process, log)
+        url = wait_for_server_url(process, log)
         yield Server(url, kubeconfig, log, process.pid, token)
         _stop(process, log)
     finally:
-        put_away(process)
+        clean_up_process(process)
 
 
 @contextmanager
-def doomed_server(directory: Path, *options: str) -> Iterator[Server]:
-    """The same, but that it is killed (-9), at the end of the block or before."""
+def killable_server(directory: Path, *options: str) -> Iterator[Server]:
+    """Run a server that is killed with SIGKILL during or at the end of the block."""
     kubeconfig, log = directory / "kubeconfig", directory / "server.log"
     process = start_command(["serve", "--port", "0", "--kubeconfig", str(kubeconfig), *options], log)
     try:
-        url = ready_line(process, log)
+        url = wait_for_server_url(process, log)
         yield Server(url, kubeconfig, log, process.pid)
         process.kill()
-        code = process.wait(timeout=PATIENCE)
-        assert code == -signal.SIGKILL, f"it ended by itself: exit code {code}; its log:\n{log.read_text()}"
-        assert "Traceback" not in log.read_text(), f"the server had an accident; its log:\n{log.read_text()}"
+        code = process.wait(timeout=WAIT_TIMEOUT)
+        assert code == -signal.SIGKILL, f"the server exited early with code {code}; its log:\n{log.read_text()}"
+        assert "Traceback" not in log.read_text(), f"the server logged a traceback; its log:\n{log.read_text()}"
     finally:
-        put_away(process)
+        clean_up_process(process)
 
 
-def put_away(process: subprocess.Popen[str]) -> None:
-    """Whatever became of it: it does not run any more, and nobody reads from it."""
+def clean_up_process(process: subprocess.Popen[str]) -> None:
+    """Kill the process if it is still running, and close its stdout pipe."""
     if process.poll() is None:
         process.kill()
         process.wait()
@@ -99,30 +96,30 @@ def put_away(process: subprocess.Popen[str]) -> None:
     process.stdout.close()
 
 
-def ready_line(process: subprocess.Popen[str], log: Path) -> str:
-    """The address in the line that says that it is ready."""
+def wait_for_server_url(process: subprocess.Popen[str], log: Path) -> str:
+    """Wait for the server's ready line and return the URL in it."""
     assert process.stdout is not None
-    too_late = threading.Timer(PATIENCE, process.kill)
-    too_late.start()
+    watchdog = threading.Timer(WAIT_TIMEOUT, process.kill)
+    watchdog.start()
     try:
         line = process.stdout.readline()
     finally:
-        too_late.cancel()
-    found = re.fullmatch(r"kube32-sim is serving on (https?://\S+)\n", line)
-    assert found, f"no ready line but {line!r}; its log:\n{log.read_text()}"
-    return found[1]
+        watchdog.cancel()
+    match = re.fullmatch(r"kube32-sim is serving on (https?://\S+)\n", line)
+    assert match, f"expected the ready line, got {line!r}; its log:\n{log.read_text()}"
+    return match[1]
 
 
 def _stop(process: subprocess.Popen[str], log: Path) -> None:
     process.send_signal(signal.SIGTERM)
-    code = process.wait(timeout=PATIENCE)
+    code = process.wait(timeout=WAIT_TIMEOUT)
     text = log.read_text()
-    assert code == 0, f"SIGTERM is no clean end: exit code {code}; its log:\n{text}"
-    assert "Traceback" not in text, f"the server had an accident; its log:\n{text}"
+    assert code == 0, f"unclean shutdown on SIGTERM: exit code {code}; its log:\n{text}"
+    assert "Traceback" not in text, f"the server logged a traceback; its log:\n{text}"
 
 
 def admin_token_file(directory: Path) -> Path:
-    """A token file with one administrator, ADMIN_TOKEN."""
+    """Write a token file in which `ADMIN_TOKEN` authenticates an administrator."""
     path = directory / "tokens.csv"
     path.write_text(f'{ADMIN_TOKEN},admin,1,"system:masters"\n')
     return path

@@ -1,4 +1,4 @@
-"""Saving and loading in tests: between clusters of this process, over HTTP, as the command does it."""
+"""Save and load snapshots of in-process clusters over HTTP, as the CLI does."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ async def load_files(cluster: Cluster, *files: str, **options: Any) -> LoadResul
 async def load_objects(
     cluster: Cluster, objects: Iterable[JsonObject], header: JsonObject | None = None, **options: Any
 ) -> LoadResult:
-    """header: what a snapshot says of itself; without it they are of somewhere else."""
+    """Load objects into a cluster. Without a snapshot `header`, they are treated as a foreign export."""
     lines = [orjson.dumps(obj) for obj in objects]
     sources = [SourceLocation("test.jsonl", line=number) for number, _ in enumerate(lines, 1)]
     return await _load(cluster, SnapshotContents(lines, sources, header or {}), LoadOptions(**options))
@@ -38,23 +38,23 @@ async def _load(cluster: Cluster, objects: SnapshotContents, options: LoadOption
 
 
 async def save_all(cluster: Cluster) -> list[JsonObject]:
-    """The header, and all objects."""
-    found: list[JsonObject] = []
+    """Return the snapshot header followed by all objects."""
+    result: list[JsonObject] = []
     async with HttpClient(cluster.access) as client:
-        await save(SnapshotSaver(client), found.append, lambda types, done: None)
-    return found
+        await save(SnapshotSaver(client), result.append, lambda types, done: None)
+    return result
 
 
 def by_identity(objects: Sequence[JsonObject]) -> dict[tuple[str, str, str], JsonObject]:
-    """Without the header, resourceVersions, and what is computed."""
-    found = {}
+    """Index objects by (kind, namespace, name), omitting the header, resourceVersions and computed kinds."""
+    result = {}
     for obj in objects:
         if obj["kind"] in (*COMPUTED, "Snapshot"):
             continue
         metadata = {name: value for name, value in obj["metadata"].items() if name != "resourceVersion"}
         key = (obj["kind"], metadata.get("namespace", ""), metadata["name"])
-        found[key] = {**obj, "metadata": metadata}
-    return found
+        result[key] = {**obj, "metadata": metadata}
+    return result
 
 
 def config_map(name: str, namespace: str = "default", uid: str = "", **metadata: Any) -> JsonObject:

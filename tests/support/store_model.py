@@ -20,43 +20,43 @@ NODES = ("", "n1", "n2")
 TABLE = builtin_table()
 
 
-def new_object(rng: random.Random, storage, namespace: str, name: str) -> dict:
+def new_object(rng: random.Random, group_resource, namespace: str, name: str) -> dict:
     metadata = {"name": name, "namespace": namespace, "uid": f"uid-{rng.getrandbits(64)}"}
     if rng.random() < 0.5:
         metadata["labels"] = {"app": rng.choice("xyz")}
     if rng.random() < 0.3:
         metadata["ownerReferences"] = [{"uid": f"owner-{rng.randrange(3)}", "kind": "X", "name": "x"}]
-    if storage == PODS:
+    if group_resource == PODS:
         status = {"phase": "Pending", "startTime": "t0000"}
         return {"metadata": metadata, "spec": {"nodeName": rng.choice(NODES)}, "status": status}
     return {"metadata": metadata, "data": {"k": str(rng.random()), "startTime": "t0000"}}
 
 
 class Model:
-    """What the store should hold: every revision's whole state, kept plainly."""
+    """The expected contents of the store, with a full copy for every revision."""
 
     def __init__(self) -> None:
         self.now: dict[tuple, dict] = {}
         self.past: dict[int, dict[tuple, dict]] = {}
-        self.pulses: dict[tuple, HeartbeatWriter] = {}
+        self.heartbeat_writers: dict[tuple, HeartbeatWriter] = {}
 
     def remember(self, revision: int) -> None:
         self.past[revision] = deepcopy(self.now)
 
-    def listed(self, storage, namespace: str, revision: int | None = None) -> list[dict]:
+    def listed(self, group_resource, namespace: str, revision: int | None = None) -> list[dict]:
         state = self.now if revision is None else self.past[revision]
-        found = [(key, obj) for (kind, key), obj in state.items() if kind == storage]
+        entries = [(key, obj) for (kind, key), obj in state.items() if kind == group_resource]
         return [
-            obj for key, obj in sorted(found, key=lambda p: p[0]) if not namespace or key.startswith(f"{namespace}/")
+            obj for key, obj in sorted(entries, key=lambda p: p[0]) if not namespace or key.startswith(f"{namespace}/")
         ]
 
 
-async def create(rng: random.Random, store: MemoryStore, storage, key: str, obj: dict) -> Change:
-    """Whether an object is encoded already makes no difference."""
+async def create(rng: random.Random, store: MemoryStore, group_resource, key: str, obj: dict) -> Change:
+    """Create an object, randomly using either `create` or `create_encoded`."""
     if rng.random() < 0.5:
-        return await store.create(storage, key, obj)
-    labels, values = obj["metadata"].get("labels") or {}, field_reader(TABLE.by_group_resource(storage))(obj)
-    change = await store.create_encoded(storage, key, encode_object(obj, labels, values, orjson.dumps))
+        return await store.create(group_resource, key, obj)
+    labels, values = obj["metadata"].get("labels") or {}, field_reader(TABLE.by_group_resource(group_resource))(obj)
+    change = await store.create_encoded(group_resource, key, encode_object(obj, labels, values, orjson.dumps))
     assert change.stored.values == values
     assert change.stored.copy() == {
         **obj, "metadata": {**obj["metadata"], "resourceVersion": str(change.stored.revision)}
@@ -65,72 +65,74 @@ async def create(rng: random.Random, store: MemoryStore, storage, key: str, obj:
 
 
 async def step(rng: random.Random, store: MemoryStore, model: Model) -> None:
-    storage = rng.choice((PODS, PODS, MAPS))
+    group_resource = rng.choice((PODS, PODS, MAPS))
     namespace, name = rng.choice(NAMESPACES), f"o{rng.randrange(6)}"
     key = f"{namespace}/{name}"
-    there = model.now.get((storage, key))
+    existing = model.now.get((group_resource, key))
     action = rng.random()
     if action < 0.45:
-        obj = new_object(rng, storage, namespace, name)
-        if there is not None:
+        obj = new_object(rng, group_resource, namespace, name)
+        if existing is not None:
             with pytest.raises(KeyExistsError):
-                await create(rng, store, storage, key, obj)
+                await create(rng, store, group_resource, key, obj)
             return
-        change = await create(rng, store, storage, key, obj)
-        model.now[storage, key] = change.stored.copy()
-    elif there is None:
+        change = await create(rng, store, group_resource, key, obj)
+        model.now[group_resource, key] = change.stored.copy()
+    elif existing is None:
         with pytest.raises(KeyNotFoundError):
-            await store.update(storage, key, lambda stored: None)
+            await store.update(group_resource, key, lambda stored: None)
         with pytest.raises(KeyNotFoundError):
-            await store.delete(storage, key, lambda stored: None)
+            await store.delete(group_resource, key, lambda stored: None)
         return
     elif action < 0.6:
-        if not beat(rng, store, model, storage, key):
+        if not write_heartbeat(rng, store, model, group_resource, key):
             return
     elif action < 0.75:
-        obj = new_object(rng, storage, namespace, name)
-        obj["metadata"]["uid"] = there["metadata"]["uid"]
-        change = await store.update(storage, key, lambda stored: obj)
-        model.now[storage, key] = change.stored.copy()
+        obj = new_object(rng, group_resource, namespace, name)
+        obj["metadata"]["uid"] = existing["metadata"]["uid"]
+        change = await store.update(group_resource, key, lambda stored: obj)
+        model.now[group_resource, key] = change.stored.copy()
     elif action < 0.8:
         before = store.revision
-        same = deepcopy(there)
-        assert not (await store.update(storage, key, lambda stored: same)).changed
+        same = deepcopy(existing)
+        assert not (await store.update(group_resource, key, lambda stored: same)).changed
         assert store.revision == before
         return
     elif action < 0.9:
-        await store.update(storage, key, lambda stored: Remove())
-        del model.now[storage, key]
+        await store.update(group_resource, key, lambda stored: Remove())
+        del model.now[group_resource, key]
     else:
-        await store.delete(storage, key, lambda stored: None)
-        del model.now[storage, key]
+        await store.delete(group_resource, key, lambda stored: None)
+        del model.now[group_resource, key]
     model.remember(store.revision)
 
 
-def beat(rng: random.Random, store: MemoryStore, model: Model, storage, key: str) -> bool:
-    """Write a heartbeat, by a pulse that may be of an earlier state of the object; answers whether that changed it."""
+def write_heartbeat(rng: random.Random, store: MemoryStore, model: Model, group_resource, key: str) -> bool:
+    """Write a heartbeat with a possibly stale writer, and return whether the object changed."""
     if store.optimistic:
-        return False  # it has none
-    obj = deepcopy(model.now[storage, key])
-    part = obj["status" if storage == PODS else "data"]
+        return False  # Optimistic stores have no heartbeat writers.
+    obj = deepcopy(model.now[group_resource, key])
+    part = obj["status" if group_resource == PODS else "data"]
     text, before = f"t{rng.randrange(10_000):04}", store.revision
-    alive = obj["metadata"]["resourceVersion"]
-    pulse = model.pulses.get((storage, key))
-    if pulse is None or rng.random() < 0.1:
-        pulse = store.heartbeat_writer(storage, key, int(alive), Heartbeat("startTime", part["startTime"]))
-        assert pulse is not None
-        model.pulses[storage, key] = pulse
-    if str(pulse.revision) != alive:
-        assert not pulse.beat(text)
+    current_revision = obj["metadata"]["resourceVersion"]
+    writer = model.heartbeat_writers.get((group_resource, key))
+    if writer is None or rng.random() < 0.1:
+        writer = store.heartbeat_writer(
+            group_resource, key, int(current_revision), Heartbeat("startTime", part["startTime"])
+        )
+        assert writer is not None
+        model.heartbeat_writers[group_resource, key] = writer
+    if str(writer.revision) != current_revision:
+        assert not writer.beat(text)
         assert store.revision == before
-        del model.pulses[storage, key]
+        del model.heartbeat_writers[group_resource, key]
         return False
-    assert pulse.beat(text)
+    assert writer.beat(text)
     if text == part["startTime"]:
         assert store.revision == before
         return False
     part["startTime"] = text
-    assert store.revision > before  # by more than one where others were undone
+    assert store.revision > before  # may skip revisions that were rolled back
     obj["metadata"]["resourceVersion"] = str(store.revision)
-    model.now[storage, key] = obj
+    model.now[group_resource, key] = obj
     return True

@@ -1,4 +1,4 @@
-"""Everything that a store tells, as one value that can be compared with another store's."""
+"""Capture the full state of a store for comparison with another store."""
 
 from __future__ import annotations
 
@@ -11,18 +11,20 @@ from kube32_sim.storage.objects import Event, StoredObject
 MakeStore = Callable[..., MemoryStore]
 
 
-def picture(store: MemoryStore) -> dict[str, Any]:
-    """Objects, how they are found, and the history; checked beforehand."""
+def dump_store(store: MemoryStore) -> dict[str, Any]:
+    """Check the store's invariants and return its objects, indexes and event history."""
     store.check()
-    known = {place for place in store.group_resources() if store.count(place) or store.oldest(place)}
-    places = sorted(known | {("", "pods"), ("", "configmaps")})
+    used = {resource for resource in store.group_resources() if store.count(resource) or store.oldest(resource)}
+    resources = sorted(used | {("", "pods"), ("", "configmaps")})
     return {
         "revision": store.revision,
-        "objects": {place: [_object(stored) for stored in store.list(place)] for place in places},
-        "indexes": {place: _indexes(store, place) for place in places},
+        "objects": {resource: [_object(stored) for stored in store.list(resource)] for resource in resources},
+        "indexes": {resource: _indexes(store, resource) for resource in resources},
         "owned": {uid: sorted(owned) for uid, owned in store._owned.items()},
-        "events": {place: list(map(_event, store.events_since(place, store.oldest(place)))) for place in places},
-        "oldest": {place: store.oldest(place) for place in places},
+        "events": {
+            resource: list(map(_event, store.events_since(resource, store.oldest(resource)))) for resource in resources
+        },
+        "oldest": {resource: store.oldest(resource) for resource in resources},
         "order": [event.revision for event in store._log],
         "bytes": store._log_bytes,
     }
@@ -41,5 +43,5 @@ def _event(event: Event) -> Any:
     return event.type, event.revision, event.time, event.heartbeat, _object(event.stored), _object(event.previous)
 
 
-def _indexes(store: MemoryStore, place: tuple[str, str]) -> Any:
-    return {found: sorted(entries) for found, entries in store.bucket(place).indexes.items()}
+def _indexes(store: MemoryStore, resource: tuple[str, str]) -> Any:
+    return {key: sorted(entries) for key, entries in store.bucket(resource).indexes.items()}

@@ -1,4 +1,4 @@
-"""A write as the registry makes it, without registry, admission and store: for tests of strategies."""
+"""Run write strategies as the registry does, but without admission or storage."""
 
 from __future__ import annotations
 
@@ -18,73 +18,75 @@ NOW = "2026-01-01T00:00:00Z"
 UID = "11111111-2222-4333-8444-555555555555"
 
 
-class Empty:
-    """A cluster in which nothing is stored."""
+class EmptyLookup:
+    """An object lookup for an empty cluster."""
 
-    def get(self, storage: tuple[str, str], namespace: str, name: str) -> JsonObject | None:
+    def get(self, group_resource: tuple[str, str], namespace: str, name: str) -> JsonObject | None:
         return None
 
-    def list(self, storage: tuple[str, str], namespace: str = "") -> Sequence[JsonObject]:
+    def list(self, group_resource: tuple[str, str], namespace: str = "") -> Sequence[JsonObject]:
         return ()
 
 
-def row_of(body: JsonObject) -> ResourceType:
+def resource_type_of(body: JsonObject) -> ResourceType:
     group, _, version = body["apiVersion"].rpartition("/")
-    row = TABLE.by_kind(group, version, body["kind"])
-    assert row is not None, body
-    return row
+    resource_type = TABLE.by_kind(group, version, body["kind"])
+    assert resource_type is not None, body
+    return resource_type
 
 
-def context_of(row: ResourceType, body: JsonObject, subresource: str = "") -> WriteContext:
+def context_of(resource_type: ResourceType, body: JsonObject, subresource: str = "") -> WriteContext:
     name = body["metadata"].get("name", "")
-    return WriteContext(row, "ns" if row.namespaced else "", name, NOW, Empty(), subresource=subresource)
+    return WriteContext(
+        resource_type, "ns" if resource_type.namespaced else "", name, NOW, EmptyLookup(), subresource=subresource
+    )
 
 
 def decoded(body: JsonObject) -> JsonObject:
-    obj, unknown = decode_value(copy.deepcopy(body), row_of(body).schema)
+    obj, unknown = decode_value(copy.deepcopy(body), resource_type_of(body).schema)
     assert not unknown
     obj.pop("apiVersion")
     obj.pop("kind")
-    row_of(body).strategy.default(obj)
+    resource_type_of(body).strategy.default(obj)
     return obj
 
 
-def created(body: JsonObject) -> tuple[JsonObject, list[FieldError], list[str]]:
-    """The object a POST makes, its failures, its warnings."""
-    row = row_of(body)
+def run_create(body: JsonObject) -> tuple[JsonObject, list[FieldError], list[str]]:
+    """Simulate a POST and return the resulting object, field errors and warnings."""
+    resource_type = resource_type_of(body)
     obj = decoded(body)
     metadata = obj["metadata"]
-    if row.namespaced:
+    if resource_type.namespaced:
         metadata["namespace"] = "ns"
     metadata |= {"uid": UID, "creationTimestamp": NOW}
-    context = context_of(row, body)
-    row.strategy.prepare_create(obj, context)
-    failures = validate_metadata(metadata, row)
-    failures += row.strategy.validate(obj, context)
-    row.strategy.canonicalize(obj)
-    warnings = [] if failures else row.strategy.warnings(obj, None, context)
-    return obj, failures, warnings
+    context = context_of(resource_type, body)
+    resource_type.strategy.prepare_create(obj, context)
+    errors = validate_metadata(metadata, resource_type)
+    errors += resource_type.strategy.validate(obj, context)
+    resource_type.strategy.canonicalize(obj)
+    warnings = [] if errors else resource_type.strategy.warnings(obj, None, context)
+    return obj, errors, warnings
 
 
-def changed(old: JsonObject, body: JsonObject, subresource: str = "") -> tuple[JsonObject, list[FieldError]]:
-    """The object a PUT of `body` makes of `old`, and its failures."""
-    row = row_of(body)
+def run_update(old: JsonObject, body: JsonObject, subresource: str = "") -> tuple[JsonObject, list[FieldError]]:
+    """Simulate a PUT of `body` over `old` and return the resulting object and field errors."""
+    resource_type = resource_type_of(body)
     before = copy.deepcopy(old)
     obj = decoded(body)
     metadata = obj["metadata"]
     for key in ("namespace", "uid", "creationTimestamp", "generation"):
         if key in old["metadata"]:
             metadata[key] = old["metadata"][key]
-    context = context_of(row, body, subresource)
+    context = context_of(resource_type, body, subresource)
     if subresource == "status":
-        row.strategy.prepare_status_update(obj, old, context)
-        failures = row.strategy.validate_status_update(obj, old, context)
+        resource_type.strategy.prepare_status_update(obj, old, context)
+        errors = resource_type.strategy.validate_status_update(obj, old, context)
     else:
-        row.strategy.prepare_update(obj, old, context)
-        failures = row.strategy.validate_update(obj, old, context)
+        resource_type.strategy.prepare_update(obj, old, context)
+        errors = resource_type.strategy.validate_update(obj, old, context)
     assert old == before, "the old object was changed"
-    return obj, validate_metadata_update(metadata, old["metadata"]) + failures
+    return obj, validate_metadata_update(metadata, old["metadata"]) + errors
 
 
-def texts(failures: Sequence[FieldError]) -> list[str]:
-    return [str(failure) for failure in failures]
+def error_texts(errors: Sequence[FieldError]) -> list[str]:
+    return [str(error) for error in errors]

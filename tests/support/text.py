@@ -1,4 +1,4 @@
-"""Reading what kubectl prints for people."""
+"""Parse the human-readable output of kubectl."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import re
 
 
 def rows(table: str) -> list[dict[str, str]]:
-    """The rows of a table by its headers; columns are two spaces or more apart."""
+    """Parse a table into one dict per row, keyed by header. Columns are at least two spaces apart."""
     lines = [line for line in table.splitlines() if line.strip()]
     headers = list(re.finditer(r"\S+(?: \S+)*", lines[0]))
     ends = [header.start() for header in headers[1:]] + [None]
@@ -15,7 +15,7 @@ def rows(table: str) -> list[dict[str, str]]:
 
 
 def section(description: str, title: str) -> str:
-    """The indented lines below `Title:` in what `kubectl describe` prints, and the rest of that line."""
-    found = re.search(rf"^{re.escape(title)}:(.*\n(?:[ \t]+.*\n)*)", description + "\n", re.M)
-    assert found, f"no {title} in:\n{description}"
-    return found[1]
+    """Return the text after `Title:` in `kubectl describe` output, including its indented lines."""
+    match = re.search(rf"^{re.escape(title)}:(.*\n(?:[ \t]+.*\n)*)", description + "\n", re.M)
+    assert match, f"no {title} in:\n{description}"
+    return match[1]

@@ -14,10 +14,10 @@ from typing import TypeVar
 
 T = TypeVar("T")
 
-PATIENCE = 60
+WAIT_TIMEOUT = 60
 """Seconds after which a step that should succeed is considered to hang."""
 
-WORKLOAD_TIMEOUT = 30 * PATIENCE
+WORKLOAD_TIMEOUT = 30 * WAIT_TIMEOUT
 """The same limit for a subprocess that runs a whole workload, such as a benchmark or a fuzzer."""
 
 NEVER = 1200
@@ -35,7 +35,7 @@ class Stopwatch:
         return time.monotonic() - self._started >= seconds
 
 
-def poll(condition: Callable[[], T], timeout: float = PATIENCE) -> T:
+def poll(condition: Callable[[], T], timeout: float = WAIT_TIMEOUT) -> T:
     """Call `condition` until its result is true or the timeout expires, and return the last result."""
     stopwatch = Stopwatch()
     while not (result := condition()) and not stopwatch.reached(timeout):
@@ -43,14 +43,14 @@ def poll(condition: Callable[[], T], timeout: float = PATIENCE) -> T:
     return result
 
 
-def until(condition: Callable[[], T], what: str, patience: float = PATIENCE) -> T:
+def until(condition: Callable[[], T], description: str, timeout: float = WAIT_TIMEOUT) -> T:
     """Return the first true result of `condition`, or fail the test."""
-    result = poll(condition, patience)
-    assert result, f"not within {patience:.0f} s: {what} (last result: {result!r})"
+    result = poll(condition, timeout)
+    assert result, f"timed out after {timeout:.0f} s: {description} (got {result!r})"
     return result
 
 
-async def eventually(condition: Callable[[], T | Awaitable[T]], what: str, patience: float = PATIENCE) -> T:
+async def eventually(condition: Callable[[], T | Awaitable[T]], description: str, timeout: float = WAIT_TIMEOUT) -> T:
     """Like `until`, but keeps the event loop running. `condition` may be asynchronous."""
     stopwatch = Stopwatch()
     while True:
@@ -59,7 +59,7 @@ async def eventually(condition: Callable[[], T | Awaitable[T]], what: str, patie
             result, interval = await result, 0.05  # These conditions send requests, so poll less often.
         if result:
             return result
-        assert not stopwatch.reached(patience), f"not within {patience:.0f} s: {what} (last result: {result!r})"
+        assert not stopwatch.reached(timeout), f"timed out after {timeout:.0f} s: {description} (got {result!r})"
         await asyncio.sleep(interval)
 
 

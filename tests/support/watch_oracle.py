@@ -1,4 +1,4 @@
-"""What really happened, from the answers to the writes; and what a watcher of a selection has to have seen of it."""
+"""Derive the events that a watch must deliver from the responses to writes."""
 
 from __future__ import annotations
 
@@ -8,75 +8,74 @@ from dataclasses import dataclass
 from kube32_sim.apimachinery.types import JsonObject
 
 Key = tuple[str, str]
-Seen = tuple[str, int, Key]
-"""(type of the event, its revision, namespace and name)."""
+EventSummary = tuple[str, int, Key]  # (event type, revision, key)
 
 
 @dataclass(frozen=True)
-class State:
-    """Of an object, as far as selections look at it."""
+class ObjectState:
+    """The parts of an object that selectors examine."""
 
     key: Key
     labels: Mapping[str, str]
     node: str
 
     @staticmethod
-    def of(obj: JsonObject) -> State:
+    def of(obj: JsonObject) -> ObjectState:
         metadata = obj["metadata"]
-        return State(
+        return ObjectState(
             (metadata["namespace"], metadata["name"]), metadata.get("labels", {}), obj["spec"].get("nodeName", "")
         )
 
 
-Selection = Callable[[State], bool]
+Selection = Callable[[ObjectState], bool]
 
 
 def revision(obj: JsonObject) -> int:
     return int(obj["metadata"]["resourceVersion"])
 
 
-class Truth:
-    """The writes of one type of object, in the order of their revisions whatever the order of their answers."""
+class WatchOracle:
+    """The writes to one resource type, ordered by revision."""
 
     def __init__(self) -> None:
-        self._writes: dict[int, tuple[State, bool]] = {}
+        self._writes: dict[int, tuple[ObjectState, bool]] = {}
 
-    def wrote(self, answer: JsonObject) -> None:
-        """A create, update or patch was answered; an answer that shows a known revision says that nothing changed."""
-        self._note(revision(answer), State.of(answer), True)
+    def record_write(self, response: JsonObject) -> None:
+        """Record the response to a create, update or patch. A repeated revision is a no-op write."""
+        self._record(revision(response), ObjectState.of(response), True)
 
-    def removed(self, answer: JsonObject) -> None:
-        """A pod was deleted without grace: first it is marked, then it is gone."""
-        self._note(revision(answer) - 1, State.of(answer), True)
-        self._note(revision(answer), State.of(answer), False)
+    def record_delete(self, response: JsonObject) -> None:
+        """Record a forced pod deletion, which takes two revisions: one to mark the pod and one to remove it."""
+        self._record(revision(response) - 1, ObjectState.of(response), True)
+        self._record(revision(response), ObjectState.of(response), False)
 
-    def _note(self, at: int, state: State, is_there: bool) -> None:
-        known = self._writes.setdefault(at, (state, is_there))
-        assert known == (state, is_there), f"two writes at revision {at}: {known} and {(state, is_there)}"
+    def _record(self, at: int, state: ObjectState, exists: bool) -> None:
+        recorded = self._writes.setdefault(at, (state, exists))
+        assert recorded == (state, exists), f"two writes at revision {at}: {recorded} and {(state, exists)}"
 
     def revisions(self) -> list[int]:
         return sorted(self._writes)
 
     def at(self, when: int, selection: Selection) -> dict[Key, int]:
-        """The selected objects at a revision, each with its own revision."""
-        found: dict[Key, int] = {}
+        """Return the revision of each object that is selected at the revision `when`."""
+        selected: dict[Key, int] = {}
         for revision in self.revisions():
-            state, is_there = self._writes[revision]
+            state, exists = self._writes[revision]
             if revision > when:
                 break
-            found.pop(state.key, None)
-            if is_there and selection(state):
-                found[state.key] = revision
-        return found
+            selected.pop(state.key, None)
+            if exists and selection(state):
+                selected[state.key] = revision
+        return selected
 
-    def events(self, since: int, selection: Selection) -> Iterator[Seen]:
-        """What a watch of the selection that starts after a revision sees."""
+    def events(self, since: int, selection: Selection) -> Iterator[EventSummary]:
+        """Yield the events that a watch from revision `since` must deliver."""
         selected = set(self.at(since, selection))
         for revision in self.revisions():
             if revision <= since:
                 continue
-            state, is_there = self._writes[revision]
-            before, now = state.key in selected, is_there and selection(state)
+            state, exists = self._writes[revision]
+            before, now = state.key in selected, exists and selection(state)
             if now:
                 selected.add(state.key)
                 yield ("MODIFIED" if before else "ADDED", revision, state.key)

@@ -1,4 +1,4 @@
-"""A webhook as users run them: an HTTPS server with a certificate of an authority of its own, in the test's process."""
+"""An in-process HTTPS admission webhook server with its own CA."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.certificates import certificates_for
 
-Answer = Callable[[JsonObject], Any]
-"""The `request` of a review -> the `response` without its uid, or a whole HTTP response; may be a coroutine."""
+ReviewHandler = Callable[[JsonObject], Any]
+"""Maps a review's `request` to its `response` (without the UID) or to an HTTP response. May be async."""
 
 MUTATING = Resource("admissionregistration.k8s.io", "v1", "mutatingwebhookconfigurations")
 VALIDATING = Resource("admissionregistration.k8s.io", "v1", "validatingwebhookconfigurations")
@@ -31,7 +31,7 @@ ALLOWED: JsonObject = {"allowed": True}
 
 @cache
 def certificates(host: str) -> tuple[bytes, ssl.SSLContext]:
-    """(the authority in PEM, a server's context for that name)."""
+    """Return the PEM CA certificate and a server TLS context for the host."""
     authority, chain, key = certificates_for(host)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     with TemporaryDirectory() as directory:
@@ -41,8 +41,8 @@ def certificates(host: str) -> tuple[bytes, ssl.SSLContext]:
     return authority, context
 
 
-def patched(*operations: JsonObject) -> JsonObject:
-    """The answer of a webhook that changes the object."""
+def patch_response(*operations: JsonObject) -> JsonObject:
+    """Build an admission response with a JSON patch."""
     return {
         "allowed": True,
         "patchType": "JSONPatch",
@@ -50,53 +50,53 @@ def patched(*operations: JsonObject) -> JsonObject:
     }
 
 
-def labelled(name: str, value: str = "1") -> JsonObject:
-    """The answer of one that sets the only label."""
-    return patched({"op": "add", "path": "/metadata/labels", "value": {name: value}})
+def label_response(name: str, value: str = "1") -> JsonObject:
+    """Build an admission response that replaces all labels with one."""
+    return patch_response({"op": "add", "path": "/metadata/labels", "value": {name: value}})
 
 
 def rule(resources: list[str], operations: list[str], group: str = "", version: str = "v1") -> JsonObject:
     return {"operations": operations, "apiGroups": [group], "apiVersions": [version], "resources": resources}
 
 
-class Hook:
-    """reviews: the requests that were sent, with the path they came to as `path`."""
+class WebhookServer:
+    """Webhook server that records each review request in `reviews`, with its URL path under `path`."""
 
     def __init__(self, host: str = "localhost") -> None:
         self.reviews: list[JsonObject] = []
         self.bodies: list[JsonObject] = []
-        self.answers: dict[str, Answer] = {}
+        self.handlers: dict[str, ReviewHandler] = {}
         self.bundle, self._context = certificates(host)
         self.port = 0
         self.connections = 0
 
     @asynccontextmanager
-    async def serving(self) -> AsyncIterator[Hook]:
-        server = web.Server(self._answer)
-        listening = await asyncio.get_running_loop().create_server(server, "127.0.0.1", 0, ssl=self._context)
-        self.port = listening.sockets[0].getsockname()[1]
+    async def serving(self) -> AsyncIterator[WebhookServer]:
+        server = web.Server(self._handle)
+        listener = await asyncio.get_running_loop().create_server(server, "127.0.0.1", 0, ssl=self._context)
+        self.port = listener.sockets[0].getsockname()[1]
         try:
             yield self
         finally:
             self.connections = len(server.connections)
-            listening.close()
+            listener.close()
             await server.shutdown(0.01)
 
-    async def _answer(self, request: web.BaseRequest) -> web.StreamResponse:
+    async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
         body = await request.json()
         self.bodies.append(body)
         self.reviews.append({**body["request"], "path": request.rel_url.raw_path_qs})
-        answer = self.answers[request.path.removeprefix("/")](body["request"])
-        if isinstance(answer, Awaitable):
-            answer = await answer
-        if isinstance(answer, web.StreamResponse):
-            return answer
-        response = {"uid": body["request"]["uid"], **answer}
+        result = self.handlers[request.path.removeprefix("/")](body["request"])
+        if isinstance(result, Awaitable):
+            result = await result
+        if isinstance(result, web.StreamResponse):
+            return result
+        response = {"uid": body["request"]["uid"], **result}
         return web.json_response({**{name: body[name] for name in ("apiVersion", "kind")}, "response": response})
 
     @property
     def called(self) -> list[str]:
-        """Who was called, in order."""
+        """The names of the webhooks that were called, in order."""
         return [review["path"].partition("?")[0].removeprefix("/") for review in self.reviews]
 
     def client(self, path: str) -> JsonObject:
@@ -104,31 +104,37 @@ class Hook:
         return {"url": f"https://localhost:{self.port}/{path}", "caBundle": bundle}
 
     async def configure(
-        self, cluster: Cluster, kind: Resource, name: str, *rules: JsonObject, answer: Answer | None = None, **more: Any
+        self,
+        cluster: Cluster,
+        kind: Resource,
+        name: str,
+        *rules: JsonObject,
+        handler: ReviewHandler | None = None,
+        **fields: Any,
     ) -> None:
-        """Make a configuration with one webhook, which is called at the path NAME.  more: of the webhook."""
-        await self.configure_all(cluster, kind, name, {name: {"rules": list(rules), **more}})
-        self.answers[name] = answer or (lambda _: ALLOWED)
+        """Create a configuration with one webhook that is served at `/<name>`."""
+        await self.configure_all(cluster, kind, name, {name: {"rules": list(rules), **fields}})
+        self.handlers[name] = handler or (lambda _: ALLOWED)
 
     async def configure_all(self, cluster: Cluster, kind: Resource, name: str, hooks: dict[str, JsonObject]) -> None:
-        """A configuration with webhooks `PATH.example.com`, of what is told of each."""
+        """Create a configuration with a webhook `<path>.example.com` for each entry of `hooks`."""
         webhooks = [
             {
                 "name": f"{path}.example.com",
                 "clientConfig": self.client(path),
                 "sideEffects": "None",
                 "admissionReviewVersions": ["v1"],
-                **more,
+                **fields,
             }
-            for path, more in hooks.items()
+            for path, fields in hooks.items()
         ]
         await cluster.client.create(kind, "", {"metadata": {"name": name}, "webhooks": webhooks})
 
 
-async def refused(call: Awaitable[Any]) -> ApiError:
-    """The failure of a call that is to fail."""
+async def expect_api_error(call: Awaitable[Any]) -> ApiError:
+    """Await a call that must fail, and return its `ApiError`."""
     try:
         await call
     except ApiError as error:
         return error
-    raise AssertionError("it was not refused")
+    raise AssertionError("expected an ApiError")

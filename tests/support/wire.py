@@ -1,4 +1,4 @@
-"""HTTP as bytes on a socket: for requests that no client library would send, and streams read at one's own pace."""
+"""A raw HTTP client for malformed requests and slowly read streams."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import WAIT_TIMEOUT
 
 
 @dataclass
-class Answer:
-    """headers: by their names in small letters, each with all its values."""
+class RawResponse:
+    """An HTTP response. `headers` maps lowercase names to all of their values."""
 
     status: int
     headers: dict[str, list[str]] = field(default_factory=dict)
@@ -28,72 +28,72 @@ class Answer:
         return json.loads(self.body)
 
 
-class Wire:
-    """One connection."""
+class RawConnection:
+    """An HTTP/1.1 connection. Call it to send a request and read the response."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader = reader
         self._writer = writer
-        self.patience: float | None = PATIENCE
+        self.timeout: float | None = WAIT_TIMEOUT
 
     async def send(self, data: bytes) -> None:
         self._writer.write(data)
         await self._writer.drain()
 
-    async def ask(self, method: str, path: str, body: Any = None, **headers: str) -> None:
-        """Send a request; names of headers are given with `_` for `-`."""
+    async def send_request(self, method: str, path: str, body: Any = None, **headers: str) -> None:
+        """Send a request. Underscores in header names become hyphens."""
         data = body if isinstance(body, bytes) else b"" if body is None else json.dumps(body).encode()
-        wanted = {"Host": "localhost", **{name.replace("_", "-"): value for name, value in headers.items()}}
+        all_headers = {"Host": "localhost", **{name.replace("_", "-"): value for name, value in headers.items()}}
         if body is not None:
-            wanted.setdefault("Content-Type", "application/json")
-            wanted.setdefault("Content-Length", str(len(data)))
-        await self.send(head(f"{method} {path} HTTP/1.1", wanted) + data)
+            all_headers.setdefault("Content-Type", "application/json")
+            all_headers.setdefault("Content-Length", str(len(data)))
+        await self.send(encode_head(f"{method} {path} HTTP/1.1", all_headers) + data)
 
-    async def __call__(self, method: str, path: str, body: Any = None, **headers: str) -> Answer:
-        await self.ask(method, path, body, **headers)
-        return await self.answer(bodyless=method == "HEAD")
+    async def __call__(self, method: str, path: str, body: Any = None, **headers: str) -> RawResponse:
+        await self.send_request(method, path, body, **headers)
+        return await self.read_response(bodyless=method == "HEAD")
 
-    async def begin(self) -> Answer:
-        """The head of the next answer; its body stays to be read."""
-        line = await self._line()
+    async def read_head(self) -> RawResponse:
+        """Read the status line and headers of the next response."""
+        line = await self._read_line()
         assert line.startswith(b"HTTP/1."), line
-        answer = Answer(int(line.split()[1]))
-        while header := (await self._line()).strip():
+        response = RawResponse(int(line.split()[1]))
+        while header := (await self._read_line()).strip():
             name, _, value = header.decode("latin-1").partition(":")
-            answer.headers.setdefault(name.lower(), []).append(value.strip())
-        return answer
+            response.headers.setdefault(name.lower(), []).append(value.strip())
+        return response
 
-    async def answer(self, *, bodyless: bool = False) -> Answer:
-        answer = await self.begin()
-        if bodyless or answer.status in (100, 204, 304):
-            return answer
-        if answer.header("transfer-encoding") == "chunked":
-            answer.body = b"".join([chunk async for chunk in self.chunks()])
-        elif answer.header("content-length"):
-            answer.body = await self._exactly(int(answer.header("content-length")))
+    async def read_response(self, *, bodyless: bool = False) -> RawResponse:
+        response = await self.read_head()
+        if bodyless or response.status in (100, 204, 304):
+            return response
+        if response.header("transfer-encoding") == "chunked":
+            response.body = b"".join([chunk async for chunk in self.chunks()])
+        elif response.header("content-length"):
+            response.body = await self._read_exactly(int(response.header("content-length")))
         else:
-            answer.body = await self.rest()
-        return answer
+            response.body = await self.rest()
+        return response
 
     async def chunks(self) -> AsyncIterator[bytes]:
-        while size := int(await self._line(), 16):
-            yield (await self._exactly(size + 2))[:-2]
-        assert await self._line() == b"\r\n"
+        while size := int(await self._read_line(), 16):
+            yield (await self._read_exactly(size + 2))[:-2]
+        assert await self._read_line() == b"\r\n"
 
     async def rest(self) -> bytes:
-        """Everything up to the end of the connection."""
-        async with asyncio.timeout(self.patience):
+        """Read until the connection closes."""
+        async with asyncio.timeout(self.timeout):
             return await self._reader.read()
 
     async def watch(self, path: str, **headers: str) -> AsyncIterator[dict[str, Any]]:
-        """Ask for a watch and answer its events; it must begin with a 200."""
-        await self.ask("GET", path, **headers)
-        answer = await self.begin()
-        assert answer.status == 200, answer
+        """Start a watch, assert status 200, and return an iterator over its events."""
+        await self.send_request("GET", path, **headers)
+        response = await self.read_head()
+        assert response.status == 200, response
         return self.events()
 
     async def events(self) -> AsyncIterator[dict[str, Any]]:
-        """The events of a stream to its end."""
+        """Yield watch events until the stream ends."""
         rest = b""
         async for chunk in self.chunks():
             *lines, rest = (rest + chunk).split(b"\n")
@@ -101,12 +101,12 @@ class Wire:
                 yield json.loads(line)
         assert rest == b""
 
-    async def _line(self) -> bytes:
-        async with asyncio.timeout(self.patience):
+    async def _read_line(self) -> bytes:
+        async with asyncio.timeout(self.timeout):
             return await self._reader.readuntil(b"\n")
 
-    async def _exactly(self, size: int) -> bytes:
-        async with asyncio.timeout(self.patience):
+    async def _read_exactly(self, size: int) -> bytes:
+        async with asyncio.timeout(self.timeout):
             return await self._reader.readexactly(size)
 
     async def close(self) -> None:
@@ -117,29 +117,29 @@ class Wire:
             return
 
     def abort(self) -> None:
-        """End the connection without a goodbye."""
+        """Close the connection without flushing."""
         self._writer.transport.abort()
 
 
-def head(request_line: str, headers: Mapping[str, str]) -> bytes:
+def encode_head(request_line: str, headers: Mapping[str, str]) -> bytes:
     lines = [request_line, *(f"{name}: {value}" for name, value in headers.items())]
     return ("\r\n".join(lines) + "\r\n\r\n").encode("latin-1")
 
 
 @asynccontextmanager
-async def connected(port: int, *, room: int = 0) -> AsyncIterator[Wire]:
-    """A connection to this machine; room: a small receive buffer in bytes, so that who does not read is felt soon."""
-    plain = socket.socket()
-    if room:
-        plain.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, room)
-    plain.setblocking(False)
+async def connected(port: int, *, receive_buffer: int = 0) -> AsyncIterator[RawConnection]:
+    """Connect to a local port. A small `receive_buffer` (in bytes) makes backpressure appear early."""
+    sock = socket.socket()
+    if receive_buffer:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
+    sock.setblocking(False)
     try:
-        await asyncio.get_running_loop().sock_connect(plain, ("127.0.0.1", port))
+        await asyncio.get_running_loop().sock_connect(sock, ("127.0.0.1", port))
     except OSError:
-        plain.close()
+        sock.close()
         raise
-    reader, writer = await asyncio.open_connection(sock=plain, limit=max(room, 1 << 16))
-    wire = Wire(reader, writer)
+    reader, writer = await asyncio.open_connection(sock=sock, limit=max(receive_buffer, 1 << 16))
+    wire = RawConnection(reader, writer)
     try:
         yield wire
     finally:

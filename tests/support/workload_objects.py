@@ -1,4 +1,4 @@
-"""Plain objects for the tests of the loops: as the API server would hand them out, no more than a test needs."""
+"""Minimal API objects for controller tests."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def template(image="app:1", **spec):
 
 
 def make_pod(owner, kind, *, ready=False, phase=None, age=100.0, name=None, labels=None, deleting=False, **spec):
-    """A pod of an owner; age: seconds since it was created and, if ready, became ready."""
+    """Build a pod of `owner` that was created, and became ready if `ready`, `age` seconds ago."""
     name = name or f"{owner['metadata']['name']}-{next(_numbers):05d}"
     api_version = "batch/v1" if kind == "Job" else "apps/v1"
     since = rfc3339(NOW - age)
@@ -55,7 +55,7 @@ def make_pod(owner, kind, *, ready=False, phase=None, age=100.0, name=None, labe
 
 
 def make_deployment(replicas=3, *, image="app:1", settled=False, **spec):
-    """settled: rolled out already at revision 1, with observedGeneration current."""
+    """Build a Deployment. If `settled`, revision 1 is already rolled out."""
     pods = template(image)
     deployment = {
         "metadata": {
@@ -89,8 +89,8 @@ def settle(deployment, image="app:1"):
     deployment["status"] = {"observedGeneration": deployment["metadata"]["generation"]}
 
 
-def deployment_pod(deployment, image="app:1", **how):
-    return make_pod(deployment, "Deployment", labels={"pod-template-hash": template_hash(template(image))}, **how)
+def deployment_pod(deployment, image="app:1", **options):
+    return make_pod(deployment, "Deployment", labels={"pod-template-hash": template_hash(template(image))}, **options)
 
 
 def make_node(name, *, labels=None, hostname=True):
@@ -100,8 +100,8 @@ def make_node(name, *, labels=None, hostname=True):
     return {"metadata": metadata, "spec": {}, "status": {"conditions": [{"type": "Ready", "status": "True"}]}}
 
 
-class FakeView:
-    """A `runtime.actions.View` over plain objects: {Resource: [objects]}."""
+class FakeLister:
+    """A `Lister` backed by a dict of object lists by resource."""
 
     def __init__(self, objects):
         self.objects = objects
@@ -113,8 +113,8 @@ class FakeView:
         return None
 
     def list(self, resource, namespace=""):
-        found = self.objects.get(resource, [])
-        return [obj for obj in found if not namespace or obj["metadata"].get("namespace", "") == namespace]
+        objects = self.objects.get(resource, [])
+        return [obj for obj in objects if not namespace or obj["metadata"].get("namespace", "") == namespace]
 
     def owned(self, resource, uid):
         return [

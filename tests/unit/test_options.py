@@ -1,4 +1,4 @@
-"""What options may be; the command line and the library share these checks."""
+"""Tests for `ServeOptions` validation, which the CLI and the Python API share."""
 
 from pathlib import Path
 from typing import Any
@@ -20,7 +20,7 @@ from kube32_sim.options import (
 
 
 @pytest.mark.parametrize(
-    ("selection", "loops"),
+    ("selection", "expected"),
     [
         ("*", set(CONTROLLER_NAMES)),
         ("none", set()),
@@ -32,12 +32,12 @@ from kube32_sim.options import (
         ("*,-job,job", set(CONTROLLER_NAMES)),
     ],
 )
-def test_controllers_as_kube_controller_manager_reads_them(selection: str, loops: set[str]) -> None:
-    assert parse_controllers(selection) == loops
+def test_parse_controllers_follows_kube_controller_manager_syntax(selection: str, expected: set[str]) -> None:
+    assert parse_controllers(selection) == expected
 
 
 @pytest.mark.parametrize(
-    ("values", "complaint"),
+    ("values", "message"),
     [
         ({"port": -1}, 'invalid value "-1" for --port: must be between 0 and 65535'),
         ({"port": 65536}, 'invalid value "65536" for --port: must be between 0 and 65535'),
@@ -154,10 +154,10 @@ def test_controllers_as_kube_controller_manager_reads_them(selection: str, loops
         ),
     ],
 )
-def test_refused_by_name(values: dict[str, Any], complaint: str) -> None:
+def test_invalid_option_error_names_flag_and_value(values: dict[str, Any], message: str) -> None:
     with pytest.raises(OptionError) as caught:
         ServeOptions(**values)
-    assert str(caught.value).startswith(complaint)
+    assert str(caught.value).startswith(message)
 
 
 @pytest.mark.parametrize(
@@ -173,7 +173,7 @@ def test_refused_by_name(values: dict[str, Any], complaint: str) -> None:
         {"clock": "virtual", "nodes": 0},
     ],
 )
-def test_accepted(values: dict[str, Any]) -> None:
+def test_valid_options_are_accepted(values: dict[str, Any]) -> None:
     ServeOptions(**values)
 
 
@@ -201,7 +201,7 @@ def test_boards_are_named_in_order(values: dict[str, Any], boards: list[tuple[st
     assert ServeOptions(**values).boards == boards
 
 
-def test_no_two_boards_of_a_process_share_an_address() -> None:
+def test_node_ips_and_pod_cidrs_are_unique_at_maximum_size() -> None:
     share = MAX_BOARDS // (len(BOARDS) - 1)
     mix = [f"{kind}={MAX_LINUX_NODES if kind == LINUX else share}" for kind in BOARDS]
     for options in (ServeOptions(nodes=MAX_BOARDS), ServeOptions(nodes=",".join(mix))):
@@ -210,11 +210,11 @@ def test_no_two_boards_of_a_process_share_an_address() -> None:
         assert len({pod_cidr(number) for number in numbers}) == len(numbers)
 
 
-def test_ranges() -> None:
+def test_service_port_and_ip_ranges_are_parsed() -> None:
     options = ServeOptions(service_node_port_range="30000-30002", service_cluster_ip_range="10.0.0.0/24")
     assert list(options.node_ports) == [30000, 30001, 30002]
     assert options.service_network.num_addresses == 256
 
 
-def test_every_profile_can_be_named() -> None:
+def test_board_choices_match_builtin_node_types() -> None:
     assert set(BOARDS) == set(builtin_node_types())

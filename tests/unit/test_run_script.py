@@ -1,4 +1,4 @@
-"""run.py and its lock files. These tests install nothing."""
+"""Tests for run.py and its lock files. Nothing is installed."""
 
 import os
 import re
@@ -34,13 +34,13 @@ def installed(clone: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Record the installation steps instead of running them."""
     steps: list[str] = []
 
-    def make() -> list[str]:
+    def create_venv() -> list[str]:
         steps.append("new")
         for group in ("runtime", "dev"):
             run.stamp(group).unlink(missing_ok=True)
         return ["pip"]
 
-    monkeypatch.setattr(run, "create_venv", make)
+    monkeypatch.setattr(run, "create_venv", create_venv)
     monkeypatch.setattr(run, "find_pip", lambda: ["pip"])
     monkeypatch.setattr(
         run,
@@ -89,7 +89,7 @@ def test_failed_dev_installation_is_retried_and_keeps_the_runtime_venv(
     assert installed.count("new") == 1
 
 
-@pytest.mark.skipif(run.WINDOWS, reason="there is no flock")
+@pytest.mark.skipif(run.WINDOWS, reason="requires flock")
 def test_waiting_process_reports_the_lock_holder(clone: Path, installed: list[str]) -> None:
     source = (
         f"import run; run.CLONE, run.VENV = {str(clone)!r}, {run.VENV!r}\n"
@@ -103,9 +103,9 @@ def test_waiting_process_reports_the_lock_holder(clone: Path, installed: list[st
         assert other.stderr
         message = other.stderr.readline()
         run.stamp("runtime").write_text(run.fingerprint())
-    out, more = other.communicate()
+    out, err = other.communicate()
     assert message == f"run.py: waiting for another run.py (pid {os.getpid()}) to finish installing\n"
-    assert (other.returncode, out, more) == (0, "", "")
+    assert (other.returncode, out, err) == (0, "", "")
 
 
 def locked_versions(group: str) -> set[tuple[str, str]]:
@@ -127,7 +127,7 @@ def test_lock_file_satisfies_pyproject(group: str) -> None:
         assert all(version in requirement.specifier for version in versions), remedy
 
 
-def test_tests_run_with_the_versions_that_users_get() -> None:
+def test_dev_lock_file_includes_runtime_versions() -> None:
     assert locked_versions("runtime") < locked_versions("dev")
 
 
@@ -158,7 +158,7 @@ def test_fingerprint_depends_on_interpreter_and_location(clone: Path, monkeypatc
         (["test", "-m", "x", "--all"], "dev", ["-m", "pytest", *run.PARALLEL, "-m", "", "-m", "x"]),
     ],
 )
-def test_arguments_are_passed_on(
+def test_main_forwards_arguments_to_command(
     arguments: list[str], group: str, command: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     prepared: list[str] = []
@@ -193,25 +193,25 @@ def test_pytest_still_runs_if_programs_cannot_be_installed(
     assert "some programs could not be installed" in capsys.readouterr().err
 
 
-def test_the_newest_released_pip_is_taken() -> None:
+def test_version_key_prefers_newest_stable_pip() -> None:
     names = ["pip-9.0.3-py2.py3-none-any.whl", "pip-9.0.1.tar.gz", "pip-25.1-py3-none-any.whl"]
     names += ["pip-26.0b1-py3-none-any.whl", "pip-25.0.1-py3-none-any.whl"]
     assert max(names, key=run.version) == "pip-25.1-py3-none-any.whl"
 
 
-def test_a_folder_that_cannot_be_written_is_named(clone: Path) -> None:
+def test_unwritable_venv_directory_is_reported(clone: Path) -> None:
     (clone / ".venv").touch()
     with pytest.raises(SystemExit, match="cannot write to"):
         run.prepare("runtime")
 
 
-def test_help_needs_no_set_up() -> None:
-    done = subprocess.run(
+def test_help_works_without_dependencies() -> None:
+    process = subprocess.run(
         [sys.executable, "-S", str(CLONE / "run.py"), "--help"], capture_output=True, text=True, check=True, cwd="/"
     )
-    assert "python3 run.py test --all" in done.stdout
-    assert all(re.search(rf"^    {command}\s", done.stdout, re.M) for command in COMMANDS)
-    assert str(KUBECONFIG) in done.stdout
+    assert "python3 run.py test --all" in process.stdout
+    assert all(re.search(rf"^    {command}\s", process.stdout, re.M) for command in COMMANDS)
+    assert str(KUBECONFIG) in process.stdout
 
 
 def test_help_into_a_closed_pipe_prints_no_traceback() -> None:
@@ -234,6 +234,6 @@ def test_script_parses_on_python_3_7() -> None:
     ast.parse((CLONE / "run.py").read_text(), feature_version=(3, 7))
 
 
-def test_ci_calls_the_command_of_the_readme() -> None:
+def test_ci_and_readme_use_same_test_command() -> None:
     assert "python3 run.py test" in (CLONE / "README.md").read_text()
     assert "python3 run.py test" in (CLONE / ".ci" / "run").read_text()

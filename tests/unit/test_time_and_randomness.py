@@ -1,8 +1,4 @@
-"""Nothing but `apimachinery/util/clock.py` looks at the time, and nothing but `apimachinery/util/ids.py` rolls dice;
-exceptions are listed with a reason.
-
-Ruff bans the usual names; this test knows all of them, methods of event loops too, and who may hold a `RealClock`.
-"""
+"""Tests that only allowlisted modules use real time or randomness, including uses that ruff cannot detect."""
 
 from __future__ import annotations
 
@@ -30,8 +26,7 @@ FUNCTIONS = (
     "cryptography.x509.random_serial_number",
     "kube32_sim.apimachinery.util.clock.RealClock",
 )
-METHODS = ("call_later", "time")
-"""Of event loops."""
+METHODS = ("call_later", "time")  # event loop methods
 
 ALLOWED = {
     "kube32_sim/features/replay/buffer.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
@@ -44,11 +39,11 @@ ALLOWED = {
     "kube32_sim/apiserver/metrics/collector.py": {"kube32_sim.apimachinery.util.clock.RealClock", "os.times"},
     "kube32_sim/apimachinery/util/clock.py": {"time.time", "time.monotonic", "asyncio.sleep", "call_later"},
     "kube32_sim/apimachinery/util/ids.py": {"random.Random", "uuid.UUID"},
-    # what must not be guessed
+    # Secrets must be unpredictable.
     "kube32_sim/cluster/credentials.py": {"secrets.token_urlsafe"},
     "kube32_sim/apiserver/registry/tokens.py": {"secrets.token_bytes"},
     "kube32_sim/apiserver/server/certificate_authority.py": {"cryptography.x509.random_serial_number"},
-    # people and programs outside, who live in real time
+    # These modules interact with external programs, which run in real time.
     "kube32_sim/cluster/sync/wait.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cluster/dependencies.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/authentication/client_certificates.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
@@ -59,9 +54,7 @@ ALLOWED = {
     "kube32_sim/apiserver/server/tls_site.py": {"asyncio.timeout"},
     "kube32_sim/apiserver/filters/inflight.py": {"call_later", "time", "asyncio.timeout"},
     "kube32_sim/apiserver/server/connections.py": {"call_later", "time"},
-    "kube32_sim/client/exec_credentials.py": {
-        "kube32_sim.apimachinery.util.clock.RealClock"
-    },  # Credentials expire in real time.
+    "kube32_sim/client/exec_credentials.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/client/http.py": {"asyncio.timeout"},
     "kube32_sim/kubelet/process.py": {"kube32_sim.apimachinery.util.clock.RealClock", "asyncio.timeout"},
     "kube32_sim/client/runtime/leader_election.py": {"asyncio.timeout"},
@@ -76,32 +69,31 @@ ALLOWED = {
     "kube32_sim/cli/top/watch.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cli/top/screen.py": {"kube32_sim.apimachinery.util.clock.RealClock", "asyncio.timeout"},
 }
-"""What each file uses of them."""
 
 
-def names_of_imports(tree: ast.AST) -> dict[str, str]:
-    """What names stand for in a module: `{"datetime": "datetime.datetime"}`."""
-    found = {}
+def imported_names(tree: ast.AST) -> dict[str, str]:
+    """Map each imported name to its qualified name."""
+    imported = {}
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):
-            found.update({alias.asname or alias.name.partition(".")[0]: alias.name for alias in node.names})
+            imported.update({alias.asname or alias.name.partition(".")[0]: alias.name for alias in node.names})
         elif isinstance(node, ast.ImportFrom):
-            found.update({alias.asname or alias.name: f"{node.module}.{alias.name}" for alias in node.names})
-    return found
+            imported.update({alias.asname or alias.name: f"{node.module}.{alias.name}" for alias in node.names})
+    return imported
 
 
 def dotted(node: ast.AST) -> str:
-    """`a.b.c` of an expression of that form, else ""."""
+    """Return the dotted name of an expression such as `a.b.c`, or ""."""
     if isinstance(node, ast.Name):
         return node.id
     head = dotted(node.value) if isinstance(node, ast.Attribute) else ""
     return f"{head}.{node.attr}" if head and isinstance(node, ast.Attribute) else ""
 
 
-def uses(text: str) -> Iterator[str]:
-    """What a module's text uses of time and chance."""
+def find_uses(text: str) -> Iterator[str]:
+    """Yield the time and randomness APIs that the source code uses."""
     tree = ast.parse(text)
-    imported = names_of_imports(tree)
+    imported = imported_names(tree)
     for node in ast.walk(tree):
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute):
             first = dotted(node.func).partition(".")[0]
@@ -114,15 +106,17 @@ def uses(text: str) -> Iterator[str]:
                 yield name
 
 
-def product() -> list[Path]:
+def source_files() -> list[Path]:
     return sorted(path for source in ("kube32_sim", "controllers") for path in (CLONE / source).rglob("*.py"))
 
 
 @pytest.mark.slow
-def test_time_and_chance_come_from_where_they_should() -> None:
-    found = {path.relative_to(CLONE).as_posix(): set(uses(path.read_text(encoding="utf-8"))) for path in product()}
-    assert len(found) > 200
-    assert {path: names for path, names in found.items() if names} == ALLOWED
+def test_time_and_randomness_uses_match_allowlist() -> None:
+    by_file = {
+        path.relative_to(CLONE).as_posix(): set(find_uses(path.read_text(encoding="utf-8"))) for path in source_files()
+    }
+    assert len(by_file) > 200
+    assert {path: names for path, names in by_file.items() if names} == ALLOWED
 
 
 @pytest.mark.parametrize(
@@ -139,9 +133,11 @@ def test_time_and_chance_come_from_where_they_should() -> None:
         ("from uuid import uuid4\nuuid4()", "uuid.uuid4"),
     ],
 )
-def test_it_would_be_noticed(text: str, name: str) -> None:
-    assert name in set(uses(text))
+def test_scanner_detects_time_and_randomness_apis(text: str, name: str) -> None:
+    assert name in set(find_uses(text))
 
 
-def test_what_only_looks_like_it_is_not() -> None:
-    assert list(uses("from datetime import timedelta\ntimedelta(1)\nclock.sleep(1)\nself.clock.call_at(1, f)")) == []
+def test_scanner_ignores_similar_names() -> None:
+    assert (
+        list(find_uses("from datetime import timedelta\ntimedelta(1)\nclock.sleep(1)\nself.clock.call_at(1, f)")) == []
+    )

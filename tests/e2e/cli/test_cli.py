@@ -1,4 +1,4 @@
-"""The command line: what is printed where, and with which exit code."""
+"""Test the command line's help, usage errors and exit codes."""
 
 import socket
 import subprocess
@@ -14,16 +14,15 @@ from kube32_sim.cli.arguments import COMMANDS, PROGRAM_ENV_VAR
 from kube32_sim.options import CONTROLLER_NAMES
 from kube32_sim.version import VERSION
 from tests.support.servers import command_environment
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import WAIT_TIMEOUT
 
-KNOWN = ", ".join(COMMANDS)
+COMMAND_LIST = ", ".join(COMMANDS)
 
 
 def run_python(*arguments: str) -> subprocess.CompletedProcess[str]:
-    """A command that ends by itself."""
     command = [sys.executable, *arguments]
     return subprocess.run(
-        command, capture_output=True, text=True, env=command_environment(), check=False, timeout=PATIENCE
+        command, capture_output=True, text=True, env=command_environment(), check=False, timeout=WAIT_TIMEOUT
     )
 
 
@@ -31,17 +30,17 @@ def run(*arguments: str) -> subprocess.CompletedProcess[str]:
     return run_python("-m", "kube32_sim", *arguments)
 
 
-def refused(arguments: Sequence[str], capsys: pytest.CaptureFixture[str]) -> str:
-    """stderr of a command that is refused with exit code 2 before it starts, in this process."""
+def run_invalid(arguments: Sequence[str], capsys: pytest.CaptureFixture[str]) -> str:
+    """Run a command in process, assert exit code 2, and return stderr."""
     with pytest.raises(SystemExit) as caught:
         main.run(arguments)
     assert caught.value.code == 2
     return capsys.readouterr().err
 
 
-def told(arguments: str, capsys: pytest.CaptureFixture[str]) -> str:
-    """The last line of what is refused, without the program's name."""
-    return refused(arguments.split(), capsys).splitlines()[-1].partition("error: ")[2]
+def usage_error(arguments: str, capsys: pytest.CaptureFixture[str]) -> str:
+    """Return a command's usage error without the program name."""
+    return run_invalid(arguments.split(), capsys).splitlines()[-1].partition("error: ")[2]
 
 
 COMMANDS = "serve, kubelet, preview, clock, snapshot, fork, diff"
@@ -52,11 +51,11 @@ COMMANDS = "serve, kubelet, preview, clock, snapshot, fork, diff"
     [
         (
             "servee",
-            f'invalid value "servee" for COMMAND: must be one of {KNOWN}; did you mean "serve"?',
+            f'invalid value "servee" for COMMAND: must be one of {COMMAND_LIST}; did you mean "serve"?',
         ),
         (
             "tests",
-            f'invalid value "tests" for COMMAND: must be one of {KNOWN}',
+            f'invalid value "tests" for COMMAND: must be one of {COMMAND_LIST}',
         ),
         ("clock status", 'invalid value "status" for ACTION: must be one of show, advance; did you mean "show"?'),
         (
@@ -67,55 +66,55 @@ COMMANDS = "serve, kubelet, preview, clock, snapshot, fork, diff"
             "preview -f x --profile kestral",
             'invalid value "kestral" for --profile: must be one of kube32, kestrel; did you mean "kestrel"?',
         ),
-        ("--context dev top", f"--context must come after the subcommand ({KNOWN})"),
+        ("--context dev top", f"--context must come after the subcommand ({COMMAND_LIST})"),
         ("clock --kubeconfig=file show", "--kubeconfig must come after the subcommand (show, advance)"),
         ("clock show -o wide", 'invalid value "wide" for --output: must be one of json, yaml'),
     ],
 )
-def test_what_was_probably_meant(
+def test_usage_error_suggests_correction(
     typed: str, problem: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.delenv(PROGRAM_ENV_VAR, raising=False)
-    assert told(typed, capsys) == problem
+    assert usage_error(typed, capsys) == problem
 
 
-@pytest.mark.parametrize(("typed", "meant"), [("server", "serve"), ("tests", "test"), ("start", "serve")])
-def test_started_by_run_py_it_knows_the_commands_of_that(
-    typed: str, meant: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+@pytest.mark.parametrize(("typed", "suggestion"), [("server", "serve"), ("tests", "test"), ("start", "serve")])
+def test_suggestions_include_run_py_commands(
+    typed: str, suggestion: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv(PROGRAM_ENV_VAR, "python3 run.py")
-    problem = f'invalid value "{typed}" for COMMAND: must be one of {KNOWN}, test'
-    assert told(typed, capsys) == f'{problem}; did you mean "{meant}"?'
+    problem = f'invalid value "{typed}" for COMMAND: must be one of {COMMAND_LIST}, test'
+    assert usage_error(typed, capsys) == f'{problem}; did you mean "{suggestion}"?'
 
 
 @pytest.fixture
 def no_name_server(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Names that stand for addresses are known, and no others; the test waits for no network."""
+    """Fail lookups of names that start with `no.` without using the network."""
     look_up = socket.getaddrinfo
 
-    def answer(host: str, *rest: Any, **more: Any) -> Any:
+    def fake_getaddrinfo(host: str, *rest: Any, **kwargs: Any) -> Any:
         if host.startswith("no."):
             raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
-        return look_up(host, *rest, **more)
+        return look_up(host, *rest, **kwargs)
 
-    monkeypatch.setattr(socket, "getaddrinfo", answer)
+    monkeypatch.setattr(socket, "getaddrinfo", fake_getaddrinfo)
 
 
-def test_version_and_help_answer_without_loading_the_server() -> None:
+def test_version_and_help_do_not_import_server() -> None:
     code = (
         "import sys; from kube32_sim.cli.main import main\n"
         "try: main([sys.argv[1]])\n"
         "finally: print(sorted({'aiohttp', 'yaml', 'kube32_sim.cluster', 'kube32_sim.apis'} & set(sys.modules)))"
     )
     for argument, text in (("--version", f"kube32-sim {VERSION}"), ("--help", "commands:")):
-        done = run_python("-c", code, argument)
-        assert done.returncode == 0
-        assert text in done.stdout
-        assert done.stdout.endswith("[]\n")
+        result = run_python("-c", code, argument)
+        assert result.returncode == 0
+        assert text in result.stdout
+        assert result.stdout.endswith("[]\n")
 
 
 @pytest.mark.parametrize("command", ["serve", "kubelet"])
-def test_help_of_a_command_tells_defaults_and_examples(command: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_command_help_shows_defaults_and_examples(command: str, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as caught:
         main.run([command, "--help"])
     assert caught.value.code == 0
@@ -125,7 +124,7 @@ def test_help_of_a_command_tells_defaults_and_examples(command: str, capsys: pyt
 
 
 @pytest.mark.parametrize(
-    ("arguments", "complaint"),
+    ("arguments", "message"),
     [
         ("", "the following arguments are required: COMMAND"),
         ("bake", 'invalid value "bake" for COMMAND: must be one of serve, '),
@@ -178,8 +177,8 @@ def test_help_of_a_command_tells_defaults_and_examples(command: str, capsys: pyt
             "serve --host 0.0.0.0",
             "--host 0.0.0.0 would give other machines administrator access without authentication",
         ),
-        ("serve --host no.such.name", "--host: the name 'no.such.name' is not known: Name or service not known"),
-        (f"serve --host {'a' * 64}.example", "is not known: it is no name of a machine"),
+        ("serve --host no.such.name", "--host: cannot resolve 'no.such.name': Name or service not known"),
+        (f"serve --host {'a' * 64}.example", ".example': not a valid hostname"),
         ("serve --tls-cert x.pem", "--tls-cert and --tls-key must be used together"),
         ("kubelet", "the following arguments are required: --name"),
         ("kubelet --name a --count 0", 'invalid value "0" for --count: must be at least 1'),
@@ -192,18 +191,18 @@ def test_help_of_a_command_tells_defaults_and_examples(command: str, capsys: pyt
     ],
 )
 @pytest.mark.usefixtures("no_name_server")
-def test_a_bad_option_is_named_below_the_usage_of_its_command(
-    arguments: str, complaint: str, capsys: pytest.CaptureFixture[str]
+def test_invalid_option_prints_usage_and_error(
+    arguments: str, message: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    usage, last = refused(arguments.split(), capsys).splitlines()
+    usage, last = run_invalid(arguments.split(), capsys).splitlines()
     command = arguments.split()[:1] if arguments.startswith(("serve", "kubelet")) else []
     assert usage.startswith(" ".join(["usage: kube32-sim", *command]))
     assert last.startswith(" ".join(["kube32-sim", *command]) + ": error: ")
-    assert complaint in last
+    assert message in last
 
 
 @pytest.mark.parametrize("command", [[], ["serve"], ["kubelet"]])
-def test_usage_calls_the_program_as_it_was_started(
+def test_usage_shows_invoked_program_name(
     command: list[str], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv(PROGRAM_ENV_VAR, "python3 run.py")
@@ -216,43 +215,43 @@ def test_usage_calls_the_program_as_it_was_started(
     assert ("  python3 run.py serve --port 0" in text) == (command == ["serve"])
 
 
-def test_files_that_cannot_be_used(tmp_path: Path) -> None:
-    none, empty, foreign = tmp_path / "none", tmp_path / "empty", tmp_path / "foreign"
+def test_unusable_files_produce_short_errors(tmp_path: Path) -> None:
+    missing, empty, foreign = tmp_path / "none", tmp_path / "empty", tmp_path / "foreign"
     empty.touch()
     foreign.write_text("clusters: [{name: prod, cluster: {server: 'https://prod'}}]")
     serve = ("serve", "--port", "0", "--kubeconfig", str(tmp_path / "new"))
-    for arguments, code, complaint in (
-        ((*serve, "--token-file", none), 2, f"--token-file {none}: No such file"),
-        ((*serve, "--token-file", empty), 2, "no tokens in it"),
-        ((*serve, "--tls-cert", none, "--tls-key", none), 2, f"--tls-cert {none}: No such file or directory"),
+    for arguments, code, message in (
+        ((*serve, "--token-file", missing), 2, f"--token-file {missing}: No such file"),
+        ((*serve, "--token-file", empty), 2, "the file contains no tokens"),
+        ((*serve, "--tls-cert", missing, "--tls-key", missing), 2, f"--tls-cert {missing}: No such file or directory"),
         (("serve", "--port", "0", "--kubeconfig", foreign), 1, f"{foreign} holds other clusters (prod)"),
-        (("kubelet", "--name", "a", "--kubeconfig", none), 1, f"cannot read the kubeconfig {none}"),
+        (("kubelet", "--name", "a", "--kubeconfig", missing), 1, f"cannot read the kubeconfig {missing}"),
     ):
-        done = run(*(str(argument) for argument in arguments))
-        assert done.returncode == code, done.stderr
-        assert complaint in done.stderr.splitlines()[-1]
-        assert len(done.stderr.splitlines()) <= 2
-        assert done.stdout == ""
+        result = run(*(str(argument) for argument in arguments))
+        assert result.returncode == code, result.stderr
+        assert message in result.stderr.splitlines()[-1]
+        assert len(result.stderr.splitlines()) <= 2
+        assert result.stdout == ""
 
 
-def test_a_taken_port(tmp_path: Path) -> None:
+def test_port_in_use_error_suggests_alternatives(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
-        done = run("serve", "--port", str(port), "--kubeconfig", str(tmp_path / "kubeconfig"))
-    assert done.returncode == 1
-    (line,) = done.stderr.splitlines()
+        result = run("serve", "--port", str(port), "--kubeconfig", str(tmp_path / "kubeconfig"))
+    assert result.returncode == 1
+    (line,) = result.stderr.splitlines()
     assert f"127.0.0.1:{port}" in line
     assert "address already in use" in line.lower()
-    assert line.endswith("; name another with --port N, or take a free one with --port 0")
+    assert line.endswith("; choose another port with --port N, or a free one with --port 0")
     assert not (tmp_path / "kubeconfig").exists()
 
 
-def test_the_loops_named_in_a_refusal_are_all(capsys: pytest.CaptureFixture[str]) -> None:
-    text = refused(["serve", "--controllers", "x"], capsys)
-    assert all(loop in text for loop in CONTROLLER_NAMES)
+def test_invalid_controllers_error_lists_all_controllers(capsys: pytest.CaptureFixture[str]) -> None:
+    text = run_invalid(["serve", "--controllers", "x"], capsys)
+    assert all(name in text for name in CONTROLLER_NAMES)
 
 
-def test_of_much_that_is_wrong_the_first_lines_are_told(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_long_error_output_is_truncated(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "many.yaml"
     file.write_text("---\n".join(["apiVersion: v1\nkind: Pod\nmetadata: {}\n"] * 200), encoding="utf-8")
     assert main.run(["preview", "-f", str(file), "--nodes", str(file)]) == 1

@@ -1,4 +1,4 @@
-"""`kube32-sim clock`: what it says of a running simulator, on which stream, and with which exit code."""
+"""Test the output and exit codes of `kube32-sim clock`."""
 
 from __future__ import annotations
 
@@ -20,38 +20,39 @@ import yaml
 from kube32_sim.cli import main
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.options import ServeOptions
-from tests.support.servers import CLONE, Server, command_environment, running_server
-from tests.support.waiting import PATIENCE, until
+from tests.support.servers import Server, command_environment, running_server
+from tests.support.waiting import WAIT_TIMEOUT, until
 
 CLOCK = "/apis/sim.kube32.io/v1alpha1/clocks/cluster"
-FOR_YEARS = "87600h"
-"""Longer than any test waits."""
+TEN_YEARS = "87600h"  # an advance that never finishes during a test
 
 
 @pytest.fixture(scope="module")
-def virtual(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    """One board and all loops on a virtual clock; shared, so that its time is what others have made it."""
+def virtual_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+    """Start a server with a virtual clock. Tests share it, so they cannot assume its time."""
     with running_server(tmp_path_factory.mktemp("virtual"), "--clock", "virtual", "--nodes", "1") as server:
         yield server
 
 
 @pytest.fixture
-def now(virtual: Server) -> Iterator[Callable[[], str]]:
-    http = virtual.http()
+def now(virtual_server: Server) -> Iterator[Callable[[], str]]:
+    http = virtual_server.http()
     yield lambda: str(http.get(CLOCK)["status"]["now"])
     http.close()
 
 
-Said = tuple[int, str, str]
+CommandResult = tuple[int, str, str]
 
 
 @pytest.fixture
-def clock(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[..., Said]:
-    """(exit code, stdout, stderr) of `kube32-sim clock ARGUMENTS`, by a user with an empty home."""
+def clock(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> Callable[..., CommandResult]:
+    """Return a function that runs `kube32-sim clock` with an empty home directory."""
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("KUBECONFIG", raising=False)
 
-    def run(*arguments: str) -> Said:
+    def run(*arguments: str) -> CommandResult:
         try:
             code = main.run(["clock", *arguments])
         except SystemExit as stop:
@@ -61,52 +62,56 @@ def clock(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, t
     return run
 
 
-def test_show_and_advance_say_the_time(virtual: Server, clock: Callable[..., Said], now: Callable[[], str]) -> None:
-    where = ("--server", virtual.url)
-    assert clock("show", *where) == (0, f"virtual clock, {now()}\n", "")
-    assert clock("advance", "0", *where) == (0, f"virtual clock, {now()}, 0s later\n", "")
+def test_show_and_advance_print_current_time(
+    virtual_server: Server, clock: Callable[..., CommandResult], now: Callable[[], str]
+) -> None:
+    server_args = ("--server", virtual_server.url)
+    assert clock("show", *server_args) == (0, f"virtual clock, {now()}\n", "")
+    assert clock("advance", "0", *server_args) == (0, f"virtual clock, {now()}, 0s later\n", "")
     before = now()
-    assert clock("advance", "90.5", *where) == (0, f"virtual clock, {now()}, 1m30.5s later\n", "")
+    assert clock("advance", "90.5", *server_args) == (0, f"virtual clock, {now()}, 1m30.5s later\n", "")
     assert now() > before
 
 
-def test_both_answer_as_objects(virtual: Server, clock: Callable[..., Said], now: Callable[[], str]) -> None:
-    where = ("--server", virtual.url)
-    code, text, _ = clock("show", *where, "-o", "json")
-    shown = json.loads(text)
-    assert (code, shown["kind"], shown["status"]) == (0, "Clock", {"mode": "Virtual", "now": now()})
-    code, text, _ = clock("advance", "1m", "-o", "yaml", *where)
-    made = yaml.safe_load(text)
-    assert (code, made["kind"], made["spec"]) == (0, "ClockAdvance", {"duration": "1m0s"})
-    assert made["status"] == {"mode": "Virtual", "now": now()}
+def test_show_and_advance_support_structured_output(
+    virtual_server: Server, clock: Callable[..., CommandResult], now: Callable[[], str]
+) -> None:
+    server_args = ("--server", virtual_server.url)
+    code, text, _ = clock("show", *server_args, "-o", "json")
+    obj = json.loads(text)
+    assert (code, obj["kind"], obj["status"]) == (0, "Clock", {"mode": "Virtual", "now": now()})
+    code, text, _ = clock("advance", "1m", "-o", "yaml", *server_args)
+    advance = yaml.safe_load(text)
+    assert (code, advance["kind"], advance["spec"]) == (0, "ClockAdvance", {"duration": "1m0s"})
+    assert advance["status"] == {"mode": "Virtual", "now": now()}
 
 
-def test_the_server_is_looked_for_as_by_every_command(
-    virtual: Server, clock: Callable[..., Said], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+def test_kubeconfig_comes_from_flag_environment_or_default_path(
+    virtual_server: Server, clock: Callable[..., CommandResult], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     assert clock("show")[2].startswith(f"kube32-sim: there is no kubeconfig {tmp_path}/.kube/kube32-sim")
     written = tmp_path / ".kube" / "kube32-sim"
     written.parent.mkdir()
-    written.write_bytes(virtual.kubeconfig.read_bytes())
+    written.write_bytes(virtual_server.kubeconfig.read_bytes())
     assert clock("show")[0] == 0
     written.unlink()
-    monkeypatch.setenv("KUBECONFIG", str(virtual.kubeconfig))
+    monkeypatch.setenv("KUBECONFIG", str(virtual_server.kubeconfig))
     assert clock("show")[0] == 0
     assert clock("show", "--kubeconfig", str(tmp_path / "other"))[0] == 1
-    assert clock("show", "--kubeconfig", str(virtual.kubeconfig))[0] == 0
+    assert clock("show", "--kubeconfig", str(virtual_server.kubeconfig))[0] == 0
 
 
-def test_a_real_clock_is_shown_and_not_advanced(full_server: Server, clock: Callable[..., Said]) -> None:
+def test_real_clock_can_be_shown_but_not_advanced(full_server: Server, clock: Callable[..., CommandResult]) -> None:
     code, text, _ = clock("show", "--server", full_server.url)
     assert (code, text.startswith("real clock, 20")) == (0, True)
-    code, text, why = clock("advance", "1s", "--server", full_server.url)
+    code, text, stderr = clock("advance", "1s", "--server", full_server.url)
     assert (code, text) == (1, "")
-    (line,) = why.splitlines()
-    assert line.startswith(f"kube32-sim: the clock of {full_server.url} is real: time moves by itself")
+    (line,) = stderr.splitlines()
+    assert line.startswith(f"kube32-sim: cannot advance the real clock of {full_server.url}")
 
 
 @pytest.mark.parametrize(
-    ("arguments", "complaint"),
+    ("arguments", "message"),
     [
         ("", "the following arguments are required: ACTION (show, advance)"),
         ("stop", 'invalid value "stop" for ACTION'),
@@ -119,87 +124,88 @@ def test_a_real_clock_is_shown_and_not_advanced(full_server: Server, clock: Call
         ("show --server x --kubeconfig y", "not allowed with argument --server"),
     ],
 )
-def test_wrong_arguments_are_named(arguments: str, complaint: str, clock: Callable[..., Said]) -> None:
-    code, text, why = clock(*arguments.split())
+def test_invalid_arguments_print_usage_error(arguments: str, message: str, clock: Callable[..., CommandResult]) -> None:
+    code, text, stderr = clock(*arguments.split())
     assert (code, text) == (2, "")
-    usage, last = why.splitlines()
+    usage, last = stderr.splitlines()
     assert usage.startswith("usage: kube32-sim clock")
-    assert complaint in last
+    assert message in last
 
 
-def test_who_does_not_answer_is_named(clock: Callable[..., Said], bare_server: Server, virtual: Server) -> None:
-    for arguments, why in (
+def test_request_failure_names_the_server(
+    clock: Callable[..., CommandResult], bare_server: Server, virtual_server: Server
+) -> None:
+    for arguments, expected in (
         (("show", "--server", "127.0.0.1:1"), "cannot reach the simulator: GET http://127.0.0.1:1/apis/"),
         (("advance", "1", "--server", "127.0.0.1:1"), "cannot reach the simulator: POST http://127.0.0.1:1/apis/"),
         (("show", "--server", bare_server.url), f"{bare_server.url}: clocks.sim.kube32.io "),
-        (("advance", "90000000h", "--server", virtual.url), f"{virtual.url}: ClockAdvance.sim.kube32.io "),
+        (
+            ("advance", "90000000h", "--server", virtual_server.url),
+            f"{virtual_server.url}: ClockAdvance.sim.kube32.io ",
+        ),
     ):
         code, text, line = clock(*arguments)
         assert (code, text, line.count("\n")) == (1, "", 1)
-        assert line.startswith(f"kube32-sim: {why}")
+        assert line.startswith(f"kube32-sim: {expected}")
 
 
-def test_a_server_without_clock_is_no_simulator(clock: Callable[..., Said], virtual: Server) -> None:
-    code, _, why = clock("show", "--server", f"{virtual.url}/elsewhere")
-    assert (code, why.startswith(f"kube32-sim: {virtual.url}/elsewhere has no clock to look at")) == (1, True)
+def test_server_without_clock_api_is_reported(clock: Callable[..., CommandResult], virtual_server: Server) -> None:
+    code, _, stderr = clock("show", "--server", f"{virtual_server.url}/elsewhere")
+    assert (code, stderr.startswith(f"kube32-sim: {virtual_server.url}/elsewhere does not serve the Clock API")) == (
+        1,
+        True,
+    )
 
 
 @contextmanager
 def advancing(server: Server, stderr: int) -> Iterator[subprocess.Popen[str]]:
-    """`kube32-sim clock advance` in a process of its own, which would take years."""
-    command = [sys.executable, "-m", "kube32_sim", "clock", "advance", FOR_YEARS, "--server", server.url]
+    """Run a very long `kube32-sim clock advance` in a subprocess."""
+    command = [sys.executable, "-m", "kube32_sim", "clock", "advance", TEN_YEARS, "--server", server.url]
     with subprocess.Popen(
         command, stdout=subprocess.PIPE, stderr=stderr, text=True, env=command_environment()
     ) as process:
-        too_late = threading.Timer(PATIENCE, process.kill)
-        too_late.start()
+        watchdog = threading.Timer(WAIT_TIMEOUT, process.kill)
+        watchdog.start()
         try:
             yield process
         finally:
-            too_late.cancel()
+            watchdog.cancel()
             process.kill()
 
 
-def stands(now: Callable[[], str]) -> bool:
-    """Whether time does: many wake-ups would have been between two requests."""
+def is_clock_stopped(now: Callable[[], str]) -> bool:
+    """Return whether the time stays the same across many requests."""
     return len({now() for _ in range(20)}) == 1
 
 
-def test_ctrl_c_ends_an_advance_and_time_stands_again(virtual: Server, now: Callable[[], str]) -> None:
+def test_ctrl_c_cancels_advance_and_stops_clock(virtual_server: Server, now: Callable[[], str]) -> None:
     before = now()
-    with advancing(virtual, subprocess.PIPE) as process:
+    with advancing(virtual_server, subprocess.PIPE) as process:
         until(lambda: now() > before, "time passes")
         process.send_signal(signal.SIGINT)
-        said = process.communicate(timeout=PATIENCE)
-        assert (process.returncode, said) == (130, ("", ""))
-    until(lambda: stands(now), "time stands")
+        output = process.communicate(timeout=WAIT_TIMEOUT)
+        assert (process.returncode, output) == (130, ("", ""))
+    until(lambda: is_clock_stopped(now), "the clock has stopped")
 
 
 def test_advance_shows_progress_on_a_terminal(
-    virtual: Server, now: Callable[[], str], monkeypatch: pytest.MonkeyPatch
+    virtual_server: Server, now: Callable[[], str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("TERM", "xterm")
     master, slave = pty.openpty()
     termios.tcsetwinsize(slave, (24, 80))
-    with advancing(virtual, slave) as process:
+    with advancing(virtual_server, slave) as process:
         os.close(slave)
-        seen = b""
-        while b"seconds:" not in seen:
-            seen += os.read(master, 4096)  # which fails when the process ends
+        output = b""
+        while b"seconds:" not in output:
+            output += os.read(master, 4096)  # raises if the process exits
         process.send_signal(signal.SIGINT)
-        assert process.wait(timeout=PATIENCE) == 130
+        assert process.wait(timeout=WAIT_TIMEOUT) == 130
     os.close(master)
-    until(lambda: stands(now), "time stands")
+    until(lambda: is_clock_stopped(now), "the clock has stopped")
 
 
-def test_the_options_are_told() -> None:
-    reference = (CLONE / "docs/reference.md").read_text(encoding="utf-8")
-    section = reference.partition("## `kube32-sim clock`")[2].partition("\n## ")[0]
-    for word in ("show", "advance D", "--server", "--kubeconfig", "-o json", "-o yaml"):
-        assert word in section
-
-
-def test_a_seed_is_an_option_of_serve() -> None:
+def test_serve_accepts_seed_option() -> None:
     parsed = build_parser().parse_args(["serve", "--seed", "7"])
     assert parsed.seed == ServeOptions(seed=7).seed
     assert build_parser().parse_args(["serve"]).seed is None

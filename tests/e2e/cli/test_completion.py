@@ -1,4 +1,4 @@
-"""`kube32-sim completion`: what the shells make of its scripts."""
+"""Test the shell scripts that `kube32-sim completion` generates."""
 
 import shutil
 import subprocess
@@ -9,9 +9,9 @@ import pytest
 from kube32_sim.cli import main
 from kube32_sim.cli.arguments import COMMANDS
 from kube32_sim.cli.arguments.completion import SHELLS
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import WAIT_TIMEOUT
 
-ASK = """
+COMPLETION_DRIVER = """
 source "$1"; shift
 COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); COMP_LINE="$*"; COMP_POINT=${#COMP_LINE}
 _shtab_kube32_sim kube32-sim "${COMP_WORDS[COMP_CWORD]}" "${COMP_WORDS[COMP_CWORD-1]}"
@@ -19,14 +19,14 @@ printf '%s\\n' "${COMPREPLY[@]}"
 """
 
 
-def script(shell: str, capsys: pytest.CaptureFixture[str]) -> str:
+def generate_script(shell: str, capsys: pytest.CaptureFixture[str]) -> str:
     assert main.run(["completion", shell]) == 0
     return capsys.readouterr().out
 
 
-@pytest.mark.skipif(shutil.which("bash") is None, reason="there is no bash")
+@pytest.mark.skipif(shutil.which("bash") is None, reason="bash is not installed")
 @pytest.mark.parametrize(
-    ("words", "some"),
+    ("words", "expected"),
     [
         (["cl"], {"clock"}),
         ([""], set(COMMANDS)),
@@ -36,25 +36,25 @@ def script(shell: str, capsys: pytest.CaptureFixture[str]) -> str:
         (["completion", ""], set(SHELLS)),
     ],
 )
-def test_bash_completes_commands_actions_options_and_words(
-    words: list[str], some: set[str], capsys: pytest.CaptureFixture[str], tmp_path: Path
+def test_bash_completes_commands_actions_options_and_values(
+    words: list[str], expected: set[str], capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     path = tmp_path / "completion.bash"
-    path.write_text(script("bash", capsys), encoding="utf-8")
-    arguments = ["bash", "--norc", "-c", ASK, "-", str(path), "kube32-sim", *words]
-    done = subprocess.run(arguments, capture_output=True, text=True, check=True, timeout=PATIENCE)
-    assert some <= set(done.stdout.split()), done
-    assert not done.stderr
+    path.write_text(generate_script("bash", capsys), encoding="utf-8")
+    arguments = ["bash", "--norc", "-c", COMPLETION_DRIVER, "-", str(path), "kube32-sim", *words]
+    result = subprocess.run(arguments, capture_output=True, text=True, check=True, timeout=WAIT_TIMEOUT)
+    assert expected <= set(result.stdout.split()), result
+    assert not result.stderr
 
 
 @pytest.mark.parametrize("shell", SHELLS)
-def test_every_shell_gets_all_commands(shell: str, capsys: pytest.CaptureFixture[str]) -> None:
-    found = script(shell, capsys)
-    assert found.endswith("\n")
-    assert [name for name in COMMANDS if name not in found] == []
+def test_script_for_each_shell_lists_all_commands(shell: str, capsys: pytest.CaptureFixture[str]) -> None:
+    text = generate_script(shell, capsys)
+    assert text.endswith("\n")
+    assert [name for name in COMMANDS if name not in text] == []
 
 
-def test_an_unknown_shell_is_named(capsys: pytest.CaptureFixture[str]) -> None:
+def test_unknown_shell_gets_suggestion(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as caught:
         main.run(["completion", "fihs"])
     assert caught.value.code == 2

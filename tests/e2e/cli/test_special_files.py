@@ -1,4 +1,4 @@
-"""Pipes, devices and what is open already, where a file is named: nothing is renamed over them, nobody hangs."""
+"""Test that pipes, devices and symlinks given as file arguments are not replaced and cause no hang."""
 
 from __future__ import annotations
 
@@ -31,27 +31,27 @@ def fifo(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def terminal(tmp_path: Path) -> Iterator[Path]:
-    """A link to a device of our own."""
-    ours, other = os.openpty()
+    """Yield a symlink to a private pseudo-terminal."""
+    master, slave = os.openpty()
     path = tmp_path / "terminal"
-    path.symlink_to(os.ttyname(other))
+    path.symlink_to(os.ttyname(slave))
     yield path
-    os.close(ours)
-    os.close(other)
+    os.close(master)
+    os.close(slave)
 
 
-def test_a_kubeconfig_is_a_file(fifo: Path, terminal: Path, tmp_path: Path) -> None:
+def test_kubeconfig_must_be_regular_file(fifo: Path, terminal: Path, tmp_path: Path) -> None:
     link = tmp_path / "link"
     link.symlink_to(fifo)
     for path, kind in ((fifo, "a pipe"), (link, "a pipe"), (terminal, "a device"), (tmp_path, "a directory")):
-        with pytest.raises(KubeconfigError, match=f"the kubeconfig {path} would be {kind}; name a file"):
+        with pytest.raises(KubeconfigError, match=f"the kubeconfig {path} is {kind}; specify a regular file"):
             write_kubeconfig(path, ACCESS)
     assert stat.S_ISFIFO(fifo.lstat().st_mode)
     assert link.is_symlink()
     assert terminal.is_symlink()
 
 
-def test_a_link_to_a_file_stays_one(tmp_path: Path) -> None:
+def test_writing_through_symlink_preserves_link(tmp_path: Path) -> None:
     (tmp_path / "folder").mkdir()
     for name in ("config", "state.jsonl"):
         (tmp_path / name).symlink_to(tmp_path / "folder" / name)
@@ -63,7 +63,7 @@ def test_a_link_to_a_file_stays_one(tmp_path: Path) -> None:
     assert all((tmp_path / name).is_symlink() for name in ("config", "state.jsonl"))
 
 
-def test_a_snapshot_goes_into_a_pipe(fifo: Path) -> None:
+def test_snapshot_can_be_written_to_fifo(fifo: Path) -> None:
     reader = os.open(fifo, os.O_RDONLY | os.O_NONBLOCK)
     assert is_stream(str(fifo))
     with open_writer(str(fifo)) as writer:
@@ -73,13 +73,13 @@ def test_a_snapshot_goes_into_a_pipe(fifo: Path) -> None:
     assert stat.S_ISFIFO(fifo.lstat().st_mode)
 
 
-def test_a_pipe_that_nobody_reads_is_told(fifo: Path) -> None:
-    with pytest.raises(CommandError, match="fifo: nobody reads from it"), open_writer(str(fifo)):
+def test_fifo_without_reader_is_reported(fifo: Path) -> None:
+    with pytest.raises(CommandError, match="fifo: the pipe has no reader"), open_writer(str(fifo)):
         pass
     assert [path.name for path in fifo.parent.iterdir()] == ["fifo"]
 
 
-SAVE = """
+SAVE_SCRIPT = """
 import sys
 from kube32_sim.features.snapshot.files import open_writer
 with open_writer(sys.argv[1]) as writer:
@@ -87,39 +87,39 @@ with open_writer(sys.argv[1]) as writer:
 """
 
 
-@pytest.mark.parametrize("into", ["file", "pipe"])
-def test_standard_output_by_its_path(tmp_path: Path, into: str) -> None:
-    """Where it is a file that was begun, what is in it stays.  The link is what /dev/stdout is, but ours to lose."""
+@pytest.mark.parametrize("target", ["file", "pipe"])
+def test_writing_to_stdout_path_preserves_existing_output(tmp_path: Path, target: str) -> None:
+    """The private symlink stands in for /dev/stdout, which a bug could otherwise replace."""
     link = tmp_path / "stdout"
     link.symlink_to("/proc/self/fd/1")
-    words = [sys.executable, "-c", SAVE, str(link)]
-    if into == "pipe":
-        assert subprocess.run(words, capture_output=True, check=True).stdout == b'{"a":1}\n'
+    command = [sys.executable, "-c", SAVE_SCRIPT, str(link)]
+    if target == "pipe":
+        assert subprocess.run(command, capture_output=True, check=True).stdout == b'{"a":1}\n'
         return
     path = tmp_path / "out"
     path.write_bytes(b"before\n")
     with path.open("ab") as opened:
-        subprocess.run(words, stdout=opened, check=True)
+        subprocess.run(command, stdout=opened, check=True)
     assert path.read_bytes() == b'before\n{"a":1}\n'
     assert link.is_symlink()
 
 
-def test_tokens_come_out_of_a_pipe_that_is_open(tmp_path: Path) -> None:
-    """As a shell's `<(...)` has it; its writer may take his time."""
-    reading, writing_end = os.pipe()
+def test_token_file_can_be_pipe_with_slow_writer(tmp_path: Path) -> None:
+    """Shell process substitution, `<(...)`, produces such a pipe."""
+    read_fd, write_fd = os.pipe()
 
     def write() -> None:
-        with os.fdopen(writing_end, "wb") as file:
+        with os.fdopen(write_fd, "wb") as file:
             file.write(TOKENS)
 
     timer = threading.Timer(0.05, write)
     timer.start()
-    assert set(read_tokens(Path(f"/dev/fd/{reading}"))) == {b"root"}
+    assert set(read_tokens(Path(f"/dev/fd/{read_fd}"))) == {b"root"}
     timer.join()
-    os.close(reading)
+    os.close(read_fd)
 
 
-def test_tokens_of_a_pipe_into_which_nobody_writes(fifo: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_token_fifo_without_writer_times_out(fifo: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(special_files, "TIMEOUT_SECONDS", 0.05)
-    with pytest.raises(TokenFileError, match=f"--token-file {fifo}: nothing came out of it"):
+    with pytest.raises(TokenFileError, match=f"--token-file {fifo}: no data received"):
         read_tokens(fifo)

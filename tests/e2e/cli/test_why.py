@@ -1,4 +1,4 @@
-"""`kube32-sim why`: what it says, on which stream, and with which exit code."""
+"""Test the output and exit codes of `kube32-sim why`."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from kube32_sim.cli import main
 from kube32_sim.cli.commands.why import MAX_NODES, _format_node_reasons
 from tests.support.servers import Server, running_server
 
-Said = tuple[int, str, str]
+CommandResult = tuple[int, str, str]
 PODS = "/api/v1/namespaces/default/pods"
 
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    """Two boards on a virtual clock, and a pod `one`."""
+    """Start a server with two nodes, a virtual clock and a pod named `one`."""
     with running_server(tmp_path_factory.mktemp("why"), "--clock", "virtual", "--nodes", "2") as server:
         spec = {"containers": [{"name": "c", "image": "i"}]}
         http = server.http()
@@ -29,12 +29,14 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 
 
 @pytest.fixture
-def why(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[..., Said]:
-    """(exit code, stdout, stderr) of `kube32-sim why ARGUMENTS`, by a user with an empty home."""
+def why(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> Callable[..., CommandResult]:
+    """Return a function that runs `kube32-sim why` with an empty home directory."""
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("KUBECONFIG", raising=False)
 
-    def run(*arguments: str) -> Said:
+    def run(*arguments: str) -> CommandResult:
         try:
             code = main.run(["why", *arguments])
         except SystemExit as stop:
@@ -44,63 +46,63 @@ def why(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp
     return run
 
 
-def test_the_chain_is_told(server: Server, why: Callable[..., Said]) -> None:
+def test_prints_causal_chain(server: Server, why: Callable[..., CommandResult]) -> None:
     code, out, err = why("pod/one", "--server", server.url)
     assert (code, err) == (0, "")
-    head, _, created, by, scheduled, where = out.splitlines()
+    head, _, created, creator, scheduled, binding = out.splitlines()
     assert head.startswith("pod/one in default: ")
     assert created.startswith("  1  2026-01-01T00:00:00Z (0s ago)  Created: this pod, by system:admin, revision ")
-    assert by.startswith("     created by ")
+    assert creator.startswith("     created by ")
     assert scheduled.endswith(", because of 1")
-    assert where.strip().startswith("bound to esp32-0 with score ")
+    assert binding.strip().startswith("bound to esp32-0 with score ")
 
 
 @pytest.mark.parametrize("name", ["one", "pods/one", "po/one", "Pod/one"])
-def test_ways_to_name_it(server: Server, why: Callable[..., Said], name: str) -> None:
+def test_accepts_kubectl_style_pod_references(server: Server, why: Callable[..., CommandResult], name: str) -> None:
     assert why(name, "--server", server.url)[0] == 0
 
 
-def test_as_an_object(server: Server, why: Callable[..., Said]) -> None:
+def test_json_and_yaml_output_agree(server: Server, why: Callable[..., CommandResult]) -> None:
     _, text, _ = why("one", "-o", "json", "--server", server.url)
-    _, other, _ = why("one", "-o", "yaml", "-n", "default", "--server", server.url)
-    shown = json.loads(text)
-    assert (shown["kind"], shown["spec"]["pod"]["name"]) == ("Explanation", "one")
-    assert yaml.safe_load(other)["status"]["causes"] == shown["status"]["causes"]
+    _, yaml_text, _ = why("one", "-o", "yaml", "-n", "default", "--server", server.url)
+    explanation = json.loads(text)
+    assert (explanation["kind"], explanation["spec"]["pod"]["name"]) == ("Explanation", "one")
+    assert yaml.safe_load(yaml_text)["status"]["causes"] == explanation["status"]["causes"]
 
 
-def test_nobody_knows_the_pod(server: Server, why: Callable[..., Said]) -> None:
+def test_unknown_pod_gets_suggestion(server: Server, why: Callable[..., CommandResult]) -> None:
     code, out, err = why("onne", "--server", server.url)
-    nothing = "not found in namespace default, nor is anything recorded of it"
-    assert (code, out, err) == (1, "", f'kube32-sim: pods "onne" {nothing}; did you mean one?\n')
+    message = "not found in namespace default or in the recorded history"
+    assert (code, out, err) == (1, "", f'kube32-sim: pods "onne" {message}; did you mean one?\n')
 
 
 @pytest.mark.parametrize(
-    ("given", "why_not"),
+    ("reference", "message"),
     [
-        ("deployment/web", "deployment/web: only pods are explained: pod/NAME"),
-        ("pod/", "'pod/' names no pod: pod/NAME"),
+        ("deployment/web", "deployment/web: only pods are supported; use pod/NAME"),
+        ("pod/", "'pod/' is missing a pod name; use pod/NAME"),
     ],
 )
-def test_what_is_no_pod(why: Callable[..., Said], given: str, why_not: str) -> None:
-    code, out, err = why(given)
-    assert (code, out, err.splitlines()[-1]) == (2, "", f"kube32-sim why: error: {why_not}")
+def test_rejects_reference_that_is_not_a_pod(why: Callable[..., CommandResult], reference: str, message: str) -> None:
+    code, out, err = why(reference)
+    assert (code, out, err.splitlines()[-1]) == (2, "", f"kube32-sim why: error: {message}")
 
 
-def test_no_simulator(why: Callable[..., Said]) -> None:
+def test_unreachable_server_is_reported(why: Callable[..., CommandResult]) -> None:
     code, _, err = why("one", "--server", "http://127.0.0.1:9")
     assert (code, err.count("\n")) == (1, 1)
     assert err.startswith("kube32-sim: cannot reach the simulator: ")
 
 
-def test_of_many_nodes_reasons_are_counted() -> None:
+def test_reasons_are_aggregated_for_many_nodes() -> None:
     nodes = [{"name": f"n{number}", "reason": "full" if number else "odd"} for number in range(MAX_NODES + 1)]
     *_, first, second, more = _format_node_reasons({"nodes": nodes, "nodesLeftOut": 5})
     assert (first.split(), second.split()) == (["10", "nodes:", "full"], ["1", "nodes:", "odd"])
     assert more.strip() == "and 5 more"
 
 
-def test_the_namespace_is_that_of_the_kubeconfig_unless_said(
-    server: Server, why: Callable[..., Said], tmp_path: Path
+def test_namespace_defaults_to_kubeconfig_context(
+    server: Server, why: Callable[..., CommandResult], tmp_path: Path
 ) -> None:
     config = yaml.safe_load(server.kubeconfig.read_text("utf-8"))
     config["contexts"][0]["context"]["namespace"] = "lab"

@@ -18,7 +18,7 @@ VERSIONS = [
 
 @pytest.fixture(params=VERSIONS)
 def kubectl(request: pytest.FixtureRequest, full_server: Server, namespace: str, tmp_path: Path) -> Kubectl:
-    """One version of kubectl for the shared full server, in the test's namespace."""
+    """Return each kubectl version, configured for the shared server and the test's namespace."""
     home = tmp_path / "home"
     home.mkdir()
     return Kubectl(full_server.kubeconfig, home, namespace, programs.KUBECTL[request.param].path(), request.param)

@@ -1,4 +1,4 @@
-"""Real clients on an API with faults: they wait, list and watch anew, try again, and come to the same end."""
+"""Test that real clients retry, relist and converge when API faults are injected."""
 
 from __future__ import annotations
 
@@ -21,49 +21,49 @@ from tests.support.http import Http
 from tests.support.kubectl import Kubectl
 from tests.support.objects import MAPS
 from tests.support.servers import Server, running_server
-from tests.support.waiting import PATIENCE, eventually
+from tests.support.waiting import WAIT_TIMEOUT, eventually
 
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    """An API server and nothing else."""
+    """Start a server without controllers or nodes."""
     with running_server(tmp_path_factory.mktemp("faulty"), "--controllers", "none", "--nodes", "0") as running:
         yield running
 
 
 @pytest.fixture
 def http(server: Server) -> Iterator[Http]:
-    """Takes its scenario away in the end."""
-    made = server.http()
-    yield made
-    made.request("DELETE", SCENARIO)
-    for one in made.get("/api/v1/namespaces/default/configmaps")["items"]:
-        made("DELETE", f"/api/v1/namespaces/default/configmaps/{one['metadata']['name']}")
-    made.close()
+    """Yield a client, and delete the scenario and all ConfigMaps afterward."""
+    connection = server.http()
+    yield connection
+    connection.request("DELETE", SCENARIO)
+    for item in connection.get("/api/v1/namespaces/default/configmaps")["items"]:
+        connection("DELETE", f"/api/v1/namespaces/default/configmaps/{item['metadata']['name']}")
+    connection.close()
 
 
-def hits(http: Http) -> dict[str, int]:
+def get_rule_hits(http: Http) -> dict[str, int]:
     return {counts["name"]: counts["hit"] for counts in http.get(SCENARIO)["status"]["rules"]}
 
 
 @pytest.mark.parametrize("effect", [{"status": 429, "retryAfter": 1}, {"status": 503, "retryAfter": 1}])
 @pytest.mark.slow
-def test_kubectl_waits_as_it_is_told_and_asks_again(
+def test_kubectl_retries_responses_with_retry_after(
     server: Server, http: Http, tmp_path: Path, effect: JsonObject
 ) -> None:
     http("PUT", SCENARIO, scenario(rule("busy", effect, {"resources": ["configmaps"]}, times=2)))
     kubectl = Kubectl(server.kubeconfig, tmp_path)
     assert kubectl("get", "configmaps", "-o", "name") == ""
-    assert hits(http) == {"busy": 2}
+    assert get_rule_hits(http) == {"busy": 2}
 
 
-def test_kubectl_tells_a_failure_in_its_own_words(server: Server, http: Http, tmp_path: Path) -> None:
+def test_kubectl_prints_injected_internal_error(server: Server, http: Http, tmp_path: Path) -> None:
     http("PUT", SCENARIO, scenario(rule("broken", {"status": 500}, {"resources": ["configmaps"]})))
-    told = Kubectl(server.kubeconfig, tmp_path).fails("get", "configmaps")
-    assert told == "Error from server (InternalError): Internal error occurred: etcdserver: leader changed\n"
+    stderr = Kubectl(server.kubeconfig, tmp_path).fails("get", "configmaps")
+    assert stderr == "Error from server (InternalError): Internal error occurred: etcdserver: leader changed\n"
 
 
-def test_kubectl_sets_and_takes_away_a_scenario_itself(server: Server, http: Http, tmp_path: Path) -> None:
+def test_kubectl_manages_fault_scenario(server: Server, http: Http, tmp_path: Path) -> None:
     kubectl = Kubectl(server.kubeconfig, tmp_path)
     file = tmp_path / "faults.yaml"
     file.write_text(json.dumps(scenario(rule())))
@@ -80,45 +80,44 @@ def test_kubectl_sets_and_takes_away_a_scenario_itself(server: Server, http: Htt
 
 
 @pytest.mark.parametrize("ending", ["Close", "Reset", "Expired"])
-def test_an_informer_goes_on_after_its_watch_was_cut(server: Server, http: Http, ending: str) -> None:
-    # it has an end in any case: an informer that is stopped between two watches waits for that of the next one
+def test_informer_recovers_from_interrupted_watch(server: Server, http: Http, ending: str) -> None:
+    # Also end watches by time: an informer that is stopped between two watches waits for the next one to end.
     cut = rule("cut", {"watch": {"afterEvents": 2, "after": "500ms", "ending": ending}}, {"verbs": ["watch"]})
     compacted = rule("compacted", {"status": 410}, {"verbs": ["watch"]}, every=2, times=2)
     http("PUT", SCENARIO, scenario(compacted, cut))
     with config.new_client_from_config(str(server.kubeconfig)) as api:
         core = client.CoreV1Api(api)
         informer = SharedInformer(core.list_namespaced_config_map, namespace="default")
-        heard: queue.SimpleQueue[tuple[str, str]] = queue.SimpleQueue()
+        events: queue.SimpleQueue[tuple[str, str]] = queue.SimpleQueue()
         for kind in (ADDED, DELETED):
-            informer.add_event_handler(kind, lambda obj, kind=kind: heard.put((kind, obj.metadata.name)))
+            informer.add_event_handler(kind, lambda obj, kind=kind: events.put((kind, obj.metadata.name)))
         informer.start()
         try:
             for number in range(6):
                 name = f"map-{number}"
                 core.create_namespaced_config_map("default", {"metadata": {"name": name}})
-                while heard.get(timeout=PATIENCE) != (ADDED, name):
+                while events.get(timeout=WAIT_TIMEOUT) != (ADDED, name):
                     pass
             core.delete_namespaced_config_map("map-0", "default")
-            while heard.get(timeout=PATIENCE) != (DELETED, "map-0"):
+            while events.get(timeout=WAIT_TIMEOUT) != (DELETED, "map-0"):
                 pass
-            assert sorted(one.metadata.name for one in informer.cache.list()) == [f"map-{n}" for n in range(1, 6)]
+            assert sorted(item.metadata.name for item in informer.cache.list()) == [f"map-{n}" for n in range(1, 6)]
         finally:
             informer.stop()
-    assert hits(http)["cut"] > 1
+    assert get_rule_hits(http)["cut"] > 1
 
 
 @pytest.mark.slow
-async def test_an_operator_of_kopf_handles_everything_all_the_same() -> None:
-    """Its watches are cut, its patches are lost, it is throttled: every object is handled in the end, and told so."""
+async def test_kopf_operator_handles_all_objects_despite_faults() -> None:
     async with Cluster(nodes=0, controllers="none") as cluster:
-        only = {"userAgents": ["kopf/*"]}
+        kopf_match = {"userAgents": ["kopf/*"]}
         cluster.faults.set(
             scenario(
-                rule("compacted", {"status": 410}, only, every=3),
-                rule("cut", {"watch": {"afterEvents": 2}}, only),
-                rule("busy", {"status": 429}, {**only, "verbs": ["patch"]}, every=4),
-                rule("lost", {"status": 500, "when": "After"}, {**only, "verbs": ["patch"]}, probability=0.3),
-                rule("reset", {"reset": True}, {**only, "verbs": ["list"]}, every=5),
+                rule("compacted", {"status": 410}, kopf_match, every=3),
+                rule("cut", {"watch": {"afterEvents": 2}}, kopf_match),
+                rule("busy", {"status": 429}, {**kopf_match, "verbs": ["patch"]}, every=4),
+                rule("lost", {"status": 500, "when": "After"}, {**kopf_match, "verbs": ["patch"]}, probability=0.3),
+                rule("reset", {"reset": True}, {**kopf_match, "verbs": ["list"]}, every=5),
                 seed=3,
             )
         )
@@ -130,29 +129,31 @@ async def test_an_operator_of_kopf_handles_everything_all_the_same() -> None:
             return kopf.ConnectionInfo(server=cluster.access.server)
 
         @kopf.on.create("configmaps", registry=registry)  # type: ignore[arg-type]
-        async def made(name: str, **_: Any) -> None:
+        async def on_create(name: str, **_: Any) -> None:
             handled.add(name)
 
         settings = kopf.OperatorSettings()
         settings.networking.error_backoffs = [0.05] * 20
         settings.watching.reconnect_backoff = 0.05
         settings.posting.enabled = False
-        running = asyncio.create_task(
+        operator = asyncio.create_task(
             kopf.operator(registry=registry, settings=settings, namespaces=["default"], standalone=True, stop_flag=stop)
         )
         names = {f"map-{number}" for number in range(12)}
         for name in names:
             await cluster.client.create(MAPS, "default", {"metadata": {"name": name}})
-        done = "kopf.zalando.org/last-handled-configuration"
+        annotation = "kopf.zalando.org/last-handled-configuration"
 
         def all_done() -> bool:
             stored = [cluster.store.get(("", "configmaps"), f"default/{name}") for name in names]
-            return all(one and done in one.object()["metadata"].get("annotations", {}) for one in stored)
+            return all(item and annotation in item.object()["metadata"].get("annotations", {}) for item in stored)
 
-        await eventually(all_done, "every object is handled", 2 * PATIENCE)
+        await eventually(all_done, "every object is handled", 2 * WAIT_TIMEOUT)
         stop.set()
-        await running
+        await operator
         assert handled == names
-        happened = {counts["name"]: counts["hit"] for counts in next(iter(cluster.faults.objects()))["status"]["rules"]}
-        assert all(happened[name] for name in ("cut", "busy", "lost")), happened
+        hit_counts = {
+            counts["name"]: counts["hit"] for counts in next(iter(cluster.faults.objects()))["status"]["rules"]
+        }
+        assert all(hit_counts[name] for name in ("cut", "busy", "lost")), hit_counts
         cluster.store.check()

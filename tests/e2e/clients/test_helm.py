@@ -1,4 +1,4 @@
-"""helm 3 and helm 4 (which applies on the server) with a chart of many kinds, against boards."""
+"""Test Helm 3 and Helm 4 with a chart that contains many kinds."""
 
 from __future__ import annotations
 
@@ -8,15 +8,14 @@ from pathlib import Path
 import pytest
 
 from tests.support import programs
-from tests.support.helm import Helm, remarks
+from tests.support.helm import Helm, filter_stderr
 from tests.support.kubectl import Kubectl
 from tests.support.servers import Server
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import WAIT_TIMEOUT
 
 CHART = str(Path(__file__).parent / "chart")
-PATIENT = ("--wait", f"--timeout={PATIENCE}s")
-TOO_LARGE = "--set=memory=64Mi"
-"""What no board has room for: the pods of such an upgrade stay Pending."""
+WAIT_FLAGS = ("--wait", f"--timeout={WAIT_TIMEOUT}s")
+TOO_LARGE = "--set=memory=64Mi"  # exceeds every node's memory, so the pods stay Pending
 
 
 @pytest.fixture(params=[pytest.param(3, id="helm3", marks=pytest.mark.slow), pytest.param(4, id="helm4")])
@@ -31,27 +30,27 @@ def kubectl(helm: Helm) -> Kubectl:
     return Kubectl(helm.kubeconfig, helm.home, helm.namespace)
 
 
-def waiting(helm: Helm, *options: str) -> tuple[str, ...]:
-    """Options to wait with: helm 3 waits for the ReplicaSet of a Deployment, and kube32 has none."""
+def wait_options(helm: Helm, *options: str) -> tuple[str, ...]:
+    """Disable the chart's Deployment for Helm 3, which would wait for a ReplicaSet that kube32 never creates."""
     return (*options, "--set=deployment=false") if helm.major < 4 else options
 
 
-def history(helm: Helm) -> list[str]:
+def revision_statuses(helm: Helm) -> list[str]:
     return [revision["status"] for revision in helm.json("history", "lamp")]
 
 
-def test_a_release_from_installation_to_removal(helm, kubectl):
+def test_install_upgrade_rollback_and_uninstall_release(helm, kubectl):
     assert helm.quietly("version", "--template={{.Version}}").startswith(f"v{helm.major}.")
-    patient = PATIENT if helm.major >= 4 else ()
-    told = helm.quietly("install", "lamp", CHART, *patient)
+    wait_flags = WAIT_FLAGS if helm.major >= 4 else ()
+    output = helm.quietly("install", "lamp", CHART, *wait_flags)
     kubectl("rollout", "status", "deploy/lamp")
-    assert "STATUS: deployed" in told
-    assert "lamp blinks on 2 boards." in told
+    assert "STATUS: deployed" in output
+    assert "lamp blinks on 2 boards." in output
     assert kubectl("get", "deploy/lamp", "-o", "jsonpath={.status.readyReplicas}") == "2"
     settings = kubectl.json("get", "configmap/lamp")["data"]
     assert settings["server"].startswith("v1.36.")
     assert (settings["ingress"], settings["nodes"]) == ("true", "2")
-    assert kubectl("get", "jobs", "-o", "name") == ""  # the hook has run, succeeded and been cleared away
+    assert kubectl("get", "jobs", "-o", "name") == ""  # the hook Job succeeded and was deleted
 
     (listed,) = helm.json("list")
     assert (listed["name"], listed["status"], listed["chart"]) == ("lamp", "deployed", "lamp-1.0.0")
@@ -63,78 +62,80 @@ def test_a_release_from_installation_to_removal(helm, kubectl):
     assert "Phase:          Succeeded" in helm.quietly("test", "lamp", "--logs")
     assert "it blinks" in helm.quietly("test", "lamp", "--logs")
 
-    helm.quietly("upgrade", "lamp", CHART, *patient, "--set=greeting=bye,replicas=3")
+    helm.quietly("upgrade", "lamp", CHART, *wait_flags, "--set=greeting=bye,replicas=3")
     kubectl("rollout", "status", "deploy/lamp")
     assert kubectl.json("get", "configmap/lamp")["data"]["greeting"] == "bye"
     assert kubectl("get", "deploy/lamp", "-o", "jsonpath={.status.readyReplicas}") == "3"
-    helm.quietly("rollback", "lamp", "1", *patient)
+    helm.quietly("rollback", "lamp", "1", *wait_flags)
     assert kubectl.json("get", "configmap/lamp")["data"]["greeting"] == "hello"
-    assert history(helm) == ["superseded", "superseded", "deployed"]
-    assert 'release "lamp" uninstalled' in helm.quietly("uninstall", "lamp", *PATIENT)
-    left = kubectl("get", "deploy,ds,svc,cm,secret,role,rolebinding,pdb,sa", "-o", "name").split()
-    assert left == ["serviceaccount/default"]
+    assert revision_statuses(helm) == ["superseded", "superseded", "deployed"]
+    assert 'release "lamp" uninstalled' in helm.quietly("uninstall", "lamp", *WAIT_FLAGS)
+    remaining = kubectl("get", "deploy,ds,svc,cm,secret,role,rolebinding,pdb,sa", "-o", "name").split()
+    assert remaining == ["serviceaccount/default"]
     assert helm.json("list", "--all" if helm.major < 4 else "--uninstalled") == []
 
 
 @pytest.mark.slow
-def test_kinds_that_are_only_stored(helm, kubectl):
-    done = helm.run("upgrade", "--install", "lamp", CHART, "--set=storedOnly=true")
-    assert done.returncode == 0, done.stderr
-    told = done.stderr.splitlines()
-    assert len(told) == 6
-    assert all("kube32-sim stores " in line for line in told), told
+def test_unreconciled_kinds_install_with_warnings(helm, kubectl):
+    result = helm.run("upgrade", "--install", "lamp", CHART, "--set=storedOnly=true")
+    assert result.returncode == 0, result.stderr
+    warnings = result.stderr.splitlines()
+    assert len(warnings) == 6
+    assert all("kube32-sim stores " in line for line in warnings), warnings
     kinds = "ingress,networkpolicy,hpa,pvc,statefulset,cronjob"
     assert len(kubectl("get", kinds, "-o", "name").split()) == 6
     assert helm.quietly("upgrade", "--install", "lamp", CHART, "--set=storedOnly=true")
-    helm.quietly("upgrade", "--install", "lamp", CHART, *waiting(helm, *PATIENT), "--set=storedOnly=false")
+    helm.quietly("upgrade", "--install", "lamp", CHART, *wait_options(helm, *WAIT_FLAGS), "--set=storedOnly=false")
     assert kubectl("get", kinds, "-o", "name") == ""
-    helm.quietly("uninstall", "lamp", *PATIENT)
+    helm.quietly("uninstall", "lamp", *WAIT_FLAGS)
 
 
 @pytest.mark.slow
-def test_an_upgrade_that_fails(helm, kubectl):
-    helm.quietly("install", "lamp", CHART, *waiting(helm, *PATIENT))
-    briefly = waiting(helm, "--wait", "--timeout=2s")
-    assert "UPGRADE FAILED" in helm.fails("upgrade", "lamp", CHART, *briefly, TOO_LARGE)
-    assert history(helm) == ["deployed", "failed"]
-    rolling_back = "--atomic" if helm.major < 4 else "--rollback-on-failure"
+def test_failed_upgrade_is_recorded_and_can_roll_back(helm, kubectl):
+    helm.quietly("install", "lamp", CHART, *wait_options(helm, *WAIT_FLAGS))
+    short_wait = wait_options(helm, "--wait", "--timeout=2s")
+    assert "UPGRADE FAILED" in helm.fails("upgrade", "lamp", CHART, *short_wait, TOO_LARGE)
+    assert revision_statuses(helm) == ["deployed", "failed"]
+    rollback_flag = "--atomic" if helm.major < 4 else "--rollback-on-failure"
     for seconds in (2, 8, 32):  # Helm uses one timeout for the upgrade, which must fail, and for the rollback.
-        error = helm.fails("upgrade", "lamp", CHART, *waiting(helm, f"--timeout={seconds}s"), rolling_back, TOO_LARGE)
+        error = helm.fails(
+            "upgrade", "lamp", CHART, *wait_options(helm, f"--timeout={seconds}s"), rollback_flag, TOO_LARGE
+        )
         if "error occurred while rolling back" not in error:
             break
     assert "rolled back" in error
-    assert history(helm)[-2:] == ["failed", "deployed"]
+    assert revision_statuses(helm)[-2:] == ["failed", "deployed"]
     memory = "jsonpath={.spec.template.spec.containers[0].resources.requests.memory}"
     assert kubectl("get", "ds/lamp-agent", "-o", memory) == "32Ki"
     error = helm.fails("upgrade", "lamp", CHART, "--set=replicas=-1")
     assert "spec.replicas: Invalid value: -1: must be greater than or equal to 0" in error
-    helm.quietly("uninstall", "lamp", *PATIENT, "--keep-history")
-    assert history(helm)[-1] == "uninstalled"
+    helm.quietly("uninstall", "lamp", *WAIT_FLAGS, "--keep-history")
+    assert revision_statuses(helm)[-1] == "uninstalled"
 
 
-def test_a_test_that_fails(helm):
+def test_helm_test_reports_failed_pod(helm):
     helm.quietly("install", "lamp", CHART, "--set=testExitCode=1")
     assert "lamp-blinks" in helm.fails("test", "lamp")
     assert "Phase:          Failed" in helm.run("test", "lamp").stdout
 
 
-def test_an_installation_that_fails_leaves_nothing(helm, kubectl):
-    rolling_back = "--atomic" if helm.major < 4 else "--rollback-on-failure"
-    options = waiting(helm, "--timeout=3s", rolling_back)
+def test_failed_atomic_install_leaves_no_objects(helm, kubectl):
+    rollback_flag = "--atomic" if helm.major < 4 else "--rollback-on-failure"
+    options = wait_options(helm, "--timeout=3s", rollback_flag)
     assert "INSTALLATION FAILED" in helm.fails("install", "lamp", CHART, *options, TOO_LARGE)
     assert kubectl("get", "deploy,ds,cm,secret", "-o", "name") == ""
 
 
-def test_a_dry_run_on_the_server_changes_nothing(helm, kubectl):
-    told = helm.quietly("install", "lamp", CHART, "--dry-run=server")
-    assert 'nodes: "2"' in told
+def test_server_dry_run_creates_nothing(helm, kubectl):
+    output = helm.quietly("install", "lamp", CHART, "--dry-run=server")
+    assert 'nodes: "2"' in output
     assert kubectl("get", "deploy,cm,secret", "-o", "name") == ""
 
 
-def test_helm_4_applies_on_the_server(helm, kubectl):
+def test_only_helm_4_uses_server_side_apply(helm, kubectl):
     helm.quietly("install", "lamp", CHART)
-    shown = json.loads(kubectl("get", "configmap/lamp", "-o", "json", "--show-managed-fields"))
-    managers = {(entry["manager"], entry["operation"]) for entry in shown["metadata"]["managedFields"]}
+    config_map = json.loads(kubectl("get", "configmap/lamp", "-o", "json", "--show-managed-fields"))
+    managers = {(entry["manager"], entry["operation"]) for entry in config_map["metadata"]["managedFields"]}
     assert managers == {("helm", "Apply" if helm.major >= 4 else "Update")}
     kubectl("patch", "configmap/lamp", "--type=merge", "-p", '{"data":{"greeting":"mine","more":"too"}}')
     if helm.major >= 4:
@@ -146,16 +147,16 @@ def test_helm_4_applies_on_the_server(helm, kubectl):
     assert (data["greeting"] != "mine", data["more"]) == (True, "too")
 
 
-def test_only_what_helm_cancels_itself_is_passed_over() -> None:
-    begun = (
+def test_stderr_filter_drops_only_cancelled_watch_messages() -> None:
+    prefix = (
         'I1201 03:16:15.919567    7879 reflector.go:664] "Warning: watch ended with error" type="/v1, Kind=Pod" err="'
     )
     stream = r"an error on the server (\"unable to decode an event from the watch stream: "
-    end = r'\") has prevented the request from succeeding"' + "\n"
-    assert remarks(begun + stream + "context canceled" + end) == ""
+    suffix = r'\") has prevented the request from succeeding"' + "\n"
+    assert filter_stderr(prefix + stream + "context canceled" + suffix) == ""
     for other in (
-        begun + stream + "unexpected EOF" + end,
+        prefix + stream + "unexpected EOF" + suffix,
         "WARNING: context canceled\n",
-        f"W{begun[1:]}context canceled",
+        f"W{prefix[1:]}context canceled",
     ):
-        assert remarks(other) == other
+        assert filter_stderr(other) == other

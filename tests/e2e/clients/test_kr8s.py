@@ -1,4 +1,4 @@
-"""kr8s, a client that speaks as kubectl does: list, watch, patch, apply, scale, wait, delete."""
+"""Test the kr8s client against the simulator."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest_asyncio
 from kr8s.asyncio.objects import ConfigMap, Deployment, Pod
 
 from tests.support.servers import Server
-from tests.support.waiting import PATIENCE, eventually
+from tests.support.waiting import WAIT_TIMEOUT, eventually
 
 pytestmark = pytest.mark.filterwarnings("ignore:Kubernetes version .* is not supported. Supported versions for kr8s")
 CONTAINER = {"name": "led", "image": "blinky:1"}
@@ -21,9 +21,9 @@ CONTAINER = {"name": "led", "image": "blinky:1"}
 
 @pytest_asyncio.fixture
 async def api(full_server: Server, namespace: str) -> AsyncIterator[Any]:
-    made = await kr8s.asyncio.api(kubeconfig=str(full_server.kubeconfig), namespace=namespace)
-    yield made
-    await made._session.aclose()  # it has no way of its own to be closed
+    client = await kr8s.asyncio.api(kubeconfig=str(full_server.kubeconfig), namespace=namespace)
+    yield client
+    await client._session.aclose()  # kr8s has no public close method
 
 
 def config_map(api: Any, name: str) -> dict[str, Any]:
@@ -33,46 +33,46 @@ def config_map(api: Any, name: str) -> dict[str, Any]:
     }  # fmt: skip
 
 
-async def test_objects_from_creation_to_deletion(api):
+async def test_create_patch_list_and_delete_config_map(api):
     assert (await api.version())["gitVersion"].startswith("v1.36.")
-    made = await ConfigMap(config_map(api, "a"), api=api)
-    await made.create()
-    assert await made.exists()
-    await made.patch({"data": {"led": "2"}})
-    await made.patch([{"op": "add", "path": "/data/pin", "value": "4"}], type="json")
-    await made.label({"more": "yes"})
-    await made.annotate(told="this")
-    await made.refresh()
-    assert made.data == {"led": "2", "pin": "4"}
-    assert made.labels == {"app": "test", "more": "yes"}
-    found = [each.name async for each in api.get("configmaps", label_selector={"app": "test"})]
-    assert found == ["a"]
-    await made.delete()
-    assert not await made.exists()
-    assert "deployments" in {row["name"] for row in await api.api_resources()}
+    obj = await ConfigMap(config_map(api, "a"), api=api)
+    await obj.create()
+    assert await obj.exists()
+    await obj.patch({"data": {"led": "2"}})
+    await obj.patch([{"op": "add", "path": "/data/pin", "value": "4"}], type="json")
+    await obj.label({"more": "yes"})
+    await obj.annotate(told="this")
+    await obj.refresh()
+    assert obj.data == {"led": "2", "pin": "4"}
+    assert obj.labels == {"app": "test", "more": "yes"}
+    names = [item.name async for item in api.get("configmaps", label_selector={"app": "test"})]
+    assert names == ["a"]
+    await obj.delete()
+    assert not await obj.exists()
+    assert "deployments" in {resource["name"] for resource in await api.api_resources()}
 
 
-async def test_a_watch_tells_what_happens(api):
+async def test_watch_receives_added_modified_and_deleted_events(api):
     seen: list[tuple[str, str]] = []
 
-    async def follow() -> None:
+    async def watch() -> None:
         async with aclosing(api.watch("configmaps", label_selector={"app": "test"})) as events:
-            async for event, each in events:
-                seen.append((event, each.name))
+            async for event, item in events:
+                seen.append((event, item.name))
                 if event == "DELETED":
                     return
 
     first = await ConfigMap(config_map(api, "a"), api=api)
     await first.create()
-    following = asyncio.create_task(follow())
+    watch_task = asyncio.create_task(watch())
     await eventually(lambda: seen, "the first event")
     await first.patch({"data": {"led": "2"}})
     await first.delete()
-    await asyncio.wait_for(following, PATIENCE)
+    await asyncio.wait_for(watch_task, WAIT_TIMEOUT)
     assert seen == [("ADDED", "a"), ("MODIFIED", "a"), ("DELETED", "a")]
 
 
-async def test_workloads(api):
+async def test_scale_wait_for_and_delete_deployment(api):
     labels = {"app": "web"}
     web = await Deployment(
         {
@@ -87,15 +87,15 @@ async def test_workloads(api):
     )  # fmt: skip
     await web.create()
     await web.scale(2)
-    await web.wait("condition=Available", timeout=PATIENCE)
+    await web.wait("condition=Available", timeout=WAIT_TIMEOUT)
     assert await web.ready()
     pods = await web.pods()
     assert len(pods) == 2
     await web.delete(propagation_policy="Foreground")
-    await web.wait("delete", timeout=PATIENCE)
+    await web.wait("delete", timeout=WAIT_TIMEOUT)
 
 
-async def test_a_pod_and_its_log(api):
+async def test_read_logs_of_ready_pod(api):
     pod = await Pod(
         {
             "apiVersion": "v1", "kind": "Pod", "spec": {"containers": [CONTAINER]},
@@ -104,6 +104,6 @@ async def test_a_pod_and_its_log(api):
         api=api,
     )  # fmt: skip
     await pod.create()
-    await pod.wait("condition=Ready", timeout=PATIENCE)
+    await pod.wait("condition=Ready", timeout=WAIT_TIMEOUT)
     assert [line async for line in pod.logs()] == ["LED on"]
     await pod.delete()

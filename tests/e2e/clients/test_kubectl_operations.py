@@ -1,4 +1,4 @@
-"""What kubectl of each version sets going: run, expose, scale, rollouts, wait; and what an operator does with nodes."""
+"""Test workload and node commands with each supported kubectl version."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 
 from tests.support.kubectl import Kubectl
 from tests.support.text import rows
-from tests.support.waiting import PATIENCE, until
+from tests.support.waiting import WAIT_TIMEOUT, until
 
 pytestmark = pytest.mark.slow
 
@@ -20,40 +20,40 @@ def start_web(kubectl: Kubectl, replicas: int = 2) -> None:
     kubectl.quietly("rollout", "status", "deployment/web")
 
 
-def shown(kubectl: Kubectl, what: str, path: str) -> str:
-    return kubectl.quietly("get", what, "-o", f"jsonpath={{{path}}}")
+def get_field(kubectl: Kubectl, reference: str, path: str) -> str:
+    return kubectl.quietly("get", reference, "-o", f"jsonpath={{{path}}}")
 
 
-def test_run_and_expose(kubectl):
+def test_run_and_expose_create_pods_and_services(kubectl):
     kubectl.quietly("run", "one", "--image=one:1", "--port=80", "--labels=app=one", "--env=A=b")
     kubectl.quietly("wait", "--for=condition=Ready", "pod/one")
     assert kubectl.quietly("expose", "pod/one", "--port=8080", "--target-port=80").startswith("service/one exposed")
-    assert shown(kubectl, "service/one", ".spec.selector.app") == "one"
+    assert get_field(kubectl, "service/one", ".spec.selector.app") == "one"
     kubectl.quietly("set", "selector", "service/one", "app=other")
-    assert shown(kubectl, "service/one", ".spec.selector.app") == "other"
+    assert get_field(kubectl, "service/one", ".spec.selector.app") == "other"
     start_web(kubectl, 1)
     kubectl.quietly("expose", "deployment/web", "--type=NodePort")
-    assert shown(kubectl, "service/web", ".spec.ports[0].nodePort").startswith("3")
+    assert get_field(kubectl, "service/web", ".spec.ports[0].nodePort").startswith("3")
     finished = {"sim.kube32.io/run-seconds": "0", "sim.kube32.io/exit-code": "0"}
     options = ["--restart=Never", *(f"--annotations={name}={value}" for name, value in finished.items())]
     kubectl.quietly("run", "task", "--image=task:1", *options)
     kubectl.quietly("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/task")
 
 
-def test_scale(kubectl):
+def test_scale_and_autoscale_deployment(kubectl):
     start_web(kubectl, 1)
     assert kubectl.quietly("scale", "deploy/web", "--replicas=3") == "deployment.apps/web scaled\n"
     kubectl.quietly("rollout", "status", "deploy/web")
     assert rows(kubectl.quietly("get", "deploy/web"))[0]["READY"] == "3/3"
     error = kubectl.fails("scale", "deploy/web", "--current-replicas=1", "--replicas=2")
     assert "xpected replicas to be 1, was 3" in error
-    kubectl.quietly("scale", "deploy", "--all", "--replicas=1", f"--timeout={PATIENCE}s")
-    warned = kubectl.remarks("autoscale", "deploy/web", "--max=3", "--min=2")
-    assert warned.splitlines()[-1].startswith("Warning: kube32-sim stores HorizontalPodAutoscalers")
-    assert shown(kubectl, "hpa/web", ".spec.maxReplicas") == "3"
+    kubectl.quietly("scale", "deploy", "--all", "--replicas=1", f"--timeout={WAIT_TIMEOUT}s")
+    warnings = kubectl.stderr_of("autoscale", "deploy/web", "--max=3", "--min=2")
+    assert warnings.splitlines()[-1].startswith("Warning: kube32-sim stores HorizontalPodAutoscalers")
+    assert get_field(kubectl, "hpa/web", ".spec.maxReplicas") == "3"
 
 
-def test_rollouts(kubectl):
+def test_set_and_rollout_commands_update_deployment(kubectl):
     start_web(kubectl)
     for command in (
         ("image", "deploy/web", "web=web:2"),
@@ -62,18 +62,18 @@ def test_rollouts(kubectl):
         ("serviceaccount", "deploy/web", "default"),
     ):
         assert kubectl.quietly("set", *command).startswith("deployment.apps/web "), command
-    assert shown(kubectl, "deploy/web", ".spec.template.spec.containers[0].env[0].value") == "b"
+    assert get_field(kubectl, "deploy/web", ".spec.template.spec.containers[0].env[0].value") == "b"
     kubectl.quietly("rollout", "status", "deploy/web")
     assert kubectl.quietly("rollout", "pause", "deploy/web") == "deployment.apps/web paused\n"
     assert "already paused" in kubectl.fails("rollout", "pause", "deploy/web")
     assert kubectl.quietly("rollout", "resume", "deploy/web") == "deployment.apps/web resumed\n"
     assert kubectl.quietly("rollout", "restart", "deploy/web") == "deployment.apps/web restarted\n"
     assert "successfully rolled out" in kubectl.quietly("rollout", "status", "deploy/web")
-    assert "restartedAt" in shown(kubectl, "deploy/web", ".spec.template.metadata.annotations")
+    assert "restartedAt" in get_field(kubectl, "deploy/web", ".spec.template.metadata.annotations")
     kubectl.quietly("rollout", "history", "deploy/web")
 
 
-def test_wait(kubectl):
+def test_wait_for_condition_jsonpath_delete_and_create(kubectl):
     start_web(kubectl)
     kubectl.quietly("wait", "--for=condition=Available", "deploy", "--all")
     kubectl.quietly("wait", "--for=jsonpath={.status.readyReplicas}=2", "deploy/web")
@@ -86,12 +86,12 @@ def test_wait(kubectl):
     if kubectl.minor >= 31:
         with kubectl.streaming("wait", "--for=create", "configmap/late") as lines:
             kubectl.quietly("create", "configmap", "late")
-            lines.wait_for(lambda line: line == "configmap/late condition met", "word of its creation")
+            lines.wait_for(lambda line: line == "configmap/late condition met", "the wait to succeed")
 
 
 @contextmanager
-def put_right(kubectl: Kubectl, node: str) -> Iterator[None]:
-    """The server is shared: a node is left as it was."""
+def restoring_node(kubectl: Kubectl, node: str) -> Iterator[None]:
+    """Restore a node on exit, because other tests share the server."""
     try:
         yield
     finally:
@@ -100,28 +100,28 @@ def put_right(kubectl: Kubectl, node: str) -> Iterator[None]:
         kubectl.run("label", "node", node, "room-")
 
 
-def test_nodes_are_cordoned_and_drained(kubectl):
+def test_drain_moves_pods_off_cordoned_node(kubectl):
     start_web(kubectl)
-    node = shown(kubectl, "pods", ".items[0].spec.nodeName")
-    with put_right(kubectl, node):
+    node = get_field(kubectl, "pods", ".items[0].spec.nodeName")
+    with restoring_node(kubectl, node):
         assert kubectl.quietly("cordon", node) == f"node/{node} cordoned\n"
         assert "SchedulingDisabled" in kubectl.quietly("get", "node", node)
-        done = kubectl.run("drain", node, "--pod-selector=app=web", "--ignore-daemonsets")
-        assert (done.returncode, done.stderr) == (0, ""), done
-        assert done.stdout.endswith(f"node/{node} drained\n")
+        result = kubectl.run("drain", node, "--pod-selector=app=web", "--ignore-daemonsets")
+        assert (result.returncode, result.stderr) == (0, ""), result
+        assert result.stdout.endswith(f"node/{node} drained\n")
 
-        def elsewhere() -> bool:
-            places = shown(kubectl, "pods", ".items[*].spec.nodeName").split()
-            return len(places) == 2 and node not in places
+        def pods_moved() -> bool:
+            nodes = get_field(kubectl, "pods", ".items[*].spec.nodeName").split()
+            return len(nodes) == 2 and node not in nodes
 
-        until(elsewhere, "both pods on the other node")
+        until(pods_moved, "both pods on the other node")
         assert kubectl.quietly("uncordon", node) == f"node/{node} uncordoned\n"
 
 
-def test_nodes_are_tainted_and_labelled(kubectl):
-    with put_right(kubectl, "esp32-1"):
+def test_taint_and_label_update_node(kubectl):
+    with restoring_node(kubectl, "esp32-1"):
         assert kubectl.quietly("taint", "node", "esp32-1", "repair=soon:NoSchedule") == "node/esp32-1 tainted\n"
-        taints = json.loads(shown(kubectl, "node/esp32-1", ".spec.taints"))
+        taints = json.loads(get_field(kubectl, "node/esp32-1", ".spec.taints"))
         assert taints == [{"effect": "NoSchedule", "key": "repair", "value": "soon"}]
         assert "already has" in kubectl.fails("taint", "node", "esp32-1", "repair=now:NoSchedule")
         assert kubectl.quietly("taint", "node", "esp32-1", "repair:NoSchedule-") == "node/esp32-1 untainted\n"
@@ -129,20 +129,20 @@ def test_nodes_are_tainted_and_labelled(kubectl):
         assert kubectl.quietly("get", "nodes", "-l", "room=kitchen", "-o", "name") == "node/esp32-1\n"
 
 
-def test_access_is_reconciled(kubectl, namespace):
+def test_auth_reconcile_is_idempotent(kubectl, namespace):
     role = {
         "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "Role", "metadata": {"name": "reader"},
         "rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}],
     }  # fmt: skip
     role["metadata"]["namespace"] = namespace
     for first in (True, False):
-        done = kubectl.run("auth", "reconcile", "-f", "-", stdin=json.dumps(role))
-        assert "reader reconciled" in done.stdout
-        assert ("missing rules added" in done.stderr) is first
-        assert done.returncode == 0
+        result = kubectl.run("auth", "reconcile", "-f", "-", stdin=json.dumps(role))
+        assert "reader reconciled" in result.stdout
+        assert ("missing rules added" in result.stderr) is first
+        assert result.returncode == 0
 
 
-def test_everything_is_dumped(kubectl, tmp_path):
+def test_cluster_info_dump_includes_deployments(kubectl, tmp_path):
     start_web(kubectl, 1)
     folder = tmp_path / "dump"
     kubectl.quietly("cluster-info", "dump", f"--output-directory={folder}")

@@ -1,8 +1,4 @@
-"""What kubectl of each version shows: version, discovery, get, describe, explain, logs, events, and what is refused.
-
-A command that has something to remark on stderr fails its test, unless the test says what it may be: no version has a
-reason to fall back to anything or to warn.
-"""
+"""Read-only commands of each kubectl version. Unexpected output on stderr fails the test."""
 
 from __future__ import annotations
 
@@ -12,19 +8,19 @@ import pytest
 
 from tests.support.manifests import start_pod
 from tests.support.text import rows, section
-from tests.support.waiting import PATIENCE, Stopwatch
+from tests.support.waiting import WAIT_TIMEOUT, Stopwatch
 
 pytestmark = pytest.mark.slow
 
 
-def test_version_and_discovery(kubectl, full_server):
-    done = kubectl.run("version", "-o", "json")
-    versions = json.loads(done.stdout)
+def test_version_and_discovery_commands_describe_the_server(kubectl, full_server):
+    result = kubectl.run("version", "-o", "json")
+    versions = json.loads(result.stdout)
     assert versions["clientVersion"]["minor"] == str(kubectl.minor)
     assert versions["serverVersion"]["gitVersion"].startswith("v1.36.")
     skew = "exceeds the supported minor version skew"
-    assert (skew in done.stderr) == (abs(kubectl.minor - 36) > 1)
-    assert len(done.stderr.splitlines()) <= 1
+    assert (skew in result.stderr) == (abs(kubectl.minor - 36) > 1)
+    assert len(result.stderr.splitlines()) <= 1
 
     resources = {(line["NAME"], line["APIVERSION"]): line for line in rows(kubectl.quietly("api-resources"))}
     assert resources["deployments", "apps/v1"]["SHORTNAMES"] == "deploy"
@@ -37,14 +33,14 @@ def test_version_and_discovery(kubectl, full_server):
     assert kubectl.quietly("get", "--raw", "/readyz") == "ok"
 
 
-def test_who_may_do_what(kubectl):
+def test_auth_commands_report_admin_permissions(kubectl):
     assert kubectl.quietly("auth", "can-i", "create", "deployments") == "yes\n"
     assert "*.*" in kubectl.quietly("auth", "can-i", "--list")
     if kubectl.minor >= 28:
         assert "system:masters" in kubectl.quietly("auth", "whoami")
 
 
-def test_get_in_every_form(kubectl, namespace):
+def test_get_supports_output_formats_and_selectors(kubectl, namespace):
     start_pod(kubectl)
     kubectl.quietly("create", "configmap", "settings", "--from-literal=a=b")
     assert rows(kubectl.quietly("get", "pods"))[0]["STATUS"] == "Running"
@@ -60,18 +56,18 @@ def test_get_in_every_form(kubectl, namespace):
     everywhere = kubectl.quietly("get", "pods", "-A", "--no-headers", "--chunk-size=1", "--sort-by=.metadata.name")
     assert f"{namespace} " in everywhere
     assert "pod/blinky" in kubectl.quietly("get", "all", "-o", "name")
-    for option, value, there in [("-l", "app=blinky", True), ("-l", "app notin (blinky)", False),
+    for option, value, matches in [("-l", "app=blinky", True), ("-l", "app notin (blinky)", False),
                                  ("--field-selector", "status.phase=Running", True),
                                  ("--field-selector", "status.phase!=Running", False)]:  # fmt: skip
-        assert (kubectl("get", "pods", option, value, "-o", "name") == "pod/blinky\n") is there, (option, value)
-    assert kubectl.remarks("get", "pods", "-l", "app=none") == f"No resources found in {namespace} namespace.\n"
+        assert (kubectl("get", "pods", option, value, "-o", "name") == "pod/blinky\n") is matches, (option, value)
+    assert kubectl.stderr_of("get", "pods", "-l", "app=none") == f"No resources found in {namespace} namespace.\n"
     assert kubectl.quietly("get", "pods", "none", "--ignore-not-found") == ""
     assert kubectl.fails("get", "pod/none") == 'Error from server (NotFound): pods "none" not found\n'
     assert kubectl.fails("get", "blinkies") == 'error: the server doesn\'t have a resource type "blinkies"\n'
     assert "Unable to find" in kubectl.fails("get", "pods", "--field-selector", "spec.image=a")
 
 
-def test_get_watching(kubectl):
+def test_get_watch_streams_changes(kubectl):
     with kubectl.streaming("get", "pods", "-w") as lines:
         start_pod(kubectl)
         lines.wait_for(lambda line: "Running" in line and "1/1" in line, "running pod")
@@ -79,21 +75,21 @@ def test_get_watching(kubectl):
         lines.wait_for(lambda line: line.startswith("blinky") and "Terminating" in line, "terminating pod")
     assert lines.seen[0].split() == ["NAME", "READY", "STATUS", "RESTARTS", "AGE"]
     with kubectl.streaming("get", "configmaps", "--watch-only", "--output-watch-events", "-o", "name") as lines:
-        made = 0
+        created = 0
 
-        def next_one(line: str) -> bool:
+        def is_added_config_map(line: str) -> bool:
             return "configmap/" in line and "ADDED" in line
 
-        # watch-only shows what comes after its first look: until it has had that, one more is made
+        # --watch-only skips objects from its initial list, so keep creating objects until one appears.
         stopwatch = Stopwatch()
-        while not lines.seen and not stopwatch.reached(PATIENCE):
-            made += 1
-            kubectl.quietly("create", "configmap", f"later-{made}")
-            lines.poll(next_one)
-    assert lines.seen, f"none of {made} new ConfigMaps was shown"
+        while not lines.seen and not stopwatch.reached(WAIT_TIMEOUT):
+            created += 1
+            kubectl.quietly("create", "configmap", f"later-{created}")
+            lines.poll(is_added_config_map)
+    assert lines.seen, f"none of {created} new ConfigMaps was shown"
 
 
-KEPT = """
+SUPPORTED_OBJECTS = """
 apiVersion: v1
 kind: List
 items:
@@ -193,16 +189,16 @@ items:
     selector: {matchLabels: {app: store}}
     template: {metadata: {labels: {app: store}}, spec: {containers: [{name: a, image: "a:1"}]}}
 """
-ENDPOINTS = "Warning: v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice\n"
+ENDPOINTS_WARNING = "Warning: v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice\n"
 
 
-def test_describe_many_kinds(kubectl, namespace):
-    kubectl.quietly("create", "-f", "-", stdin=KEPT)
-    remarks = kubectl.remarks("create", "-f", "-", stdin=STORED_ONLY).splitlines()
-    assert remarks
-    assert all(line.startswith("Warning: kube32-sim stores ") for line in remarks), remarks
+def test_describe_prints_details_of_common_kinds(kubectl, namespace):
+    kubectl.quietly("create", "-f", "-", stdin=SUPPORTED_OBJECTS)
+    warnings = kubectl.stderr_of("create", "-f", "-", stdin=STORED_ONLY).splitlines()
+    assert warnings
+    assert all(line.startswith("Warning: kube32-sim stores ") for line in warnings), warnings
     kubectl.quietly("rollout", "status", "deployment/web")
-    told = {
+    expected = {
         "sa/keeper": "keeper", "secret/key": "1 bytes", "configmap/settings": "Data\n====\na:",
         "deployment/web": "2 desired | 2 updated | 2 total | 2 available", "daemonset/agent": "Desired Number",
         "job/once": "Completions:", "quota/few": "pods", "limitrange/small": "10Ki", "pdb/one": "Min available:",
@@ -210,25 +206,25 @@ def test_describe_many_kinds(kubectl, namespace):
         "networkpolicy/wall": "Allowing ingress traffic", "pvc/disk": "Pending", "hpa/web": "Deployment/web",
         "cronjob/often": "* * * * *", "statefulset/store": "app=store", f"ns/{namespace}": "Resource Quotas",
     }  # fmt: skip
-    text = kubectl.quietly("describe", *told)
-    assert [what for what, words in told.items() if words not in text] == []
+    text = kubectl.quietly("describe", *expected)
+    assert [resource for resource, fragment in expected.items() if fragment not in text] == []
     assert "Controlled By:  " in kubectl.quietly("describe", "pods")
-    for what, words in (("service", "10.96."), ("ingress", "web.example")):
-        done = kubectl.run("describe", what)
-        assert words in done.stdout
-        assert set(done.stderr.splitlines(True)) <= ({ENDPOINTS} if kubectl.minor < 31 else set())
-    kubectl.quietly("delete", "pvc/disk")  # nothing uses it, so nothing protects it
+    for resource, fragment in (("service", "10.96."), ("ingress", "web.example")):
+        result = kubectl.run("describe", resource)
+        assert fragment in result.stdout
+        assert set(result.stderr.splitlines(True)) <= ({ENDPOINTS_WARNING} if kubectl.minor < 31 else set())
+    kubectl.quietly("delete", "pvc/disk")  # The claim is unused, so PVC protection does not block deletion.
     node = kubectl.quietly("describe", "node", "esp32-0")
     assert f"{namespace} " in section(node, "Non-terminated Pods")
 
 
-def test_explain(kubectl):
-    for path, words in {
+def test_explain_prints_field_documentation(kubectl):
+    for path, fragment in {
         "pod": "Pod is a collection of containers", "deployment.spec.replicas": "Number of desired pods",
         "hpa --api-version=autoscaling/v2": "autoscaling", "service.spec.ports": "The list of ports",
         "networkpolicy.spec.ingress.from": "podSelector", "crd.spec": "versions",
     }.items():  # fmt: skip
-        assert words in kubectl.quietly("explain", *path.split()), path
+        assert fragment in kubectl.quietly("explain", *path.split()), path
     recursive = kubectl.quietly("explain", "deployment", "--recursive")
     assert "ephemeralContainers" in recursive
     assert "timeoutSeconds" in recursive
@@ -238,7 +234,7 @@ def test_explain(kubectl):
         assert kubectl.quietly("explain", "pod.spec", "--output=plaintext-openapiv2").startswith("KIND:     Pod")
 
 
-def test_logs_and_events(kubectl):
+def test_logs_and_events_are_available_for_running_pod(kubectl):
     start_pod(kubectl)
     assert kubectl.quietly("logs", "blinky") == "LED on\nLED off\n"
     assert kubectl.quietly("logs", "blinky", "-c", "led", "--tail=1") == "LED off\n"
@@ -250,20 +246,20 @@ def test_logs_and_events(kubectl):
         assert "Scheduled" in kubectl.quietly("events", "--for", "pod/blinky")
 
 
-def test_what_is_refused_says_why(kubectl, tmp_path):
+def test_unsupported_commands_fail_with_a_reason(kubectl, tmp_path):
     start_pod(kubectl)
     (tmp_path / "file").write_text("x")
-    reason = "is not supported: pod blinky is simulated, nothing runs in it"
+    reason = "is not supported: pod blinky is simulated and runs no code"
     for verb, command in {
         "exec": ("exec", "blinky", "--", "true"), "attach": ("attach", "blinky"),
         "portforward": ("port-forward", "pod/blinky", ":80"),
     }.items():  # fmt: skip
         assert f"{verb} {reason}" in kubectl.fails(*command)
     assert f"exec {reason}" in kubectl.fails("cp", str(tmp_path / "file"), "blinky:/file")
-    for what in ("pods", "nodes"):
-        assert kubectl.fails("top", what) == "error: Metrics API not available\n"
+    for resource in ("pods", "nodes"):
+        assert kubectl.fails("top", resource) == "error: Metrics API not available\n"
 
 
-@pytest.mark.parametrize("what", ["nodes", "namespaces"])
-def test_cluster_scoped_kinds_are_listed_without_a_namespace(kubectl, what):
-    assert rows(kubectl.quietly("get", what))
+@pytest.mark.parametrize("resource", ["nodes", "namespaces"])
+def test_cluster_scoped_resources_can_be_listed(kubectl, resource):
+    assert rows(kubectl.quietly("get", resource))

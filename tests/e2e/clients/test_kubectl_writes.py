@@ -1,4 +1,4 @@
-"""What kubectl of each version writes: create, apply, diff, patch, edit, replace, delete."""
+"""Write commands of each kubectl version: create, apply, diff, patch, edit, replace and delete."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ import re
 
 import pytest
 
-from tests.support.manifests import MISTAKEN, SETTINGS, WEB
+from tests.support.manifests import POD_WITH_UNKNOWN_FIELD, SETTINGS, WEB
 
 pytestmark = pytest.mark.slow
 
 
-def test_generators(kubectl, namespace):
-    for what in (
+def test_create_generators_produce_valid_objects(kubectl, namespace):
+    for command in (
         "deployment web --image=web:1 --replicas=2 --port=80",
         "configmap settings --from-literal=a=b",
         "secret generic key --from-literal=a=b",
@@ -28,19 +28,19 @@ def test_generators(kubectl, namespace):
         "serviceaccount keeper",
         "poddisruptionbudget one --selector=app=web --min-available=1",
     ):
-        kind, *_ = what.split()
-        assert re.search(r"/\S+ created\n$", kubectl.quietly("create", *what.split())), what
+        kind, *_ = command.split()
+        assert re.search(r"/\S+ created\n$", kubectl.quietly("create", *command.split())), command
         assert kind != "deployment" or kubectl.quietly("get", "deploy/web", "-o", "jsonpath={.spec.replicas}") == "2"
-    for what in ("cronjob often --image=a:1 --schedule=@hourly", "ingress door --rule=web.example/*=inside:80"):
-        assert kubectl.remarks("create", *what.split()).startswith("Warning: kube32-sim stores ")
-    endless = kubectl.remarks("create", "job", "once", "--image=once:1", "--", "sleep", "1")
-    assert endless.startswith("Warning: spec.template.metadata.annotations: sim.kube32.io/run-seconds is not set: ")
+    for command in ("cronjob often --image=a:1 --schedule=@hourly", "ingress door --rule=web.example/*=inside:80"):
+        assert kubectl.stderr_of("create", *command.split()).startswith("Warning: kube32-sim stores ")
+    warning = kubectl.stderr_of("create", "job", "once", "--image=once:1", "--", "sleep", "1")
+    assert warning.startswith("Warning: spec.template.metadata.annotations: sim.kube32.io/run-seconds is not set: ")
     kubectl.quietly("create", "job", "--from=cronjob/often", "now")
     assert kubectl.quietly("create", "token", "keeper").count(".") == 2
-    for what in (f"namespace {namespace}-2", f"clusterrole {namespace} --verb=get --resource=nodes",
+    for command in (f"namespace {namespace}-2", f"clusterrole {namespace} --verb=get --resource=nodes",
                  f"clusterrolebinding {namespace} --clusterrole={namespace} --group=g",
                  f"priorityclass {namespace} --value=5"):  # fmt: skip
-        kubectl.quietly("create", *what.split())
+        kubectl.quietly("create", *command.split())
     kubectl("delete", "namespace", f"{namespace}-2", "--wait=false")
     kubectl("delete", "clusterrole,clusterrolebinding,priorityclass", namespace)
     dry = kubectl.quietly("create", "deployment", "x", "--image=x", "--dry-run=client", "-o", "yaml")
@@ -50,7 +50,7 @@ def test_generators(kubectl, namespace):
     assert kubectl.quietly("get", "cm/other", "--ignore-not-found") == ""
 
 
-def test_create_and_replace(kubectl):
+def test_create_and_replace_succeed_or_report_api_errors(kubectl):
     assert kubectl.quietly("create", "-f", "-", stdin=SETTINGS) == "configmap/settings created\n"
     assert "(AlreadyExists)" in kubectl.fails("create", "-f", "-", stdin=SETTINGS)
     changed = SETTINGS.replace('"2"', '"3"')
@@ -64,7 +64,7 @@ def test_create_and_replace(kubectl):
     assert "(Conflict)" in kubectl.fails("replace", "-f", "-", stdin=json.dumps(current))
 
 
-def test_apply(kubectl):
+def test_apply_creates_updates_and_prunes(kubectl):
     assert kubectl.quietly("apply", "-f", "-", stdin=WEB) == "deployment.apps/web created\n"
     assert kubectl.quietly("apply", "-f", "-", stdin=WEB) == "deployment.apps/web unchanged\n"
     kubectl.quietly("scale", "deploy/web", "--replicas=2")
@@ -83,41 +83,45 @@ def test_apply(kubectl):
     kubectl.quietly("apply", "-f", "-", stdin=SETTINGS)
     pruned = kubectl.run("apply", "--prune", "-l", "set=one", "--prune-allowlist=core/v1/ConfigMap",
                          "--prune-allowlist=apps/v1/Deployment", "-f", "-", stdin=SETTINGS)  # fmt: skip
-    if kubectl.minor < 26:  # the option has had this name from 1.26
+    if kubectl.minor < 26:  # The flag was renamed in 1.26.
         pruned = kubectl.run("apply", "--prune", "-l", "set=one", "--prune-whitelist=core/v1/ConfigMap",
                              "--prune-whitelist=apps/v1/Deployment", "-f", "-", stdin=SETTINGS)  # fmt: skip
     assert "deployment.apps/web pruned" in pruned.stdout
     assert "configmap/settings unchanged" in pruned.stdout
 
 
-def test_diff(kubectl):
+def test_diff_shows_changed_and_new_objects(kubectl):
     kubectl.quietly("apply", "-f", "-", stdin=WEB)
-    kubectl.quietly("rollout", "status", "deploy/web")  # diff tries for seconds while it changes
+    kubectl.quietly("rollout", "status", "deploy/web")  # kubectl diff retries while the object is changing.
     assert kubectl.quietly("diff", "-f", "-", stdin=WEB) == ""
-    done = kubectl.run("diff", "-f", "-", stdin=WEB.replace("web:1", "web:2"))
-    assert (done.returncode, done.stderr) == (1, ""), done
-    assert [line[1:].strip(" -") for line in done.stdout.splitlines() if "image: web" in line] == [
+    result = kubectl.run("diff", "-f", "-", stdin=WEB.replace("web:1", "web:2"))
+    assert (result.returncode, result.stderr) == (1, ""), result
+    assert [line[1:].strip(" -") for line in result.stdout.splitlines() if "image: web" in line] == [
         "image: web:1", "image: web:2",
     ]  # fmt: skip
-    done = kubectl.run("diff", "-f", "-", stdin=SETTINGS)
-    assert (done.returncode, done.stderr) == (1, "")
-    assert "+kind: ConfigMap" in done.stdout
+    result = kubectl.run("diff", "-f", "-", stdin=SETTINGS)
+    assert (result.returncode, result.stderr) == (1, "")
+    assert "+kind: ConfigMap" in result.stdout
 
 
-def test_unknown_fields_are_found(kubectl):
+def test_validate_flag_controls_unknown_field_handling(kubectl):
     by_kubectl = 'unknown field "imag" in io.k8s.api.core.v1.Container'
     by_server = 'strict decoding error: unknown field "spec.containers[0].imag"'
-    for how in ("--validate=strict", "--validate=true", "--validate"):
-        error = kubectl.fails("apply", how, "-f", "-", stdin=MISTAKEN)
+    for mode in ("--validate=strict", "--validate=true", "--validate"):
+        error = kubectl.fails("apply", mode, "-f", "-", stdin=POD_WITH_UNKNOWN_FIELD)
         assert (by_server in error) or (kubectl.minor < 27 and by_kubectl in error), error
-    warned = kubectl.remarks("apply", "--validate=warn", "-f", "-", stdin=MISTAKEN)
+    warned = kubectl.stderr_of("apply", "--validate=warn", "-f", "-", stdin=POD_WITH_UNKNOWN_FIELD)
     assert warned == 'Warning: unknown field "spec.containers[0].imag"\n'
-    kubectl.quietly("replace", "--validate=ignore", "--force", "--grace-period=0", "-f", "-", stdin=MISTAKEN)
-    error = kubectl.fails("create", "-f", "-", stdin=MISTAKEN.replace(", imag: b", "").replace("name: a,", "name: A,"))
+    kubectl.quietly(
+        "replace", "--validate=ignore", "--force", "--grace-period=0", "-f", "-", stdin=POD_WITH_UNKNOWN_FIELD
+    )
+    error = kubectl.fails(
+        "create", "-f", "-", stdin=POD_WITH_UNKNOWN_FIELD.replace(", imag: b", "").replace("name: a,", "name: A,")
+    )
     assert 'spec.containers[0].name: Invalid value: "A"' in error
 
 
-def test_patch(kubectl):
+def test_patch_supports_all_patch_types(kubectl):
     kubectl.quietly("create", "-f", "-", stdin=WEB)
     strategic = '{"spec":{"template":{"spec":{"containers":[{"name":"web","image":"web:2"}]}}}}'
     assert kubectl.quietly("patch", "deploy/web", "-p", strategic) == "deployment.apps/web patched\n"
@@ -134,7 +138,7 @@ def test_patch(kubectl):
     assert 'The Deployment "web" is invalid: spec.replicas: Invalid value' in error
 
 
-def test_edit(kubectl, tmp_path):
+def test_edit_saves_changes_from_editor(kubectl, tmp_path):
     kubectl.quietly("create", "-f", "-", stdin=SETTINGS)
     editor = tmp_path / "editor"
     editor.write_text('#!/bin/sh\nsed -i \'s/b: "2"/b: "3"/\' "$1"\n')
@@ -144,7 +148,7 @@ def test_edit(kubectl, tmp_path):
     assert "no changes made" in kubectl.run("edit", "cm/settings", KUBE_EDITOR="true").stderr
 
 
-def test_label_and_annotate(kubectl):
+def test_label_and_annotate_update_metadata(kubectl):
     kubectl.quietly("create", "-f", "-", stdin=SETTINGS)
     assert kubectl.quietly("patch", "cm/settings", "-p", '{"data":{"a":"1"}}').endswith(" patched (no change)\n")
     assert kubectl.quietly("label", "cm/settings", "x=y") == "configmap/settings labeled\n"
@@ -157,33 +161,33 @@ def test_label_and_annotate(kubectl):
     assert "a valid label must be" in kubectl.fails("label", "cm/settings", "x=!")
 
 
-def test_delete(kubectl, namespace):
+def test_delete_supports_dry_run_cascade_and_force(kubectl, namespace):
     kubectl.quietly("create", "-f", "-", stdin=SETTINGS)
     kubectl.quietly("create", "-f", "-", stdin=WEB)
     kubectl.quietly("rollout", "status", "deploy/web")
-    for how, said in (("client", "(dry run)"), ("server", "(server dry run)")):
-        assert kubectl.quietly("delete", "cm/settings", f"--dry-run={how}").strip().endswith(said)
+    for mode, suffix in (("client", "(dry run)"), ("server", "(server dry run)")):
+        assert kubectl.quietly("delete", "cm/settings", f"--dry-run={mode}").strip().endswith(suffix)
     assert kubectl.quietly("delete", "-f", "-", stdin=SETTINGS).startswith('configmap "settings" deleted')
     assert "(NotFound)" in kubectl.fails("delete", "-f", "-", stdin=SETTINGS)
     assert kubectl.quietly("delete", "cm/settings", "--ignore-not-found") == ""
     kubectl.quietly("delete", "deploy/web", "--cascade=orphan")
     pods = kubectl.quietly("get", "pods", "-l", "app=web", "-o", "name").split()
     assert len(pods) == 1
-    forced = kubectl.remarks("delete", pods[0], "--grace-period=0", "--force")
+    forced = kubectl.stderr_of("delete", pods[0], "--grace-period=0", "--force")
     assert "mmediate deletion does not wait" in forced
     kubectl.quietly("create", "-f", "-", stdin=WEB)
     kubectl.quietly("delete", "deployments", "--all", "--cascade=foreground")
     kubectl.quietly("delete", "all,cm,secret", "-l", "app=web")
-    assert kubectl.remarks("get", "pods") == f"No resources found in {namespace} namespace.\n"
+    assert kubectl.stderr_of("get", "pods") == f"No resources found in {namespace} namespace.\n"
 
 
-def test_kustomize(kubectl, tmp_path):
+def test_kustomization_can_be_applied_and_deleted(kubectl, tmp_path):
     (tmp_path / "settings.yaml").write_text(SETTINGS)
     (tmp_path / "kustomization.yaml").write_text(
         "resources: [settings.yaml]\nnamePrefix: my-\nconfigMapGenerator: [{name: made, literals: [a=b]}]\n"
     )
-    made = kubectl.quietly("apply", "-k", str(tmp_path))
-    assert "configmap/my-settings created" in made
-    assert re.search(r"configmap/my-made-\w+ created", made)
+    output = kubectl.quietly("apply", "-k", str(tmp_path))
+    assert "configmap/my-settings created" in output
+    assert re.search(r"configmap/my-made-\w+ created", output)
     assert kubectl.quietly("apply", "-k", str(tmp_path)).count(" unchanged\n") == 2
     kubectl.quietly("delete", "-k", str(tmp_path))

@@ -1,4 +1,4 @@
-"""kubernetes_asyncio: list, watch, the patches, server-side apply, dynamic client, delete."""
+"""Compatibility with the kubernetes_asyncio client."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ import pytest_asyncio
 from kubernetes_asyncio import client, config, dynamic, watch
 
 from tests.support.servers import Server
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import WAIT_TIMEOUT
 
 LABELS = {"app": "test"}
 
 
 @pytest_asyncio.fixture
 async def api(full_server: Server) -> AsyncIterator[client.ApiClient]:
-    async with await config.new_client_from_config(str(full_server.kubeconfig)) as made:
-        yield made
+    async with await config.new_client_from_config(str(full_server.kubeconfig)) as api_client:
+        yield api_client
 
 
 @pytest.fixture
@@ -30,7 +30,7 @@ def config_map(name: str, **data: str) -> client.V1ConfigMap:
     return client.V1ConfigMap(metadata=client.V1ObjectMeta(name=name, labels=LABELS), data=data)
 
 
-async def test_objects_from_creation_to_deletion(core, namespace):
+async def test_config_map_can_be_created_patched_listed_and_deleted(core, namespace):
     await core.create_namespaced_config_map(namespace, config_map("a", led="1"))
     for body, kind in (
         ({"data": {"x": "y"}}, "application/strategic-merge-patch+json"),
@@ -47,13 +47,13 @@ async def test_objects_from_creation_to_deletion(core, namespace):
     assert caught.value.status == 404
 
 
-async def test_apply_on_the_server(core, namespace):
+async def test_server_side_apply_conflicts_unless_forced(core, namespace):
     body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"led": "1"}}
 
     async def apply(led: str, **options: object) -> client.V1ConfigMap:
-        told = {**body, "data": {"led": led}}
+        manifest = {**body, "data": {"led": led}}
         return await core.patch_namespaced_config_map(
-            "a", namespace, told, _content_type="application/apply-patch+yaml", **options
+            "a", namespace, manifest, _content_type="application/apply-patch+yaml", **options
         )
 
     applied = await apply("1", field_manager="one")
@@ -64,11 +64,11 @@ async def test_apply_on_the_server(core, namespace):
     assert (await apply("2", field_manager="two", force=True)).data == {"led": "2"}
 
 
-async def test_a_watch_tells_what_happens(core, namespace):
+async def test_watch_delivers_added_modified_and_deleted_events(core, namespace):
     start = await core.list_namespaced_config_map(namespace, label_selector="app=test")
     seen = []
 
-    async def follow() -> None:
+    async def collect_events() -> None:
         options = {"label_selector": "app=test", "resource_version": start.metadata.resource_version}
         async with watch.Watch().stream(core.list_namespaced_config_map, namespace, **options) as events:
             async for event in events:
@@ -76,17 +76,17 @@ async def test_a_watch_tells_what_happens(core, namespace):
                 if event["type"] == "DELETED":
                     return
 
-    following = asyncio.create_task(follow())
+    watch_task = asyncio.create_task(collect_events())
     await core.create_namespaced_config_map(namespace, config_map("a"))
     await core.patch_namespaced_config_map("a", namespace, {"data": {"x": "y"}})
     await core.delete_namespaced_config_map("a", namespace)
-    await asyncio.wait_for(following, PATIENCE)
+    await asyncio.wait_for(watch_task, WAIT_TIMEOUT)
     assert seen == [("ADDED", "a"), ("MODIFIED", "a"), ("DELETED", "a")]
 
 
-async def test_the_dynamic_client_finds_kinds_by_discovery(api, namespace):
-    async with dynamic.DynamicClient(api) as found:
-        deployments = await found.resources.get(api_version="apps/v1", kind="Deployment")
+async def test_dynamic_client_discovers_and_applies_deployments(api, namespace):
+    async with dynamic.DynamicClient(api) as dynamic_client:
+        deployments = await dynamic_client.resources.get(api_version="apps/v1", kind="Deployment")
         template = {"metadata": {"labels": LABELS}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
         body = {
             "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"},

@@ -1,4 +1,4 @@
-"""lightkube, a typed client: list, watch, patches, server-side apply, subresources, delete."""
+"""Compatibility with the lightkube client."""
 
 from __future__ import annotations
 
@@ -29,23 +29,25 @@ spec:
 
 @pytest.fixture
 def client(full_server: Server, namespace: str) -> Iterator[Client]:
-    made = Client(KubeConfig.from_file(str(full_server.kubeconfig)), namespace=namespace, field_manager="lightkube")
-    yield made
-    made.close()
+    api_client = Client(
+        KubeConfig.from_file(str(full_server.kubeconfig)), namespace=namespace, field_manager="lightkube"
+    )
+    yield api_client
+    api_client.close()
 
 
 def config_map(name: str, **data: str) -> ConfigMap:
     return ConfigMap(metadata=ObjectMeta(name=name, labels={"app": "test"}), data=data)
 
 
-def test_objects_from_creation_to_deletion(client):
-    made = client.create(config_map("a", led="1"))
-    assert [each.metadata.name for each in client.list(ConfigMap, labels={"app": "test"})] == ["a"]
-    made.data["led"] = "2"
-    replaced = client.replace(made)
-    assert replaced.metadata.resourceVersion != made.metadata.resourceVersion
+def test_config_map_can_be_created_replaced_patched_and_deleted(client):
+    created = client.create(config_map("a", led="1"))
+    assert [item.metadata.name for item in client.list(ConfigMap, labels={"app": "test"})] == ["a"]
+    created.data["led"] = "2"
+    replaced = client.replace(created)
+    assert replaced.metadata.resourceVersion != created.metadata.resourceVersion
     with pytest.raises(ApiError) as caught:
-        client.replace(made)
+        client.replace(created)
     assert (caught.value.status.code, caught.value.status.reason) == (409, "Conflict")
     assert client.patch(ConfigMap, "a", {"data": {"x": "y"}}, patch_type=PatchType.MERGE).data == {"led": "2", "x": "y"}
     steps = [{"op": "remove", "path": "/data/x"}]
@@ -54,10 +56,10 @@ def test_objects_from_creation_to_deletion(client):
     client.delete(ConfigMap, "a")
     with pytest.raises(ApiError, match='configmaps "a" not found'):
         client.get(ConfigMap, "a")
-    assert {each.metadata.name for each in client.list(Node)} == {"esp32-0", "esp32-1"}
+    assert {item.metadata.name for item in client.list(Node)} == {"esp32-0", "esp32-1"}
 
 
-def test_apply_on_the_server(client):
+def test_server_side_apply_conflicts_unless_forced(client):
     (web,) = codecs.load_all_yaml(WEB)
     assert isinstance(client.apply(web), Deployment)
     web.spec.template.spec.containers[0].image = "web:2"
@@ -75,13 +77,13 @@ def test_apply_on_the_server(client):
     client.delete(Deployment, "web", cascade=CascadeType.FOREGROUND)
 
 
-def test_a_watch_follows_a_pod(client):
+def test_watch_reports_pod_until_running(client):
     pod = Pod(metadata=ObjectMeta(name="one"), spec=PodSpec(containers=[Container(name="led", image="blinky:1")]))
-    made = client.create(pod)
+    created = client.create(pod)
     phases = []
-    for event, each in client.watch(Pod, resource_version=made.metadata.resourceVersion):
-        phases.append((event, each.status.phase))
-        if each.status.phase == "Running":
+    for event, item in client.watch(Pod, resource_version=created.metadata.resourceVersion):
+        phases.append((event, item.status.phase))
+        if item.status.phase == "Running":
             break
     assert {event for event, _ in phases} == {"MODIFIED"}
     client.wait(Pod, "one", for_conditions=["Ready"])

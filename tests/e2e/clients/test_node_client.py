@@ -1,4 +1,4 @@
-"""@kubernetes/client-node: list, informer, watch, the patches, server-side apply, objects of any kind, delete."""
+"""Compatibility with the @kubernetes/client-node client."""
 
 from __future__ import annotations
 
@@ -9,32 +9,32 @@ from pathlib import Path
 import pytest
 
 from tests.support import programs
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import WAIT_TIMEOUT
 
 pytestmark = pytest.mark.slow
 
 STEPS = ["version", "list", "patch", "apply", "objects of any kind", "watch", "informer", "delete"]
 
 
-def work_a_session(kubeconfig: Path, namespace: str) -> None:
-    done = subprocess.run(
+def run_client_script(kubeconfig: Path, namespace: str) -> None:
+    result = subprocess.run(
         [programs.node(), str(programs.NODE_PROJECT / "session.mjs"), str(kubeconfig), namespace],
         check=False,
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
-        timeout=PATIENCE,
+        timeout=WAIT_TIMEOUT,
     )
-    assert (done.returncode, done.stderr) == (0, ""), done.stdout + done.stderr
-    steps = [json.loads(line) for line in done.stdout.splitlines()]
+    assert (result.returncode, result.stderr) == (0, ""), result.stdout + result.stderr
+    steps = [json.loads(line) for line in result.stdout.splitlines()]
     assert [step["step"] for step in steps] == STEPS
     assert steps[0]["result"].startswith("v1.36.")
 
 
-def test_a_session(full_server, namespace):
-    work_a_session(full_server.kubeconfig, namespace)
+def test_node_client_completes_all_operations(full_server, namespace):
+    run_client_script(full_server.kubeconfig, namespace)
 
 
-def test_a_session_with_tls_and_a_token(start_server):
+def test_node_client_works_with_tls_and_token(start_server):
     with start_server("--tls-self-signed", "--reconcile-interval", "100ms") as server:
-        work_a_session(server.kubeconfig, "kube-public")
+        run_client_script(server.kubeconfig, "kube-public")

@@ -1,4 +1,4 @@
-"""The official Python client: create, list, watch, patch, delete; its dynamic client and its informer."""
+"""Compatibility with the official Python client, including its dynamic client and informer."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from kubernetes import client, config, dynamic, watch
 from kubernetes.informer import ADDED, DELETED, MODIFIED, SharedInformer
 
 from tests.support.servers import Server
-from tests.support.waiting import PATIENCE, until
+from tests.support.waiting import WAIT_TIMEOUT, until
 
 
 @pytest.fixture
 def api(full_server: Server) -> Iterator[client.ApiClient]:
-    with config.new_client_from_config(str(full_server.kubeconfig)) as made:
-        yield made
+    with config.new_client_from_config(str(full_server.kubeconfig)) as api_client:
+        yield api_client
 
 
 @pytest.fixture
@@ -35,16 +35,16 @@ def pod(name: str) -> client.V1Pod:
     )
 
 
-def test_objects_from_creation_to_deletion(core, namespace):
-    made = core.create_namespaced_config_map(namespace, config_map("a", led="1"))
-    assert made.metadata.uid
+def test_config_map_can_be_created_replaced_patched_and_deleted(core, namespace):
+    created = core.create_namespaced_config_map(namespace, config_map("a", led="1"))
+    assert created.metadata.uid
     read = core.read_namespaced_config_map("a", namespace)
     assert read.data == {"led": "1"}
     read.data["led"] = "2"
     replaced = core.replace_namespaced_config_map("a", namespace, read)
-    assert int(replaced.metadata.resource_version) > int(made.metadata.resource_version)
+    assert int(replaced.metadata.resource_version) > int(created.metadata.resource_version)
     with pytest.raises(client.ApiException) as caught:
-        core.replace_namespaced_config_map("a", namespace, made)
+        core.replace_namespaced_config_map("a", namespace, created)
     assert (caught.value.status, caught.value.reason) == (409, "Conflict")
     patched = core.patch_namespaced_config_map("a", namespace, {"data": {"pin": "4"}})
     assert patched.data == {"led": "2", "pin": "4"}
@@ -57,7 +57,7 @@ def test_objects_from_creation_to_deletion(core, namespace):
     assert caught.value.status == 404
 
 
-def test_watch_from_a_list_tells_what_happened_since(core, namespace):
+def test_watch_from_list_revision_replays_later_events(core, namespace):
     core.create_namespaced_config_map(namespace, config_map("before"))
     start = core.list_namespaced_config_map(namespace, label_selector="app=test")
     assert [item.metadata.name for item in start.items] == ["before"]
@@ -78,10 +78,10 @@ def test_watch_from_a_list_tells_what_happened_since(core, namespace):
     ]
 
 
-def test_watch_follows_a_pod_until_it_runs(core, namespace):
+def test_watch_reports_pod_until_running(core, namespace):
     core.create_namespaced_pod(namespace, pod("blinky"))
     watcher = watch.Watch()
-    for event in watcher.stream(core.list_namespaced_pod, namespace, timeout_seconds=PATIENCE):
+    for event in watcher.stream(core.list_namespaced_pod, namespace, timeout_seconds=WAIT_TIMEOUT):
         if event["object"].status.phase == "Running":
             watcher.stop()
     running = core.read_namespaced_pod("blinky", namespace)
@@ -90,7 +90,7 @@ def test_watch_follows_a_pod_until_it_runs(core, namespace):
     assert core.read_namespaced_pod_log("blinky", namespace) == "LED on\n"
 
 
-def test_workloads_and_their_subresources(api, core, namespace):
+def test_deployment_scales_through_scale_subresource(api, core, namespace):
     apps = client.AppsV1Api(api)
     template = client.V1PodTemplateSpec(metadata=client.V1ObjectMeta(labels={"app": "web"}), spec=pod("x").spec)
     spec = client.V1DeploymentSpec(
@@ -107,7 +107,7 @@ def test_workloads_and_their_subresources(api, core, namespace):
     until(lambda: not core.list_namespaced_pod(namespace).items, "no pods")
 
 
-def test_lists_come_in_pages(core, namespace):
+def test_list_is_paginated(core, namespace):
     for number in range(5):
         core.create_namespaced_config_map(namespace, config_map(f"c{number}"))
     names, token, pages = [], None, 0
@@ -119,8 +119,7 @@ def test_lists_come_in_pages(core, namespace):
     assert pages == 3
 
 
-# Not the events of events.k8s.io: their eventTime is null where a recorder of the old kind wrote them, on a real
-# cluster too, and the client takes that badly.
+# events.k8s.io is omitted: the client rejects the null eventTime of legacy events, also on a real cluster.
 LISTS = [
     (client.CoreV1Api, "list_pod_for_all_namespaces"),
     (client.CoreV1Api, "list_service_for_all_namespaces"),
@@ -149,8 +148,8 @@ LISTS = [
 
 
 @pytest.mark.parametrize(("group", "method"), LISTS, ids=[method for _, method in LISTS])
-def test_no_list_upsets_the_client(api, core, namespace, group, method):
-    """The client raises where a list that its model requires is null."""
+def test_list_response_deserializes(api, core, namespace, group, method):
+    """The client raises an exception if a required list field is null."""
     core.create_namespaced_service(namespace, client.V1Service(
         metadata=client.V1ObjectMeta(name="nobody"),
         spec=client.V1ServiceSpec(selector={"app": "nobody"}, ports=[client.V1ServicePort(port=80)]),
@@ -158,7 +157,7 @@ def test_no_list_upsets_the_client(api, core, namespace, group, method):
     assert isinstance(getattr(group(api), method)().items, list)
 
 
-def test_discovery_of_every_group_is_readable(api):
+def test_discovery_responses_deserialize(api):
     assert {"apps", "batch", "coordination.k8s.io"} <= {
         group.name for group in client.ApisApi(api).get_api_versions().groups
     }
@@ -167,11 +166,11 @@ def test_discovery_of_every_group_is_readable(api):
     assert client.VersionApi(api).get_code().git_version.startswith("v1.36.")
 
 
-def test_dynamic_client(api, namespace):
+def test_dynamic_client_supports_crud_and_watch(api, namespace):
     config_maps = dynamic.DynamicClient(api).resources.get(api_version="v1", kind="ConfigMap")
     body = {"metadata": {"name": "a", "labels": {"app": "test"}}, "data": {"led": "1"}}
-    made = config_maps.create(body=body, namespace=namespace)
-    assert made.data.led == "1"
+    created = config_maps.create(body=body, namespace=namespace)
+    assert created.data.led == "1"
     patched = config_maps.patch(
         name="a", namespace=namespace, body={"data": {"led": "2"}}, content_type="application/merge-patch+json"
     )
@@ -186,7 +185,7 @@ def test_dynamic_client(api, namespace):
         config_maps.get(name="a", namespace=namespace)
 
 
-def test_dynamic_client_finds_resources_by_name_and_scales(api, namespace):
+def test_dynamic_client_finds_resources_by_name_and_kind(api, namespace):
     dynamic_client = dynamic.DynamicClient(api)
     assert dynamic_client.resources.get(api_version="apps/v1", name="deployments").kind == "Deployment"
     nodes = dynamic_client.resources.get(api_version="v1", kind="Node").get()
@@ -194,19 +193,19 @@ def test_dynamic_client_finds_resources_by_name_and_scales(api, namespace):
     assert nodes.items[0].status.nodeInfo.kubeletVersion.startswith("v1.36.")
 
 
-def test_informer_keeps_a_cache_in_step(core, namespace):
+def test_informer_keeps_cache_in_sync(core, namespace):
     core.create_namespaced_config_map(namespace, config_map("before"))
     informer = SharedInformer(core.list_namespaced_config_map, namespace=namespace, label_selector="app=test")
-    heard: queue.SimpleQueue[tuple[str, str]] = queue.SimpleQueue()
+    received: queue.SimpleQueue[tuple[str, str]] = queue.SimpleQueue()
     for kind in (ADDED, MODIFIED, DELETED):
-        informer.add_event_handler(kind, lambda obj, kind=kind: heard.put((kind, obj.metadata.name)))
+        informer.add_event_handler(kind, lambda obj, kind=kind: received.put((kind, obj.metadata.name)))
     informer.start()
     try:
-        assert heard.get(timeout=PATIENCE) == (ADDED, "before")
+        assert received.get(timeout=WAIT_TIMEOUT) == (ADDED, "before")
         core.create_namespaced_config_map(namespace, config_map("a"))
         core.patch_namespaced_config_map("a", namespace, {"data": {"x": "y"}})
         core.delete_namespaced_config_map("before", namespace)
-        events = [heard.get(timeout=PATIENCE) for _ in range(3)]
+        events = [received.get(timeout=WAIT_TIMEOUT) for _ in range(3)]
         assert events == [(ADDED, "a"), (MODIFIED, "a"), (DELETED, "before")]
         assert [item.metadata.name for item in informer.cache.list()] == ["a"]
         assert informer.cache.get_by_key(f"{namespace}/a").data == {"x": "y"}

@@ -1,93 +1,61 @@
-"""The example of docs/scaling.md, as it says, on free ports and with fewer boards: who leads, and then it is killed."""
+"""Run the example in docs/how-to/scaling.md on free ports and with fewer nodes."""
 
 from __future__ import annotations
 
 import re
 import shlex
 import signal
-from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
 
-from tests.support.documents import Command, blocks, commands, run, timeless, user_environment
+from tests.support.documents import Page, blocks, commands, run, user_environment
 from tests.support.etcd import running_etcd
 from tests.support.http import Http
 from tests.support.ports import reserve_port
 from tests.support.replicas import STABLE, expire_lease
-from tests.support.servers import CLONE, put_away, ready_line, start_command
-from tests.support.waiting import PATIENCE, until
+from tests.support.servers import clean_up_process, start_command, wait_for_server_url
+from tests.support.waiting import WAIT_TIMEOUT, until
 
 pytestmark = pytest.mark.slow
 
-DOCUMENT = (CLONE / "docs/scaling.md").read_text(encoding="utf-8")
-EXAMPLE = DOCUMENT.split("## Three replicas")[1].split("## Measured")[0]
-COUNT = 3
-"""Of boards, in each of the two processes."""
+PAGE = Page("docs/how-to/scaling.md")
 
 
-class Page:
-    """The example with what is different here: ports, the folder, and how many boards there are."""
-
-    def __init__(self, folder: Path, etcd: int) -> None:
-        ports = {port: str(reserve_port()) for port in ("6443", "6444", "6445")}
-        self._other = ports | {"2379": str(etcd), "500": str(COUNT), "1000": str(2 * COUNT), "/tmp": str(folder)}
-        self.etcd, self.servers, self.boards = (block.splitlines() for block in blocks(self.here(EXAMPLE), "sh"))
-        self.commands = commands(self.here(EXAMPLE))
-
-    def here(self, text: str) -> str:
-        return re.sub(r"(?<![\w.])(2379|644[345]|500|1000)(?!\d)|/tmp\b", lambda found: self._other[found[0]], text)
+def substitute(text: str, replacements: dict[str, str]) -> str:
+    return re.sub(r"\b\d+\b|/tmp\b", lambda match: replacements.get(match[0], match[0]), text)
 
 
-def words(line: str) -> list[str]:
-    program, script, *rest = shlex.split(line)
-    assert (program, script) == ("python3", "run.py")
-    return rest
-
-
-def named(output: str) -> str:
-    """With what is different in each run left out: names of machines, and of leaders."""
-    return re.sub(r"\S+:(\d+)_[0-9a-f-]{36}", r"HOST:\1_ID", timeless(output))
-
-
-@pytest.fixture
-def page(tmp_path: Path) -> Iterator[Page]:
-    with running_etcd(tmp_path) as etcd:
-        yield Page(tmp_path, etcd.port)
-
-
-def test_the_example(page: Page, tmp_path: Path) -> None:
-    assert page.etcd[0].startswith("etcd --data-dir")
-    with ExitStack() as stack:
+def test_replicas_share_state_and_survive_leader_kill(tmp_path: Path) -> None:
+    with running_etcd(tmp_path) as etcd, ExitStack() as stack:
+        replacements = {port: str(reserve_port()) for port in ("6443", "6444", "6445")}
+        replacements |= {"2379": str(etcd.port), "500": "4", "1000": "8", "/tmp": str(tmp_path)}
+        text = substitute(PAGE.text, replacements)
+        _, server_lines, kubelet_lines = (block.splitlines() for block in blocks(text, "sh"))
         servers, urls = [], []
-        for number, line in enumerate(page.servers):
+        for number, line in enumerate(server_lines):
             log = tmp_path / f"server-{number}.log"
-            servers.append(start_command([*words(line), *STABLE], log))
-            stack.callback(put_away, servers[-1])
-            urls.append(ready_line(servers[-1], log))
-            until(lambda: "became leader" in (tmp_path / "server-0.log").read_text(), "the first leads")
-        for number, line in enumerate(page.boards):
+            servers.append(start_command([*shlex.split(line)[2:], *STABLE], log))
+            stack.callback(clean_up_process, servers[-1])
+            urls.append(wait_for_server_url(servers[-1], log))
+            until(lambda: "became leader" in (tmp_path / "server-0.log").read_text(), "the first replica is the leader")
+        for number, line in enumerate(kubelet_lines):
             log = tmp_path / f"boards-{number}.log"
-            process = start_command(words(line), log)
-            stack.callback(put_away, process)
-            until(lambda log=log: "registered: " in log.read_text(), "boards are there")
+            process = start_command(shlex.split(line)[2:], log)
+            stack.callback(clean_up_process, process)
+            until(lambda log=log: "registered: " in log.read_text(), "the nodes are registered")
 
-        (killed,) = [n for n, each in enumerate(page.commands) if "leaseTransitions" in each.text]
-        assert killed == len(page.commands) - 2
         environment = user_environment(tmp_path, tmp_path / "kube32-one")
-        _follow(page.commands[:killed], environment)
-        servers[0].send_signal(signal.SIGKILL)
-        with closing(Http(urls[1])) as client:
-            expire_lease(client)
-        _follow(page.commands[killed:], environment)
+        originals = {new: old for old, new in replacements.items()}
+        for index, command in enumerate(commands(text)):
+            if "leaseTransitions" in command.text:
+                servers[0].send_signal(signal.SIGKILL)
+                with closing(Http(urls[1])) as client:
+                    expire_lease(client)
+            PAGE.check_output(index, substitute(run(command.text, environment), originals))
+        assert servers[0].wait(timeout=WAIT_TIMEOUT) == -signal.SIGKILL
         for number, process in enumerate(servers[1:], 1):
             process.send_signal(signal.SIGTERM)
-            assert process.wait(timeout=PATIENCE) == 0
+            assert process.wait(timeout=WAIT_TIMEOUT) == 0
             assert "Traceback" not in (tmp_path / f"server-{number}.log").read_text()
-
-
-def _follow(told: list[Command], environment: dict[str, str]) -> None:
-    for command in told:
-        printed = named(run(command.text, environment))
-        assert printed == named(command.output), command.text

@@ -1,4 +1,4 @@
-"""kubectl and the simulator's clock: found, printed, explained, advanced."""
+"""Reading and advancing the cluster clock with kubectl."""
 
 from __future__ import annotations
 
@@ -14,25 +14,27 @@ ADVANCE = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
 BODY = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "ClockAdvance", "spec": {"duration": "330s"}}
 
 
-def test_a_virtual_clock(start_server: Callable[..., AbstractContextManager[Server]], tmp_path: Path) -> None:
+def test_virtual_clock_can_be_read_and_advanced(
+    start_server: Callable[..., AbstractContextManager[Server]], tmp_path: Path
+) -> None:
     with start_server("--clock", "virtual", "--nodes", "1") as server:
         kubectl = Kubectl(server.kubeconfig, tmp_path)
         header, row = kubectl("get", "clocks").splitlines()
         assert header.split() == ["NAME", "MODE", "NOW"]
         assert row.split() == ["cluster", "Virtual", "2026-01-01T00:00:00.000000Z"]
-        made = json.loads(kubectl("create", "--raw", ADVANCE, "-f", "-", stdin=json.dumps(BODY)))
-        assert made["status"] == kubectl.json("get", "clock", "cluster")["status"]
-        assert made["status"] == {"mode": "Virtual", "now": "2026-01-01T00:05:30.000000Z"}
+        response = json.loads(kubectl("create", "--raw", ADVANCE, "-f", "-", stdin=json.dumps(BODY)))
+        assert response["status"] == kubectl.json("get", "clock", "cluster")["status"]
+        assert response["status"] == {"mode": "Virtual", "now": "2026-01-01T00:05:30.000000Z"}
         assert kubectl("get", "node", "esp32-0", "--no-headers").split()[:4] == ["esp32-0", "Ready", "<none>", "5m30s"]
 
 
-def test_a_real_clock(kubectl: Kubectl) -> None:
+def test_real_clock_is_read_only(kubectl: Kubectl) -> None:
     assert kubectl("get", "clock/cluster", "--no-headers").split()[:2] == ["cluster", "Real"]
     explained = kubectl("explain", "clock.status")
     assert "mode\t<string>" in explained
-    assert "The time that it is, by this clock." in explained
+    assert "The current time on this clock." in explained
     served = kubectl("api-resources", "--api-group", "sim.kube32.io", "--no-headers").splitlines()
     assert ["clocks", "sim.kube32.io/v1alpha1", "false", "Clock"] in [line.split() for line in served]
-    refused = kubectl.fails("create", "--raw", ADVANCE, "-f", "-", stdin=json.dumps(BODY))
-    assert "the clock is real: time moves by itself" in refused
+    error = kubectl.fails("create", "--raw", ADVANCE, "-f", "-", stdin=json.dumps(BODY))
+    assert "the clock is real; only a virtual clock" in error
     assert "MethodNotAllowed" in kubectl.fails("delete", "clock", "cluster")

@@ -1,4 +1,4 @@
-"""kubectl and DaemonSets: apply, rollout status, restart, what is refused."""
+"""DaemonSet rollouts and validation with kubectl."""
 
 import json
 
@@ -11,7 +11,7 @@ def daemonset(**pod):
     return json.dumps(objects.with_kind("DaemonSet", objects.workload("agent", template=template)))
 
 
-def test_rollout_status_and_restart(kubectl):
+def test_rollout_restart_replaces_all_pods(kubectl):
     assert kubectl("apply", "-f", "-", stdin=daemonset()) == "daemonset.apps/agent created\n"
     done = 'daemon set "agent" successfully rolled out\n'
     assert kubectl("rollout", "status", "daemonset/agent").endswith(done)
@@ -24,7 +24,7 @@ def test_rollout_status_and_restart(kubectl):
     assert (len(after), set(before) & set(after)) == (2, set())
 
 
-def test_a_new_image_goes_out_and_the_pods_go_with_the_daemonset(kubectl):
+def test_set_image_rolls_out_and_delete_removes_pods(kubectl):
     kubectl("apply", "-f", "-", stdin=daemonset())
     kubectl("rollout", "status", "daemonset/agent")
     kubectl("set", "image", "daemonset/agent", "c=agent:2")
@@ -35,7 +35,7 @@ def test_a_new_image_goes_out_and_the_pods_go_with_the_daemonset(kubectl):
     kubectl("wait", "--for=delete", "pods", "-l", "app=agent")
 
 
-def test_another_restart_policy_is_refused(kubectl):
+def test_restart_policy_other_than_always_is_rejected(kubectl):
     assert kubectl.fails("apply", "-f", "-", stdin=daemonset(restartPolicy="OnFailure")) == (
         'The DaemonSet "agent" is invalid: spec.template.spec.restartPolicy: Unsupported value: "OnFailure": '
         'supported values: "Always"\n'

@@ -1,7 +1,4 @@
-"""`kubectl drain` to the end: whom it refuses to evict, budgets that make it wait, boards that do not answer.
-
-And what becomes of the pods of a node that is deleted.
-"""
+"""`kubectl drain` with unmanaged pods, disruption budgets and unreachable nodes."""
 
 from __future__ import annotations
 
@@ -17,11 +14,10 @@ from tests.support.waiting import NEVER, until
 
 pytestmark = pytest.mark.slow
 
-QUICK = (
+SHORT_TIMEOUTS = (
     "--reconcile-interval", "100ms", "--lease-check-interval", "50ms",
     "--node-lease-duration-seconds", str(NEVER), "--eviction-timeout", "500ms", "--default-toleration-seconds", "2",
 )  # fmt: skip
-"""Timeouts short enough to wait for."""
 
 RETRIES = 'error when evicting pods/"{}" -n "{}" (will retry after 5s): '
 VIOLATES = "Cannot evict pod as it would violate the pod's disruption budget."
@@ -30,14 +26,14 @@ TWO_BUDGETS = "This pod has more than one PodDisruptionBudget, which the evictio
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    """One of this file's own: its nodes are drained as a whole."""
-    with running_server(tmp_path_factory.mktemp("drain"), *QUICK) as server:
+    """Start a dedicated server, because draining affects entire nodes."""
+    with running_server(tmp_path_factory.mktemp("drain"), *SHORT_TIMEOUTS) as server:
         yield server
 
 
 @pytest.fixture
 def kubectl(server: Server, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kubectl]:
-    """In a namespace of its own, which is gone afterwards; both boards are well then, and take pods again."""
+    """Yield kubectl in a temporary namespace, and restore both nodes afterwards."""
     home = tmp_path_factory.mktemp("home-")
     kubectl = Kubectl(server.kubeconfig, home, home.name)
     kubectl("create", "namespace", kubectl.namespace)
@@ -48,16 +44,16 @@ def kubectl(server: Server, tmp_path_factory: pytest.TempPathFactory) -> Iterato
     kubectl("delete", "namespace", kubectl.namespace)
 
 
-def pod_spec(**more: Any) -> dict[str, Any]:
-    return {"containers": [{"name": "c", "image": "i"}], **more}
+def pod_spec(**fields: Any) -> dict[str, Any]:
+    return {"containers": [{"name": "c", "image": "i"}], **fields}
 
 
 def workload(kind: str, **spec: Any) -> dict[str, Any]:
-    """A Deployment or DaemonSet, named as its kind, with that label too."""
+    """Build a Deployment or DaemonSet whose name and `app` label are its lowercase kind."""
     name = kind.lower()
     template = {"metadata": {"labels": {"app": name}}, "spec": pod_spec()}
-    wanted = {"selector": {"matchLabels": {"app": name}}, "template": template, **spec}
-    return {"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name}, "spec": wanted}
+    full_spec = {"selector": {"matchLabels": {"app": name}}, "template": template, **spec}
+    return {"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name}, "spec": full_spec}
 
 
 def bare_pod(name: str, **spec: Any) -> dict[str, Any]:
@@ -69,13 +65,13 @@ def create(kubectl: Kubectl, *objects: dict[str, Any]) -> None:
     kubectl("create", "-f", "-", stdin=json.dumps(items))
 
 
-def places(kubectl: Kubectl, app: str) -> dict[str, str]:
-    """Nodes of the pods with a label, by the pods' names."""
-    found = kubectl.json("get", "pods", "-l", f"app={app}")["items"]
-    return {pod["metadata"]["name"]: pod["spec"].get("nodeName", "") for pod in found}
+def pod_nodes(kubectl: Kubectl, app: str) -> dict[str, str]:
+    """Return the node of each pod with the given `app` label, by pod name."""
+    pods = kubectl.json("get", "pods", "-l", f"app={app}")["items"]
+    return {pod["metadata"]["name"]: pod["spec"].get("nodeName", "") for pod in pods}
 
 
-def test_whom_drain_evicts_only_when_told_to(kubectl: Kubectl) -> None:
+def test_drain_requires_flags_for_bare_daemonset_and_local_storage_pods(kubectl: Kubectl) -> None:
     scratch = {"name": "scratch", "emptyDir": {}}
     create(
         kubectl,
@@ -89,66 +85,70 @@ def test_whom_drain_evicts_only_when_told_to(kubectl: Kubectl) -> None:
     kubectl("rollout", "status", "daemonset/daemonset")
     kubectl("wait", "--for=condition=Ready", "pod/bare", "pod/scratch")
     kubectl("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/done")
-    space = kubectl.namespace
-    (on_it,) = [name for name, node in places(kubectl, "daemonset").items() if node == "esp32-0"]
+    namespace = kubectl.namespace
+    (daemon,) = [name for name, node in pod_nodes(kubectl, "daemonset").items() if node == "esp32-0"]
 
-    refused = kubectl.fails("drain", "esp32-0")
-    assert f"cannot delete Pods that declare no controller (use --force to override): {space}/bare" in refused
-    assert f"cannot delete DaemonSet-managed Pods (use --ignore-daemonsets to ignore): {space}/{on_it}" in refused
-    assert f"cannot delete Pods with local storage (use --delete-emptydir-data to override): {space}/scratch" in refused
+    error = kubectl.fails("drain", "esp32-0")
+    assert f"cannot delete Pods that declare no controller (use --force to override): {namespace}/bare" in error
+    assert f"cannot delete DaemonSet-managed Pods (use --ignore-daemonsets to ignore): {namespace}/{daemon}" in error
+    assert (
+        f"cannot delete Pods with local storage (use --delete-emptydir-data to override): {namespace}/scratch" in error
+    )
 
     flags = ("--ignore-daemonsets", "--force", "--delete-emptydir-data")
-    tried = kubectl("drain", "esp32-0", *flags, "--dry-run=server")
-    assert f"evicting pod {space}/bare (server dry run)\n" in tried
+    dry_run = kubectl("drain", "esp32-0", *flags, "--dry-run=server")
+    assert f"evicting pod {namespace}/bare (server dry run)\n" in dry_run
     assert len(kubectl.json("get", "pods")["items"]) == 6
 
     drained = kubectl("drain", "esp32-0", *flags).splitlines()
     assert {"pod/bare evicted", "pod/scratch evicted", "pod/done evicted"} <= set(drained)
     assert drained[-1] == "node/esp32-0 drained"
-    left = {pod["metadata"]["name"] for pod in kubectl.json("get", "pods")["items"]}
-    assert left == {"elsewhere", *places(kubectl, "daemonset")}
-    assert sorted(places(kubectl, "daemonset").values()) == ["esp32-0", "esp32-1"]
+    remaining = {pod["metadata"]["name"] for pod in kubectl.json("get", "pods")["items"]}
+    assert remaining == {"elsewhere", *pod_nodes(kubectl, "daemonset")}
+    assert sorted(pod_nodes(kubectl, "daemonset").values()) == ["esp32-0", "esp32-1"]
 
 
-def test_drain_is_refused_by_a_budget_until_it_allows_it(kubectl: Kubectl) -> None:
+def test_drain_retries_until_disruption_budget_allows_eviction(kubectl: Kubectl) -> None:
     kubectl("cordon", "esp32-1")
     create(kubectl, workload("Deployment", replicas=1))
     kubectl("create", "pdb", "one", "--selector=app=deployment", "--min-available=1")
     kubectl("rollout", "status", "deployment/deployment")
     kubectl("wait", "--for=jsonpath={.status.currentHealthy}=1", "pdb/one")
     kubectl("uncordon", "esp32-1")
-    (name,) = places(kubectl, "deployment")
-    with kubectl.streaming("drain", "esp32-0") as told:
-        refused = told.wait_for(lambda line: "will retry" in line, "refusal")
-        assert refused == RETRIES.format(name, kubectl.namespace) + VIOLATES
-        assert list(places(kubectl, "deployment")) == [name]
+    (name,) = pod_nodes(kubectl, "deployment")
+    with kubectl.streaming("drain", "esp32-0") as output:
+        error = output.wait_for(lambda line: "will retry" in line, "rejected eviction")
+        assert error == RETRIES.format(name, kubectl.namespace) + VIOLATES
+        assert list(pod_nodes(kubectl, "deployment")) == [name]
         kubectl("patch", "pdb", "one", "--patch", '{"spec":{"minAvailable":0}}')
-        told.wait_for(lambda line: line == f"pod/{name} evicted", "eviction")
-        told.wait_for(lambda line: line == "node/esp32-0 drained", "end")
-    until(lambda: set(places(kubectl, "deployment").values()) == {"esp32-1"}, "the pod has a successor elsewhere")
+        output.wait_for(lambda line: line == f"pod/{name} evicted", "eviction")
+        output.wait_for(lambda line: line == "node/esp32-0 drained", "end")
+    until(
+        lambda: set(pod_nodes(kubectl, "deployment").values()) == {"esp32-1"}, "the pod is replaced on the other node"
+    )
 
 
-def test_drain_ends_with_an_error_at_a_pod_of_two_budgets(kubectl: Kubectl) -> None:
+def test_drain_fails_for_pod_with_two_disruption_budgets(kubectl: Kubectl) -> None:
     create(kubectl, workload("Deployment", replicas=1))
     for name in ("one", "two"):
         kubectl("create", "pdb", name, "--selector=app=deployment", "--min-available=0")
     kubectl("rollout", "status", "deployment/deployment")
-    ((name, node),) = places(kubectl, "deployment").items()
-    told = kubectl.fails("drain", node)
-    assert f'error when evicting pods/"{name}" -n "{kubectl.namespace}": {TWO_BUDGETS}' in told
-    assert list(places(kubectl, "deployment")) == [name]
+    ((name, node),) = pod_nodes(kubectl, "deployment").items()
+    error = kubectl.fails("drain", node)
+    assert f'error when evicting pods/"{name}" -n "{kubectl.namespace}": {TWO_BUDGETS}' in error
+    assert list(pod_nodes(kubectl, "deployment")) == [name]
     kubectl("drain", node, "--disable-eviction")
-    assert name not in places(kubectl, "deployment")
+    assert name not in pod_nodes(kubectl, "deployment")
 
 
-def test_a_board_that_does_not_answer_is_drained_when_its_tolerations_are_over(kubectl: Kubectl) -> None:
-    """Nobody ends its pods: they go when the node lifecycle controller removes what is being deleted there."""
+def test_unreachable_node_is_drained_after_tolerations_expire(kubectl: Kubectl) -> None:
+    """No kubelet confirms the deletions, so the node lifecycle controller must remove the pods."""
     kubectl("cordon", "esp32-1")
     create(kubectl, workload("DaemonSet"), workload("Deployment", replicas=2))
     kubectl("rollout", "status", "deployment/deployment")
     kubectl("uncordon", "esp32-1")
     kubectl("rollout", "status", "daemonset/daemonset")
-    lost = places(kubectl, "deployment")
+    lost = pod_nodes(kubectl, "deployment")
     assert set(lost.values()) == {"esp32-0"}
     kubectl("annotate", "node", "esp32-0", "sim.kube32.io/fault=partitioned")
     with kubectl.streaming("drain", "esp32-0", "--ignore-daemonsets") as output:
@@ -159,7 +159,7 @@ def test_a_board_that_does_not_answer_is_drained_when_its_tolerations_are_over(k
     node = kubectl.json("get", "node", "esp32-0")
     assert {taint["effect"] for taint in node["spec"]["taints"]} == {"NoSchedule", "NoExecute"}
     kubectl("rollout", "status", "deployment/deployment")
-    moved = places(kubectl, "deployment")
+    moved = pod_nodes(kubectl, "deployment")
     assert set(moved.values()) == {"esp32-1"}
     assert not set(moved) & set(lost)
-    assert set(places(kubectl, "daemonset").values()) == {"esp32-0", "esp32-1"}
+    assert set(pod_nodes(kubectl, "daemonset").values()) == {"esp32-0", "esp32-1"}

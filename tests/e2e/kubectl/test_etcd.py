@@ -1,4 +1,4 @@
-"""`serve --store etcd://…` as a user sees it: kubectl, while etcd is there, while it is away, and after a restart."""
+"""kubectl against an etcd-backed server, through an etcd outage and a server restart."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import pytest
 from tests.support.etcd import Etcd, running_etcd
 from tests.support.kubectl import Kubectl
 from tests.support.servers import FAST, running_server
-from tests.support.waiting import PATIENCE, until
+from tests.support.waiting import WAIT_TIMEOUT, until
 
 
 @pytest.fixture
@@ -23,7 +23,7 @@ def own_etcd(tmp_path: Path) -> Iterator[Etcd]:
 
 
 @pytest.mark.slow
-def test_a_cluster_on_etcd_outlives_its_server_and_waits_for_etcd(own_etcd: Etcd, tmp_path: Path) -> None:
+def test_cluster_survives_etcd_outage_and_server_restart(own_etcd: Etcd, tmp_path: Path) -> None:
     options = ("--store", f"{own_etcd.url}/team/a", *FAST)
     home = tmp_path / "home"
     home.mkdir()
@@ -36,10 +36,10 @@ def test_a_cluster_on_etcd_outlives_its_server_and_waits_for_etcd(own_etcd: Etcd
         assert http.get("/readyz") == "ok"
 
         own_etcd.kill()
-        refused = kubectl.run("create", "configmap", "x")
-        assert refused.returncode == 1
-        assert f"etcd at 127.0.0.1:{own_etcd.port} cannot be reached" in refused.stderr
-        assert "web" in kubectl("get", "deployments"), "what is known is still told"
+        result = kubectl.run("create", "configmap", "x")
+        assert result.returncode == 1
+        assert f"etcd at 127.0.0.1:{own_etcd.port} cannot be reached" in result.stderr
+        assert "web" in kubectl("get", "deployments"), "reads are served from the cache"
         until(lambda: http.request("GET", "/readyz")[0] == 503, "the server is not ready")
 
         own_etcd.start()
@@ -59,15 +59,15 @@ def test_a_cluster_on_etcd_outlives_its_server_and_waits_for_etcd(own_etcd: Etcd
         http.close()
 
 
-def test_without_etcd_it_does_not_start_and_says_why(tmp_path: Path) -> None:
-    from tests.support.servers import put_away, start_command
+def test_server_exits_with_one_line_error_when_etcd_is_unreachable(tmp_path: Path) -> None:
+    from tests.support.servers import clean_up_process, start_command
 
     process = start_command(["serve", "--port", "0", "--store", "etcd://127.0.0.1:1"], tmp_path / "log")
     try:
-        assert process.wait(timeout=PATIENCE) == 1
+        assert process.wait(timeout=WAIT_TIMEOUT) == 1
     finally:
-        put_away(process)
-    said = (tmp_path / "log").read_text()
-    assert "--store: etcd at 127.0.0.1:1 cannot be reached: " in said
-    assert "Traceback" not in said
-    assert len(said.strip().splitlines()) == 1
+        clean_up_process(process)
+    log = (tmp_path / "log").read_text()
+    assert "--store: etcd at 127.0.0.1:1 cannot be reached: " in log
+    assert "Traceback" not in log
+    assert len(log.strip().splitlines()) == 1

@@ -1,4 +1,4 @@
-"""kubectl explain, in all its forms, and for every kind there is."""
+"""`kubectl explain` for all built-in kinds, with OpenAPI v2 and v3."""
 
 from __future__ import annotations
 
@@ -11,18 +11,18 @@ from kube32_sim.apiserver.endpoints.discovery import groups_in_order
 from tests.support.kubectl import Kubectl
 from tests.support.text import section
 
-OLD_FORM = ("--output", "plaintext-openapiv2")
+OPENAPI_V2 = ("--output", "plaintext-openapiv2")
 KINDS = sorted((row.plural, row.api_version, row.kind) for row in builtin_table())
 
 
 @pytest.mark.slow
-def test_every_kind_with_all_its_fields(kubectl: Kubectl) -> None:
-    def explained(kind: tuple[str, str, str]) -> str:
+def test_explain_recursive_works_for_every_kind(kubectl: Kubectl) -> None:
+    def explain(kind: tuple[str, str, str]) -> str:
         plural, version, _ = kind
         return kubectl.quietly("explain", plural, f"--api-version={version}", "--recursive")
 
     with ThreadPoolExecutor(2) as pool:
-        for (_, version, kind), text in zip(KINDS, pool.map(explained, KINDS), strict=True):
+        for (_, version, kind), text in zip(KINDS, pool.map(explain, KINDS), strict=True):
             assert section(text, "KIND").strip() == kind
             assert section(text, "VERSION").strip() == version.rpartition("/")[2]
             assert section(text, "DESCRIPTION").strip()
@@ -30,23 +30,25 @@ def test_every_kind_with_all_its_fields(kubectl: Kubectl) -> None:
 
 
 @pytest.mark.slow
-def test_a_kind_of_every_group_in_the_old_form(kubectl: Kubectl) -> None:
+def test_explain_with_openapi_v2_works_for_every_group(kubectl: Kubectl) -> None:
     table = builtin_table()
     for group, versions in groups_in_order(table).items():
-        row = table.resource_types(group, versions[0])[-1]
-        text = kubectl.quietly("explain", row.plural, f"--api-version={row.api_version}", "--recursive", *OLD_FORM)
-        assert text.startswith(f"KIND:     {row.kind}\nVERSION:  {row.api_version}\n"), row
+        resource = table.resource_types(group, versions[0])[-1]
+        text = kubectl.quietly(
+            "explain", resource.plural, f"--api-version={resource.api_version}", "--recursive", *OPENAPI_V2
+        )
+        assert text.startswith(f"KIND:     {resource.kind}\nVERSION:  {resource.api_version}\n"), resource
         assert "\n   metadata\t<Object>\n" in text
 
 
-def test_a_field_of_fixed_values(kubectl: Kubectl) -> None:
+def test_explain_lists_enum_values(kubectl: Kubectl) -> None:
     text = kubectl("explain", "pod.spec.restartPolicy")
     assert "FIELD: restartPolicy <string>\nENUM:\n    Always\n    Never\n    OnFailure\n" in text
     assert 'Possible enum values:\n     - `"Always"`' in text
-    assert '- `"OnFailure"`' in kubectl("explain", "pod.spec.restartPolicy", *OLD_FORM)
+    assert '- `"OnFailure"`' in kubectl("explain", "pod.spec.restartPolicy", *OPENAPI_V2)
 
 
-def test_fields_deep_within(kubectl: Kubectl) -> None:
+def test_explain_resolves_nested_fields(kubectl: Kubectl) -> None:
     text = kubectl("explain", "deployment.spec.template.spec.containers.resources.limits")
     assert "FIELD: limits <map[string]Quantity>" in text
     assert "FIELD: metadata <ObjectMeta>" in kubectl("explain", "cm.metadata")
@@ -55,7 +57,7 @@ def test_fields_deep_within(kubectl: Kubectl) -> None:
     assert "fieldsV1\t<FieldsV1>" in kubectl("explain", "pod.metadata.managedFields")
 
 
-def test_another_version(kubectl: Kubectl) -> None:
+def test_explain_honors_api_version_flag(kubectl: Kubectl) -> None:
     old = kubectl("explain", "hpa.spec", "--api-version=autoscaling/v1")
     assert "targetCPUUtilizationPercentage" in old
     assert "metrics" in kubectl("explain", "hpa.spec")
@@ -63,7 +65,7 @@ def test_another_version(kubectl: Kubectl) -> None:
     assert error == 'error: couldn\'t find resource for "autoscaling/v9, Resource=horizontalpodautoscalers"\n'
 
 
-@pytest.mark.parametrize("form", [(), OLD_FORM])
+@pytest.mark.parametrize("form", [(), OPENAPI_V2])
 @pytest.mark.parametrize(
     ("path", "message"),
     [
@@ -71,5 +73,7 @@ def test_another_version(kubectl: Kubectl) -> None:
         ("nosuch", 'the server doesn\'t have a resource type "nosuch"'),
     ],
 )
-def test_what_there_is_not(kubectl: Kubectl, path: str, message: str, form: tuple[str, ...]) -> None:
+def test_explain_fails_for_unknown_field_or_resource(
+    kubectl: Kubectl, path: str, message: str, form: tuple[str, ...]
+) -> None:
     assert kubectl.fails("explain", path, *form).strip().endswith(message)

@@ -1,4 +1,4 @@
-"""kubectl's commands that look: get, describe, logs, events, api-resources, explain."""
+"""Test kubectl's read-only commands: get, describe, logs, events, api-resources and explain."""
 
 import json
 import re
@@ -10,7 +10,7 @@ from tests.support.text import rows, section
 from tests.support.waiting import until
 
 
-def test_get_nodes_wide_shows_the_boards(kubectl):
+def test_get_nodes_wide_shows_node_details(kubectl):
     nodes = rows(kubectl("get", "nodes", "-o", "wide"))
     assert [node["NAME"] for node in nodes] == ["esp32-0", "esp32-1"]
     for node in nodes:
@@ -22,18 +22,18 @@ def test_get_nodes_wide_shows_the_boards(kubectl):
         assert node["CONTAINER-RUNTIME"].startswith("kube32-sim://")
 
 
-def test_get_all_of_all_namespaces(kubectl, namespace):
+def test_get_all_lists_workloads_in_all_namespaces(kubectl, namespace):
     kubectl("create", "deployment", "web", "--image=web:1", "--replicas=2")
     kubectl("rollout", "status", "deployment/web")
-    found = kubectl("get", "all", "-A", "--no-headers")
-    here = [line.split()[1:] for line in found.splitlines() if line.startswith(namespace)]
-    assert [row[0].split("/")[0] for row in here] == ["pod", "pod", "deployment.apps"]
-    assert all(row[1:3] == ["1/1", "Running"] for row in here[:2])
-    assert here[2][:4] == ["deployment.apps/web", "2/2", "2", "2"]
-    assert "service/kubernetes " in found
+    output = kubectl("get", "all", "-A", "--no-headers")
+    own_rows = [line.split()[1:] for line in output.splitlines() if line.startswith(namespace)]
+    assert [row[0].split("/")[0] for row in own_rows] == ["pod", "pod", "deployment.apps"]
+    assert all(row[1:3] == ["1/1", "Running"] for row in own_rows[:2])
+    assert own_rows[2][:4] == ["deployment.apps/web", "2/2", "2", "2"]
+    assert "service/kubernetes " in output
 
 
-def test_get_pods_watching_shows_a_pod_from_creation_to_removal(kubectl):
+def test_get_pods_watch_shows_pod_starting_and_terminating(kubectl):
     with kubectl.streaming("get", "pods", "-w", "-o", "wide") as lines:
         start_pod(kubectl)
         running = lines.wait_for(lambda line: "Running" in line and "1/1" in line, "running pod")
@@ -44,7 +44,7 @@ def test_get_pods_watching_shows_a_pod_from_creation_to_removal(kubectl):
     assert any("0/1" in line for line in lines.seen), lines.seen
 
 
-def test_get_in_every_output_format(kubectl):
+def test_get_supports_output_formats_and_selectors(kubectl):
     start_pod(kubectl)
     assert kubectl("get", "pod/blinky", "-o", "name") == "pod/blinky\n"
     assert kubectl("get", "pod/blinky", "-o", "jsonpath={.spec.containers[*].name}") == "led"
@@ -57,13 +57,13 @@ def test_get_in_every_output_format(kubectl):
     assert kubectl("get", "pods", "--field-selector", "status.phase=Running", "-o", "name") == "pod/blinky\n"
 
 
-def test_get_says_what_is_not_there(kubectl, namespace):
+def test_get_reports_missing_objects_and_unknown_types(kubectl, namespace):
     assert kubectl.fails("get", "pod/none") == 'Error from server (NotFound): pods "none" not found\n'
     assert 'the server doesn\'t have a resource type "blinkies"' in kubectl.fails("get", "blinkies")
     assert kubectl.run("get", "pods").stderr == f"No resources found in {namespace} namespace.\n"
 
 
-def test_describe_pod(kubectl, namespace):
+def test_describe_pod_shows_spec_status_and_events(kubectl, namespace):
     start_pod(kubectl)
     text = kubectl("describe", "pod", "blinky")
     assert section(text, "Namespace").strip() == namespace
@@ -79,7 +79,7 @@ def test_describe_pod(kubectl, namespace):
     assert f"Successfully assigned {namespace}/blinky to esp32-" in events
 
 
-def test_describe_node(kubectl, namespace):
+def test_describe_node_shows_lease_capacity_and_pods(kubectl, namespace):
     start_pod(kubectl)
     node = kubectl.json("get", "pod/blinky")["spec"]["nodeName"]
     text = kubectl("describe", "node", node)
@@ -94,7 +94,7 @@ def test_describe_node(kubectl, namespace):
     assert "32Ki" in pods[0]
 
 
-def test_describe_deployment(kubectl):
+def test_describe_deployment_shows_replicas_and_conditions(kubectl):
     kubectl("create", "deployment", "web", "--image=web:1", "--replicas=2", "--port=80")
     kubectl("rollout", "status", "deployment/web")
     text = kubectl("describe", "deployment", "web")
@@ -104,7 +104,7 @@ def test_describe_deployment(kubectl):
     assert "ScalingReplicaSet" in section(text, "Events")
 
 
-def test_logs_are_the_simulated_ones(kubectl):
+def test_logs_prints_simulated_output(kubectl):
     start_pod(kubectl)
     assert kubectl("logs", "blinky") == "LED on\nLED off\n"
     assert kubectl("logs", "blinky", "-c", "led", "--tail=1") == "LED off\n"
@@ -114,9 +114,9 @@ def test_logs_are_the_simulated_ones(kubectl):
     assert 'previous terminated container "led" in pod "blinky" not found' in missing
 
 
-def test_logs_of_a_container_that_fails_again_and_again(kubectl):
-    steering = {"sim.kube32.io/run-seconds": "1", "sim.kube32.io/exit-code": "1", "sim.kube32.io/log": "brownout"}
-    pod = {**POD, "metadata": {"name": "blinky", "annotations": steering}}
+def test_logs_work_for_crash_looping_container(kubectl):
+    annotations = {"sim.kube32.io/run-seconds": "1", "sim.kube32.io/exit-code": "1", "sim.kube32.io/log": "brownout"}
+    pod = {**POD, "metadata": {"name": "blinky", "annotations": annotations}}
     kubectl("create", "-f", "-", stdin=json.dumps(pod))
     reason = "{.status.containerStatuses[0].state.waiting.reason}"
     kubectl("wait", f"--for=jsonpath={reason}=CrashLoopBackOff", "pod/blinky")
@@ -126,7 +126,7 @@ def test_logs_of_a_container_that_fails_again_and_again(kubectl):
     assert kubectl("logs", "blinky", "--since-time=2999-01-01T00:00:00Z") == ""
 
 
-def test_logs_of_several_containers(kubectl):
+def test_logs_all_containers_includes_init_containers(kubectl):
     containers = [{"name": name, "image": f"{name}:1"} for name in ("led", "net")]
     pod = {**POD, "spec": {"containers": containers, "initContainers": [{"name": "setup", "image": "setup:1"}]}}
     kubectl("create", "-f", "-", stdin=json.dumps(pod))
@@ -135,7 +135,7 @@ def test_logs_of_several_containers(kubectl):
     assert sorted(lines) == [f"[pod/blinky/{name}] LED off" for name in ("led", "net", "setup")]
 
 
-def test_a_followed_log_ends_with_its_container(kubectl):
+def test_logs_follow_ends_when_pod_is_deleted(kubectl):
     start_pod(kubectl)
     with kubectl.streaming("logs", "-f", "blinky") as lines:
         lines.wait_for(lambda line: line == "LED off", "last line")
@@ -149,12 +149,12 @@ def test_a_followed_log_ends_with_its_container(kubectl):
     [("exec", ["exec", "blinky", "--", "true"]), ("attach", ["attach", "blinky"]),
      ("portforward", ["port-forward", "pod/blinky", ":80"])],
 )  # fmt: skip
-def test_what_would_need_a_container_is_refused_at_once(kubectl, verb, command):
+def test_exec_attach_and_port_forward_are_rejected(kubectl, verb, command):
     start_pod(kubectl)
     assert f"{verb} is not supported: pod blinky is simulated" in kubectl.fails(*command)
 
 
-def test_get_events_tells_the_life_of_a_pod(kubectl):
+def test_get_events_lists_pod_lifecycle_events(kubectl):
     start_pod(kubectl)
     events = rows(kubectl("get", "events"))
     reasons = {event["REASON"] for event in events if event["OBJECT"] == "pod/blinky"}
@@ -163,7 +163,7 @@ def test_get_events_tells_the_life_of_a_pod(kubectl):
     assert "Scheduled" in kubectl("events", "--for", "pod/blinky")
 
 
-def test_a_pod_that_fits_nowhere_says_why(kubectl):
+def test_describe_explains_unschedulable_pod(kubectl):
     pod = {**POD, "spec": {"containers": [{"name": "c", "image": "i", "resources": {"requests": {"memory": "64Mi"}}}]}}
     kubectl("create", "-f", "-", stdin=json.dumps(pod))
     kubectl("wait", "--for=jsonpath={.status.conditions[0].reason}=Unschedulable", "pod/blinky")
@@ -171,7 +171,7 @@ def test_a_pod_that_fits_nowhere_says_why(kubectl):
     assert rows(kubectl("get", "pods"))[0]["STATUS"] == "Pending"
 
 
-def test_api_resources(kubectl):
+def test_api_resources_lists_served_types(kubectl):
     resources = {line["NAME"]: line for line in rows(kubectl("api-resources"))}
     assert resources["pods"] == {
         "NAME": "pods", "SHORTNAMES": "po", "APIVERSION": "v1", "NAMESPACED": "true", "KIND": "Pod",
@@ -182,7 +182,7 @@ def test_api_resources(kubectl):
     assert {"v1", "apps/v1", "batch/v1", "coordination.k8s.io/v1"} <= set(kubectl("api-versions").split())
 
 
-def test_explain(kubectl):
+def test_explain_prints_field_documentation(kubectl):
     text = kubectl("explain", "deployment.spec.replicas")
     assert section(text, "GROUP").strip() == "apps"
     assert "FIELD: replicas <integer>" in text
@@ -191,18 +191,18 @@ def test_explain(kubectl):
     assert kubectl.fails("explain", "pod.spec.none").strip() == 'error: field "none" does not exist'
 
 
-def test_version_and_cluster_info(kubectl, full_server):
+def test_version_and_cluster_info_identify_server(kubectl, full_server):
     assert "Server Version: v1.36." in kubectl("version")
     assert f"is running at {full_server.url}" in kubectl("cluster-info")
 
 
-def test_a_kind_that_is_not_served_is_named(kubectl):
-    gone = {"apiVersion": "policy/v1beta1", "kind": "PodDisruptionBudget", "metadata": {"name": "a"}}
-    error = kubectl.fails("apply", "-f", "-", stdin=json.dumps(gone))
+def test_apply_reports_unserved_api_version(kubectl):
+    manifest = {"apiVersion": "policy/v1beta1", "kind": "PodDisruptionBudget", "metadata": {"name": "a"}}
+    error = kubectl.fails("apply", "-f", "-", stdin=json.dumps(manifest))
     assert 'no matches for kind "PodDisruptionBudget" in version "policy/v1beta1"' in error
 
 
-def test_describe_quota_shows_what_is_used(kubectl):
+def test_describe_quota_shows_usage(kubectl):
     kubectl("create", "quota", "few", "--hard=pods=2,count/configmaps=3")
     kubectl("run", "one", "--image=a:1")
     until(lambda: re.search(r"\npods +1 +2\n", kubectl("describe", "quota", "few")), "the pod in the quota's status")

@@ -1,11 +1,11 @@
-"""kubectl rollout, scale and wait: rollouts from their start to their end, and waiting for things."""
+"""Test kubectl rollout, scale and wait."""
 
 import json
 
 from tests.support.text import rows
 
 
-def test_rollout_status_and_wait_for_available(kubectl):
+def test_rollout_status_and_wait_succeed_once_deployment_is_available(kubectl):
     kubectl("create", "deployment", "web", "--image=web:1", "--replicas=3")
     status = kubectl("rollout", "status", "deployment/web")
     assert status.endswith('deployment "web" successfully rolled out\n')
@@ -14,7 +14,7 @@ def test_rollout_status_and_wait_for_available(kubectl):
     assert (row["NAME"], row["READY"], row["UP-TO-DATE"], row["AVAILABLE"]) == ("web", "3/3", "3", "3")
 
 
-def test_rollout_status_follows_while_pods_start(kubectl):
+def test_rollout_status_waits_for_new_pods(kubectl):
     kubectl("create", "deployment", "web", "--image=web:1")
     with kubectl.streaming("rollout", "status", "deployment/web") as lines:
         lines.wait_for(lambda line: "successfully rolled out" in line, "end of the rollout")
@@ -34,7 +34,7 @@ def test_rollout_restart_replaces_the_pods(kubectl):
     assert new != old
 
 
-def test_rollout_pause_and_resume(kubectl):
+def test_paused_rollout_scales_but_updates_only_after_resume(kubectl):
     kubectl("create", "deployment", "web", "--image=web:1", "--replicas=2")
     kubectl("rollout", "status", "deployment/web")
     assert kubectl("rollout", "pause", "deployment/web") == "deployment.apps/web paused\n"
@@ -55,12 +55,12 @@ def test_rollout_pause_and_resume(kubectl):
 
 
 def images(kubectl):
-    found = kubectl.json("get", "pods", "-l", "app=web")["items"]
-    return {pod["spec"]["containers"][0]["image"] for pod in found if "deletionTimestamp" not in pod["metadata"]}
+    pods = kubectl.json("get", "pods", "-l", "app=web")["items"]
+    return {pod["spec"]["containers"][0]["image"] for pod in pods if "deletionTimestamp" not in pod["metadata"]}
 
 
-def test_rollout_history_is_empty_and_undo_says_so(kubectl):
-    """As docs/differences.md has it: there are no ReplicaSets that kubectl could look into."""
+def test_rollout_history_is_empty_and_undo_fails(kubectl):
+    """The simulator creates no ReplicaSets, so kubectl finds no history (see docs/reference/differences.md)."""
     kubectl("create", "deployment", "web", "--image=web:1")
     kubectl("rollout", "status", "deployment/web")
     kubectl("set", "image", "deployment/web", "web=web:2")
@@ -79,7 +79,7 @@ def test_rollout_history_is_empty_and_undo_says_so(kubectl):
     )
 
 
-def test_rollout_status_gives_up_with_the_deployment(kubectl):
+def test_rollout_status_fails_after_progress_deadline(kubectl):
     container = {"name": "c", "image": "i", "resources": {"requests": {"memory": "1Gi"}}}
     template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [container]}}
     spec = {"progressDeadlineSeconds": 1, "selector": {"matchLabels": {"app": "web"}}, "template": template}
@@ -90,7 +90,7 @@ def test_rollout_status_gives_up_with_the_deployment(kubectl):
     )
 
 
-def test_scale_up_and_down_and_only_from_what_is_expected(kubectl):
+def test_scale_honors_preconditions(kubectl):
     kubectl("create", "deployment", "web", "--image=web:1", "--replicas=2")
     kubectl("rollout", "status", "deployment/web")
     assert kubectl.fails("scale", "deployment/web", "--replicas=3", "--current-replicas=1") == (
@@ -100,16 +100,16 @@ def test_scale_up_and_down_and_only_from_what_is_expected(kubectl):
     assert kubectl.fails("scale", "deployment/web", "--replicas=3", "--resource-version=1") == (
         f"error: Expected resource version to be 1, was {version}\n"
     )
-    for number in ("3", "0", "1"):
-        options = ("--current-replicas=2",) if number == "3" else ()
-        assert kubectl("scale", "deployment/web", f"--replicas={number}", *options) == "deployment.apps/web scaled\n"
+    for replicas in ("3", "0", "1"):
+        options = ("--current-replicas=2",) if replicas == "3" else ()
+        assert kubectl("scale", "deployment/web", f"--replicas={replicas}", *options) == "deployment.apps/web scaled\n"
         kubectl("rollout", "status", "deployment/web")
-        assert kubectl("get", "deployment", "web", "-o", "jsonpath={.spec.replicas}") == number
-        if number == "0":
+        assert kubectl("get", "deployment", "web", "-o", "jsonpath={.spec.replicas}") == replicas
+        if replicas == "0":
             kubectl("wait", "--for=delete", "pods", "-l", "app=web")
 
 
-def test_a_deployment_is_deleted_as_it_is_told(kubectl):
+def test_delete_deployment_honors_cascade_option(kubectl):
     for name in ("web", "kept"):
         kubectl("create", "deployment", name, "--image=web:1")
         kubectl("rollout", "status", f"deployment/{name}")
@@ -133,7 +133,7 @@ def test_wait_for_a_job_to_complete(kubectl):
     assert rows(kubectl("get", "pods"))[0]["STATUS"] == "Completed"
 
 
-def test_wait_gives_up_in_time(kubectl):
+def test_wait_times_out_on_unmet_condition(kubectl):
     kubectl("create", "configmap", "it")
     error = kubectl.fails("wait", "--for=jsonpath={.data.never}=x", "configmap/it", "--timeout=200ms")
     assert "timed out waiting for the condition" in error or "context deadline" in error

@@ -1,61 +1,64 @@
-"""Annotations that steer the simulation, as somebody with kubectl meets them."""
+"""Test the warnings that kubectl shows for simulator annotations."""
 
 import pytest
 
 from kube32_sim.apis.sim.annotations import FAULT_SYNTAX
 from tests.support.waiting import until
 
-SERVER = "sim.kube32.io/run-secs is unknown on a Pod; there are: sim.kube32.io/run-seconds, "
+UNKNOWN_ANNOTATION = "sim.kube32.io/run-secs is unknown on a Pod; supported annotations: sim.kube32.io/run-seconds, "
 
 
-def test_a_misspelt_annotation_is_told_at_once_and_by_an_event(kubectl):
-    made = kubectl.run("run", "p", "--image=i", "--annotations=sim.kube32.io/run-secs=1")
-    assert made.stderr.startswith(f"Warning: annotation {SERVER}")
-    until(lambda: SERVER in kubectl("events", "--for=pod/p"), "an event about the annotation")
+def test_misspelled_annotation_produces_warning_and_event(kubectl):
+    created = kubectl.run("run", "p", "--image=i", "--annotations=sim.kube32.io/run-secs=1")
+    assert created.stderr.startswith(f"Warning: annotation {UNKNOWN_ANNOTATION}")
+    until(lambda: UNKNOWN_ANNOTATION in kubectl("events", "--for=pod/p"), "an event about the annotation")
     changed = kubectl.run("annotate", "pod", "p", "sim.kube32.io/run-secs-", "sim.kube32.io/exit-code=ok")
-    assert changed.stderr == ("Warning: annotation sim.kube32.io/exit-code is no exit code between 0 and 255: 'ok'\n")
+    assert changed.stderr == (
+        "Warning: annotation sim.kube32.io/exit-code is not an exit code between 0 and 255: 'ok'\n"
+    )
 
 
-def test_what_never_ends_is_told(kubectl):
-    """As `kubectl create job` and `helm test` would wait for it for ever."""
-    endless = "Warning: sim.kube32.io/run-seconds is not set: the containers run until the pod is deleted\n"
-    assert kubectl.run("run", "p", "--image=i", "--restart=Never").stderr == endless
+def test_pod_or_job_that_never_completes_produces_warning(kubectl):
+    """Without the warning, a command such as `helm test` would hang with no explanation."""
+    warning = "Warning: sim.kube32.io/run-seconds is not set: the containers run until the pod is deleted\n"
+    assert kubectl.run("run", "p", "--image=i", "--restart=Never").stderr == warning
     assert kubectl.run("label", "pod", "p", "a=b").stderr == ""
     assert kubectl.run("run", "q", "--image=i").stderr == ""
-    of_template = kubectl.run("create", "job", "j", "--image=i", "--dry-run=server").stderr
-    assert of_template.startswith(
+    job_stderr = kubectl.run("create", "job", "j", "--image=i", "--dry-run=server").stderr
+    assert job_stderr.startswith(
         "Warning: spec.template.metadata.annotations: sim.kube32.io/run-seconds is not set: the Job's pods run "
     )
 
 
-def test_a_fault_that_there_is_not_is_told(kubectl):
-    answer = kubectl.run("annotate", "node", "esp32-1", "sim.kube32.io/fault=broken")
+def test_unknown_node_fault_produces_warning_and_event(kubectl):
+    result = kubectl.run("annotate", "node", "esp32-1", "sim.kube32.io/fault=broken")
     try:
-        complaint = f"annotation sim.kube32.io/fault is none of {FAULT_SYNTAX}: 'broken'"
-        assert answer.stderr == f"Warning: {complaint}\n"
-        until(lambda: complaint in kubectl("events", "--for=node/esp32-1", "-n", "default"), "an event about it")
+        message = f"annotation sim.kube32.io/fault is not one of {FAULT_SYNTAX}: 'broken'"
+        assert result.stderr == f"Warning: {message}\n"
+        until(lambda: message in kubectl("events", "--for=node/esp32-1", "-n", "default"), "a warning event")
     finally:
         kubectl("annotate", "node", "esp32-1", "sim.kube32.io/fault-")
 
 
-REFUSED = "attach is not supported: pod p is simulated, nothing runs in it"
+ATTACH_ERROR = "attach is not supported: pod p is simulated and runs no code"
 
 
 @pytest.mark.parametrize("restart", ["Never", "OnFailure", "Always"])
 @pytest.mark.slow
-def test_run_with_input_ends_with_the_refusal(kubectl, restart):
-    done = kubectl.run("run", "p", "--rm", "-i", "--image=i", f"--restart={restart}", "--", "echo", "hi")
-    assert done.returncode == 0
-    assert REFUSED in done.stderr
-    assert 'pod "p" deleted' in done.stdout
+def test_interactive_run_reports_unsupported_attach_and_deletes_pod(kubectl, restart):
+    result = kubectl.run("run", "p", "--rm", "-i", "--image=i", f"--restart={restart}", "--", "echo", "hi")
+    assert result.returncode == 0
+    assert ATTACH_ERROR in result.stderr
+    assert 'pod "p" deleted' in result.stdout
     assert kubectl("get", "pods", "-o", "name") == ""
 
 
-def test_who_attaches_is_told_how_to_end_it(kubectl):
+def test_attach_error_explains_how_to_stop_the_container(kubectl):
     command = ("run", "p", "--attach", "--rm", "--image=i", "--restart=Never")
     with kubectl.streaming(*command) as lines:
         lines.wait_for(
-            lambda line: REFUSED in line and "sim.kube32.io/run-seconds says when it ends" in line, "refusal"
+            lambda line: ATTACH_ERROR in line and "sim.kube32.io/run-seconds annotation controls when it exits" in line,
+            "attach error",
         )
         kubectl("annotate", "pod", "p", "sim.kube32.io/run-seconds=0", "sim.kube32.io/exit-code=3")
         lines.wait_for(lambda line: "terminated (Error)" in line, "end")

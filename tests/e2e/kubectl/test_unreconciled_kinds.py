@@ -1,9 +1,9 @@
-"""What kubectl shows of kinds that the simulator keeps but does not act on."""
+"""Test the warning that kubectl shows for kinds that have no controller."""
 
 import json
 
 TEMPLATE = {"metadata": {"labels": {"app": "it"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-STATEFUL = {
+STATEFUL_SET = {
     "apiVersion": "apps/v1",
     "kind": "StatefulSet",
     "metadata": {"name": "it"},
@@ -12,11 +12,11 @@ STATEFUL = {
 WARNING = "Warning: kube32-sim stores StatefulSets but runs no controller for them\n"
 
 
-def test_kubectl_shows_the_warning_when_an_object_is_created_and_not_again(kubectl):
-    made = kubectl.run("apply", "-f", "-", stdin=json.dumps(STATEFUL))
-    assert (made.returncode, made.stdout, made.stderr) == (0, "statefulset.apps/it created\n", WARNING)
-    changed = STATEFUL | {"spec": STATEFUL["spec"] | {"replicas": 3}}
-    again = kubectl.run("apply", "-f", "-", stdin=json.dumps(changed))
-    assert (again.returncode, again.stdout, again.stderr) == (0, "statefulset.apps/it configured\n", "")
+def test_kubectl_warns_on_create_but_not_on_update(kubectl):
+    created = kubectl.run("apply", "-f", "-", stdin=json.dumps(STATEFUL_SET))
+    assert (created.returncode, created.stdout, created.stderr) == (0, "statefulset.apps/it created\n", WARNING)
+    changed = STATEFUL_SET | {"spec": STATEFUL_SET["spec"] | {"replicas": 3}}
+    updated = kubectl.run("apply", "-f", "-", stdin=json.dumps(changed))
+    assert (updated.returncode, updated.stdout, updated.stderr) == (0, "statefulset.apps/it configured\n", "")
     dry = kubectl.run("create", "cronjob", "it", "--image=i", "--schedule=@daily", "--dry-run=server")
     assert dry.stderr == "Warning: kube32-sim stores CronJobs but runs no controller for them\n"

@@ -1,4 +1,4 @@
-"""kubectl's commands that change objects: create, apply, scale, label, annotate, patch, edit, set, replace, delete."""
+"""Test the kubectl commands that create, modify and delete objects."""
 
 import json
 import os
@@ -21,7 +21,7 @@ data:
 
 @pytest.fixture
 def web(kubectl):
-    """A Deployment of one replica, made; not waited for."""
+    """Create a single-replica Deployment without waiting for its rollout."""
     kubectl("create", "deployment", "web", "--image=web:1")
     return "deployment/web"
 
@@ -44,12 +44,12 @@ def web(kubectl):
         ("pdb it --selector=a=b --min-available=1", "pdb", "{.spec.minAvailable}", "1"),
     ],
 )
-def test_create(kubectl, arguments, kind, path, value):
+def test_create_subcommands_build_expected_objects(kubectl, arguments, kind, path, value):
     assert kubectl("create", *arguments.split()).endswith("/it created\n")
     assert kubectl("get", kind, "it", "-o", f"jsonpath={path}") == value
 
 
-def test_create_namespace_and_delete_it_with_what_is_in_it(kubectl, namespace):
+def test_delete_namespace_removes_its_contents(kubectl, namespace):
     name = f"{namespace}-more"
     assert kubectl("create", "namespace", name) == f"namespace/{name} created\n"
     kubectl("create", "-n", name, "deployment", "web", "--image=web:1")
@@ -58,14 +58,14 @@ def test_create_namespace_and_delete_it_with_what_is_in_it(kubectl, namespace):
     assert kubectl("get", "all", "-n", name, "-o", "name") == ""
 
 
-def test_create_token_of_a_service_account(kubectl):
+def test_create_token_returns_jwt(kubectl):
     kubectl("create", "serviceaccount", "robot")
     token = kubectl("create", "token", "robot", "--duration=1h").strip()
     assert token.count(".") == 2
     assert token.startswith("eyJ")
 
 
-def test_create_twice_is_a_conflict_and_a_wrong_object_is_refused(kubectl):
+def test_create_rejects_duplicate_name_and_unknown_field(kubectl):
     kubectl("create", "configmap", "it")
     assert kubectl.fails("create", "configmap", "it") == (
         'error: failed to create configmap: configmaps "it" already exists\n'
@@ -76,7 +76,7 @@ def test_create_twice_is_a_conflict_and_a_wrong_object_is_refused(kubectl):
     )  # fmt: skip
 
 
-def test_run_and_expose(kubectl):
+def test_exposed_pod_appears_in_service_endpoints(kubectl):
     assert kubectl("run", "blinky", "--image=blinky:1.0", "--port=80") == "pod/blinky created\n"
     kubectl("wait", "--for=condition=Ready", "pod/blinky")
     assert kubectl("expose", "pod", "blinky") == "service/blinky exposed\n"
@@ -95,7 +95,7 @@ def test_apply_creates_then_configures_then_changes_nothing(kubectl):
 
 
 def test_apply_merges_lists_of_containers_by_name(kubectl, web):
-    """What apply owns changes; what others set stays."""
+    """Apply updates its own fields and preserves those set by others."""
     applied = {
         "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "two"},
         "spec": {"selector": {"matchLabels": {"app": "two"}}, "template": {
@@ -112,7 +112,7 @@ def test_apply_merges_lists_of_containers_by_name(kubectl, web):
     assert containers[1]["env"] == [{"name": "KEY", "value": "value"}]
 
 
-def test_scale(kubectl, web):
+def test_scale_changes_pod_count(kubectl, web):
     assert kubectl("scale", web, "--replicas=3") == "deployment.apps/web scaled\n"
     kubectl("wait", web, "--for=jsonpath={.status.readyReplicas}=3")
     assert len(rows(kubectl("get", "pods", "-l", "app=web"))) == 3
@@ -124,7 +124,7 @@ def test_scale(kubectl, web):
     )
 
 
-def test_label(kubectl, web):
+def test_label_adds_overwrites_and_removes_labels(kubectl, web):
     assert kubectl("label", web, "room=kitchen") == "deployment.apps/web labeled\n"
     assert rows(kubectl("get", "deployments", "-L", "room"))[0]["ROOM"] == "kitchen"
     assert "already has a value (kitchen)" in kubectl.fails("label", web, "room=attic")
@@ -135,7 +135,7 @@ def test_label(kubectl, web):
     assert "a valid label must be" in kubectl.fails("label", web, "room=-")
 
 
-def test_annotate(kubectl, web):
+def test_annotate_adds_and_removes_annotations(kubectl, web):
     assert kubectl("annotate", web, "note=first floor") == "deployment.apps/web annotated\n"
     assert "first floor" in section(kubectl("describe", web), "Annotations")
     assert kubectl("annotate", web, "note-") == "deployment.apps/web annotated\n"
@@ -153,26 +153,26 @@ def test_annotate(kubectl, web):
                  ' {"op": "add", "path": "/metadata/labels/a~1b", "value": "c"}]', ["web:2"], {"app", "a/b"}),
     ],
 )  # fmt: skip
-def test_patch_of_three_types(kubectl, web, kind, patch, images, keys):
+def test_patch_supports_strategic_merge_and_json_types(kubectl, web, kind, patch, images, keys):
     assert kubectl("patch", web, f"--type={kind}", "-p", patch) == "deployment.apps/web patched\n"
     deployment = kubectl.json("get", web)
     containers = deployment["spec"]["template"]["spec"]["containers"]
     assert sorted(container["image"] for container in containers) == images
     assert set(deployment["metadata"]["labels"]) == keys
-    nothing = ("patch", web, f"--type={kind}", "-p", "[]" if kind == "json" else "{}")
-    until(  # unless its controller changes it between kubectl's look and its patch
-        lambda: kubectl(*nothing) == "deployment.apps/web patched (no change)\n", "a patch of nothing changes nothing"
+    empty_patch = ("patch", web, f"--type={kind}", "-p", "[]" if kind == "json" else "{}")
+    until(  # retry, because the controller can write between kubectl's GET and PATCH
+        lambda: kubectl(*empty_patch) == "deployment.apps/web patched (no change)\n", "an empty patch is a no-op"
     )
 
 
-def test_patch_of_a_subresource_and_a_patch_that_is_wrong(kubectl, web):
+def test_patch_updates_scale_subresource_and_rejects_invalid_value(kubectl, web):
     kubectl("patch", web, "--subresource=scale", "--type=merge", "-p", '{"spec": {"replicas": 0}}')
     assert kubectl("get", web, "-o", "jsonpath={.spec.replicas}") == "0"
     assert "spec.replicas: Invalid value: -1" in kubectl.fails("patch", web, "-p", '{"spec": {"replicas": -1}}')
 
 
-def editor(tmp_path, sed: str) -> str:
-    """A program for EDITOR that edits with sed."""
+def write_editor(tmp_path, sed: str) -> str:
+    """Write an EDITOR script that runs a sed expression, and return its path."""
     script = tmp_path / "editor"
     script.write_text(f'#!/bin/sh\nexec sed -i {sed!r} "$1"\n')
     script.chmod(script.stat().st_mode | stat.S_IXUSR)
@@ -180,14 +180,14 @@ def editor(tmp_path, sed: str) -> str:
 
 
 @pytest.mark.skipif(os.name == "nt", reason="the editor is a shell script")
-def test_edit(kubectl, web, tmp_path):
-    answer = kubectl("edit", web, EDITOR=editor(tmp_path, "s/replicas: 1/replicas: 2/"))
-    assert answer == "deployment.apps/web edited\n"
+def test_edit_saves_editor_changes(kubectl, web, tmp_path):
+    output = kubectl("edit", web, EDITOR=write_editor(tmp_path, "s/replicas: 1/replicas: 2/"))
+    assert output == "deployment.apps/web edited\n"
     assert kubectl("get", web, "-o", "jsonpath={.spec.replicas}") == "2"
-    assert "Edit cancelled, no changes made" in kubectl.run("edit", web, EDITOR=editor(tmp_path, "s/x/x/")).stderr
+    assert "Edit cancelled, no changes made" in kubectl.run("edit", web, EDITOR=write_editor(tmp_path, "s/x/x/")).stderr
 
 
-def test_set_image_and_replace(kubectl, web):
+def test_set_image_and_replace_update_deployment(kubectl, web):
     kubectl("set", "image", web, "web=web:2")
     deployment = kubectl.json("get", web)
     assert deployment["spec"]["template"]["spec"]["containers"][0]["image"] == "web:2"
@@ -198,7 +198,7 @@ def test_set_image_and_replace(kubectl, web):
     assert "the object has been modified" in kubectl.fails("replace", "-f", "-", stdin=json.dumps(deployment))
 
 
-def test_dry_run_makes_nothing(kubectl):
+def test_server_dry_run_does_not_persist_object(kubectl):
     text = kubectl("create", "deployment", "dry", "--image=a:1", "--dry-run=server", "-o", "yaml")
     assert "terminationGracePeriodSeconds: 30" in text
     assert "NotFound" in kubectl.fails("get", "deployment", "dry")
@@ -216,7 +216,7 @@ def test_delete_by_name_by_label_and_all(kubectl, namespace):
     assert kubectl("delete", "configmap", "d", "--ignore-not-found") == ""
 
 
-def test_delete_deployment_takes_its_pods_along(kubectl, web):
+def test_delete_deployment_deletes_its_pods(kubectl, web):
     kubectl("rollout", "status", web)
     kubectl("delete", web)
     kubectl("wait", "--for=delete", "pod", "-l", "app=web")

@@ -1,4 +1,4 @@
-"""A server that asks for permissions, and the kubectl of its administrator."""
+"""Fixtures for an RBAC-enabled server and an administrator's kubectl."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support.kubectl import Kubectl
-from tests.support.operators import SERVING
+from tests.support.operators import OPERATOR_SERVER_OPTIONS
 from tests.support.servers import Server, running_server
 
 
 @pytest.fixture(scope="session")
 def rbac_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    """With two boards esp32-s3 and one esp32-c3; shared by tests whose operators have names of their own."""
-    with running_server(tmp_path_factory.mktemp("rbac"), *SERVING) as server:
+    """Run a shared server with two esp32-s3 nodes and one esp32-c3. Operators must use distinct names."""
+    with running_server(tmp_path_factory.mktemp("rbac"), *OPERATOR_SERVER_OPTIONS) as server:
         yield server
 
 

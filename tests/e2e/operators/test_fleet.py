@@ -1,4 +1,4 @@
-"""A controller of the official client in two replicas: who leads, who takes over, what goes with its owner."""
+"""Test leader election and garbage collection with the example controller built on the official client."""
 
 from __future__ import annotations
 
@@ -27,65 +27,66 @@ def kubeconfig(admin: Kubectl) -> Iterator[Path]:
     admin("delete", "fleets,leases", "--all")
 
 
-def names(admin: Kubectl, kinds: str) -> set[str]:
-    """Of what is owned by a Fleet, as kind/name."""
+def owned_names(admin: Kubectl, kinds: str) -> set[str]:
+    """Return the objects that the Fleet owns, as kind/name."""
     return set(admin("get", kinds, "-l", "example.com/fleet=lamps", "-o", "name").split())
 
 
 def lease(admin: Kubectl) -> dict[str, Any]:
-    """What the Lease says; nothing where there is none."""
+    """Return the Lease's spec, or {} if it does not exist."""
     text = admin("get", "lease", "fleet-controller", "--ignore-not-found", "-o", "json")
     spec: dict[str, Any] = json.loads(text)["spec"] if text else {}
     return spec
 
 
-def time_of(text: str) -> datetime:
+def parse_time(text: str) -> datetime:
     return datetime.fromisoformat(text)
 
 
 @pytest.mark.slow
-def test_two_replicas_of_which_one_leads(admin: Kubectl, kubeconfig: Path) -> None:
-    """The leader is killed; the other takes over when the lease has run out, and takes up the work."""
+def test_standby_takes_over_after_killed_leaders_lease_expires(admin: Kubectl, kubeconfig: Path) -> None:
     with ExitStack() as running:
         replicas: dict[str, Operator] = {}
         for identity in "ab":
             operator = running_operator(kubeconfig, CONTROLLER, "--identity", identity, log=identity)
             replicas[identity] = running.enter_context(operator)
-        leader = until(lambda: lease(admin).get("holderIdentity", ""), "one leads")
+        leader = until(lambda: lease(admin).get("holderIdentity", ""), "a leader is elected")
         other = "ab".replace(leader, "")
-        replicas[other].says(f"lease held by {leader} and has not expired")
+        replicas[other].wait_for_log(f"lease held by {leader} and has not expired")
         replicas[other].process.send_signal(signal.SIGSTOP)  # It must not take over before the lease is inspected.
         running.callback(replicas[other].process.send_signal, signal.SIGCONT)
         admin("create", "-f", str(FLEET / "lamps.yaml"))
         admin("wait", "fleet/lamps", "--for=jsonpath={.status.ready}=3")
-        made = {"configmap/lamps-groups", "deployment.apps/lamps-esp32-c3", "deployment.apps/lamps-esp32-s3"}
-        assert names(admin, "configmaps,deployments") == made
+        expected = {"configmap/lamps-groups", "deployment.apps/lamps-esp32-c3", "deployment.apps/lamps-esp32-s3"}
+        assert owned_names(admin, "configmaps,deployments") == expected
 
         replicas[leader].kill()
         groups = [{"board": "esp32-s3", "replicas": 1}]
         admin("patch", "fleet", "lamps", "--type=merge", "-p", json.dumps({"spec": {"groups": groups}}))
-        left = lease(admin)
-        assert left["holderIdentity"] == leader, "nothing was released"
+        old_lease = lease(admin)
+        assert old_lease["holderIdentity"] == leader, "a killed leader cannot release its lease"
         replicas[other].process.send_signal(signal.SIGCONT)
-        replicas[other].says(f"{other} leads")
-        taken = lease(admin)
-        assert taken["holderIdentity"] == other
-        waited = time_of(taken["acquireTime"]) - time_of(left["renewTime"])
-        assert waited > timedelta(seconds=left["leaseDurationSeconds"])
-        until(lambda: names(admin, "deployments") == {"deployment.apps/lamps-esp32-s3"}, "the other reconciles")
+        replicas[other].wait_for_log(f"{other} leads")
+        new_lease = lease(admin)
+        assert new_lease["holderIdentity"] == other
+        waited = parse_time(new_lease["acquireTime"]) - parse_time(old_lease["renewTime"])
+        assert waited > timedelta(seconds=old_lease["leaseDurationSeconds"])
+        until(
+            lambda: owned_names(admin, "deployments") == {"deployment.apps/lamps-esp32-s3"}, "the new leader reconciles"
+        )
         admin("wait", "fleet/lamps", "--for=jsonpath={.status.ready}=1")
         admin("wait", "fleet/lamps", "--for=jsonpath={.status.observedGeneration}=2")
 
         admin("delete", "fleet", "lamps")
-        until(lambda: not names(admin, "configmaps,deployments,pods"), "what it owned is collected")
+        until(lambda: not owned_names(admin, "configmaps,deployments,pods"), "owned objects are collected")
 
 
-def test_without_its_verb_nobody_leads(admin: Kubectl, kubeconfig: Path) -> None:
+def test_leader_election_fails_without_permission_to_create_lease(admin: Kubectl, kubeconfig: Path) -> None:
     rules = admin.json("get", "role", "fleet-controller")["rules"]
-    without = [rule for rule in rules if rule["verbs"] != ["create"]]
-    admin("patch", "role", "fleet-controller", "--type=merge", "-p", json.dumps({"rules": without}))
+    reduced = [rule for rule in rules if rule["verbs"] != ["create"]]
+    admin("patch", "role", "fleet-controller", "--type=merge", "-p", json.dumps({"rules": reduced}))
     with running_operator(kubeconfig, CONTROLLER, "--identity", "a") as operator:
-        operator.says(
+        operator.wait_for_log(
             'leases.coordination.k8s.io is forbidden: User \\"system:serviceaccount:default:fleet-controller\\" '
             'cannot create resource \\"leases\\" in API group \\"coordination.k8s.io\\" in the namespace '
         )

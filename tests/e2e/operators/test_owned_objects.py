@@ -1,4 +1,4 @@
-"""What becomes of an operator's children with the manifests of examples."""
+"""Test the example policy that lets an operator's Jobs complete."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from tests.support import objects
 from tests.support.kubectl import Kubectl
 from tests.support.servers import CLONE
 
-END = "sim.kube32.io/run-seconds"
+RUN_SECONDS = "sim.kube32.io/run-seconds"
 POLICY = str(CLONE / "examples/jobs-end.yaml")
 
 
@@ -21,16 +21,20 @@ def job(name: str, **metadata: Any) -> str:
     return json.dumps(objects.with_kind("Job", objects.job(name, template)))
 
 
-def test_jobs_end_that_do_not_say_so(admin: Kubectl) -> None:
-    """And nobody is warned that they do not; what a Job says itself stays."""
+def test_policy_defaults_run_seconds_on_jobs(admin: Kubectl) -> None:
+    """The policy also avoids the never-completes warning and preserves explicit values."""
     admin("apply", "-f", POLICY)
-    said: dict[str, dict[str, Any]] = {
+    templates: dict[str, dict[str, Any]] = {
         "plain": {},
         "named": {"annotations": {"a": "b"}},
-        "slow": {"annotations": {END: "7"}},
+        "slow": {"annotations": {RUN_SECONDS: "7"}},
     }
-    bodies = "\n---\n".join(job(name, **metadata) for name, metadata in said.items())
-    shown = "-o=jsonpath={.spec.template.metadata.annotations}{'\\n'}"
-    made = admin.quietly("create", "-f", "-", "--dry-run=server", shown, stdin=bodies)
+    bodies = "\n---\n".join(job(name, **metadata) for name, metadata in templates.items())
+    output_flag = "-o=jsonpath={.spec.template.metadata.annotations}{'\\n'}"
+    output = admin.quietly("create", "-f", "-", "--dry-run=server", output_flag, stdin=bodies)
     admin("delete", "-f", POLICY)
-    assert [json.loads(line) for line in made.splitlines()] == [{END: "2"}, {"a": "b", END: "2"}, {END: "7"}]
+    assert [json.loads(line) for line in output.splitlines()] == [
+        {RUN_SECONDS: "2"},
+        {"a": "b", RUN_SECONDS: "2"},
+        {RUN_SECONDS: "7"},
+    ]

@@ -1,4 +1,4 @@
-"""examples/operators/test_with_pytest.py where its users have copied it to: without the settings of this clone."""
+"""Test that examples/operators/test_with_pytest.py works when copied out of this repository."""
 
 from __future__ import annotations
 
@@ -13,16 +13,18 @@ from tests.support.operators import OPERATORS
 from tests.support.servers import command_environment
 from tests.support.waiting import WORKLOAD_TIMEOUT
 
-WITHOUT = [word for plugin in ("cacheprovider", "schemathesis", "kube32_sim") for word in ("-p", f"no:{plugin}")]
-"""The last is our own plugin, which it does not use: a test has something else in the place of our package."""
+DISABLE_PLUGINS = [
+    word for plugin in ("cacheprovider", "schemathesis", "kube32_sim") for word in ("-p", f"no:{plugin}")
+]
+"""Our own plugin is disabled because the example does not use it and one test shadows the package."""
 
 
-def copied(directory: Path) -> tuple[int, str]:
-    """Its exit code and output there."""
+def run_copy(directory: Path) -> tuple[int, str]:
+    """Copy the example to `directory`, run it, and return the exit code and output."""
     shutil.copy(OPERATORS / "test_with_pytest.py", directory)
     shutil.copytree(OPERATORS / "blinky", directory / "blinky", dirs_exist_ok=True)
-    done = subprocess.run(
-        [sys.executable, "-m", "pytest", *WITHOUT, "test_with_pytest.py"],
+    result = subprocess.run(
+        [sys.executable, "-m", "pytest", *DISABLE_PLUGINS, "test_with_pytest.py"],
         check=False,
         capture_output=True,
         text=True,
@@ -30,17 +32,17 @@ def copied(directory: Path) -> tuple[int, str]:
         env=command_environment(),
         timeout=WORKLOAD_TIMEOUT,
     )
-    return done.returncode, done.stdout
+    return result.returncode, result.stdout
 
 
 @pytest.mark.slow
-def test_it_runs_by_itself(tmp_path: Path) -> None:
-    code, told = copied(tmp_path)
-    assert (code, "1 passed" in told) == (0, True), told
+def test_example_passes_outside_the_repository(tmp_path: Path) -> None:
+    code, output = run_copy(tmp_path)
+    assert (code, "1 passed" in output) == (0, True), output
 
 
 @pytest.mark.slow
-def test_a_server_that_does_not_start_says_why(tmp_path: Path) -> None:
+def test_example_reports_server_startup_error(tmp_path: Path) -> None:
     (tmp_path / "kube32_sim.py").write_text("raise SystemExit('out of order today')\n")
-    code, told = copied(tmp_path)
-    assert (code, "AssertionError: out of order today" in told) == (1, True), told
+    code, output = run_copy(tmp_path)
+    assert (code, "AssertionError: out of order today" in output) == (1, True), output

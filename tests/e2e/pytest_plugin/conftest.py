@@ -1,4 +1,4 @@
-"""A suite of somebody else's, to be written and run."""
+"""Fixture for writing and running a user's test suite."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The plugin in suites of others: each test has a cluster of its own, and nothing of it is left."""
+"""Test the pytest plugin's cluster isolation, configuration and cleanup in user test suites."""
 
 from __future__ import annotations
 
@@ -28,38 +28,39 @@ import urllib.request
 
 
 @pytest.mark.parametrize("number", range(2))
-def test_each_has_a_cluster_of_its_own(kube32, number):
+def test_each_test_gets_a_new_cluster(kube32, number):
     assert kube32.list("pods") == []
     kube32.apply(POD)
     kube32.wait_for("pod/led", "condition=Ready")
     assert urllib.request.urlopen(f"{kube32.url}/api/v1/namespaces/default/pods/led").status == 200
 
 
-def test_its_kubeconfig_is_the_environments(kube32, tmp_path):
+def test_fixture_sets_kubeconfig_variable(kube32, tmp_path):
     assert os.environ["KUBECONFIG"] == str(kube32.kubeconfig) == str(tmp_path / "kubeconfig")
     assert "KUBERNETES_SERVICE_HOST" not in os.environ
     listed = subprocess.run(["kubectl", "get", "nodes", "-o", "name"], check=True, capture_output=True, text=True)
     assert listed.stdout == "node/esp32-0\\nnode/esp32-1\\n"
 
 
-def test_without_it_nothing_is_changed():
+def test_environment_is_unchanged_without_fixture():
     assert os.environ["KUBERNETES_SERVICE_HOST"] == "10.0.0.1"
     assert "KUBECONFIG" not in os.environ
 
 
 @pytest.mark.kube32(nodes=1, board="esp32-c3")
 class TestOptions:
-    def test_of_the_class(self, kube32):
+    def test_class_marker_applies(self, kube32):
         (node,) = kube32.list("nodes")
         assert node["metadata"]["labels"]["esp32.io/board"] == "esp32-c3"
 
     @pytest.mark.kube32(nodes=3)
-    def test_the_nearest_counts(self, kube32):
+    def test_closest_marker_wins(self, kube32):
         assert [node["metadata"]["labels"]["esp32.io/board"] for node in kube32.list("nodes")] == ["esp32-c3"] * 3
 
     @pytest.mark.kube32(clock="real", controllers="none")
-    def test_others_are_added(self, kube32):
-        assert (kube32.options.clock, kube32.options.loops, kube32.options.nodes) == ("real", frozenset(), 1)
+    def test_markers_are_merged(self, kube32):
+        options = kube32.options
+        assert (options.clock, options.enabled_controllers, options.nodes) == ("real", frozenset(), 1)
 
 
 def test_two_clusters(kube32, kube32_factory):
@@ -69,36 +70,36 @@ def test_two_clusters(kube32, kube32_factory):
     assert os.environ["KUBECONFIG"] == str(kube32.kubeconfig) != str(other.kubeconfig)
 
 
-def test_one_makes_what_another_sees(kube32_session):
+def test_session_cluster_accepts_pod(kube32_session):
     kube32_session.apply(POD)
 
 
-def test_another_sees_it(kube32_session, kube32):
+def test_session_cluster_retains_pod(kube32_session, kube32):
     assert [len(cluster.list("pods")) for cluster in (kube32_session, kube32)] == [1, 0]
 """
 )
 
 
-def test_synchronous_tests(suite: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
-    own = suite.home / ".kube" / "config"
-    own.parent.mkdir()
-    own.write_text("current-context: production\n")
+def test_sync_suite_passes_without_touching_user_kubeconfig(suite: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
+    user_config = suite.home / ".kube" / "config"
+    user_config.parent.mkdir()
+    user_config.write_text("current-context: production\n")
     monkeypatch.setenv("HOME", str(suite.home))
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "10.0.0.1")
     suite.settings(f"{SETTINGS}filterwarnings = error\n")
     suite.write(test_synchronous=SYNCHRONOUS)
     suite.run("--strict-markers", "--strict-config").assert_outcomes(passed=10)
-    assert own.read_text() == "current-context: production\n"
-    assert [path.name for path in own.parent.iterdir()] == ["config"]
+    assert user_config.read_text() == "current-context: production\n"
+    assert [path.name for path in user_config.parent.iterdir()] == ["config"]
 
 
-AWAITED = (
+ASYNC_SCENARIO = (
     POD
     + """
 import asyncio
 
 
-async def story(kube32):
+async def scenario(kube32):
     beats = 0
 
     async def beat():
@@ -119,28 +120,28 @@ async def story(kube32):
     kube32.assert_object("pod/led", {"status": {"phase": "Running"}})
 """
 )
-STRICT = AWAITED + "@pytest.mark.asyncio\nasync def test_story(kube32):\n    await story(kube32)\n"
-ANYIO = AWAITED + (
+STRICT = ASYNC_SCENARIO + "@pytest.mark.asyncio\nasync def test_scenario(kube32):\n    await scenario(kube32)\n"
+ANYIO = ASYNC_SCENARIO + (
     "@pytest.fixture\ndef anyio_backend():\n    return 'asyncio'\n"
-    "@pytest.mark.anyio\nasync def test_story(kube32):\n    await story(kube32)\n"
+    "@pytest.mark.anyio\nasync def test_scenario(kube32):\n    await scenario(kube32)\n"
 )
-AUTO = AWAITED + (
+AUTO = ASYNC_SCENARIO + (
     "@pytest.fixture\nasync def led(kube32):\n    return (await kube32.aio.apply(POD))[0]\n"
-    "async def test_story(kube32, led):\n    assert led['metadata']['name'] == 'led'\n    await story(kube32)\n"
+    "async def test_scenario(kube32, led):\n    assert led['metadata']['name'] == 'led'\n    await scenario(kube32)\n"
 )
 
 
-def test_tests_that_await_with_marks(suite: Suite) -> None:
+def test_fixture_works_with_asyncio_and_anyio_markers(suite: Suite) -> None:
     suite.write(test_strict=STRICT, test_anyio=ANYIO)
     suite.run("--asyncio-mode=strict").assert_outcomes(passed=2)
 
 
 @pytest.mark.slow
-def test_tests_that_await_without_marks_side_by_side(suite: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_fixture_works_in_asyncio_auto_mode_with_xdist(suite: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "10.0.0.1")
     suite.write(test_auto=AUTO, test_synchronous=SYNCHRONOUS)
-    done = suite.run("--asyncio-mode=auto", "-n", "2", "--dist=loadfile")
-    done.assert_outcomes(passed=11)
+    result = suite.run("--asyncio-mode=auto", "-n", "2", "--dist=loadfile")
+    result.assert_outcomes(passed=11)
 
 
 FAILING = (
@@ -152,7 +153,7 @@ from kube32_sim.testing import matching
 PORTS = []
 
 
-def test_a_value(kube32):
+def test_value_mismatch(kube32):
     PORTS.append(kube32.port)
     kube32.apply(POD)
     kube32.assert_object("pod/led", {"status": {"phase": "Pending"}, "spec": {"containers": [{"name": "motor"}]}})
@@ -175,7 +176,7 @@ def test_misspelt(kube32): ...
 
 
 @pytest.mark.kube32(kubeconfig="mine")
-def test_not_chosen(kube32): ...
+def test_reserved_option(kube32): ...
 
 
 @pytest.mark.kube32(nodes=-1)
@@ -183,14 +184,14 @@ def test_impossible(kube32): ...
 
 
 @pytest.mark.kube32(3)
-def test_by_place(kube32): ...
+def test_positional_option(kube32): ...
 
 
 @pytest.mark.kube32(nodes=1)
-def test_not_of_the_session(kube32_session): ...
+def test_marker_on_session_fixture(kube32_session): ...
 
 
-def test_all_is_closed():
+def test_failed_clusters_are_closed():
     assert len(PORTS) == 3
     for port in PORTS:
         with socket.socket() as one, pytest.raises(ConnectionRefusedError):
@@ -198,7 +199,7 @@ def test_all_is_closed():
     assert [thread.name for thread in threading.enumerate() if "kube32" in thread.name] == ["kube32-sim"]
 """
 )
-ENDING = """
+PRINT_THREADS_CONFTEST = """
 import atexit, threading
 
 def pytest_unconfigure():
@@ -207,24 +208,24 @@ def pytest_unconfigure():
 """
 
 
-def test_failures_say_what_was_seen_and_why(suite: Suite) -> None:
-    suite.write(test_failing=FAILING, conftest=ENDING)
-    done = suite.run("-vv")
-    done.assert_outcomes(failed=3, errors=5, passed=1)
-    text = done.stdout.str()
+def test_failure_output_shows_actual_state_and_cause(suite: Suite) -> None:
+    suite.write(test_failing=FAILING, conftest=PRINT_THREADS_CONFTEST)
+    result = suite.run("-vv")
+    result.assert_outcomes(failed=3, errors=5, passed=1)
+    text = result.stdout.str()
     for line in (
         "E       AssertionError: pod/led in default is not as expected",
         'E           expected: "Pending"',
         "E         .spec.containers[name=motor]",
-        "E           actual:   not there; there are: led",
+        "E           actual:   missing; found: led",
         "E       assert Pod led == matching(...)",
         'E           expected: "esp32-9"',
-        "TimeoutError: pod/led in default: condition=Ready is not met within 1m0s (virtual time, ",
-        "kube32: there is no option node; did you mean nodes?",
-        "kube32: kubeconfig cannot be chosen: the fixture writes one of its own",
+        "TimeoutError: pod/led in default: condition=Ready was not met within 1m0s (virtual time, ",
+        "kube32: unknown option node; did you mean nodes?",
+        "kube32: kubeconfig cannot be set: the fixture writes its own file",
         'invalid value "-1" for --nodes: must be between 0 and 32768',
-        "takes options by name, such as kube32(nodes=3)",
-        "@pytest.mark.kube32 is of the fixture kube32; kube32_session has the options of the settings",
+        "takes only keyword arguments, such as kube32(nodes=3)",
+        "@pytest.mark.kube32 does not apply to kube32_session; configure that fixture with pytest settings",
         "threads at the end: ['MainThread']",
     ):
         assert line in text, f"{line}\n{text}"
@@ -242,20 +243,20 @@ def test_nothing_is_imported():
 """
 
 
-def test_it_costs_nothing_where_nobody_uses_it(suite: Suite) -> None:
+def test_unused_plugin_does_not_import_the_simulator(suite: Suite) -> None:
     suite.write(test_idle=IDLE)
     suite.run().assert_outcomes(passed=1)
 
 
-def test_it_can_be_left_out(suite: Suite) -> None:
+def test_plugin_can_be_disabled(suite: Suite) -> None:
     suite.write(test_left_out="def test_it(kube32): ...")
-    done = suite.run("-p", "no:kube32_sim")
-    done.assert_outcomes(errors=1)
-    done.stdout.fnmatch_lines(["*fixture 'kube32' not found*"])
+    result = suite.run("-p", "no:kube32_sim")
+    result.assert_outcomes(errors=1)
+    result.stdout.fnmatch_lines(["*fixture 'kube32' not found*"])
 
 
 @pytest.mark.slow
-def test_settings_of_the_project(suite: Suite) -> None:
+def test_ini_settings_configure_clusters(suite: Suite) -> None:
     suite.settings(
         f"{SETTINGS}kube32_nodes = esp32-c3=2,linux=1\nkube32_clock = real\nkube32_reconcile_interval = 100ms\n"
     )
@@ -269,7 +270,7 @@ def test_both(kube32, kube32_session):
         assert (cluster.options.clock, cluster.options.reconcile_interval) == ("real", 0.1)
 
 @pytest.mark.kube32(nodes=1, clock="virtual")
-def test_a_marker_counts_more(kube32):
+def test_marker_overrides_settings(kube32):
     assert (len(kube32.list("nodes")), kube32.options.clock) == (1, "virtual")
 """
     )

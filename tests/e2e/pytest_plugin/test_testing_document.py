@@ -1,4 +1,4 @@
-"""docs/testing.md: its examples run, and what it quotes is there."""
+"""Run the examples in docs/how-to/testing.md and check that it covers the API."""
 
 from __future__ import annotations
 
@@ -16,39 +16,39 @@ pytestmark = pytest.mark.slow
 
 pytest_plugins = ["pytester"]
 
-DOCUMENT = (CLONE / "docs/testing.md").read_text(encoding="utf-8")
+DOCUMENT = (CLONE / "docs/how-to/testing.md").read_text(encoding="utf-8")
 EXAMPLES = CLONE / "examples/testing"
 
 
-def quoted() -> str:
+def example_sources() -> str:
     return "".join(path.read_text(encoding="utf-8") for path in sorted(EXAMPLES.glob("*.py")))
 
 
 def programs() -> Sequence[str]:
-    """Those that are not quoted from an example."""
-    return [block for block in blocks(DOCUMENT, "python") if block not in quoted()]
+    """Return the guide's Python blocks that are not excerpts of an example file."""
+    return [block for block in blocks(DOCUMENT, "python") if block not in example_sources()]
 
 
-def test_its_examples_run(suite: Suite) -> None:
+def test_guide_code_blocks_pass(suite: Suite) -> None:
     (settings,) = blocks(DOCUMENT, "toml")
     suite.settings(re.sub(r'^\[.*\]$|"', "", settings, flags=re.M).join(("[pytest]\n", "\n")))
-    found = programs()
-    assert len(blocks(DOCUMENT, "python")) == len(found) + 1, "the operator's fixture is quoted as it is"
-    tests = [text for text in found if "def test_" in text]
+    snippets = programs()
+    assert len(blocks(DOCUMENT, "python")) == len(snippets) + 1, "the operator's fixture is quoted as it is"
+    tests = [text for text in snippets if "def test_" in text]
     suite.write(**{f"test_document_{number}": text for number, text in enumerate(tests)})
-    (script,) = (text for text in found if text not in tests)
+    (script,) = (text for text in snippets if text not in tests)
     suite.write(test_script="def test_script():\n" + re.sub(r"^(?=.)", "    ", script, flags=re.M))
     suite.run("--asyncio-mode=strict").assert_outcomes(passed=len(tests) + 1)
 
 
-def test_the_suites_to_copy_run(suite: Suite) -> None:
-    done = suite.run("--asyncio-mode=strict", f"--rootdir={suite.home}", "-c", "pytest.ini", str(EXAMPLES))
-    done.assert_outcomes(passed=9)
+def test_example_suites_pass(suite: Suite) -> None:
+    result = suite.run("--asyncio-mode=strict", f"--rootdir={suite.home}", "-c", "pytest.ini", str(EXAMPLES))
+    result.assert_outcomes(passed=9)
 
 
-@pytest.mark.parametrize("held", [BlockingCluster, AsyncCluster])
-def test_all_methods_are_told(held: type) -> None:
+@pytest.mark.parametrize("cluster_class", [BlockingCluster, AsyncCluster])
+def test_guide_documents_all_public_methods(cluster_class: type) -> None:
     internal = {"run", "close", "port", "options"}
-    public = {name for name in vars(held) if not name.startswith("_")} - internal
+    public = {name for name in vars(cluster_class) if not name.startswith("_")} - internal
     missing = {name for name in public if not re.search(rf"`{name}\b", DOCUMENT)}
     assert missing == set()

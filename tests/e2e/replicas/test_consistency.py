@@ -1,4 +1,4 @@
-"""Whatever one replica is told, all of them know: types, rules, tokens, what is bound; and kubectl speaks to any."""
+"""Test that replicas sharing an etcd agree on types, policies, tokens and allocations."""
 
 from __future__ import annotations
 
@@ -19,26 +19,26 @@ from tests.support.waiting import until
 
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 PODS = "/api/v1/namespaces/default/pods"
-ANY = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+OPEN_SCHEMA = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
 
 
 @pytest.fixture(scope="module")
 def replicas(tmp_path_factory: pytest.TempPathFactory, etcd: Etcd) -> Iterator[Replicas]:
     directory = tmp_path_factory.mktemp("replicas")
     with running_replicas(directory, f"{etcd.url}/serving", 3, *STABLE, "--nodes", "2") as started:
-        until(lambda: len(started[0].http().get("/api/v1/nodes")["items"]) == 2, "the leader's boards are there")
+        until(lambda: len(started[0].http().get("/api/v1/nodes")["items"]) == 2, "the leader's nodes are registered")
         yield started
 
 
 @pytest.fixture
 def clients(replicas: Replicas) -> list[Http]:
-    """The leader's last."""
+    """Return a client for each replica, with the leader's last."""
     leader = replicas.leader()
-    return [each.http() for each in (*replicas.others(leader), leader)]
+    return [replica.http() for replica in (*replicas.others(leader), leader)]
 
 
 def versions(*names: str) -> list[dict[str, Any]]:
-    return [{"name": name, "served": True, "storage": name == names[0], "schema": ANY} for name in names]
+    return [{"name": name, "served": True, "storage": name == names[0], "schema": OPEN_SCHEMA} for name in names]
 
 
 def definition(plural: str, *names: str) -> dict[str, Any]:
@@ -52,62 +52,61 @@ def status(client: Http, path: str) -> int:
     return code
 
 
-def test_custom_types_come_change_and_go(clients: list[Http]) -> None:
-    one, other, leader = clients
-    one.post(DEFINITIONS, definition("lasers", "v1"))
+def test_crd_changes_propagate_to_all_replicas(clients: list[Http]) -> None:
+    first, second, leader = clients
+    first.post(DEFINITIONS, definition("lasers", "v1"))
     lasers = "/apis/example.com/v1/namespaces/default/lasers"
     for client in clients:
         until(lambda client=client: status(client, lasers) == 200, "the type is served")
-    other.post(lasers, {"apiVersion": "example.com/v1", "kind": "Laser", "metadata": {"name": "red"}, "power": 3})
-    assert until(lambda: leader.request("GET", f"{lasers}/red"), "it is there")[0] in (200, 404)
+    second.post(lasers, {"apiVersion": "example.com/v1", "kind": "Laser", "metadata": {"name": "red"}, "power": 3})
+    assert until(lambda: leader.request("GET", f"{lasers}/red"), "the leader responds")[0] in (200, 404)
     until(lambda: status(leader, f"{lasers}/red") == 200, "the object is known")
 
     leader("PATCH", f"{DEFINITIONS}/lasers.example.com", {"spec": {"versions": versions("v1", "v2")}})
-    until(lambda: status(one, lasers.replace("v1", "v2", 1)) == 200, "the new version is served")
-    until(lambda: status(other, f"{lasers.replace('v1', 'v2', 1)}/red") == 200, "so is the object")
+    until(lambda: status(first, lasers.replace("v1", "v2", 1)) == 200, "the new version is served")
+    until(lambda: status(second, f"{lasers.replace('v1', 'v2', 1)}/red") == 200, "the object is served in v2")
     services = "/apis/apiregistration.k8s.io/v1/apiservices"
-    assert {status(one, f"{services}/{version}.example.com") for version in ("v1", "v2")} == {200}
-    one("PATCH", f"{DEFINITIONS}/lasers.example.com", {"spec": {"versions": versions("v1")}})
-    until(lambda: status(other, lasers.replace("v1", "v2", 1)) == 404, "it is served no more")
-    until(lambda: status(leader, f"{services}/v2.example.com") == 404, "nor told of")
+    assert {status(first, f"{services}/{version}.example.com") for version in ("v1", "v2")} == {200}
+    first("PATCH", f"{DEFINITIONS}/lasers.example.com", {"spec": {"versions": versions("v1")}})
+    until(lambda: status(second, lasers.replace("v1", "v2", 1)) == 404, "v2 is no longer served")
+    until(lambda: status(leader, f"{services}/v2.example.com") == 404, "the v2 APIService is deleted")
 
-    other("DELETE", f"{DEFINITIONS}/lasers.example.com")
+    second("DELETE", f"{DEFINITIONS}/lasers.example.com")
     for client in clients:
         until(lambda client=client: status(client, lasers) == 404, "the type is gone")
-    until(lambda: status(one, f"{services}/v1.example.com") == 404, "nothing tells of it")
+    until(lambda: status(first, f"{services}/v1.example.com") == 404, "the v1 APIService is deleted")
     assert "lasers" not in json.dumps(
-        one.get("/apis/example.com/v1") if status(one, "/apis/example.com/v1") == 200 else {}
+        first.get("/apis/example.com/v1") if status(first, "/apis/example.com/v1") == 200 else {}
     )
 
 
-def test_each_binds_pods_and_none_takes_the_others_names(clients: list[Http]) -> None:
-    """Each board has room for so many: together the replicas give no more than there is."""
+def test_replicas_generate_unique_pod_names_and_do_not_overcommit_nodes(clients: list[Http]) -> None:
     spec = {"containers": [{"name": "c", "image": "i", "resources": {"requests": {"esp32.io/gpio": "9"}}}]}
     pods = [
         client.post(PODS, {"metadata": {"generateName": "many-"}, "spec": spec}) for _ in range(4) for client in clients
     ]
     assert len({pod["metadata"]["uid"] for pod in pods}) == len({pod["metadata"]["name"] for pod in pods}) == 12
     bound = [pod["spec"].get("nodeName", "") for pod in pods]
-    room = int(clients[0].get("/api/v1/nodes/esp32-0")["status"]["capacity"]["esp32.io/gpio"]) // 9
+    capacity = int(clients[0].get("/api/v1/nodes/esp32-0")["status"]["capacity"]["esp32.io/gpio"]) // 9
     assert bound[0]
-    assert max(map(bound.count, set(bound) - {""})) <= room
+    assert max(map(bound.count, set(bound) - {""})) <= capacity
     for pod in pods:
         clients[0]("DELETE", f"{PODS}/{pod['metadata']['name']}?gracePeriodSeconds=0")
 
 
-def test_services_have_addresses_of_their_own(clients: list[Http]) -> None:
+def test_replicas_allocate_unique_cluster_ips_and_node_ports(clients: list[Http]) -> None:
     services = "/api/v1/namespaces/default/services"
     spec = {"type": "NodePort", "ports": [{"port": 80}], "selector": {"app": "x"}}
-    made = [
+    created = [
         client.post(services, {"metadata": {"generateName": "s-"}, "spec": spec})
         for _ in range(4)
         for client in clients
     ]
-    assert len({one["spec"]["clusterIP"] for one in made}) == len(made)
-    assert len({one["spec"]["ports"][0]["nodePort"] for one in made}) == len(made)
-    names = [one["metadata"]["name"] for one in made]
+    assert len({service["spec"]["clusterIP"] for service in created}) == len(created)
+    assert len({service["spec"]["ports"][0]["nodePort"] for service in created}) == len(created)
+    names = [service["metadata"]["name"] for service in created]
     for client in clients:
-        until(lambda client=client: status(client, f"{services}/{names[-1]}") == 200, "it is known")
+        until(lambda client=client: status(client, f"{services}/{names[-1]}") == 200, "the Service is visible")
         assert {status(client, f"/api/v1/namespaces/default/endpoints/{name}") for name in names} == {200}
     assert (
         len({clients[n].get(f"/api/v1/namespaces/default/endpoints/{names[0]}")["metadata"]["uid"] for n in range(3)})
@@ -117,122 +116,125 @@ def test_services_have_addresses_of_their_own(clients: list[Http]) -> None:
         clients[0]("DELETE", f"{services}/{name}")
 
 
-def test_an_address_that_all_ask_for_at_once_has_one_of_them(clients: list[Http]) -> None:
+def test_only_one_concurrent_request_gets_a_specific_cluster_ip(clients: list[Http]) -> None:
     services = "/api/v1/namespaces/default/services"
 
     def create(client: Http, name: str, address: str) -> int:
-        made = {"metadata": {"name": name}, "spec": {"clusterIP": address, "ports": [{"port": 80}]}}
-        return int(client.request("POST", services, made)[0])
+        body = {"metadata": {"name": name}, "spec": {"clusterIP": address, "ports": [{"port": 80}]}}
+        return int(client.request("POST", services, body)[0])
 
-    with ThreadPoolExecutor(len(clients)) as several:
+    with ThreadPoolExecutor(len(clients)) as pool:
         for number in range(1, 13):
-            names = [f"same-{number}-{each}" for each in range(len(clients))]
-            codes = list(several.map(create, clients, names, [f"10.96.99.{number}"] * len(clients)))
+            names = [f"same-{number}-{index}" for index in range(len(clients))]
+            codes = list(pool.map(create, clients, names, [f"10.96.99.{number}"] * len(clients)))
             assert sorted(codes) == [201, 422, 422]
 
 
-def test_addresses_that_were_about_to_be_given_are_given_back(clients: list[Http]) -> None:
+def test_concurrent_allocation_leaks_no_ip_addresses(clients: list[Http]) -> None:
     services = "/api/v1/namespaces/default/services"
 
     def create(client: Http) -> list[str]:
         body = {"metadata": {"generateName": "many-"}, "spec": {"ports": [{"port": 80}]}}
         return [client.post(services, body)["spec"]["clusterIP"] for _ in range(15)]
 
-    with ThreadPoolExecutor(len(clients)) as several:
-        given = [address for some in several.map(create, clients) for address in some]
-    assert len(set(given)) == len(given) == 45
+    with ThreadPoolExecutor(len(clients)) as pool:
+        assigned = [address for batch in pool.map(create, clients) for address in batch]
+    assert len(set(assigned)) == len(assigned) == 45
 
-    def kept() -> set[str]:
-        found = clients[0].get("/apis/networking.k8s.io/v1/ipaddresses")["items"]
-        return {each["metadata"]["name"] for each in found}
+    def allocated() -> set[str]:
+        listed = clients[0].get("/apis/networking.k8s.io/v1/ipaddresses")["items"]
+        return {item["metadata"]["name"] for item in listed}
 
-    def held() -> set[str]:
-        return {each["spec"]["clusterIP"] for each in clients[0].get("/api/v1/services")["items"]}
+    def in_use() -> set[str]:
+        return {item["spec"]["clusterIP"] for item in clients[0].get("/api/v1/services")["items"]}
 
-    until(lambda: kept() == held() >= set(given), "none is left over, none is missing")
+    until(lambda: allocated() == in_use() >= set(assigned), "IPAddresses match the Services")
 
 
-def test_a_quota_is_not_exceeded_though_all_create_at_once(clients: list[Http], replicas: Replicas) -> None:
+def test_concurrent_creates_do_not_exceed_quota(clients: list[Http], replicas: Replicas) -> None:
     clients[0].post("/api/v1/namespaces", {"metadata": {"name": "tight"}})
     secrets = "/api/v1/namespaces/tight/secrets"
     hard = {"metadata": {"name": "few"}, "spec": {"hard": {"secrets": "10"}}}
     clients[0].post("/api/v1/namespaces/tight/resourcequotas", hard)
     for client in clients:
-        until(lambda client=client: status(client, "/api/v1/namespaces/tight/resourcequotas/few") == 200, "all know it")
+        until(
+            lambda client=client: status(client, "/api/v1/namespaces/tight/resourcequotas/few") == 200, "quota synced"
+        )
 
     def create(replica: Replica) -> list[int]:
         client = replica.http()
         return [client.request("POST", secrets, {"metadata": {"generateName": "s-"}})[0] for _ in range(8)]
 
-    with ThreadPoolExecutor() as several:
-        codes = [code for done in several.map(create, [*replicas] * 3) for code in done]
+    with ThreadPoolExecutor() as pool:
+        codes = [code for batch in pool.map(create, [*replicas] * 3) for code in batch]
     assert (codes.count(201), codes.count(403), len(codes)) == (10, 62, 72)
-    until(lambda: len(clients[1].get(secrets)["items"]) == 10, "all know them")
+    until(lambda: len(clients[1].get(secrets)["items"]) == 10, "all Secrets are visible")
 
 
-def test_rules_for_writes_hold_everywhere(clients: list[Http]) -> None:
-    one, other, _ = clients
+def test_admission_policy_applies_on_all_replicas(clients: list[Http]) -> None:
+    first, second, _ = clients
     group = "/apis/admissionregistration.k8s.io/v1"
     rules = [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["configmaps"]}]
     validations = [{"expression": "!object.metadata.name.startsWith('bad')", "message": "no bad ones"}]
     spec = {"matchConstraints": {"resourceRules": rules}, "validations": validations}
-    one.post(f"{group}/validatingadmissionpolicies", {"metadata": {"name": "good"}, "spec": spec})
+    first.post(f"{group}/validatingadmissionpolicies", {"metadata": {"name": "good"}, "spec": spec})
     binding = {"policyName": "good", "validationActions": ["Deny"]}
-    one.post(f"{group}/validatingadmissionpolicybindings", {"metadata": {"name": "good"}, "spec": binding})
+    first.post(f"{group}/validatingadmissionpolicybindings", {"metadata": {"name": "good"}, "spec": binding})
     maps = "/api/v1/namespaces/default/configmaps"
 
-    def refused() -> bool:
-        code, answer = other.request("POST", maps, {"metadata": {"generateName": "bad-"}})
-        return code == 422 and "no bad ones" in answer["message"]
+    def is_denied() -> bool:
+        code, response = second.request("POST", maps, {"metadata": {"generateName": "bad-"}})
+        return code == 422 and "no bad ones" in response["message"]
 
-    until(refused, "the policy holds")
-    other("DELETE", f"{group}/validatingadmissionpolicies/good")
-    until(lambda: one.request("POST", maps, {"metadata": {"generateName": "bad-"}})[0] == 201, "it holds no more")
-    one("DELETE", f"{group}/validatingadmissionpolicybindings/good")
+    until(is_denied, "the policy is enforced")
+    second("DELETE", f"{group}/validatingadmissionpolicies/good")
+    until(lambda: first.request("POST", maps, {"metadata": {"generateName": "bad-"}})[0] == 201, "the deletion applies")
+    first("DELETE", f"{group}/validatingadmissionpolicybindings/good")
 
 
-def test_who_may_what_holds_everywhere(clients: list[Http]) -> None:
-    one, other, _ = clients
+def test_tokens_and_role_bindings_apply_on_all_replicas(clients: list[Http]) -> None:
+    first, second, _ = clients
     accounts = "/api/v1/namespaces/default/serviceaccounts"
-    one.post(accounts, {"metadata": {"name": "reader"}})
+    first.post(accounts, {"metadata": {"name": "reader"}})
     request = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}}
-    token = one.post(f"{accounts}/reader/token", request)["status"]["token"]
+    token = first.post(f"{accounts}/reader/token", request)["status"]["token"]
     headers = {"Authorization": f"Bearer {token}"}
 
-    def reads() -> int:
-        code: int = other.request("GET", "/api/v1/namespaces/default/secrets", headers=headers)[0]
+    def read_status() -> int:
+        code: int = second.request("GET", "/api/v1/namespaces/default/secrets", headers=headers)[0]
         return code
 
-    until(lambda: reads() == 403, "the token of another replica is good, and may nothing")
+    until(lambda: read_status() == 403, "another replica authenticates the token")
     subject = {"kind": "ServiceAccount", "name": "reader", "namespace": "default"}
     role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "admin"}
     bindings = "/apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings"
-    one.post(bindings, {"metadata": {"name": "reader"}, "subjects": [subject], "roleRef": role})
-    until(lambda: reads() == 200, "the binding holds")
-    one("DELETE", f"{bindings}/reader")
-    until(lambda: reads() == 403, "it holds no more")
+    first.post(bindings, {"metadata": {"name": "reader"}, "subjects": [subject], "roleRef": role})
+    until(lambda: read_status() == 200, "the binding grants access")
+    first("DELETE", f"{bindings}/reader")
+    until(lambda: read_status() == 403, "the deletion applies")
 
 
-def test_one_of_them_leads(clients: list[Http]) -> None:
-    told = [re.search(r"^leader_election_master_status.* (\d)\.0$", client.get("/metrics"), re.M) for client in clients]
-    assert [found and found[1] for found in told] == ["0", "0", "1"]
+def test_exactly_one_replica_reports_leadership(clients: list[Http]) -> None:
+    matches = [
+        re.search(r"^leader_election_master_status.* (\d)\.0$", client.get("/metrics"), re.M) for client in clients
+    ]
+    assert [match and match[1] for match in matches] == ["0", "0", "1"]
 
 
-def test_kubectl_speaks_to_any(replicas: Replicas, tmp_path: Path) -> None:
-    tools = [Kubectl(each.kubeconfig, tmp_path) for each in replicas]
+def test_kubectl_works_with_any_replica(replicas: Replicas, tmp_path: Path) -> None:
+    tools = [Kubectl(replica.kubeconfig, tmp_path) for replica in replicas]
     tools[0]("create", "deployment", "web", "--image=i", "--replicas=3")
     tools[1]("rollout", "status", "deployment/web")
     assert tools[2]("get", "deployment", "web", "-o", "jsonpath={.status.availableReplicas}") == "3"
     tools[2]("delete", "deployment", "web")
 
 
-def test_a_revision_of_one_is_known_to_the_others(clients: list[Http]) -> None:
-    """Who reads elsewhere what he wrote here, and says from which revision on, is not shown an earlier state."""
+def test_not_older_than_read_sees_write_from_another_replica(clients: list[Http]) -> None:
     maps = "/api/v1/namespaces/default/configmaps"
     for number in range(20):
-        made = clients[number % 3].post(maps, {"metadata": {"name": f"m-{number}"}})
-        at = made["metadata"]["resourceVersion"]
-        found = clients[(number + 1) % 3].get(f"{maps}?resourceVersion={at}&resourceVersionMatch=NotOlderThan")
-        assert f"m-{number}" in {each["metadata"]["name"] for each in found["items"]}
+        created = clients[number % 3].post(maps, {"metadata": {"name": f"m-{number}"}})
+        revision = created["metadata"]["resourceVersion"]
+        listed = clients[(number + 1) % 3].get(f"{maps}?resourceVersion={revision}&resourceVersionMatch=NotOlderThan")
+        assert f"m-{number}" in {item["metadata"]["name"] for item in listed["items"]}
     for number in range(20):
         clients[0]("DELETE", f"{maps}/m-{number}")

@@ -1,4 +1,4 @@
-"""The options of the election: what is refused, and when there is one at all."""
+"""Tests for the leader election options."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ ETCD = "etcd://127.0.0.1:2379"
 
 
 @pytest.mark.parametrize(
-    ("durations", "complaint"),
+    ("durations", "message"),
     [
         (
             (10.0, 10.0, 2.0),
@@ -24,14 +24,14 @@ ETCD = "etcd://127.0.0.1:2379"
         ((2.5, 2.0, 0.1), 'invalid value "2.5s" for --leader-elect-lease-duration: must be a whole number of seconds'),
     ],
 )
-def test_durations_that_cannot_be(durations: tuple[float, float, float], complaint: str) -> None:
+def test_invalid_election_durations_are_rejected(durations: tuple[float, float, float], message: str) -> None:
     names = ("leader_elect_lease_duration", "leader_elect_renew_deadline", "leader_elect_retry_period")
-    with pytest.raises(ValueError, match=complaint.replace("(", r"\(")):
+    with pytest.raises(ValueError, match=message.replace("(", r"\(")):
         LeaderElectionOptions(**dict(zip(names, durations, strict=True)))  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(
-    ("values", "complaint"),
+    ("values", "message"),
     [
         (
             {"election": LeaderElectionOptions(leader_elect=True)},
@@ -41,14 +41,17 @@ def test_durations_that_cannot_be(durations: tuple[float, float, float], complai
         ({"store": ETCD, "seed": 1}, "--seed cannot be used with etcd"),
     ],
 )
-def test_refused_by_name(values: dict[str, Any], complaint: str) -> None:
-    with pytest.raises(OptionError, match=complaint):
+def test_options_incompatible_with_store_are_rejected(values: dict[str, Any], message: str) -> None:
+    with pytest.raises(OptionError, match=message):
         ServeOptions(**values)
 
 
 @pytest.mark.parametrize(
-    ("store", "wanted", "elects"),
+    ("store", "leader_elect", "enabled"),
     [("memory", None, False), ("memory", False, False), (ETCD, None, True), (ETCD, True, True), (ETCD, False, False)],
 )
-def test_who_elects(store: str, wanted: bool | None, elects: bool) -> None:
-    assert ServeOptions(store=store, election=LeaderElectionOptions(leader_elect=wanted)).elects is elects
+def test_leader_election_defaults_to_enabled_only_on_etcd(store: str, leader_elect: bool | None, enabled: bool) -> None:
+    assert (
+        ServeOptions(store=store, election=LeaderElectionOptions(leader_elect=leader_elect)).leader_election_enabled
+        is enabled
+    )

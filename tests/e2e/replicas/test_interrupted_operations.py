@@ -1,4 +1,4 @@
-"""What a replica had begun when it ended, the leader does."""
+"""Tests that the leader completes CRD operations that another replica started."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from kube32_sim.apiserver.registry import custom_types
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from tests.support.crds import custom, definition, served
+from tests.support.crds import crd_resource, custom_object, definition
 from tests.support.etcd import Etcd
 from tests.support.replicas import ELECTION
 from tests.support.waiting import eventually
@@ -29,74 +29,81 @@ NAME = "widgets.example.com"
 async def pair(
     etcd: Etcd, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> AsyncIterator[list[Cluster]]:
-    """The leader and another."""
+    """Yield a leader and a follower."""
     monkeypatch.setattr(custom_types, "CHECK_INTERVAL", 0.1)
     options = ServeOptions(port=0, nodes=0, store=f"{etcd.url}/{request.node.name}", election=ELECTION)
     async with Cluster(options) as leader:
         assert leader.candidate is not None
         elector = leader.candidate.elector
-        await eventually(lambda: elector.is_leader, "the first leads")
-        other = Cluster(options)
-        await other.start()
+        await eventually(lambda: elector.is_leader, "the first replica leads")
+        follower = Cluster(options)
+        await follower.start()
         try:
-            yield [leader, other]
+            yield [leader, follower]
         finally:
-            await other.stop()
+            await follower.stop()
 
 
-def known(cluster: Cluster) -> dict[str, Any] | None:
+def stored_crd(cluster: Cluster) -> dict[str, Any] | None:
     stored = cluster.store.get(STORED, NAME)
     return None if stored is None else stored.object()
 
 
-async def test_a_definition_whose_objects_have_to_go_first(pair: list[Cluster]) -> None:
-    leader, other = pair
-    await other.client.create(DEFINITIONS, "", definition())
-    await eventually(lambda: served() in _rows(leader), "the leader serves the type")
-    await leader.client.create(served(), "default", custom("held", metadata={"finalizers": ["example.com/hold"]}))
-    await eventually(lambda: other.store.count((served().group, served().plural)) == 1, "the object is known")
-    await other.client.delete(DEFINITIONS, "", NAME)
-    await eventually(lambda: (known(leader) or {"metadata": {}})["metadata"].get("deletionTimestamp"), "it is to go")
-    await other.stop()
-    assert known(leader) is not None, "nobody has let its object go yet"
-    await leader.client.patch(served(), "default", "held", {"metadata": {"finalizers": None}})
-    await eventually(lambda: known(leader) is None, "the leader lets it go")
-    assert served() not in _rows(leader)
+async def test_leader_finishes_crd_deletion_after_follower_stops(pair: list[Cluster]) -> None:
+    leader, follower = pair
+    await follower.client.create(DEFINITIONS, "", definition())
+    await eventually(lambda: crd_resource() in _served_resources(leader), "the leader serves the type")
+    await leader.client.create(
+        crd_resource(), "default", custom_object("held", metadata={"finalizers": ["example.com/hold"]})
+    )
+    await eventually(
+        lambda: follower.store.count((crd_resource().group, crd_resource().plural)) == 1, "the object is cached"
+    )
+    await follower.client.delete(DEFINITIONS, "", NAME)
+    await eventually(
+        lambda: (stored_crd(leader) or {"metadata": {}})["metadata"].get("deletionTimestamp"), "the CRD is terminating"
+    )
+    await follower.stop()
+    assert stored_crd(leader) is not None, "the object's finalizer blocks the deletion"
+    await leader.client.patch(crd_resource(), "default", "held", {"metadata": {"finalizers": None}})
+    await eventually(lambda: stored_crd(leader) is None, "the leader removes the CRD")
+    assert crd_resource() not in _served_resources(leader)
 
 
-async def test_a_definition_that_nobody_looked_at(pair: list[Cluster]) -> None:
-    """It is stored, and the server that stored it ended before it could say whether its names are accepted."""
-    leader, other = pair
-    other.hooks._post_write_hooks.clear()
-    await other.client.create(DEFINITIONS, "", definition())
-    await eventually(lambda: served() in _rows(leader) and served() in _rows(other), "both serve the type")
+async def test_leader_establishes_crd_whose_post_write_hooks_never_ran(pair: list[Cluster]) -> None:
+    leader, follower = pair
+    follower.hooks._post_write_hooks.clear()
+    await follower.client.create(DEFINITIONS, "", definition())
+    await eventually(
+        lambda: crd_resource() in _served_resources(leader) and crd_resource() in _served_resources(follower),
+        "both serve the type",
+    )
 
 
-async def test_names_are_given_once(pair: list[Cluster]) -> None:
-    """Two definitions of one kind, at two replicas in the same moment."""
+async def test_concurrent_crds_with_same_kind_have_one_winner(pair: list[Cluster]) -> None:
     for number in range(4):
         kind = f"Kind{number}"
-        made = [definition(f"{letter}{number}s", kind) for letter in "ab"]
+        crds = [definition(f"{letter}{number}s", kind) for letter in "ab"]
         await asyncio.gather(
-            *(cluster.client.create(DEFINITIONS, "", one) for cluster, one in zip(pair, made, strict=True))
+            *(cluster.client.create(DEFINITIONS, "", crd) for cluster, crd in zip(pair, crds, strict=True))
         )
 
         def accepted(cluster: Cluster, names: list[str]) -> list[str]:
-            found = [cluster.store.get(STORED, name) for name in names]
-            return [one.name for one in found if one is not None and is_condition_true(one.object(), "NamesAccepted")]
+            stored = [cluster.store.get(STORED, name) for name in names]
+            return [crd.name for crd in stored if crd is not None and is_condition_true(crd.object(), "NamesAccepted")]
 
-        names = [one["metadata"]["name"] for one in made]
+        names = [crd["metadata"]["name"] for crd in crds]
         for cluster in pair:
-            await eventually(partial(_told, cluster, names), "both have a status")
+            await eventually(partial(_all_have_status, cluster, names), "both have a status")
         assert len(accepted(pair[0], names)) == 1
         assert accepted(pair[0], names) == accepted(pair[1], names)
 
 
-def _told(cluster: Cluster, names: list[str]) -> bool:
-    found = [cluster.store.get(STORED, name) for name in names]
-    return all(one is not None and one.object().get("status", {}).get("conditions") for one in found)
+def _all_have_status(cluster: Cluster, names: list[str]) -> bool:
+    stored = [cluster.store.get(STORED, name) for name in names]
+    return all(crd is not None and crd.object().get("status", {}).get("conditions") for crd in stored)
 
 
-def _rows(cluster: Cluster) -> set[Resource]:
-    rows = cluster.registry.table.resource_types(served().group)
-    return {Resource(row.group, row.version, row.plural) for row in rows}
+def _served_resources(cluster: Cluster) -> set[Resource]:
+    types = cluster.registry.table.resource_types(crd_resource().group)
+    return {Resource(served.group, served.version, served.plural) for served in types}

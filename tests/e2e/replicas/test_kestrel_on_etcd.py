@@ -1,4 +1,4 @@
-"""Two servers on one etcd schedule by Kestrel's rules: no room is given twice, and evictions are the leader's."""
+"""Tests for the Kestrel scheduler profile with two replicas."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.support.waiting import eventually
 CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
 
 
-async def test_two_servers_schedule_by_kestrels_rules(etcd: Etcd) -> None:
+async def test_replicas_do_not_overcommit_node_and_leader_preempts(etcd: Etcd) -> None:
     options = {
         "store": f"{etcd.url}/kestrel",
         "nodes": 0,
@@ -24,37 +24,37 @@ async def test_two_servers_schedule_by_kestrels_rules(etcd: Etcd) -> None:
         "reconcile_interval": 0.05,
         "election": ELECTION,
     }
-    async with Cluster(**options) as one, Cluster(**options) as other:
-        await one.client.create(CLASSES, "", {"metadata": {"name": "high"}, "value": 100})
-        await one.client.create(NODES, "", {"metadata": {"name": "n1", "labels": {"kubernetes.io/hostname": "n1"}}})
-        room = {"cpu": "3", "memory": "1Gi"}
-        await one.client.patch(NODES, "", "n1", {"status": {"allocatable": room}}, subresource="status")
-        node = await one.client.get(NODES, "", "n1")
-        await one.client.update(NODES, "", {**node, "spec": {}})
+    async with Cluster(**options) as first, Cluster(**options) as second:
+        await first.client.create(CLASSES, "", {"metadata": {"name": "high"}, "value": 100})
+        await first.client.create(NODES, "", {"metadata": {"name": "n1", "labels": {"kubernetes.io/hostname": "n1"}}})
+        allocatable = {"cpu": "3", "memory": "1Gi"}
+        await first.client.patch(NODES, "", "n1", {"status": {"allocatable": allocatable}}, subresource="status")
+        node = await first.client.get(NODES, "", "n1")
+        await first.client.update(NODES, "", {**node, "spec": {}})
         await eventually(
-            lambda: spec_of(other, NODES, "n1").get("taints", 0) is None, "the other server knows the node"
+            lambda: spec_of(second, NODES, "n1").get("taints", 0) is None, "the other server knows the node"
         )
-        made = await asyncio.gather(
+        created = await asyncio.gather(
             *(
-                (one, other)[number % 2].client.create(PODS, "default", pod(f"p{number}", requests={"cpu": "1"}))
+                (first, second)[number % 2].client.create(PODS, "default", pod(f"p{number}", requests={"cpu": "1"}))
                 for number in range(8)
             )
         )
-        assert sum("nodeName" in each["spec"] for each in made) == 3
-        urgent = await other.client.create(
+        assert sum("nodeName" in item["spec"] for item in created) == 3
+        urgent = await second.client.create(
             PODS, "default", pod("urgent", requests={"cpu": "1"}, spec={"priorityClassName": "high"})
         )
         assert urgent["status"]["nominatedNodeName"] == "n1"
 
-        def going() -> list[str]:
-            pods = (stored.object()["metadata"] for stored in one.store.list(("", "pods")))
+        def terminating() -> list[str]:
+            pods = (stored.object()["metadata"] for stored in first.store.list(("", "pods")))
             return [metadata["name"] for metadata in pods if "deletionTimestamp" in metadata]
 
-        await eventually(lambda: len(going()) == 1, "the leader deletes the victim")
-        await other.client.delete(PODS, "default", going()[0], options={"gracePeriodSeconds": 0})
-        await eventually(lambda: spec_of(other, PODS, "default/urgent").get("nodeName") == "n1", "it is bound")
-        pods = [stored.object() for stored in one.store.list(("", "pods"))]
-        assert sum("nodeName" in each["spec"] for each in pods) == 3
+        await eventually(lambda: len(terminating()) == 1, "the leader deletes the victim")
+        await second.client.delete(PODS, "default", terminating()[0], options={"gracePeriodSeconds": 0})
+        await eventually(lambda: spec_of(second, PODS, "default/urgent").get("nodeName") == "n1", "the pod is bound")
+        pods = [stored.object() for stored in first.store.list(("", "pods"))]
+        assert sum("nodeName" in item["spec"] for item in pods) == 3
 
 
 def spec_of(cluster: Cluster, resource: Resource, key: str) -> dict[str, Any]:

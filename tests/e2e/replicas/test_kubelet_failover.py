@@ -1,4 +1,4 @@
-"""Boards in a process of their own lose the replica that they speak to: they go on with another, and nobody notices."""
+"""Tests for kubelet failover between API server replicas."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.http import Http
 from tests.support.objects import pod
 from tests.support.replicas import STABLE, Replica, expire_lease, running_replicas
-from tests.support.servers import put_away, start_command
-from tests.support.waiting import PATIENCE, until
+from tests.support.servers import clean_up_process, start_command
+from tests.support.waiting import WAIT_TIMEOUT, until
 
 NODES = "/api/v1/nodes"
 PODS = "/api/v1/namespaces/default/pods"
@@ -26,24 +26,24 @@ COUNT = 5
 
 
 @contextmanager
-def boards(log: Path, *options: str) -> Iterator[None]:
-    """COUNT of them; they must end cleanly."""
+def running_boards(log: Path, *options: str) -> Iterator[None]:
+    """Run `COUNT` boards in a subprocess and assert that it exits cleanly."""
     process = start_command(["kubelet", "--name", "board", "--count", str(COUNT), *options], log)
     try:
         yield
         process.send_signal(signal.SIGTERM)
-        assert process.wait(timeout=PATIENCE) == 0
+        assert process.wait(timeout=WAIT_TIMEOUT) == 0
         assert "Traceback" not in log.read_text()
     finally:
-        put_away(process)
+        clean_up_process(process)
 
 
-def runs(client: Http, name: str) -> bool:
+def is_running(client: Http, name: str) -> bool:
     return bool(client.get(f"{PODS}/{name}")["status"].get("phase") == "Running")
 
 
-def ready(client: Http) -> dict[str, str]:
-    """Of each node, since when it is Ready."""
+def ready_since(client: Http) -> dict[str, str]:
+    """Return the time at which each Ready node became Ready."""
     return {
         node["metadata"]["name"]: condition["lastTransitionTime"]
         for node in client.get(NODES)["items"]
@@ -53,7 +53,7 @@ def ready(client: Http) -> dict[str, str]:
 
 
 def containers(client: Http) -> dict[str, Any]:
-    return {each["metadata"]["name"]: each["status"]["containerStatuses"] for each in client.get(PODS)["items"]}
+    return {item["metadata"]["name"]: item["status"]["containerStatuses"] for item in client.get(PODS)["items"]}
 
 
 def renewals(client: Http) -> dict[str, str]:
@@ -66,48 +66,47 @@ def test_failover_timeout_leaves_time_to_renew_the_default_lease() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGSTOP])
-def test_boards_fail_over_without_restarting_pods(tmp_path: Path, etcd: Etcd, number: signal.Signals) -> None:
+@pytest.mark.parametrize("signum", [signal.SIGKILL, signal.SIGSTOP])
+def test_boards_fail_over_without_restarting_pods(tmp_path: Path, etcd: Etcd, signum: signal.Signals) -> None:
     with running_replicas(tmp_path, etcd.url + fresh_prefix(), 2, *STABLE, "--nodes", "0") as replicas:
-        used, other = replicas
+        primary, other = replicas
         log = tmp_path / "boards.log"
-        with boards(log, "--server", f"{used.url},{other.url}"):
+        with running_boards(log, "--server", f"{primary.url},{other.url}"):
             try:
-                _lose(used, other, log, number, replicas.leader())
+                _assert_failover(primary, other, log, signum, replicas.leader())
             finally:
-                if number == signal.SIGSTOP:
-                    used.signal(signal.SIGCONT)
+                if signum == signal.SIGSTOP:
+                    primary.signal(signal.SIGCONT)
 
 
-def _lose(used: Replica, other: Replica, log: Path, number: signal.Signals, leader: Replica) -> None:
+def _assert_failover(primary: Replica, other: Replica, log: Path, signum: signal.Signals, leader: Replica) -> None:
     client = other.http()
-    until(lambda: len(ready(client)) == COUNT, "the boards are Ready")
+    until(lambda: len(ready_since(client)) == COUNT, "the boards are Ready")
     client.post(PODS, pod("early"))
-    until(lambda: runs(client, "early"), "a pod runs")
-    nodes, before = ready(client), containers(client)
+    until(lambda: is_running(client, "early"), "a pod runs")
+    nodes, before = ready_since(client), containers(client)
 
-    used.signal(number)
-    if leader is used:
+    primary.signal(signum)
+    if leader is primary:
         expire_lease(client)
-    until(lambda: f"going on with {other.url}" in log.read_text(), "the boards have turned to the other")
+    until(lambda: f"failing over to {other.url}" in log.read_text(), "the boards fail over")
     client.post(PODS, pod("late"))
-    until(lambda: runs(client, "late"), "they hear of new pods there")
+    until(lambda: is_running(client, "late"), "a new pod runs")
     renewed = renewals(client)
     until(lambda: all(renewals(client)[name] > renewed.get(name, "") for name in nodes), "all leases are renewed")
-    until(lambda: other.says("became leader"), "somebody looks after nodes")
-    assert ready(client) == nodes
+    until(lambda: other.has_logged("became leader"), "the other replica leads")
+    assert ready_since(client) == nodes
     assert containers(client)["early"] == before["early"]
     assert client.get("/api/v1/events?fieldSelector=reason%3DNodeNotReady")["items"] == []
     assert log.read_text().count("WARNING") == 1
 
 
-def test_by_kubeconfigs(tmp_path: Path, etcd: Etcd) -> None:
-    """As with TLS, where only they know whom to trust; the first is not there at all."""
+def test_kubelet_skips_unavailable_server_among_tls_kubeconfigs(tmp_path: Path, etcd: Etcd) -> None:
     with running_replicas(tmp_path, etcd.url + fresh_prefix(), 2, "--nodes", "0", "--tls-self-signed") as replicas:
         first = replicas[0]
         first.kill()
-        named = [argument for each in replicas for argument in ("--kubeconfig", str(each.kubeconfig))]
+        arguments = [argument for item in replicas for argument in ("--kubeconfig", str(item.kubeconfig))]
         log = tmp_path / "boards.log"
-        with boards(log, *named):
+        with running_boards(log, *arguments):
             until(lambda: "registered: board-0" in log.read_text(), "all are registered")
-        assert f"{first.url} is lost: " in log.read_text()
+        assert f"{first.url} is unavailable: " in log.read_text()

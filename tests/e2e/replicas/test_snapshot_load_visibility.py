@@ -1,4 +1,4 @@
-"""What a load stores at one replica is not overlooked by what another decides at the same moment."""
+"""Tests for conflicts between a snapshot load and guarded writes on another replica."""
 
 from __future__ import annotations
 
@@ -29,31 +29,31 @@ SERVICE: dict[str, Any] = {
 
 
 @pytest.mark.parametrize("obj", [POD, SERVICE], ids=lambda obj: obj["kind"])
-async def test_who_decided_before_the_load_is_outrun(etcd: Etcd, obj: dict[str, Any]) -> None:
+async def test_load_invalidates_guard_held_by_other_replica(etcd: Etcd, obj: dict[str, Any]) -> None:
     common = {"nodes": 0, "store": f"{etcd.url}/heeded-{obj['kind']}"}
     subject = f"{obj['kind'].lower()}s"
-    async with Cluster(**common) as one, Cluster(**common) as other, other.store.guard(subject):
-        await load_objects(one, [obj])
+    async with Cluster(**common) as loader, Cluster(**common) as other, other.store.guard(subject):
+        await load_objects(loader, [obj])
         with pytest.raises(TransactionConflictError):
             await other.store.create(("", "configmaps"), "default/late", config_map("late"))
 
 
-async def test_a_load_that_is_outrun_by_a_service_goes_on(etcd: Etcd) -> None:
+async def test_load_with_concurrent_service_creates_allocates_unique_ips(etcd: Etcd) -> None:
     common = {"nodes": 0, "store": f"{etcd.url}/outrun"}
     names = [f"s{number}" for number in range(40)]
-    async with Cluster(**common) as one, Cluster(**common) as other:
+    async with Cluster(**common) as loader, Cluster(**common) as other:
         loaded = [{**SERVICE, "metadata": {"name": name, "namespace": "default"}} for name in names]
-        made: list[str] = []
+        created: list[str] = []
 
-        def heard(event: Any) -> None:  # of each that is loaded: one more is made elsewhere
+        def on_service(event: Any) -> None:  # create a competing Service for each loaded one
             if event.stored.name in names:
-                body = {"metadata": {"name": f"o{len(made)}"}, "spec": {"ports": [{"port": 80}]}}
-                made.append(body["metadata"]["name"])
+                body = {"metadata": {"name": f"o{len(created)}"}, "spec": {"ports": [{"port": 80}]}}
+                created.append(body["metadata"]["name"])
                 other.clock.spawn(other.client.create(SERVICES, "default", body), "another Service")
 
-        other.store.subscribe(heard, [("", "services")])
-        assert (await load_objects(one, loaded)).loaded == len(names)
-        wanted = 2 * len(names) + 1
-        await eventually(lambda: one.store.count(("", "services")) == wanted, "all are there")
-        addresses = [stored.object()["spec"]["clusterIP"] for stored in one.store.list(("", "services"))]
-        assert len(set(addresses)) == wanted
+        other.store.subscribe(on_service, [("", "services")])
+        assert (await load_objects(loader, loaded)).loaded == len(names)
+        expected = 2 * len(names) + 1
+        await eventually(lambda: loader.store.count(("", "services")) == expected, "all Services exist")
+        addresses = [stored.object()["spec"]["clusterIP"] for stored in loader.store.list(("", "services"))]
+        assert len(set(addresses)) == expected

@@ -1,4 +1,4 @@
-"""A leader that does not know that it is one no more: whatever its loops try to write fails."""
+"""Tests for fencing a leader that has not noticed the loss of its lease."""
 
 from __future__ import annotations
 
@@ -21,38 +21,42 @@ PODS = ("", "pods")
 SPEC = {"containers": [{"name": "c", "image": "i"}]}
 
 
-def options(etcd: Etcd, prefix: str, **more: object) -> ServeOptions:
+def options(etcd: Etcd, prefix: str, **overrides: object) -> ServeOptions:
     store = f"{etcd.url}/{prefix}"
-    given = {"port": 0, "nodes": 1, "reconcile_interval": 0.05, "store": store, "election": ELECTION, **more}
-    return ServeOptions(**given)  # type: ignore[arg-type]
+    values = {"port": 0, "nodes": 1, "reconcile_interval": 0.05, "store": store, "election": ELECTION, **overrides}
+    return ServeOptions(**values)  # type: ignore[arg-type]
 
 
-async def test_it_writes_nothing(etcd: Etcd, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> None:
-    """Its loops go on, for it never looks at the lease again: without fencing each pod would be made twice."""
+async def test_stale_leader_writes_are_rejected(
+    etcd: Etcd, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    """The old leader's controllers keep running, so without fencing each pod would be created twice."""
     caplog.set_level(logging.DEBUG, "kube32_sim.client.runtime.runner")
     async with Cluster(options(etcd, "deposed")) as old:
         assert old.candidate is not None
-        blind = old.candidate.elector
-        await eventually(lambda: blind.is_leader, "the first leads")
-        await eventually(lambda: old.store.count(("", "nodes")) == 1, "its board is there")
-        tried, looks, blocked = LeaderElector._try_acquire_or_renew, asyncio.Event(), asyncio.Event()
+        stale = old.candidate.elector
+        await eventually(lambda: stale.is_leader, "the first leads")
+        await eventually(lambda: old.store.count(("", "nodes")) == 1, "the node registers")
+        renew, resume, blocked = LeaderElector._try_acquire_or_renew, asyncio.Event(), asyncio.Event()
 
-        async def never(elector: LeaderElector, patience: float) -> bool:
-            if elector is blind:
+        async def blocked_renew(elector: LeaderElector, timeout: float) -> bool:
+            if elector is stale:
                 blocked.set()
-                await looks.wait()
-            return await tried(elector, patience)
+                await resume.wait()
+            return await renew(elector, timeout)
 
-        monkeypatch.setattr(LeaderElector, "_try_acquire_or_renew", never)
+        monkeypatch.setattr(LeaderElector, "_try_acquire_or_renew", blocked_renew)
         await eventually(blocked.is_set, "the first stops renewing")
         await old.client.patch(LEASES, "kube-system", "kube32-sim", {"spec": {"leaseDurationSeconds": 1}})
         async with Cluster(options(etcd, "deposed")) as new:
             assert new.candidate is not None
             second = new.candidate.elector
             await eventually(lambda: second.is_leader, "the second leads")
-            assert blind.is_leader
-            made: list[str] = []
-            new.store.subscribe(lambda event: made.append(event.stored.name) if event.type == "ADDED" else None, [PODS])
+            assert stale.is_leader
+            created: list[str] = []
+            new.store.subscribe(
+                lambda event: created.append(event.stored.name) if event.type == "ADDED" else None, [PODS]
+            )
             labels = {"app": "web"}
             template = {"metadata": {"labels": labels}, "spec": SPEC}
             spec = {"replicas": 5, "selector": {"matchLabels": labels}, "template": template}
@@ -63,9 +67,9 @@ async def test_it_writes_nothing(etcd: Etcd, monkeypatch: pytest.MonkeyPatch, ca
                 stored = new.store.get(DEPLOYMENTS, "default/web")
                 return stored is not None and stored.object()["status"].get("availableReplicas") == 5
 
-            await eventually(available, "the second's loops and boards do the work")
-            await eventually(lambda: "no longer the leader" in caplog.text, "the first has tried")
-            assert blind.is_leader
-            assert len(made) == 5
-            looks.set()
-            await eventually(lambda: not blind.is_leader, "it looks, and stops")
+            await eventually(available, "the new leader runs the Deployment")
+            await eventually(lambda: "no longer the leader" in caplog.text, "a stale write is rejected")
+            assert stale.is_leader
+            assert len(created) == 5
+            resume.set()
+            await eventually(lambda: not stale.is_leader, "the old leader steps down")

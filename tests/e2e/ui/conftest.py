@@ -1,4 +1,4 @@
-"""One browser for all tests of the page, and a server on a virtual clock, where nothing happens by itself."""
+"""Shared browser and server fixtures for the web UI tests."""
 
 from __future__ import annotations
 
@@ -6,13 +6,13 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.e2e.ui.helpers import opened
+from tests.e2e.ui.helpers import open_page
 from tests.support.browser import Browser, start_browser
 from tests.support.fake_api import FakeApi, fake_api
 from tests.support.http import Http
 from tests.support.servers import Server, running_server
 
-CLEAN = "sessionStorage.clear(); localStorage.clear();"
+CLEAR_STORAGE = "sessionStorage.clear(); localStorage.clear();"
 MANUAL_TIMERS = """{
     const timers = new Map();
     let lastId = 0;  // Negative IDs cannot collide with those of setInterval.
@@ -41,38 +41,38 @@ def window(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Browser]:
 
 @pytest.fixture
 def browser(window: Browser) -> Iterator[Browser]:
-    """Without anything that an earlier test has left; nothing in it may go wrong unseen."""
+    """Yield the browser, then reset it and fail if its console has messages."""
     window.drain_console()
     yield window
     messages = window.drain_console()
     window.emulate()
     if window.current_url.startswith("http"):
-        window.run(CLEAN)
+        window.run(CLEAR_STORAGE)
     window.get("about:blank")
     assert not messages
 
 
 @pytest.fixture(scope="session")
-def standing(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    """Three boards and an ordinary node, on a clock that stands still; shared."""
+def ui_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+    """Yield a shared server with three boards and a Linux node on a virtual clock."""
     nodes = "esp32-s3=2,esp32-s3-psram8=1,linux=1"
     with running_server(tmp_path_factory.mktemp("ui"), "--nodes", nodes, "--clock", "virtual") as server:
         yield server
 
 
 @pytest.fixture
-def api(standing: Server) -> Iterator[Http]:
-    """A client of the shared server; no pod outlives the test."""
-    client = standing.http()
+def api(ui_server: Server) -> Iterator[Http]:
+    """Yield a client for the shared server, and delete its pods afterward."""
+    client = ui_server.http()
     yield client
     client("DELETE", "/api/v1/namespaces/default/pods?gracePeriodSeconds=0")
     client.close()
 
 
 @pytest.fixture
-def page(browser: Browser, standing: Server) -> Browser:
-    """The page of the shared server, live."""
-    opened(browser, standing.url)
+def page(browser: Browser, ui_server: Server) -> Browser:
+    """Open the UI of the shared server."""
+    open_page(browser, ui_server.url)
     browser.wait("document.querySelector('#now').dateTime !== ''", "the clock controls are shown")
     return browser
 

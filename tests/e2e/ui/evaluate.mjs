@@ -1,18 +1,18 @@
-// Calls functions of the page's modules: a line of JSON on stdin is a call, a line on stdout its answer.
+// Call functions in the dashboard's modules. Reads one JSON request per line and prints one JSON result.
 import { createInterface } from "node:readline";
 import { pathToFileURL } from "node:url";
 
 const load = (module) => import(pathToFileURL(`${process.argv[2]}/${module}`).href);
 
-/** What is free on every node after a series of [method, type, object]. */
-async function replayed(heard) {
+/** Apply a list of [method, type, object] events and return each node's free resources. */
+async function replayEvents(events) {
   const state = new (await load("state.js")).State(() => {});
-  for (const [method, type, object] of heard) state[method](type, object);
+  for (const [method, type, object] of events) state[method](type, object);
   return Object.fromEntries([...state.nodes].map(([name, node]) => [name, node.free]));
 }
 
 for await (const line of createInterface({ input: process.stdin })) {
-  const { module, call, given } = JSON.parse(line);
-  const answer = module ? (await load(module))[call](...given) : await replayed(...given);
-  console.log(JSON.stringify(answer ?? null));
+  const { module, call, args } = JSON.parse(line);
+  const result = module ? (await load(module))[call](...args) : await replayEvents(...args);
+  console.log(JSON.stringify(result ?? null));
 }

@@ -9,16 +9,16 @@ from tests.support.browser import Browser
 from tests.support.fake_api import JsonObject
 
 
-def opened(browser: Browser, url: str, state: str = "live") -> Browser:
+def open_page(browser: Browser, url: str, state: str = "live") -> Browser:
     browser.get(f"{url}/ui/")
     browser.wait(f"document.body.dataset.connection === '{state}'")
     browser.run("await new Promise(requestAnimationFrame)")  # The page draws listed objects in the next frame.
     return browser
 
 
-def node(name: str, revision: int = 1, **more: Any) -> JsonObject:
+def node(name: str, revision: int = 1, **fields: Any) -> JsonObject:
     ready = {"type": "Ready", "status": "True", "reason": "", "message": ""}
     amounts = {"memory": "300Ki", "esp32.io/gpio": "30"}
     metadata = {"resourceVersion": str(revision), "labels": {"esp32.io/board": "esp32"}}
     body = objects.node(name, metadata=metadata, conditions=[ready], capacity=amounts, allocatable=amounts)
-    return {**body, "spec": {}, **more}
+    return {**body, "spec": {}, **fields}

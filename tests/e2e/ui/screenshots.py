@@ -1,7 +1,4 @@
-"""The pictures of docs/ui.md: `python -m tests.e2e.ui.screenshots` takes them anew, of a simulator that it starts.
-
-With the clock standing still and names that are drawn from a seed, they are the same every time.
-"""
+"""Regenerate the screenshots in docs/how-to/ui.md with `python -m tests.e2e.ui.screenshots`."""
 
 from __future__ import annotations
 
@@ -20,7 +17,7 @@ PICTURES = CLONE / "docs" / "pictures"
 SIZE = (1240, 860)
 OPTIONS = ("--nodes", "esp32-s3=3,esp32-s3-psram8=2,linux=1", "--clock", "virtual", "--seed", "1")
 CLOCK = "/apis/sim.kube32.io/v1alpha1/clocks/cluster"
-ASKED = """\
+PREVIEW_MANIFEST = """\
 apiVersion: v1
 kind: Pod
 metadata: {name: camera}
@@ -33,8 +30,8 @@ spec:
 """
 
 
-def furnish(api: Http) -> None:
-    """Something to be seen: pods, one that waits, a board that is off and lost."""
+def populate(api: Http) -> None:
+    """Create running pods, a pending pod and a failed node."""
     for name in ("blinky", "oversized-pod"):
         for document in yaml.safe_load_all((CLONE / f"manifests/{name}.yaml").read_text(encoding="utf-8")):
             api.post(_path(document), document)
@@ -48,13 +45,13 @@ def _path(document: dict[str, Any]) -> str:
     return f"/{'apis' if '/' in group else 'api'}/{group}/namespaces/default/{document['kind'].lower()}s"
 
 
-def take(browser: Browser, url: str, theme: str) -> bytes:
+def take_screenshot(browser: Browser, url: str, theme: str) -> bytes:
     browser.emulate(prefers_color_scheme=theme, prefers_reduced_motion="reduce")
     browser.get(f"{url}/ui/")
     browser.wait("document.body.dataset.connection === 'live' && document.querySelectorAll('#waiting li').length === 1")
-    browser.run("document.querySelector('#manifest').value = arguments[0]", ASKED)
+    browser.run("document.querySelector('#manifest').value = arguments[0]", PREVIEW_MANIFEST)
     browser.click("#preview-form button")
-    browser.wait("document.querySelector('#preview-told').innerText !== 'Asking …'")
+    browser.wait("document.querySelector('#preview-status').innerText !== 'Loading…'")
     browser.run(
         "document.activeElement.blur(); document.querySelector('#placements details')?.setAttribute('open', '')"
     )
@@ -65,12 +62,12 @@ def take(browser: Browser, url: str, theme: str) -> bytes:
 def main(folder: Path) -> None:
     folder.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory() as temporary:
-        here = Path(temporary)
-        with running_server(here, *OPTIONS) as server, start_browser(here / "profile", *SIZE) as browser:
+        directory = Path(temporary)
+        with running_server(directory, *OPTIONS) as server, start_browser(directory / "profile", *SIZE) as browser:
             api = server.http()
-            furnish(api)
+            populate(api)
             for theme in ("light", "dark"):
-                (folder / f"ui-{theme}.png").write_bytes(take(browser, server.url, theme))
+                (folder / f"ui-{theme}.png").write_bytes(take_screenshot(browser, server.url, theme))
             api.close()
 
 

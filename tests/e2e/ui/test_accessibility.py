@@ -1,4 +1,4 @@
-"""The page for people who do not see it, do not use a mouse, or do not want things to move."""
+"""Accessibility tests for the web UI."""
 
 from __future__ import annotations
 
@@ -10,75 +10,73 @@ import pytest
 from selenium.webdriver import Keys
 
 from kube32_sim.apiserver import ui
-from tests.e2e.ui.helpers import node, opened
+from tests.e2e.ui.helpers import node, open_page
 from tests.support import programs
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
 from tests.support.http import Http
 
-COLOURS = (ui.STATIC_DIR / "colours.css").read_text(encoding="utf-8")
-TEXTS = ("text", "soft", "accent", "good", "waiting", "bad")
-"""Colours of text, on each of the three grounds."""
-SHAPES = ("edge", "bar", "bar-full", "good", "waiting", "bad", "done", "focus")
-"""Colours of what has a meaning and is no text."""
+COLORS = (ui.STATIC_DIR / "colors.css").read_text(encoding="utf-8")
+TEXT_COLORS = ("text", "soft", "accent", "good", "waiting", "bad")
+SHAPE_COLORS = ("edge", "bar", "bar-full", "good", "waiting", "bad", "done", "focus")  # meaningful non-text elements
 
 
 @pytest.mark.parametrize("theme", ["light", "dark"])
-def test_axe_finds_nothing(page: Browser, api: Http, theme: str) -> None:
-    programs.node()  # fetches axe-core, where that is to be done
-    vast = {"name": "c", "image": "i", "resources": {"requests": {"memory": "100Gi"}}}
-    body = {"metadata": {"name": "vast"}, "spec": {"containers": [vast]}}
+def test_axe_reports_no_violations(page: Browser, api: Http, theme: str) -> None:
+    programs.node()  # installs axe-core if needed
+    oversized = {"name": "c", "image": "i", "resources": {"requests": {"memory": "100Gi"}}}
+    body = {"metadata": {"name": "vast"}, "spec": {"containers": [oversized]}}
     api.post("/api/v1/namespaces/default/pods", body)
     page.emulate(prefers_color_scheme=theme, prefers_reduced_motion="reduce")
     page.wait("document.querySelector('#waiting').innerText.includes('vast')")
     page.run((programs.NODE_PROJECT / "node_modules/axe-core/axe.min.js").read_text(encoding="utf-8"))
-    found = page.run("return (await axe.run(document, { resultTypes: ['violations'] })).violations")
-    told = {one["id"]: [where["html"][:200] for where in one["nodes"]] for one in found}
-    assert told == {}
+    violations = page.run("return (await axe.run(document, { resultTypes: ['violations'] })).violations")
+    by_rule = {violation["id"]: [element["html"][:200] for element in violation["nodes"]] for violation in violations}
+    assert by_rule == {}
 
 
-def pairs() -> dict[str, tuple[str, str]]:
-    return {name: (light, dark) for name, light, dark in re.findall(r"--([\w-]+): light-dark\((\S+), (\S+)\)", COLOURS)}
+def theme_colors() -> dict[str, tuple[str, str]]:
+    return {name: (light, dark) for name, light, dark in re.findall(r"--([\w-]+): light-dark\((\S+), (\S+)\)", COLORS)}
 
 
-def luminance(colour: str) -> float:
-    """As WCAG 2 defines it, of #rrggbb."""
-    channels = [int(colour[place : place + 2], 16) / 255 for place in (1, 3, 5)]
+def luminance(color: str) -> float:
+    """Return the WCAG 2 relative luminance of a #rrggbb color."""
+    channels = [int(color[offset : offset + 2], 16) / 255 for offset in (1, 3, 5)]
     red, green, blue = (c / 12.92 if c <= 0.04045 else ((c + 0.055) / 1.055) ** 2.4 for c in channels)
     return 0.2126 * red + 0.7152 * green + 0.0722 * blue
 
 
-def contrast(one: str, other: str) -> float:
-    brighter, darker = sorted((luminance(one), luminance(other)), reverse=True)
+def contrast(first: str, second: str) -> float:
+    brighter, darker = sorted((luminance(first), luminance(second)), reverse=True)
     return (brighter + 0.05) / (darker + 0.05)
 
 
 @pytest.mark.parametrize("theme", [0, 1], ids=["light", "dark"])
-def test_colours_keep_their_contrast(theme: int) -> None:
-    colours = {name: found[theme] for name, found in pairs().items()}
-    grounds = {name: colours[name] for name in ("ground", "raised", "sunken")}
+def test_colors_meet_wcag_contrast_ratios(theme: int) -> None:
+    colors = {name: pair[theme] for name, pair in theme_colors().items()}
+    backgrounds = {name: colors[name] for name in ("background", "raised", "sunken")}
     low = {
-        (name, ground): round(contrast(colours[name], colour), 2)
-        for names, least in ((TEXTS, 4.5), (SHAPES, 3.0))
+        (name, background): round(contrast(colors[name], color), 2)
+        for names, minimum in ((TEXT_COLORS, 4.5), (SHAPE_COLORS, 3.0))
         for name in names
-        for ground, colour in grounds.items()
-        if contrast(colours[name], colour) < least
+        for background, color in backgrounds.items()
+        if contrast(colors[name], color) < minimum
     }
     assert low == {}
-    assert contrast(colours["on-accent"], colours["accent"]) >= 4.5
-    assert contrast(colours["raised"], colours["bad"]) >= 4.5, "problems"
-    assert contrast(colours["raised"], colours["text"]) >= 4.5, "a button under the mouse"
+    assert contrast(colors["on-accent"], colors["accent"]) >= 4.5
+    assert contrast(colors["raised"], colors["bad"]) >= 4.5, "problems"
+    assert contrast(colors["raised"], colors["text"]) >= 4.5, "a button under the mouse"
 
 
-def test_only_one_file_names_colours() -> None:
+def test_page_css_has_no_literal_colors() -> None:
     others = (ui.STATIC_DIR / "page.css").read_text(encoding="utf-8")
     assert not re.search(r"#[0-9a-fA-F]{3,8}\b(?![^;{]*\{)|rgb\(|hsl\(", others)
 
 
-def walk(page: Browser, most: int = 60) -> list[str]:
-    """Names of what Tab comes to, until it comes round."""
+def tab_stops(page: Browser, limit: int = 60) -> list[str]:
+    """Press Tab through the page and return the names of the focused elements."""
     seen: list[str] = []
-    for _ in range(most):
+    for _ in range(limit):
         page.press(Keys.TAB)
         if page.run("return document.activeElement === document.body"):
             break
@@ -86,16 +84,16 @@ def walk(page: Browser, most: int = 60) -> list[str]:
     return seen
 
 
-def test_everything_is_reached_by_keyboard_and_all_boards_are_one_stop(page: Browser) -> None:
-    stops = walk(page)
+def test_tab_reaches_all_controls_and_only_first_board(page: Browser) -> None:
+    stops = tab_stops(page)
     assert stops == [
-        "Skip to boards", "Skip to preview", "+1 s", "+10 s", "+1 m", "+330 s", "Advance by", "Advance",
-        "Theme: system", "Filter boards by name, label or pod", "Which boards", "esp32-s3-0", "Switch off esp32-s3-0",
-        "Cut off esp32-s3-0", "Manifest, YAML or JSON", "Rules", "Preview",
+        "Skip to nodes", "Skip to preview", "+1 s", "+10 s", "+1 m", "+330 s", "Advance by", "Advance",
+        "Theme: system", "Filter nodes by name, label or pod", "Nodes to show", "esp32-s3-0", "Power off esp32-s3-0",
+        "Disconnect esp32-s3-0", "Manifest (YAML or JSON)", "Profile", "Preview",
     ]  # fmt: skip
 
 
-def test_arrows_go_from_board_to_board(page: Browser) -> None:
+def test_arrow_keys_move_focus_between_boards(page: Browser) -> None:
     page.run("document.querySelector('#boards .board').focus()")
     seen = []
     for key in (Keys.RIGHT, Keys.RIGHT, Keys.LEFT, Keys.END, Keys.HOME, Keys.LEFT):
@@ -104,22 +102,22 @@ def test_arrows_go_from_board_to_board(page: Browser) -> None:
     assert seen == ["esp32-s3-1", "esp32-s3-psram8-0", "esp32-s3-1", "linux-0", "esp32-s3-0", "esp32-s3-0"]
     page.press(Keys.RIGHT)
     page.press(Keys.TAB)
-    assert page.focused() == "Switch off esp32-s3-1"
+    assert page.focused() == "Power off esp32-s3-1"
     page.press(Keys.SHIFT, Keys.TAB)
     page.press(Keys.SHIFT, Keys.TAB)
-    assert page.focused() == "Which boards"
+    assert page.focused() == "Nodes to show"
 
 
-def test_what_has_the_focus_is_seen_to_have_it(page: Browser) -> None:
+def test_focused_element_has_visible_outline(page: Browser) -> None:
     for _ in range(12):
         page.press(Keys.TAB)
         style = page.run("const s = getComputedStyle(document.activeElement); return [s.outlineStyle, s.outlineWidth]")
         assert style == ["solid", "2px"], page.focused()
 
 
-def test_the_focus_stays_where_it_is_while_things_change(browser: Browser, fake: FakeApi) -> None:
+def test_focus_is_preserved_when_board_is_added(browser: Browser, fake: FakeApi) -> None:
     fake.objects["nodes"] = [node("b"), node("c")]
-    opened(browser, fake.url)
+    open_page(browser, fake.url)
     browser.wait("document.querySelectorAll('#boards h3').length === 2")
     browser.run("document.querySelectorAll('#boards .board')[1].focus()")
     fake.send("nodes", "ADDED", node("a", 11))
@@ -127,7 +125,7 @@ def test_the_focus_stays_where_it_is_while_things_change(browser: Browser, fake:
     assert browser.focused() == "c"
 
 
-def test_there_are_landmarks_and_one_order_of_headings(page: Browser) -> None:
+def test_page_has_landmarks_and_ordered_headings(page: Browser) -> None:
     levels = page.run("return [...document.querySelectorAll('h1, h2, h3')].filter((e) => e.offsetParent)"
                       ".map((e) => Number(e.tagName[1]))")  # fmt: skip
     assert levels[0] == 1
@@ -141,24 +139,24 @@ def test_there_are_landmarks_and_one_order_of_headings(page: Browser) -> None:
 
 
 @pytest.mark.usefixtures("manual_timers")
-def test_who_listens_is_told_in_a_few_words_and_not_of_every_change(browser: Browser, fake: FakeApi) -> None:
+def test_screen_reader_announcements_are_batched(browser: Browser, fake: FakeApi) -> None:
     fake.objects["nodes"] = [node("a")]
-    opened(browser, fake.url)
-    browser.run("""window.told = [];
-        new MutationObserver(() => window.told.push(document.querySelector('#spoken').textContent))
-            .observe(document.querySelector('#spoken'), { childList: true });""")
+    open_page(browser, fake.url)
+    browser.run("""window.announcements = [];
+        new MutationObserver(() => window.announcements.push(document.querySelector('#announcement').textContent))
+            .observe(document.querySelector('#announcement'), { childList: true });""")
     for number in range(50):
         fake.send("nodes", "ADDED", node(f"n{number}", 100 + number))
     browser.wait("document.querySelector('#total-boards').textContent === '51 of 51'")
     browser.run("fireTimers(2999)")
-    assert browser.run("return window.told") == []
+    assert browser.run("return window.announcements") == []
     browser.run("fireTimers(3000)")
-    browser.wait("document.querySelector('#spoken').textContent.startsWith('51 of 51 boards ready')")
-    assert len(browser.run("return window.told")) == 1
+    browser.wait("document.querySelector('#announcement').textContent.startsWith('51 of 51 nodes ready')")
+    assert len(browser.run("return window.announcements")) == 1
     assert browser.run("return document.querySelector('#boards').closest('[aria-live], [role=status]')") is None
 
 
-def test_nothing_moves_for_who_wants_that(page: Browser) -> None:
+def test_reduced_motion_disables_transitions(page: Browser) -> None:
     moves = "getComputedStyle(e).transitionDuration !== '0s'"
     moving = f"return [...document.querySelectorAll('*')].filter((e) => {moves}).length"
     assert page.run(moving) > 0
@@ -166,24 +164,24 @@ def test_nothing_moves_for_who_wants_that(page: Browser) -> None:
     assert page.run(moving) == 0
 
 
-def test_light_and_dark_follow_the_system_or_the_choice(page: Browser) -> None:
-    ground = "return getComputedStyle(document.body).backgroundColor"
+def test_theme_follows_system_until_overridden(page: Browser) -> None:
+    background = "return getComputedStyle(document.body).backgroundColor"
     page.emulate(prefers_color_scheme="light")
-    light = page.run(ground)
+    light = page.run(background)
     page.emulate(prefers_color_scheme="dark")
-    dark = page.run(ground)
+    dark = page.run(background)
     assert light != dark
     page.click("#theme")
-    assert (page.text("#theme"), page.run(ground)) == ("Theme: light", light)
+    assert (page.text("#theme"), page.run(background)) == ("Theme: light", light)
     page.click("#theme")
-    assert (page.text("#theme"), page.run(ground)) == ("Theme: dark", dark)
+    assert (page.text("#theme"), page.run(background)) == ("Theme: dark", dark)
     page.get(page.current_url)
     page.wait("document.querySelector('#theme').innerText === 'Theme: dark'")
     page.click("#theme")
     assert page.text("#theme") == "Theme: system"
 
 
-def test_nothing_sticks_out_of_a_narrow_window(page: Browser) -> None:
+def test_narrow_window_has_no_horizontal_overflow(page: Browser) -> None:
     metrics = {"width": 360, "height": 800, "deviceScaleFactor": 1, "mobile": False}
     page.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
     try:

@@ -1,4 +1,4 @@
-"""The page at /ui/ in a real browser, on a real server whose clock stands still."""
+"""Browser tests for the UI against a real server on a virtual clock."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ NODE = "/api/v1/nodes/esp32-s3-0"
 
 
 def card(name: str) -> str:
-    """The element of a board, as JavaScript."""
+    """Return a JavaScript expression for a board's card."""
     return f"document.getElementById('board-{name}').closest('.board')"
 
 
@@ -26,20 +26,20 @@ def bars(browser: Browser, name: str) -> dict[str, str]:
     return dict(browser.run(script))
 
 
-def test_boards_have_a_card_with_what_is_free(page: Browser) -> None:
+def test_board_cards_show_free_resources(page: Browser) -> None:
     assert page.texts("#boards h3") == ["esp32-s3-0", "esp32-s3-1", "esp32-s3-psram8-0", "linux-0"]
     assert bars(page, "esp32-s3-0") == {
-        "Heap of esp32-s3-0": "25 % used, 288Ki free of 384Ki",
-        "Pins of esp32-s3-0": "0 % used, 34 free of 34",
+        "Heap of esp32-s3-0": "25% used, 288Ki free of 384Ki",
+        "Pins of esp32-s3-0": "0% used, 34 free of 34",
     }
-    assert bars(page, "esp32-s3-psram8-0")["PSRAM of esp32-s3-psram8-0"] == "0 % used, 8Mi free of 8Mi"
+    assert bars(page, "esp32-s3-psram8-0")["PSRAM of esp32-s3-psram8-0"] == "0% used, 8Mi free of 8Mi"
     assert list(bars(page, "linux-0")) == ["Memory of linux-0"]
     assert page.text("#total-boards") == "4 of 4"
 
 
-def test_a_pod_is_shown_where_it_goes_and_its_request_is_not_free_any_more(page: Browser, api: Http) -> None:
-    made = api.post(PODS, pod("lamp", requests={"memory": "40Ki", "esp32.io/gpio": "3"}))
-    node = made["spec"]["nodeName"]
+def test_scheduled_pod_appears_on_card_and_reduces_free_memory(page: Browser, api: Http) -> None:
+    created = api.post(PODS, pod("lamp", requests={"memory": "40Ki", "esp32.io/gpio": "3"}))
+    node = created["spec"]["nodeName"]
     page.wait(f"{card(node)}.innerText.includes('lamp')", "the pod is on its board's card")
     assert "288Ki" not in bars(page, node)[f"Heap of {node}"]
     assert "248Ki free" in bars(page, node)[f"Heap of {node}"]
@@ -47,7 +47,7 @@ def test_a_pod_is_shown_where_it_goes_and_its_request_is_not_free_any_more(page:
     page.wait(f"!{card(node)}.innerText.includes('lamp')", "the pod is gone again")
 
 
-def test_a_pod_that_waits_says_why(page: Browser, api: Http) -> None:
+def test_pending_pod_shows_reason(page: Browser, api: Http) -> None:
     api.post(PODS, pod("vast", requests={"memory": "100Gi"}))
     page.wait("document.querySelector('#waiting').innerText.includes('Insufficient memory')")
     assert page.texts("#waiting strong") == ["default/vast"]
@@ -56,7 +56,7 @@ def test_a_pod_that_waits_says_why(page: Browser, api: Http) -> None:
     page.wait("!document.querySelector('#no-waiting').hidden")
 
 
-def test_conditions_and_taints_appear_and_go(page: Browser, api: Http) -> None:
+def test_card_shows_taints_and_cordon_until_removed(page: Browser, api: Http) -> None:
     taint = {"key": "room", "value": "cellar", "effect": "NoSchedule"}
     api("PATCH", NODE, {"spec": {"taints": [taint], "unschedulable": True}})
     page.wait(f"{card('esp32-s3-0')}.innerText.includes('room=cellar:NoSchedule')")
@@ -65,24 +65,24 @@ def test_conditions_and_taints_appear_and_go(page: Browser, api: Http) -> None:
     page.wait(f"!{card('esp32-s3-0')}.innerText.includes('cellar')")
 
 
-def test_a_fault_and_the_way_back(page: Browser, api: Http) -> None:
-    page.click("[aria-label='Switch off esp32-s3-1']")
-    page.wait(f"{card('esp32-s3-1')}.innerText.includes('switched off')")
+def test_buttons_inject_and_heal_node_fault(page: Browser, api: Http) -> None:
+    page.click("[aria-label='Power off esp32-s3-1']")
+    page.wait(f"{card('esp32-s3-1')}.innerText.includes('powered off')")
     annotations = api.get("/api/v1/nodes/esp32-s3-1")["metadata"]["annotations"]
     assert annotations["sim.kube32.io/fault"] == "stopped"
     page.click("[data-advance='1m']")
-    page.wait("document.querySelector('#advanced').textContent === 'moved on 1m'")
-    page.wait(f"{card('esp32-s3-1')}.innerText.includes('Lost')")
+    page.wait("document.querySelector('#advanced').textContent === 'Advanced by 1m'")
+    page.wait(f"{card('esp32-s3-1')}.innerText.includes('Unreachable')")
     assert page.text("#total-boards") == "3 of 4"
     assert "Ready=Unknown" in page.run(f"return {card('esp32-s3-1')}.innerText")
-    page.click("[aria-label='Heal esp32-s3-1']")
-    page.wait("document.querySelector('[aria-label=\"Heal esp32-s3-1\"]').disabled")
+    page.click("[aria-label='Restore esp32-s3-1']")
+    page.wait("document.querySelector('[aria-label=\"Restore esp32-s3-1\"]').disabled")
     page.click("[data-advance='10s']")
-    page.wait("document.querySelector('#advanced').textContent === 'moved on 10s'")
+    page.wait("document.querySelector('#advanced').textContent === 'Advanced by 10s'")
     page.wait(f"{card('esp32-s3-1')}.dataset.state === 'good'")
 
 
-def test_events_are_told_newest_first(page: Browser, api: Http) -> None:
+def test_events_are_listed_newest_first(page: Browser, api: Http) -> None:
     about = {"kind": "Node", "name": "esp32-s3-0"}
     for number in (1, 2):
         event = {"metadata": {"name": f"e{number}"}, "involvedObject": {**about, "namespace": ""}, "type": "Warning"}
@@ -93,12 +93,12 @@ def test_events_are_told_newest_first(page: Browser, api: Http) -> None:
     assert page.texts("#events .about")[0] == "node/esp32-s3-0"
 
 
-def test_a_virtual_clock_is_moved_on_and_what_others_do_is_seen(page: Browser, api: Http) -> None:
+def test_clock_reflects_advances_from_page_and_api(page: Browser, api: Http) -> None:
     path = "/apis/sim.kube32.io/v1alpha1/clocks/cluster"
     before = api.get(path)["status"]["now"]
     page.type("#advance-by", "1h30m")
     page.press(Keys.ENTER)
-    page.wait("document.querySelector('#advanced').textContent === 'moved on 1h30m'")
+    page.wait("document.querySelector('#advanced').textContent === 'Advanced by 1h30m'")
     after = api.get(path)["status"]["now"]
     assert after > before
     page.wait(f"document.querySelector('#now').dateTime.startsWith('{after[:19]}')")
@@ -108,29 +108,29 @@ def test_a_virtual_clock_is_moved_on_and_what_others_do_is_seen(page: Browser, a
 
 
 @pytest.mark.usefixtures("manual_timers")
-def test_a_duration_that_is_none_is_refused_in_words(page: Browser) -> None:
+def test_invalid_duration_shows_error(page: Browser) -> None:
     page.type("#advance-by", "soon")
     page.press(Keys.ENTER)
     page.wait("document.querySelector('#problems').innerText.includes('soon')")
 
 
-def test_the_filter_finds_names_labels_and_pods(page: Browser, api: Http) -> None:
+def test_filter_matches_names_labels_and_pods(page: Browser, api: Http) -> None:
     node = api.post(PODS, pod("needle", requests={}))["spec"]["nodeName"]
     page.wait(f"{card(node)}.innerText.includes('needle')")
-    for words, expected in [
+    for query, expected in [
         ("psram8", ["esp32-s3-psram8-0"]),
         ("board=esp32-s3 s3-1", ["esp32-s3-1"]),
         ("needle", [node]),
         ("nothing like this", []),
     ]:
-        page.type("#filter", words)
+        page.type("#filter", query)
         page.wait(f"JSON.stringify([...document.querySelectorAll('#boards h3')].map((e) => e.innerText)) === "
-                  f"{json.dumps(json.dumps(expected, separators=(',', ':')))}", words)  # fmt: skip
-    assert page.text("#no-boards") == "No board matches."
-    assert page.text("#shown") == "0 of 4 boards"
+                  f"{json.dumps(json.dumps(expected, separators=(',', ':')))}", query)  # fmt: skip
+    assert page.text("#no-boards") == "No nodes match the filter."
+    assert page.text("#shown") == "0 of 4 nodes"
 
 
-def test_many_pods_of_a_board_are_folded(page: Browser, api: Http) -> None:
+def test_long_pod_list_is_collapsed(page: Browser, api: Http) -> None:
     for number in range(8):
         body = pod(f"many-{number}", requests={})
         body["spec"]["nodeName"] = "linux-0"
@@ -141,7 +141,7 @@ def test_many_pods_of_a_board_are_folded(page: Browser, api: Http) -> None:
     page.wait(f"{card('linux-0')}.querySelectorAll('.pods li').length === 8")
 
 
-def test_a_heartbeat_draws_nothing(page: Browser, api: Http) -> None:
+def test_heartbeats_do_not_redraw_cards(page: Browser, api: Http) -> None:
     page.run("""window.seen = [];
         new MutationObserver((all) => window.seen.push(...all.map((one) => one.target.nodeName)))
             .observe(document.querySelector("#boards"), { subtree: true, childList: true, characterData: true,
@@ -150,7 +150,7 @@ def test_a_heartbeat_draws_nothing(page: Browser, api: Http) -> None:
     api.post("/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance", {"spec": {"duration": "30s"}})
     assert api.get(NODE)["metadata"]["resourceVersion"] != before
     api("PATCH", NODE, {"metadata": {"annotations": {"sim.kube32.io/fault": "partitioned"}}})
-    page.wait(f"{card('esp32-s3-0')}.innerText.includes('cut off')")
+    page.wait(f"{card('esp32-s3-0')}.innerText.includes('disconnected')")
     touched = page.run(f"return {card('esp32-s3-1')}.dataset.state") and page.run("return window.seen.length")
     assert touched < 10, "only the one card was touched"
     api("PATCH", NODE, {"metadata": {"annotations": {"sim.kube32.io/fault": None}}})
@@ -180,14 +180,14 @@ spec:
 """
 
 
-def test_a_preview_says_where_pods_would_go(page: Browser) -> None:
+def test_preview_shows_placements_and_yaml_errors(page: Browser) -> None:
     page.run("document.querySelector('#manifest').value = arguments[0]", MANIFESTS)
     page.click("#preview-form button")
-    page.wait("document.querySelector('#preview-told').innerText.includes('would find')")
-    assert page.text("#preview-told") == "2 of 3 pods would find a node. Nothing was created."
+    page.wait("document.querySelector('#preview-status').innerText.includes('can be scheduled')")
+    assert page.text("#preview-status") == "2 of 3 pods can be scheduled. Nothing was created."
     titles = page.texts("#placements summary strong")
-    assert sorted(re.sub(r" → .*", "", title) for title in titles) == ["vast: no node", "web-0", "web-1"]
+    assert sorted(re.sub(r" → .*", "", title) for title in titles) == ["vast: unschedulable", "web-0", "web-1"]
     assert "Insufficient memory" in page.text("#placements [data-placed=false]")
     page.run("document.querySelector('#manifest').value = arguments[0]", MANIFESTS + "  nonsense: [\n")
     page.click("#preview-form button")
-    page.wait("/line \\d+/.test(document.querySelector('#preview-told').innerText)")
+    page.wait("/line \\d+/.test(document.querySelector('#preview-status').innerText)")

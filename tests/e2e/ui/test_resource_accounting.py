@@ -1,4 +1,4 @@
-"""The page counts as the scheduler does, and asks about exactly what was pasted: its modules run in Node.js here."""
+"""Test the web UI's resource accounting and manifest handling by running its modules in Node.js."""
 
 from __future__ import annotations
 
@@ -23,23 +23,23 @@ from tests.support import programs
 
 pytestmark = pytest.mark.slow
 
-SHOWN = ("memory", "esp32.io/psram", "esp32.io/gpio")
-PLACES = [KUBE32.fitted.index(name) for name in SHOWN]
-NO_FIXTURE = settings(
+RESOURCES = ("memory", "esp32.io/psram", "esp32.io/gpio")
+RESOURCE_INDEXES = [KUBE32.fitted.index(name) for name in RESOURCES]
+HYPOTHESIS_SETTINGS = settings(
     suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow], max_examples=150, deadline=None
 )
 
 
 class Modules:
-    """The page's functions, by module and name."""
+    """Proxy that calls a function of a web UI module in a Node.js process."""
 
     def __init__(self, process: subprocess.Popen[str]) -> None:
         self._process = process
 
-    def __call__(self, module: str, call: str, *given: Any) -> Any:
+    def __call__(self, module: str, call: str, *args: Any) -> Any:
         assert self._process.stdin is not None
         assert self._process.stdout is not None
-        self._process.stdin.write(json.dumps({"module": module, "call": call, "given": given}) + "\n")
+        self._process.stdin.write(json.dumps({"module": module, "call": call, "args": args}) + "\n")
         self._process.stdin.flush()
         return json.loads(self._process.stdout.readline())
 
@@ -59,19 +59,17 @@ def modules() -> Iterator[Modules]:
         yield running
 
 
-# amounts
-
 numbers = st.from_regex(r"[+-]?(0|[1-9][0-9]{0,5})(\.[0-9]{1,3})?", fullmatch=True)
 suffixes = st.sampled_from(["", "m", "k", "M", "G", "Ki", "Mi", "Gi", "e3", "E2"])
 quantities = st.builds(str.__add__, numbers, suffixes)
 
 
-@NO_FIXTURE
+@HYPOTHESIS_SETTINGS
 @given(text=quantities | st.sampled_from(["", "x", "1e", "1 Ki", "1KI", ".", "+", ".5Ki", "5.", "0.1m", "1E"]))
 @example(text="100.1Ki")
 @example(text="94000.1Gi")
-def test_amounts_are_read_as_the_scheduler_reads_them(modules: Modules, text: str) -> None:
-    assert modules("figures.js", "amount", text) == amount(text)
+def test_quantity_parsing_matches_scheduler(modules: Modules, text: str) -> None:
+    assert modules("quantities.js", "parseQuantity", text) == amount(text)
 
 
 resources = st.dictionaries(
@@ -88,14 +86,12 @@ specs = st.fixed_dictionaries(
 )
 
 
-@NO_FIXTURE
+@HYPOTHESIS_SETTINGS
 @given(spec=specs)
-def test_a_pod_asks_for_what_the_scheduler_says_it_does(modules: Modules, spec: dict[str, Any]) -> None:
+def test_pod_requests_match_scheduler(modules: Modules, spec: dict[str, Any]) -> None:
     amounts = pod_request(spec).amounts
-    assert modules("figures.js", "requestOf", spec) == [amounts[place] for place in PLACES]
+    assert modules("quantities.js", "podRequests", spec) == [amounts[index] for index in RESOURCE_INDEXES]
 
-
-# what is free
 
 pods = st.fixed_dictionaries(
     {
@@ -120,7 +116,7 @@ nodes = st.fixed_dictionaries(
 )
 
 
-def made(step: dict[str, Any], revision: int) -> dict[str, Any]:
+def build_object(step: dict[str, Any], revision: int) -> dict[str, Any]:
     metadata = {"name": step["name"], "resourceVersion": str(revision)}
     if step["what"] == "node":
         amounts = {"memory": step["memory"], "esp32.io/gpio": "30"}
@@ -136,27 +132,28 @@ def made(step: dict[str, Any], revision: int) -> dict[str, Any]:
     }
 
 
-@NO_FIXTURE
+@HYPOTHESIS_SETTINGS
 @given(steps=st.lists(pods | nodes, max_size=14))
-def test_what_is_free_is_what_the_scheduler_counts(modules: Modules, steps: list[dict[str, Any]]) -> None:
-    cache, heard = SchedulerCache(kube32.PLUGINS.model), []
+def test_free_resources_match_scheduler_cache(modules: Modules, steps: list[dict[str, Any]]) -> None:
+    cache, events = SchedulerCache(kube32.PLUGINS.model), []
     bound: dict[str, str] = {}
     for revision, step in enumerate(map(dict, steps), 1):
         if step["what"] == "pod":
             step["node"] = bound.setdefault(step["name"], step["node"]) or step["node"]
-            bound[step["name"]] = "" if step["gone"] else step["node"]  # a pod stays where it is
-        obj = made(step, revision)
-        heard.append([f"{step['what']}Event", "DELETED" if step["gone"] else "MODIFIED", obj])
+            bound[step["name"]] = "" if step["gone"] else step["node"]  # a bound pod never changes nodes
+        obj = build_object(step, revision)
+        events.append([f"{step['what']}Event", "DELETED" if step["gone"] else "MODIFIED", obj])
         if step["what"] == "pod":
             cache.drop_pod(f"d/{step['name']}") if step["gone"] else cache.put_pod(obj, revision)
         else:
             cache.drop_node(step["name"]) if step["gone"] else cache.put_node(obj, revision)
-    expected = {name: [node.free[PLACES[0]], node.free[PLACES[2]]] for name, node in cache.table.nodes.items()}
-    found = modules("", "replayed", heard)
-    assert {name: [free[0], free[2]] for name, free in found.items()} == expected
+    expected = {
+        name: [node.free[RESOURCE_INDEXES[0]], node.free[RESOURCE_INDEXES[2]]]
+        for name, node in cache.table.nodes.items()
+    }
+    actual = modules("", "replayEvents", events)
+    assert {name: [free[0], free[2]] for name, free in actual.items()} == expected
 
-
-# manifests
 
 values = st.recursive(
     st.none() | st.booleans() | st.integers(-5, 5) | st.text("ab: -#\n'\"%&*", max_size=8),
@@ -168,23 +165,25 @@ values = st.recursive(
 documents = st.dictionaries(st.sampled_from(["kind", "metadata", "spec", "x"]), values, min_size=1, max_size=3)
 
 
-def objects_of(modules: Modules, text: str) -> Any:
-    made = modules("manifests.js", "previewBody", text, "kube32")
-    if made["type"] == "application/json":
-        return json.loads(made["body"])["spec"]["objects"]
-    return loads(made["body"].encode())[0]["spec"]["objects"]
+def preview_objects(modules: Modules, text: str) -> Any:
+    request = modules("manifests.js", "previewBody", text, "kube32")
+    if request["type"] == "application/json":
+        return json.loads(request["body"])["spec"]["objects"]
+    return loads(request["body"].encode())[0]["spec"]["objects"]
 
 
-@NO_FIXTURE
-@given(all_of_them=st.lists(documents, min_size=1, max_size=4), data=st.data())
-def test_documents_are_asked_about_as_they_are(modules: Modules, all_of_them: list[Any], data: st.DataObject) -> None:
+@HYPOTHESIS_SETTINGS
+@given(manifests=st.lists(documents, min_size=1, max_size=4), data=st.data())
+def test_preview_body_preserves_generated_documents(
+    modules: Modules, manifests: list[Any], data: st.DataObject
+) -> None:
     import yaml
 
     flow, start = data.draw(st.sampled_from([None, True, False])), data.draw(st.booleans())
     style = data.draw(st.sampled_from([None, "|", '"', "'"]))
-    text = yaml.safe_dump_all(all_of_them, default_flow_style=flow, explicit_start=start, default_style=style)
-    expected = [loads(yaml.safe_dump(one, default_style=style).encode())[0] for one in all_of_them]
-    assert objects_of(modules, text) == expected
+    text = yaml.safe_dump_all(manifests, default_flow_style=flow, explicit_start=start, default_style=style)
+    expected = [loads(yaml.safe_dump(manifest, default_style=style).encode())[0] for manifest in manifests]
+    assert preview_objects(modules, text) == expected
 
 
 @pytest.mark.parametrize(
@@ -204,25 +203,25 @@ def test_documents_are_asked_about_as_they_are(modules: Modules, all_of_them: li
         ('[{"a": 1}, {"b": 2}]', [{"a": 1}, {"b": 2}]),
     ],
 )
-def test_documents_of_all_kinds(modules: Modules, text: str, expected: Any) -> None:
-    assert objects_of(modules, text) == expected
+def test_preview_body_handles_yaml_and_json_syntax_variants(modules: Modules, text: str, expected: Any) -> None:
+    assert preview_objects(modules, text) == expected
 
 
-@NO_FIXTURE
+@HYPOTHESIS_SETTINGS
 @given(before=st.lists(st.sampled_from(["a: 1", "---", "# x", "", "b: [1,", "  2]"]), max_size=6))
-def test_lines_keep_their_numbers(modules: Modules, before: list[str]) -> None:
+def test_yaml_errors_report_original_line_numbers(modules: Modules, before: list[str]) -> None:
     marked = [*before, "mark: here"]
-    made = modules("manifests.js", "previewBody", "\n".join(marked), "kube32")
-    place = next(number for number, line in enumerate(made["body"].split("\n"), 1) if "mark: here" in line)
-    told = modules("manifests.js", "aboutText", f"yaml: line {place}: it is wrong", made["offset"])
-    assert told == f"yaml: line {len(marked)}: it is wrong"
+    request = modules("manifests.js", "previewBody", "\n".join(marked), "kube32")
+    line_number = next(number for number, line in enumerate(request["body"].split("\n"), 1) if "mark: here" in line)
+    message = modules("manifests.js", "adjustLineNumbers", f"yaml: line {line_number}: it is wrong", request["offset"])
+    assert message == f"yaml: line {len(marked)}: it is wrong"
 
 
-def test_what_is_no_yaml_stays_none(modules: Modules) -> None:
+def test_invalid_yaml_stays_invalid_in_preview_body(modules: Modules) -> None:
     with pytest.raises(YamlError):
-        objects_of(modules, "a: [1\n")
+        preview_objects(modules, "a: [1\n")
 
 
-def test_bytes_are_written_short(modules: Modules) -> None:
+def test_bytes_are_formatted_with_binary_suffixes(modules: Modules) -> None:
     expected = {0: "0", 1023: "1023", 1024: "1Ki", 245760: "240Ki", 1572864: "1.5Mi", -1024: "-1Ki"}
-    assert {amount: modules("figures.js", "bytesText", amount) for amount in expected} == expected
+    assert {amount: modules("quantities.js", "formatBytes", amount) for amount in expected} == expected

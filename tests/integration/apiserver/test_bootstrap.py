@@ -1,4 +1,4 @@
-"""What is there from the start, and who is said to have made it."""
+"""Test the objects created at startup and their field managers."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ async def bare() -> Any:
         yield cluster
 
 
-async def test_the_api_server_makes_what_is_there_from_the_start(bare: Cluster) -> None:
+async def test_bootstrap_objects_are_managed_by_kube_apiserver(bare: Cluster) -> None:
     everything = [
         *(await bare.client.list(NAMESPACES)).items,
         *(await bare.client.list(SERVICES)).items,
@@ -50,47 +50,51 @@ async def test_the_api_server_makes_what_is_there_from_the_start(bare: Cluster) 
     assert {name for obj in everything for name in managers(obj)} == {"kube-apiserver"}
 
 
-async def test_the_object_of_an_address_says_what_one_says_that_a_client_makes(bare: Cluster) -> None:
-    ours = await bare.client.get(ADDRESSES, "", "10.96.0.1")
-    wanted = {"metadata": {"name": "10.96.0.9", "labels": ours["metadata"]["labels"]}, "spec": ours["spec"]}
-    theirs = await bare.client.create(ADDRESSES, "", wanted)
-    (entry,), made = ours["metadata"]["managedFields"], theirs["metadata"]["managedFields"]
-    assert [entry | {"manager": "", "time": ""}] == [each | {"manager": "", "time": ""} for each in made]
+async def test_bootstrap_ip_address_has_same_managed_fields_as_client_create(bare: Cluster) -> None:
+    bootstrapped = await bare.client.get(ADDRESSES, "", "10.96.0.1")
+    body = {
+        "metadata": {"name": "10.96.0.9", "labels": bootstrapped["metadata"]["labels"]},
+        "spec": bootstrapped["spec"],
+    }
+    created = await bare.client.create(ADDRESSES, "", body)
+    (entry,), entries = bootstrapped["metadata"]["managedFields"], created["metadata"]["managedFields"]
+    assert [entry | {"manager": "", "time": ""}] == [item | {"manager": "", "time": ""} for item in entries]
 
 
-async def test_roles_are_what_a_client_who_creates_them_gets(bare: Cluster) -> None:
-    """To the byte: fields come in the same order."""
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", authorization_mode="AlwaysAllow")) as without:
-        client = without.client.with_identity(API_SERVER_MANAGER)
-        for made in bootstrap_objects():
-            resource = Resource("rbac.authorization.k8s.io", "v1", made.plural)
-            theirs = await client.create(resource, made.namespace, made.obj)
-            ours = await bare.client.get(resource, made.namespace, made.obj["metadata"]["name"])
-            for metadata in (ours["metadata"], theirs["metadata"]):
+async def test_bootstrap_roles_are_byte_identical_to_client_creates(bare: Cluster) -> None:
+    async with Cluster(
+        ServeOptions(port=0, nodes=0, controllers="none", authorization_mode="AlwaysAllow")
+    ) as empty_cluster:
+        client = empty_cluster.client.with_identity(API_SERVER_MANAGER)
+        for policy in bootstrap_objects():
+            resource = Resource("rbac.authorization.k8s.io", "v1", policy.plural)
+            created = await client.create(resource, policy.namespace, policy.obj)
+            bootstrapped = await bare.client.get(resource, policy.namespace, policy.obj["metadata"]["name"])
+            for metadata in (bootstrapped["metadata"], created["metadata"]):
                 (entry,) = metadata["managedFields"]
                 metadata |= {"uid": "", "creationTimestamp": "", "resourceVersion": ""}
                 entry["time"] = ""
-            assert json.dumps(ours) == json.dumps(theirs)
+            assert json.dumps(bootstrapped) == json.dumps(created)
 
 
-async def test_it_tells_what_it_serves_itself(bare: Cluster) -> None:
-    served = {(row.group, row.version) for row in bare.registry.table}
-    found = {
+async def test_bootstrap_creates_apiservices_for_builtin_groups(bare: Cluster) -> None:
+    served = {(resource_type.group, resource_type.version) for resource_type in bare.registry.table}
+    api_services = {
         (obj["spec"].get("group", ""), obj["spec"]["version"]): obj
         for obj in (await bare.client.list(API_SERVICES)).items
     }
-    assert served - found.keys() == {("apiregistration.k8s.io", "v1"), ("sim.kube32.io", "v1alpha1")}
-    assert found.keys() <= served
-    for (group, version), obj in found.items():
+    assert served - api_services.keys() == {("apiregistration.k8s.io", "v1"), ("sim.kube32.io", "v1alpha1")}
+    assert api_services.keys() <= served
+    for (group, version), obj in api_services.items():
         assert obj["metadata"]["name"] == f"{version}.{group}"
         condition = obj["status"]["conditions"][0]
         assert (condition["type"], condition["status"], condition["reason"]) == ("Available", "True", "Local")
-    in_order = sorted(found.values(), key=lambda obj: -obj["spec"]["groupPriorityMinimum"])
+    in_order = sorted(api_services.values(), key=lambda obj: -obj["spec"]["groupPriorityMinimum"])
     groups = list(dict.fromkeys(obj["spec"].get("group", "") for obj in in_order))
     assert groups[:3] == ["", "apps", "events.k8s.io"]
 
 
-async def test_flow_control_has_what_every_api_server_has(bare: Cluster) -> None:
+async def test_bootstrap_creates_mandatory_flow_control_objects(bare: Cluster) -> None:
     levels = {obj["metadata"]["name"]: obj["spec"] for obj in (await bare.client.list(PRIORITY_LEVELS)).items}
     schemas = {obj["metadata"]["name"]: obj for obj in (await bare.client.list(FLOW_SCHEMAS)).items}
     assert {name: spec["type"] for name, spec in levels.items()} == {"exempt": "Exempt", "catch-all": "Limited"}
@@ -101,9 +105,9 @@ async def test_flow_control_has_what_every_api_server_has(bare: Cluster) -> None
 
 
 @pytest.mark.parametrize("controllers", ["none", "default"])
-async def test_the_service_of_the_api_server_leads_to_it(controllers: str) -> None:
-    loops = {"controllers": "none"} if controllers == "none" else {}
-    async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual"), **loops) as cluster:
+async def test_kubernetes_service_points_to_api_server(controllers: str) -> None:
+    overrides = {"controllers": "none"} if controllers == "none" else {}
+    async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual"), **overrides) as cluster:
         endpoints = await cluster.client.get(ENDPOINTS, "default", "kubernetes")
         subset = {
             "addresses": [{"ip": "127.0.0.1"}],
@@ -111,7 +115,7 @@ async def test_the_service_of_the_api_server_leads_to_it(controllers: str) -> No
         }
         assert endpoints["subsets"] == [subset]
         slices = (await cluster.client.list(SLICES, "default")).items
-        assert [(each["metadata"]["name"], each["endpoints"][0]["addresses"]) for each in slices] == [
+        assert [(item["metadata"]["name"], item["endpoints"][0]["addresses"]) for item in slices] == [
             ("kubernetes", ["127.0.0.1"])
         ]
         await cluster.advance("120s")
@@ -130,37 +134,37 @@ async def test_the_service_of_the_api_server_leads_to_it(controllers: str) -> No
         ("2001:db8::1", "2001:db8::1"),
     ],
 )
-def test_where_a_server_is_that_listens_on_a_host(host: str, address: str) -> None:
+def test_advertise_address_is_derived_from_host(host: str, address: str) -> None:
     assert get_advertise_address(host) == address
     assert build_endpoint_slice(address, 6443)["addressType"] == ("IPv6" if ":" in address else "IPv4")
 
 
-async def test_events_are_their_programs_own(virtual_cluster: Cluster) -> None:
+async def test_events_are_managed_by_their_component(virtual_cluster: Cluster) -> None:
     await virtual_cluster.client.create(DEPLOYMENTS, "default", DEPLOYMENT)
     await virtual_cluster.advance("30s")
-    told: dict[str, set[str]] = {}
+    by_component: dict[str, set[str]] = {}
     for event in (await virtual_cluster.client.list(EVENTS)).items:
-        told.setdefault(event["source"]["component"], set()).update(managers(event))
-    assert told["default-scheduler"] == {"kube-scheduler"}
-    assert told["deployment-controller"] == {"kube-controller-manager"}
-    assert told["kubelet"] == {"kubelet"}
+        by_component.setdefault(event["source"]["component"], set()).update(managers(event))
+    assert by_component["default-scheduler"] == {"kube-scheduler"}
+    assert by_component["deployment-controller"] == {"kube-controller-manager"}
+    assert by_component["kubelet"] == {"kubelet"}
 
 
-async def test_later_starts_of_a_process_store_the_same_roles(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The first keeps nothing, the second keeps who manages what, the third goes by it."""
+async def test_managed_fields_cache_produces_identical_roles(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The first start bypasses the cache, the second fills it, and the third uses it."""
     monkeypatch.setattr(bootstrapping, "_MANAGED_FIELDS_CACHE", bootstrapping._ManagedFieldsCache())
-    kept, stored = [], []
+    cache_sizes, stored = [], []
     for _ in range(3):
         async with Cluster(nodes=0, controllers="none", clock="virtual") as cluster:
             roles = [
                 cluster.store.list(("rbac.authorization.k8s.io", kind)) for kind in ("clusterroles", "rolebindings")
             ]
-            stored.append([each.raw for found in roles for each in found])
-        kept.append(len(bootstrapping._MANAGED_FIELDS_CACHE.entries))
+            stored.append([item.raw for group in roles for item in group])
+        cache_sizes.append(len(bootstrapping._MANAGED_FIELDS_CACHE.entries))
     assert stored[0] == stored[1] == stored[2]
-    assert kept[0] == 0 < kept[1] == kept[2]
+    assert cache_sizes[0] == 0 < cache_sizes[1] == cache_sizes[2]
     async with Cluster(nodes=0, controllers="none") as cluster:
-        (one, *_) = cluster.store.list(("rbac.authorization.k8s.io", "clusterroles"))
-        metadata = one.object()["metadata"]
+        (role, *_) = cluster.store.list(("rbac.authorization.k8s.io", "clusterroles"))
+        metadata = role.object()["metadata"]
         assert metadata["managedFields"][0]["time"] == metadata["creationTimestamp"]
         assert metadata["creationTimestamp"] != "2026-01-01T00:00:00Z"

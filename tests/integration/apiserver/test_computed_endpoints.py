@@ -1,4 +1,4 @@
-"""Endpoints and EndpointSlices follow from Services and Pods: at every read, in every watch, and cheaply."""
+"""Test the correctness and cost of Endpoints and EndpointSlices computed from Services and pods."""
 
 from __future__ import annotations
 
@@ -27,29 +27,29 @@ from tests.support.seeds import seeds
 @pytest_asyncio.fixture
 async def cluster() -> AsyncIterator[Cluster]:
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="endpoints", clock="virtual")) as started:
-        for storage in (ENDPOINTS, SLICES):  # those of the API server follow from nothing
-            await started.store.delete((storage.group, storage.plural), "default/kubernetes", lambda _: None)
+        for resource in (ENDPOINTS, SLICES):  # Remove the API server's static endpoints.
+            await started.store.delete((resource.group, resource.plural), "default/kubernetes", lambda _: None)
         yield started
         started.store.check()
 
 
 async def run_pod(cluster: Cluster, name: str, address: str, *, ready: bool = True, **labels: str) -> None:
     await cluster.client.create(PODS, "default", pod(name, labels=labels or {"app": "x"}, spec={"nodeName": "n1"}))
-    await tell(cluster, name, podIP=address, podIPs=[{"ip": address}], phase="Running")
+    await patch_status(cluster, name, podIP=address, podIPs=[{"ip": address}], phase="Running")
     if ready:
         await make_ready(cluster, name)
 
 
-async def tell(cluster: Cluster, name: str, **status: Any) -> None:
+async def patch_status(cluster: Cluster, name: str, **status: Any) -> None:
     await cluster.client.patch(PODS, "default", name, {"status": status}, subresource="status")
 
 
 async def make_ready(cluster: Cluster, name: str, status: str = "True") -> None:
-    await tell(cluster, name, conditions=[{"type": "Ready", "status": status}])
+    await patch_status(cluster, name, conditions=[{"type": "Ready", "status": status}])
 
 
 async def endpoints(cluster: Cluster, name: str) -> tuple[list[str], list[str]]:
-    """(addresses, addresses that are not ready)."""
+    """Return the ready and the unready addresses."""
     subsets = (await cluster.client.get(ENDPOINTS, "default", name)).get("subsets", [])
     kinds = ("addresses", "notReadyAddresses")
     ready, waiting = ([a["ip"] for subset in subsets for a in subset.get(kind, ())] for kind in kinds)
@@ -57,78 +57,75 @@ async def endpoints(cluster: Cluster, name: str) -> tuple[list[str], list[str]]:
 
 
 async def slices(cluster: Cluster, name: str) -> list[JsonObject]:
-    found = await cluster.client.list(SLICES, "default", label_selector=f"kubernetes.io/service-name={name}")
-    return found.items
+    result = await cluster.client.list(SLICES, "default", label_selector=f"kubernetes.io/service-name={name}")
+    return result.items
 
 
-async def in_slices(cluster: Cluster, name: str) -> dict[str, bool]:
-    found = await slices(cluster, name)
-    return {a: e["conditions"]["ready"] for s in found for e in s.get("endpoints") or () for a in e["addresses"]}
+async def slice_readiness(cluster: Cluster, name: str) -> dict[str, bool]:
+    result = await slices(cluster, name)
+    return {a: e["conditions"]["ready"] for s in result for e in s.get("endpoints") or () for a in e["addresses"]}
 
 
-class Watching:
-    """What a watcher has been told so far, read without waiting."""
+class EventCollector:
+    """Background collector of watch events."""
 
     def __init__(self, cluster: Cluster, events: AsyncIterator[WatchEvent]) -> None:
         self._cluster = cluster
         self._events = events
-        self._told: list[WatchEvent] = []
+        self._received: list[WatchEvent] = []
         clock = cluster.clock
-        clock.spawn(self._follow(), "watching")
+        clock.spawn(self._collect(), "watching")
 
-    async def _follow(self) -> None:
+    async def _collect(self) -> None:
         async for event in self._events:
-            self._told.append(event)
+            self._received.append(event)
 
-    async def told(self) -> list[WatchEvent]:
-        """Events since the last call."""
+    async def drain(self) -> list[WatchEvent]:
+        """Return the events received since the last call."""
         assert isinstance(self._cluster.clock, VirtualClock)
         await self._cluster.clock.settle()
-        told, self._told = self._told, []
-        return told
+        events, self._received = self._received, []
+        return events
 
 
 @pytest_asyncio.fixture
-async def watching(cluster: Cluster) -> AsyncIterator[Any]:
-    """`await watching(RESOURCE)`: a watcher of it."""
+async def start_watch(cluster: Cluster) -> AsyncIterator[Any]:
+    """A function that starts an EventCollector for a resource."""
     async with AsyncExitStack() as stack:
 
-        async def start(resource: Any) -> Watching:
-            return Watching(cluster, await stack.enter_async_context(cluster.client.watch(resource, "default")))
+        async def start(resource: Any) -> EventCollector:
+            return EventCollector(cluster, await stack.enter_async_context(cluster.client.watch(resource, "default")))
 
         yield start
 
 
-# current at every read
-
-
-async def test_a_pod_comes_becomes_ready_and_goes(cluster: Cluster) -> None:
+async def test_endpoints_track_pod_readiness_and_deletion(cluster: Cluster) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     assert await endpoints(cluster, "s") == ([], [])
     assert [s["endpoints"] for s in await slices(cluster, "s")] == [[]]
     await cluster.client.create(PODS, "default", pod("p", labels={"app": "x"}, spec={"nodeName": "n1"}))
     assert await endpoints(cluster, "s") == ([], [])
-    await tell(cluster, "p", phase="Running", podIP="10.0.0.1", podIPs=[{"ip": "10.0.0.1"}])
+    await patch_status(cluster, "p", phase="Running", podIP="10.0.0.1", podIPs=[{"ip": "10.0.0.1"}])
     assert await endpoints(cluster, "s") == ([], ["10.0.0.1"])
-    assert await in_slices(cluster, "s") == {"10.0.0.1": False}
+    assert await slice_readiness(cluster, "s") == {"10.0.0.1": False}
     await make_ready(cluster, "p")
     assert await endpoints(cluster, "s") == (["10.0.0.1"], [])
-    assert await in_slices(cluster, "s") == {"10.0.0.1": True}
+    assert await slice_readiness(cluster, "s") == {"10.0.0.1": True}
     await make_ready(cluster, "p", "False")
     assert await endpoints(cluster, "s") == ([], ["10.0.0.1"])
     await cluster.client.delete(PODS, "default", "p")  # terminating
     assert await endpoints(cluster, "s") == ([], [])
-    assert await in_slices(cluster, "s") == {}
+    assert await slice_readiness(cluster, "s") == {}
 
 
-async def test_a_finished_pod_is_an_address_that_is_not_ready(cluster: Cluster) -> None:
+async def test_finished_pod_is_an_unready_address(cluster: Cluster) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     await run_pod(cluster, "p", "10.0.0.1")
-    await tell(cluster, "p", phase="Succeeded")
+    await patch_status(cluster, "p", phase="Succeeded")
     assert await endpoints(cluster, "s") == ([], ["10.0.0.1"])
 
 
-async def test_labels_and_selectors_change(cluster: Cluster) -> None:
+async def test_endpoints_track_label_selector_and_port_changes(cluster: Cluster) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x", "tier": "front"}))
     await run_pod(cluster, "a", "10.0.0.1", app="x", tier="front")
     await run_pod(cluster, "b", "10.0.0.2", app="x", tier="back")
@@ -143,7 +140,7 @@ async def test_labels_and_selectors_change(cluster: Cluster) -> None:
     assert (await slices(cluster, "s"))[0]["ports"][0]["port"] == 9090
 
 
-async def test_a_service_that_goes_takes_them_with_it(cluster: Cluster) -> None:
+async def test_endpoints_are_deleted_with_service(cluster: Cluster) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     await run_pod(cluster, "p", "10.0.0.1")
     old = await cluster.client.get(ENDPOINTS, "default", "s")
@@ -157,18 +154,18 @@ async def test_a_service_that_goes_takes_them_with_it(cluster: Cluster) -> None:
     assert new["metadata"]["uid"] != old["metadata"]["uid"]
 
 
-async def test_services_without_selector_have_none(cluster: Cluster) -> None:
+async def test_selectorless_and_external_name_services_have_no_endpoints(cluster: Cluster) -> None:
     await cluster.client.create(SERVICES, "default", service("s", None))
     await cluster.client.create(SERVICES, "default", service("t", {"app": "x"}))
     await run_pod(cluster, "p", "10.0.0.1")
-    found = (await cluster.client.list(ENDPOINTS, "default")).items
-    assert [e["metadata"]["name"] for e in found] == ["t"]
+    result = (await cluster.client.list(ENDPOINTS, "default")).items
+    assert [e["metadata"]["name"] for e in result] == ["t"]
     await cluster.client.patch(SERVICES, "default", "t", {"spec": {"type": "ExternalName", "externalName": "x.y"}})
     assert (await cluster.client.list(ENDPOINTS, "default")).items == []
     assert (await cluster.client.list(SLICES, "default")).items == []
 
 
-async def test_other_namespaces_do_not_matter(cluster: Cluster) -> None:
+async def test_pods_in_other_namespaces_are_ignored(cluster: Cluster) -> None:
     await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "other"}})
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     await cluster.client.create(SERVICES, "other", service("s", {"app": "x"}))
@@ -178,39 +175,38 @@ async def test_other_namespaces_do_not_matter(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize("seed", seeds(range(8)))
-async def test_whatever_happens_they_are_what_follows_from_the_present(
-    cluster: Cluster, watching: Any, seed: int
+async def test_reads_and_watches_match_full_recomputation_after_random_changes(
+    cluster: Cluster, start_watch: Any, seed: int
 ) -> None:
-    """Random histories, read now and then; watchers' folds agree with reads, and both with computing from nothing."""
     rng = random.Random(seed)
-    watchers = {resource: await watching(resource) for resource in (ENDPOINTS, SLICES)} if seed % 2 else {}
-    folds: dict[Any, dict[str, JsonObject]] = {ENDPOINTS: {}, SLICES: {}}
+    watchers = {resource: await start_watch(resource) for resource in (ENDPOINTS, SLICES)} if seed % 2 else {}
+    caches: dict[Any, dict[str, JsonObject]] = {ENDPOINTS: {}, SLICES: {}}
     for _ in range(120):
-        await anything(cluster, rng)
+        await apply_random_change(cluster, rng)
         if rng.random() < 0.2:
             for resource, watcher in watchers.items():
-                fold(folds[resource], await watcher.told())
+                apply_events(caches[resource], await watcher.drain())
             services = [s.object() for s in cluster.store.list(("", "services"), "default")]
             pods = [p.object() for p in cluster.store.list(("", "pods"), "default")]
-            wanted: dict[Any, list[JsonObject]] = {ENDPOINTS: [], SLICES: []}
-            for each in services:
-                selector = each["spec"].get("selector") or {}
-                mine = [p for p in pods if selector.items() <= (p["metadata"].get("labels") or {}).items()]
-                made = compute_endpoints(each, mine)
-                wanted[ENDPOINTS] += [made] if made else []
-                wanted[SLICES] += compute_slices(each, mine)
-            for resource, expected in wanted.items():
+            desired: dict[Any, list[JsonObject]] = {ENDPOINTS: [], SLICES: []}
+            for svc in services:
+                selector = svc["spec"].get("selector") or {}
+                selected = [p for p in pods if selector.items() <= (p["metadata"].get("labels") or {}).items()]
+                computed = compute_endpoints(svc, selected)
+                desired[ENDPOINTS] += [computed] if computed else []
+                desired[SLICES] += compute_slices(svc, selected)
+            for resource, expected in desired.items():
                 items = (await cluster.client.list(resource, "default")).items
                 assert contents(items) == contents(expected)
-                assert not watchers or folds[resource] == {item["metadata"]["name"]: item for item in items}
+                assert not watchers or caches[resource] == {item["metadata"]["name"]: item for item in items}
 
 
 def contents(items: Any) -> dict[str, list[str]]:
-    """What objects say, endpoints by what they share: in which slice they are depends on what was before."""
-    said: dict[str, list[str]] = {}
+    """Normalize objects for comparison, ignoring how endpoints are distributed among slices."""
+    grouped: dict[str, list[str]] = {}
     for subsets, endpoints, *shared in by_name(items).values():
-        said.setdefault(repr((subsets, shared)), []).extend(map(repr, endpoints or ()))
-    return {shared: sorted(endpoints) for shared, endpoints in said.items()}
+        grouped.setdefault(repr((subsets, shared)), []).extend(map(repr, endpoints or ()))
+    return {shared: sorted(endpoints) for shared, endpoints in grouped.items()}
 
 
 def by_name(items: Any) -> dict[str, tuple[Any, ...]]:
@@ -218,20 +214,19 @@ def by_name(items: Any) -> dict[str, tuple[Any, ...]]:
     return {o["metadata"]["name"]: (*map(o.get, parts), o["metadata"]["labels"]) for o in items}
 
 
-def fold(known: dict[str, JsonObject], events: list[WatchEvent]) -> None:
+def apply_events(cache: dict[str, JsonObject], events: list[WatchEvent]) -> None:
     for event in events:
         name = event.object["metadata"]["name"]
         if event.type == "DELETED":
-            del known[name]
+            del cache[name]
             continue
-        assert (name in known) == (event.type == "MODIFIED")
-        old = known.get(name)
-        assert old is None or by_name([old]) != by_name([event.object]), "an event that tells nothing new"
-        known[name] = event.object
+        assert (name in cache) == (event.type == "MODIFIED")
+        old = cache.get(name)
+        assert old is None or by_name([old]) != by_name([event.object]), "redundant event"
+        cache[name] = event.object
 
 
-async def anything(cluster: Cluster, rng: random.Random) -> None:
-    """One random change of a few pods and services."""
+async def apply_random_change(cluster: Cluster, rng: random.Random) -> None:
     client, name = cluster.client, f"p{rng.randrange(6)}"
     number = rng.randrange(200)
     labels = {"app": rng.choice("xy"), "tier": rng.choice("ab")}
@@ -248,7 +243,7 @@ async def anything(cluster: Cluster, rng: random.Random) -> None:
                 await client.delete(PODS, "default", name, options=options)
             case 3 | 4:
                 address = f"10.0.0.{number}"
-                await tell(cluster, name, phase="Running", podIP=address, podIPs=[{"ip": address}])
+                await patch_status(cluster, name, phase="Running", podIP=address, podIPs=[{"ip": address}])
             case 5:
                 await make_ready(cluster, name, rng.choice(["True", "False"]))
             case 6:
@@ -267,55 +262,52 @@ async def anything(cluster: Cluster, rng: random.Random) -> None:
             raise
 
 
-async def test_a_service_that_is_created_anew_at_once_has_endpoints_of_its_own(cluster: Cluster, watching: Any) -> None:
-    watchers = [await watching(ENDPOINTS), await watching(SLICES)]
+async def test_recreated_service_gets_new_endpoints(cluster: Cluster, start_watch: Any) -> None:
+    watchers = [await start_watch(ENDPOINTS), await start_watch(SLICES)]
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     await run_pod(cluster, "p", "10.0.0.1")
-    uids = [{event.object["metadata"]["uid"] for event in await watcher.told()} for watcher in watchers]
+    uids = [{event.object["metadata"]["uid"] for event in await watcher.drain()} for watcher in watchers]
     await cluster.client.delete(SERVICES, "default", "s")
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     for watcher, old in zip(watchers, uids, strict=True):
-        gone, new = await watcher.told()
-        assert (gone.type, new.type) == ("DELETED", "ADDED")
-        assert (gone.object["metadata"]["uid"] in old, new.object["metadata"]["uid"] in old) == (True, False)
+        deleted, new = await watcher.drain()
+        assert (deleted.type, new.type) == ("DELETED", "ADDED")
+        assert (deleted.object["metadata"]["uid"] in old, new.object["metadata"]["uid"] in old) == (True, False)
 
 
-# watches
-
-
-async def test_a_watch_tells_what_has_changed_and_nothing_else(cluster: Cluster, watching: Any) -> None:
+async def test_watch_emits_only_relevant_changes(cluster: Cluster, start_watch: Any) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     await cluster.client.create(SERVICES, "default", service("other", {"app": "y"}))
     for resource in (ENDPOINTS, SLICES):
-        watcher = await watching(resource)
-        assert [event.type for event in await watcher.told()] == ["ADDED", "ADDED"]
+        watcher = await start_watch(resource)
+        assert [event.type for event in await watcher.drain()] == ["ADDED", "ADDED"]
         name = f"p-{resource.plural}"
         await cluster.client.create(PODS, "default", pod(name, labels={"app": "x"}, spec={"nodeName": "n1"}))
-        assert await watcher.told() == []  # it has no address yet
-        await tell(cluster, name, phase="Running", podIP="10.0.0.1", podIPs=[{"ip": "10.0.0.1"}])
-        (event,) = await watcher.told()
+        assert await watcher.drain() == []  # The pod has no IP yet.
+        await patch_status(cluster, name, phase="Running", podIP="10.0.0.1", podIPs=[{"ip": "10.0.0.1"}])
+        (event,) = await watcher.drain()
         assert (event.type, event.object["metadata"]["name"].partition("-")[0]) == ("MODIFIED", "s")
-        await tell(cluster, name, message="what nobody needs to know")
+        await patch_status(cluster, name, message="what nobody needs to know")
         await cluster.client.patch(PODS, "default", name, {"metadata": {"annotations": {"a": "b"}}})
         await cluster.client.patch(SERVICES, "default", "s", {"metadata": {"annotations": {"a": resource.plural}}})
-        assert await watcher.told() == []
+        assert await watcher.drain() == []
         await make_ready(cluster, name)
-        assert [event.type for event in await watcher.told()] == ["MODIFIED"]
+        assert [event.type for event in await watcher.drain()] == ["MODIFIED"]
         await cluster.client.delete(PODS, "default", name, options={"gracePeriodSeconds": 0})
-        assert [event.type for event in await watcher.told()] == ["MODIFIED"]
+        assert [event.type for event in await watcher.drain()] == ["MODIFIED"]
 
 
-async def test_changes_of_one_turn_are_one_event(cluster: Cluster, watching: Any) -> None:
+async def test_changes_in_one_iteration_are_coalesced(cluster: Cluster, start_watch: Any) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
-    watcher = await watching(ENDPOINTS)
-    await watcher.told()
+    watcher = await start_watch(ENDPOINTS)
+    await watcher.drain()
     for number in range(5):
         await run_pod(cluster, f"p{number}", f"10.0.0.{number}")
-    (event,) = await watcher.told()
+    (event,) = await watcher.drain()
     assert [a["ip"] for a in event.object["subsets"][0]["addresses"]] == [f"10.0.0.{number}" for number in range(5)]
 
 
-async def test_a_slice_counts_its_generations(cluster: Cluster) -> None:
+async def test_slice_generation_ignores_label_changes(cluster: Cluster) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     assert (await slices(cluster, "s"))[0]["metadata"]["generation"] == 1
     await run_pod(cluster, "p", "10.0.0.1")
@@ -325,26 +317,23 @@ async def test_a_slice_counts_its_generations(cluster: Cluster) -> None:
     assert (relabelled["labels"]["l"], relabelled["generation"]) == ("m", 2)
 
 
-# who may write them
-
-
 @pytest.mark.parametrize("resource", [ENDPOINTS, SLICES], ids=["endpoints", "slices"])
-async def test_nobody_writes_them_while_they_are_computed(cluster: Cluster, resource: Any) -> None:
+async def test_writes_to_computed_endpoints_return_405(cluster: Cluster, resource: Any) -> None:
     client, obj = cluster.client, {"metadata": {"name": "s"}, "addressType": "IPv4", "endpoints": []}
     obj = obj if resource is SLICES else {"metadata": {"name": "s"}}
-    for work in (
+    for call in (
         client.create(resource, "default", obj),
         client.update(resource, "default", obj),
         client.patch(resource, "default", "s", {"metadata": {"labels": {"a": "b"}}}),
         client.delete(resource, "default", "s"),
     ):
         with pytest.raises(ApiError) as caught:
-            await work
+            await call
         assert (caught.value.code, caught.value.reason) == (405, "MethodNotAllowed")
 
 
 @pytest.mark.parametrize("resource", [ENDPOINTS, SLICES], ids=["endpoints", "slices"])
-async def test_with_the_loop_switched_off_they_are_objects_like_others(resource: Any) -> None:
+async def test_endpoints_are_writable_when_controller_is_disabled(resource: Any) -> None:
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="*,-endpoints", clock="virtual")) as cluster:
         client = cluster.client
         await client.create(SERVICES, "default", service("s", {"app": "x"}))
@@ -357,10 +346,7 @@ async def test_with_the_loop_switched_off_they_are_objects_like_others(resource:
         await client.delete(resource, "default", "s")
 
 
-# cost
-
-
-class Counting:
+class CallCounter:
     def __init__(self, cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
         self.calls: Counter[str] = Counter()
         for name in ("pod_endpoints", "build_endpoints", "build_slices"):
@@ -368,9 +354,9 @@ class Counting:
         monkeypatch.setattr(
             computed_endpoints.ServiceState,
             "handle_pod_event",
-            self._counted("hear", computed_endpoints.ServiceState.handle_pod_event),
+            self._counted("handle_pod_event", computed_endpoints.ServiceState.handle_pod_event),
         )
-        cluster.store.subscribe(self._wrote, [("", "endpoints"), computed_endpoints.SLICES])
+        cluster.store.subscribe(self._on_write, [("", "endpoints"), computed_endpoints.SLICES])
 
     def _counted(self, name: str, real: Any) -> Any:
         def call(*arguments: Any) -> Any:
@@ -379,68 +365,68 @@ class Counting:
 
         return call
 
-    def _wrote(self, event: Any) -> None:
+    def _on_write(self, event: Any) -> None:
         self.calls["bytes"] += len(event.stored.raw)
 
-    def taken(self) -> Counter[str]:
-        taken, self.calls = self.calls, Counter()
-        return taken
+    def pop_counts(self) -> Counter[str]:
+        counts, self.calls = self.calls, Counter()
+        return counts
 
 
-async def test_nobody_looks_nobody_computes(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    counting = Counting(cluster, monkeypatch)
+async def test_endpoints_are_computed_lazily(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    counter = CallCounter(cluster, monkeypatch)
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     for number in range(20):
         await run_pod(cluster, f"p{number}", f"10.0.0.{number}")
-    assert set(counting.taken()) <= {"hear"}
+    assert set(counter.pop_counts()) <= {"handle_pod_event"}
     assert len((await endpoints(cluster, "s"))[0]) == 20
-    assert counting.taken() == {"pod_endpoints": 20, "build_endpoints": 1, "bytes": pytest.approx(4500, rel=0.5)}
+    assert counter.pop_counts() == {"pod_endpoints": 20, "build_endpoints": 1, "bytes": pytest.approx(4500, rel=0.5)}
     await endpoints(cluster, "s")
-    assert counting.taken() == {}
+    assert counter.pop_counts() == {}
 
 
-async def test_a_pod_costs_its_own_services_only(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    counting = Counting(cluster, monkeypatch)
+async def test_pod_change_recomputes_only_selecting_services(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    counter = CallCounter(cluster, monkeypatch)
     for number in range(300):
         await cluster.client.create(SERVICES, "default", service(f"s{number}", {"app": "x", "n": str(number)}))
     await cluster.client.create(SERVICES, "default", service("mine", {"app": "x"}))
     await cluster.client.list(ENDPOINTS, "default")
-    counting.taken()
+    counter.pop_counts()
     await run_pod(cluster, "p", "10.0.0.1", app="x", n="7", more="labels")
-    taken = counting.taken()
-    assert taken["pod_endpoints"] == 2 * 3  # three changes of the pod, which two services select
+    counts = counter.pop_counts()
+    assert counts["pod_endpoints"] == 2 * 3  # Three pod changes for each of two Services.
     await cluster.client.list(ENDPOINTS, "default")
-    assert counting.taken()["build_endpoints"] == 2
+    assert counter.pop_counts()["build_endpoints"] == 2
 
 
 @pytest.mark.slow
-async def test_a_thousand_pods_behind_one_watched_service(
-    cluster: Cluster, watching: Any, monkeypatch: pytest.MonkeyPatch
+async def test_pod_change_in_large_service_rewrites_one_slice(
+    cluster: Cluster, start_watch: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     for number in range(1000):
         await run_pod(cluster, f"p{number}", f"10.0.{number // 250}.{number % 250}")
-    watcher = await watching(SLICES)
-    assert len(await watcher.told()) == 10
-    counting = Counting(cluster, monkeypatch)
+    watcher = await start_watch(SLICES)
+    assert len(await watcher.drain()) == 10
+    counter = CallCounter(cluster, monkeypatch)
     await make_ready(cluster, "p500", "False")
-    (event,) = await watcher.told()
+    (event,) = await watcher.drain()
     assert len(event.object["endpoints"]) <= 100
-    taken = counting.taken()
-    assert (taken["pod_endpoints"], taken["build_slices"], taken["build_endpoints"]) == (1, 1, 0)
-    assert taken["bytes"] < 40_000  # the one slice
+    counts = counter.pop_counts()
+    assert (counts["pod_endpoints"], counts["build_slices"], counts["build_endpoints"]) == (1, 1, 0)
+    assert counts["bytes"] < 40_000  # About the size of one slice.
     for number in range(10):
-        await tell(cluster, f"p{number}", message="nothing that matters")
-    assert await watcher.told() == []
-    taken = counting.taken()
-    assert (taken["pod_endpoints"], taken["build_slices"], taken["bytes"]) == (10, 0, 0)
+        await patch_status(cluster, f"p{number}", message="nothing that matters")
+    assert await watcher.drain() == []
+    counts = counter.pop_counts()
+    assert (counts["pod_endpoints"], counts["build_slices"], counts["bytes"]) == (10, 0, 0)
 
 
-async def test_they_are_as_old_as_their_service_whenever_somebody_first_looks(cluster: Cluster) -> None:
+async def test_creation_timestamp_matches_service(cluster: Cluster) -> None:
     assert isinstance(cluster.clock, VirtualClock)
-    made = await cluster.client.create(SERVICES, "default", service("web", {"app": "x"}))
+    created = await cluster.client.create(SERVICES, "default", service("web", {"app": "x"}))
     await run_pod(cluster, "a", "10.0.0.1")
     await cluster.clock.advance(90.0)
-    since = made["metadata"]["creationTimestamp"]
+    since = created["metadata"]["creationTimestamp"]
     assert (await cluster.client.get(ENDPOINTS, "default", "web"))["metadata"]["creationTimestamp"] == since
-    assert [found["metadata"]["creationTimestamp"] for found in await slices(cluster, "web")] == [since]
+    assert [result["metadata"]["creationTimestamp"] for result in await slices(cluster, "web")] == [since]

@@ -1,4 +1,4 @@
-"""The client over HTTP: streams cut anywhere, answers of every kind, and the same verbs as in process."""
+"""Test the HTTP client's requests, watch streams and error handling."""
 
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -25,7 +25,7 @@ Serve = Callable[[Handler], Awaitable[HttpClient]]
 
 @pytest_asyncio.fixture
 async def serve() -> AsyncIterator[Serve]:
-    """`await serve(handler)` answers a client of a server that answers everything with the handler."""
+    """A function that starts a server with one catch-all handler and returns a client for it."""
     opened: list[Any] = []
 
     async def start(handler: Handler) -> HttpClient:
@@ -38,12 +38,12 @@ async def serve() -> AsyncIterator[Serve]:
         return client
 
     yield start
-    for thing in reversed(opened):
-        await thing.close()
+    for resource in reversed(opened):
+        await resource.close()
 
 
 def chunks(*parts: bytes, broken: bool = False) -> Handler:
-    """A stream of exactly these chunks; broken: the connection is cut instead of ended."""
+    """Build a handler that streams `parts`, then aborts the connection if `broken` is set."""
 
     async def handler(request: web.Request) -> web.StreamResponse:
         response = web.StreamResponse()
@@ -62,31 +62,31 @@ def line(event: str, **obj: Any) -> bytes:
     return orjson.dumps({"type": event, "object": obj}) + b"\n"
 
 
-async def watched(client: HttpClient) -> list[WatchEvent]:
+async def collect_events(client: HttpClient) -> list[WatchEvent]:
     async with client.watch(PODS) as events:
         return [event async for event in events]
 
 
-async def test_a_stream_may_be_cut_anywhere(serve: Serve) -> None:
+async def test_watch_parses_events_across_chunk_boundaries(serve: Serve) -> None:
     long = "ü" * 200_000
     stream = line("ADDED", n=1, text=long) + line("BOOKMARK", n=2) + b"\n" + line("DELETED", n=3)
     expected = [("ADDED", 1), ("BOOKMARK", 2), ("DELETED", 3)]
     for size in (len(stream), 65536, 9_999):
         pieces = [stream[start : start + size] for start in range(0, len(stream), size)]
-        events = await watched(await serve(chunks(*pieces)))
+        events = await collect_events(await serve(chunks(*pieces)))
         assert [(event.type, event.object["n"]) for event in events] == expected
         assert events[0].object["text"] == long
     tail = line("ADDED", n=1) + line("MODIFIED", n=2).rstrip()
-    events = await watched(await serve(chunks(*(tail[i : i + 1] for i in range(len(tail))))))
+    events = await collect_events(await serve(chunks(*(tail[i : i + 1] for i in range(len(tail))))))
     assert [(event.type, event.object["n"]) for event in events] == [("ADDED", 1), ("MODIFIED", 2)]
 
 
-async def test_an_error_in_the_stream_is_an_event(serve: Serve) -> None:
-    (event,) = await watched(await serve(chunks(line("ERROR", kind="Status", code=410, reason="Expired"))))
+async def test_watch_yields_error_events(serve: Serve) -> None:
+    (event,) = await collect_events(await serve(chunks(line("ERROR", kind="Status", code=410, reason="Expired"))))
     assert event == WatchEvent("ERROR", {"kind": "Status", "code": 410, "reason": "Expired"})
 
 
-async def test_a_stream_that_breaks_is_unreachable(serve: Serve) -> None:
+async def test_aborted_watch_raises_unreachable(serve: Serve) -> None:
     client = await serve(chunks(line("ADDED", n=1), broken=True))
     async with client.watch(PODS) as events:
         assert (await anext(events)).type == "ADDED"
@@ -95,21 +95,21 @@ async def test_a_stream_that_breaks_is_unreachable(serve: Serve) -> None:
 
 
 @pytest.mark.parametrize("text", [b"no json\n", b"[]\n", b'{"type":"ADDED"}\n', b'{"type":"ADDED","object":1}\n'])
-async def test_a_line_that_is_no_event_is_unreachable(serve: Serve, text: bytes) -> None:
-    with pytest.raises(UnreachableError, match="no event"):
-        await watched(await serve(chunks(text)))
+async def test_malformed_watch_event_raises_unreachable(serve: Serve, text: bytes) -> None:
+    with pytest.raises(UnreachableError, match="malformed event"):
+        await collect_events(await serve(chunks(text)))
 
 
-async def test_a_refused_watch_is_an_api_error(serve: Serve) -> None:
+async def test_rejected_watch_raises_api_error(serve: Serve) -> None:
     async def handler(request: web.Request) -> web.StreamResponse:
         return web.json_response({"kind": "Status", "code": 410, "reason": "Expired", "message": "too old"}, status=410)
 
     with pytest.raises(ApiError) as caught:
-        await watched(await serve(handler))
+        await collect_events(await serve(handler))
     assert (caught.value.code, caught.value.reason, caught.value.message) == (410, "Expired", "too old")
 
 
-async def test_a_status_becomes_an_api_error(serve: Serve) -> None:
+async def test_status_response_raises_api_error(serve: Serve) -> None:
     status = {"kind": "Status", "code": 429, "reason": "TooManyRequests", "message": "slow down", "details": {"a": 1}}
 
     async def handler(request: web.Request) -> web.StreamResponse:
@@ -121,32 +121,32 @@ async def test_a_status_becomes_an_api_error(serve: Serve) -> None:
     assert caught.value.headers == (("Retry-After", "3"),)
 
 
-async def test_an_answer_of_somebody_in_between_is_an_api_error_too(serve: Serve) -> None:
+async def test_proxy_error_page_raises_api_error(serve: Serve) -> None:
     async def handler(request: web.Request) -> web.StreamResponse:
         return web.Response(text="<h1>Bad Gateway</h1>", status=502)
 
-    with pytest.raises(ApiError, match="the server answered 502: <h1>Bad Gateway</h1>") as caught:
+    with pytest.raises(ApiError, match="the server responded with 502: <h1>Bad Gateway</h1>") as caught:
         await (await serve(handler)).list(PODS)
     assert caught.value.code == 502
 
 
-async def test_an_answer_that_is_no_json_is_unreachable(serve: Serve) -> None:
+async def test_non_json_response_raises_unreachable(serve: Serve) -> None:
     async def handler(request: web.Request) -> web.StreamResponse:
         return web.Response(text="hello")
 
-    with pytest.raises(UnreachableError, match="no JSON object"):
+    with pytest.raises(UnreachableError, match="not a JSON object"):
         await (await serve(handler)).get(PODS, "default", "a")
 
 
-async def test_nobody_there_is_unreachable() -> None:
+async def test_connection_failure_raises_unreachable() -> None:
     async with HttpClient(Access("http://127.0.0.1:1")) as client:
         with pytest.raises(UnreachableError, match="1/api/v1/nodes/a"):
             await client.get(NODES, "", "a")
         with pytest.raises(UnreachableError):
-            await watched(client)
+            await collect_events(client)
 
 
-async def test_what_is_sent(serve: Serve) -> None:
+async def test_requests_have_expected_method_path_and_body(serve: Serve) -> None:
     seen: list[tuple[str, str, str, bytes]] = []
 
     async def handler(request: web.Request) -> web.StreamResponse:
@@ -187,7 +187,7 @@ async def test_what_is_sent(serve: Serve) -> None:
     ]
 
 
-def test_paths() -> None:
+def test_build_path_joins_and_escapes_segments() -> None:
     assert (
         build_path(DEPLOYMENTS, "default", "web", "scale") == "/apis/apps/v1/namespaces/default/deployments/web/scale"
     )
@@ -198,7 +198,7 @@ def test_paths() -> None:
 CONFIG_MAPS = Resource("", "v1", "configmaps")
 
 
-async def test_the_same_verbs_as_in_process(virtual_cluster: Cluster) -> None:
+async def test_http_writes_produce_same_watch_events_in_both_clients(virtual_cluster: Cluster) -> None:
     async with HttpClient(virtual_cluster.access) as client:
         revision = (await client.list(CONFIG_MAPS, "default")).resource_version
         created = await client.create(CONFIG_MAPS, "default", manifest("ConfigMap", "a"))
@@ -210,9 +210,9 @@ async def test_the_same_verbs_as_in_process(virtual_cluster: Cluster) -> None:
             await client.update(CONFIG_MAPS, "default", created)
         assert caught.value.reason == "Conflict"
         await client.delete(CONFIG_MAPS, "default", "a")
-        for each in (client, virtual_cluster.client):
+        for watcher in (client, virtual_cluster.client):
             kinds = []
-            async with each.watch(CONFIG_MAPS, "default", resource_version=revision) as events:
+            async with watcher.watch(CONFIG_MAPS, "default", resource_version=revision) as events:
                 async for event in events:
                     kinds.append((event.type, event.object.get("data")))
                     if event.type == "DELETED":
@@ -225,7 +225,7 @@ async def test_the_same_verbs_as_in_process(virtual_cluster: Cluster) -> None:
             ]
 
 
-async def test_tls_with_the_authority_of_the_kubeconfig() -> None:
+async def test_tls_requires_trusted_ca_and_valid_token() -> None:
     async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual", tls_self_signed=True)) as cluster:
         async with HttpClient(cluster.access) as client:
             assert (await client.list(NODES)).items == []
@@ -238,7 +238,7 @@ async def test_tls_with_the_authority_of_the_kubeconfig() -> None:
             assert caught.value.code == 401
 
 
-def test_a_client_certificate_is_loaded_and_its_file_is_gone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_invalid_client_certificate_leaves_no_temporary_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     from kube32_sim.client.exec_credentials import load_client_certificate
 
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
@@ -252,17 +252,17 @@ def test_a_client_certificate_is_loaded_and_its_file_is_gone(tmp_path: Path, mon
     [{}, {"items": []}, {"metadata": {}}, {"metadata": "x"}, {"metadata": {"resourceVersion": 7}}]
     + [{"metadata": {"resourceVersion": "7"}, "items": items} for items in ("x", [1], [{}], [{"metadata": {}}])],
 )
-async def test_a_list_that_is_none(serve: Serve, body: Any) -> None:
+async def test_malformed_list_raises_unreachable(serve: Serve, body: Any) -> None:
     async def handler(request: web.Request) -> web.StreamResponse:
         return web.json_response(body)
 
     client = await serve(handler)
-    with pytest.raises(UnreachableError, match=r"GET http://.*/api/v1/pods: the answer is no list of pods"):
+    with pytest.raises(UnreachableError, match=r"GET http://.*/api/v1/pods: the response is not a list of pods"):
         await client.list(PODS)
 
 
 @pytest.mark.parametrize("server", ["http://a..b", f"http://{'x' * 64}.example", "http://[::1"])
-async def test_addresses_that_are_none(server: str) -> None:
+async def test_invalid_server_url_raises_unreachable(server: str) -> None:
     async with HttpClient(Access(server)) as client:
         with pytest.raises(UnreachableError, match="GET "):
             await client.list(PODS)

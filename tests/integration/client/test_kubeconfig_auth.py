@@ -20,7 +20,7 @@ from kube32_sim.client import UnreachableError
 from kube32_sim.client.exec_credentials import ExecPlugin, ExecPluginError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access, build_kubeconfig, find_access, read_access, write_kubeconfig
-from tests.support.certificates import WHOAMI, Maker
+from tests.support.certificates import WHOAMI, CertificateAuthority
 
 API_VERSION = "client.authentication.k8s.io/v1beta1"
 
@@ -54,12 +54,12 @@ def plugin(tmp_path: Path) -> FakePlugin:
 
 
 @pytest.fixture
-def authority(tmp_path: Path) -> Maker:
-    return Maker(tmp_path)
+def authority(tmp_path: Path) -> CertificateAuthority:
+    return CertificateAuthority(tmp_path)
 
 
 @pytest.fixture
-async def cluster(tmp_path: Path, authority: Maker) -> AsyncIterator[Cluster]:
+async def cluster(tmp_path: Path, authority: CertificateAuthority) -> AsyncIterator[Cluster]:
     tokens = tmp_path / "tokens.csv"
     tokens.write_text("ann,ann,1,system:masters\nben,ben,2\n")
     async with Cluster(nodes=0, tls_self_signed=True, token_file=tokens, client_ca_file=authority.file) as cluster:
@@ -67,12 +67,12 @@ async def cluster(tmp_path: Path, authority: Maker) -> AsyncIterator[Cluster]:
 
 
 async def whoami(client: HttpClient) -> str:
-    return (await client.ask("POST", WHOAMI, body={}))["status"]["userInfo"]["username"]
+    return (await client.request("POST", WHOAMI, body={}))["status"]["userInfo"]["username"]
 
 
 @pytest.mark.parametrize("certificate", [False, True])
 async def test_expired_credential_is_refreshed_once_and_cached(
-    cluster: Cluster, plugin: FakePlugin, authority: Maker, certificate: bool
+    cluster: Cluster, plugin: FakePlugin, authority: CertificateAuthority, certificate: bool
 ) -> None:
     def issue(user: str, lifetime: int) -> None:
         pem = authority.client(user).read_text()

@@ -1,4 +1,4 @@
-"""Candidates for one Lease on a virtual clock: who leads when, what the Lease says, and what ends a term."""
+"""Test Lease-based leader election on a virtual clock."""
 
 from __future__ import annotations
 
@@ -26,87 +26,86 @@ from kube32_sim.options import ServeOptions
 from kube32_sim.storage.fencing import CURRENT_TERM
 from tests.support.waiting import eventually
 
-RULES = LeaderElectionConfig()
-STORED = ("coordination.k8s.io", "leases")
-SHORTLY = RULES.retry_period * 2.2
-"""The longest that a candidate waits between two looks."""
+CONFIG = LeaderElectionConfig()
+LEASE_RESOURCE = ("coordination.k8s.io", "leases")
+MAX_RETRY_DELAY = CONFIG.retry_period * 2.2  # longest jittered delay between a candidate's attempts
 
 
-class Term:
-    """Duties that only say that they are under way."""
+class RecordingCallbacks:
+    """Leader callbacks that record the active term and assert that there is only one leader."""
 
-    def __init__(self, under_way: dict[str, str], who: str) -> None:
-        self._in_flight, self._who = under_way, who
+    def __init__(self, active_terms: dict[str, str], identity: str) -> None:
+        self._in_flight, self._identity = active_terms, identity
 
     async def start(self) -> None:
-        assert not self._in_flight, "two lead at the same time"
-        self._in_flight[self._who] = CURRENT_TERM.get()
+        assert not self._in_flight, "two leaders at the same time"
+        self._in_flight[self._identity] = CURRENT_TERM.get()
 
     async def stop(self) -> None:
-        self._in_flight.pop(self._who, None)
+        self._in_flight.pop(self._identity, None)
 
 
-class Cut:
-    """A client whose writes do not arrive while it is cut off."""
+class FlakyClient:
+    """A client whose writes fail while `failing` is set."""
 
     def __init__(self, client: Any) -> None:
         self._client = client
-        self.off = False
+        self.failing = False
 
     def __getattr__(self, name: str) -> Any:
-        if self.off and name != "get":
-            return self._refuse
+        if self.failing and name != "get":
+            return self._fail
         return getattr(self._client, name)
 
-    async def _refuse(self, *_: object, **__: object) -> None:
+    async def _fail(self, *_: object, **__: object) -> None:
         raise ApiError(503, "ServiceUnavailable", "etcd does not answer")
 
 
-class Late(Cut):
-    """A client that reads a state of the Lease once more after it was renewed."""
+class StaleReadClient(FlakyClient):
+    """A client whose next read, once `failing` is set, is made stale by a concurrent renewal."""
 
-    async def get(self, *asked: Any) -> Any:
-        found = await self._client.get(*asked)
-        if self.off:
-            self.off = False
-            renewed = {**found["spec"], "renewTime": "2026-01-01T00:00:01.000000Z"}
-            await self._client.update(asked[0], asked[1], {**found, "spec": renewed})
-        return found
+    async def get(self, *args: Any) -> Any:
+        lease = await self._client.get(*args)
+        if self.failing:
+            self.failing = False
+            renewed = {**lease["spec"], "renewTime": "2026-01-01T00:00:01.000000Z"}
+            await self._client.update(args[0], args[1], {**lease, "spec": renewed})
+        return lease
 
 
-class Silent(Cut):
-    """A client whose writes arrive, and whose answers do not."""
+class HangingClient(FlakyClient):
+    """A client whose creates succeed but never return."""
 
-    async def create(self, *asked: Any) -> Any:
-        await self._client.create(*asked)
+    async def create(self, *args: Any) -> Any:
+        await self._client.create(*args)
         await asyncio.get_running_loop().create_future()
 
 
-class World:
-    """Candidates by name.  terms: of who leads, under which he writes."""
+class Election:
+    """A set of election candidates. `terms` maps the current leader to its term."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self.terms: dict[str, str] = {}
-        self.told: list[str] = []
-        self.clients: dict[str, Cut] = {}
+        self.events: list[str] = []
+        self.clients: dict[str, FlakyClient] = {}
         self._started: list[LeaderElector] = []
 
-    async def candidate(self, who: str, client: Cut | None = None) -> LeaderElector:
-        async def duties() -> LeaderCallbacks:
-            return Term(self.terms, who)
+    async def candidate(self, identity: str, client: FlakyClient | None = None) -> LeaderElector:
+        async def make_callbacks() -> LeaderCallbacks:
+            return RecordingCallbacks(self.terms, identity)
 
-        client = self.clients[who] = client or Cut(self.cluster.client)
+        client = self.clients[identity] = client or FlakyClient(self.cluster.client)
         clock, ids = self.cluster.clock, IdGenerator(len(self._started))
-        elector = LeaderElector(client, clock, ids, RULES, who, duties, self.told.append)
+        elector = LeaderElector(client, clock, ids, CONFIG, identity, make_callbacks, self.events.append)
         elector.start()
         self._started.append(elector)
         await clock.settle()
         return elector
 
     async def lease(self) -> dict[str, Any]:
-        found: dict[str, Any] = (await self.cluster.client.get(LEASES, RULES.namespace, RULES.name))["spec"]
-        return found
+        lease: dict[str, Any] = (await self.cluster.client.get(LEASES, CONFIG.namespace, CONFIG.name))["spec"]
+        return lease
 
     async def close(self) -> None:
         for elector in self._started:
@@ -114,212 +113,226 @@ class World:
 
 
 @pytest_asyncio.fixture
-async def world() -> AsyncIterator[World]:
+async def election() -> AsyncIterator[Election]:
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", clock="virtual")) as cluster:
-        made = World(cluster)
-        yield made
-        await made.close()
+        election = Election(cluster)
+        yield election
+        await election.close()
 
 
-async def test_the_first_leads_and_renews(world: World) -> None:
-    first = await world.candidate("first")
-    assert (list(world.terms), first.is_leader) == (["first"], True)
-    made = await world.lease()
-    assert made.pop("acquireTime") == made.pop("renewTime")
-    assert made == {"holderIdentity": "first", "leaseDurationSeconds": 15, "leaseTransitions": 0}
+async def test_first_candidate_acquires_and_renews_lease(election: Election) -> None:
+    first = await election.candidate("first")
+    assert (list(election.terms), first.is_leader) == (["first"], True)
+    lease = await election.lease()
+    assert lease.pop("acquireTime") == lease.pop("renewTime")
+    assert lease == {"holderIdentity": "first", "leaseDurationSeconds": 15, "leaseTransitions": 0}
 
-    second = await world.candidate("second")
+    second = await election.candidate("second")
     for _ in range(40):
-        await world.cluster.advance(5)
-        assert list(world.terms) == ["first"]
+        await election.cluster.advance(5)
+        assert list(election.terms) == ["first"]
     assert (second.is_leader, second.leader) == (False, "first")
-    later = await world.lease()
-    assert parse_time(later["renewTime"]) >= world.cluster.clock.now() - RULES.retry_period
-    assert parse_time(later["acquireTime"]) <= world.cluster.clock.now() - 200
-    assert world.told == ["first became leader"]
+    later = await election.lease()
+    assert parse_time(later["renewTime"]) >= election.cluster.clock.now() - CONFIG.retry_period
+    assert parse_time(later["acquireTime"]) <= election.cluster.clock.now() - 200
+    assert election.events == ["first became leader"]
 
 
-async def test_who_lets_go_is_followed_at_once(world: World) -> None:
-    first = await world.candidate("first")
-    await world.candidate("second")
-    before = world.terms["first"]
+async def test_released_lease_is_acquired_on_next_retry(election: Election) -> None:
+    first = await election.candidate("first")
+    await election.candidate("second")
+    before = election.terms["first"]
     await first.stop()
-    assert world.terms == {}
-    lease = await world.lease()
+    assert election.terms == {}
+    lease = await election.lease()
     assert "holderIdentity" not in lease
     assert (lease["leaseDurationSeconds"], lease["leaseTransitions"]) == (1, 0)
 
-    await world.cluster.advance(SHORTLY)
-    assert list(world.terms) == ["second"]
-    assert world.terms["second"] != before
-    assert (await world.lease())["leaseTransitions"] == 1
+    await election.cluster.advance(MAX_RETRY_DELAY)
+    assert list(election.terms) == ["second"]
+    assert election.terms["second"] != before
+    assert (await election.lease())["leaseTransitions"] == 1
 
 
-async def test_a_renewal_that_came_between_does_not_keep_it(world: World) -> None:
-    first = await world.candidate("first", client=Late(world.cluster.client))
-    world.clients["first"].off = True
+async def test_release_succeeds_despite_concurrent_renewal(election: Election) -> None:
+    first = await election.candidate("first", client=StaleReadClient(election.cluster.client))
+    election.clients["first"].failing = True
     await first.stop()
-    assert "holderIdentity" not in await world.lease()
+    assert "holderIdentity" not in await election.lease()
 
 
-async def test_a_lease_that_was_taken_in_the_moment_of_the_end_is_let_go(world: World) -> None:
-    elector = LeaderElector(Silent(world.cluster.client), world.cluster.clock, IdGenerator(0), RULES, "silent", _never)
+async def test_lease_acquired_during_shutdown_is_released(election: Election) -> None:
+    elector = LeaderElector(
+        HangingClient(election.cluster.client),
+        election.cluster.clock,
+        IdGenerator(0),
+        CONFIG,
+        "silent",
+        _unexpected_callbacks,
+    )
     elector.start()
-    await eventually(lambda: world.cluster.store.get(STORED, f"{RULES.namespace}/{RULES.name}"), "the lease is taken")
-    assert (await world.lease())["holderIdentity"] == "silent"
+    await eventually(
+        lambda: election.cluster.store.get(LEASE_RESOURCE, f"{CONFIG.namespace}/{CONFIG.name}"), "the lease is taken"
+    )
+    assert (await election.lease())["holderIdentity"] == "silent"
     await elector.stop()
-    assert "holderIdentity" not in await world.lease()
+    assert "holderIdentity" not in await election.lease()
 
 
-async def _never() -> LeaderCallbacks:
-    raise AssertionError("it does not know that it leads")
+async def _unexpected_callbacks() -> LeaderCallbacks:
+    raise AssertionError("the term must not start")
 
 
-async def test_who_is_told_need_not_look(world: World) -> None:
-    first = await world.candidate("first")
-    second = await world.candidate("second")
+async def test_lease_update_event_triggers_immediate_acquisition(election: Election) -> None:
+    first = await election.candidate("first")
+    second = await election.candidate("second")
     second.handle_lease_update({"metadata": {}, "spec": {"holderIdentity": "first"}})
-    await world.cluster.settle()
-    assert list(world.terms) == ["first"]
+    await election.cluster.settle()
+    assert list(election.terms) == ["first"]
     await first.stop()
-    second.handle_lease_update(await world.cluster.client.get(LEASES, RULES.namespace, RULES.name))
-    await world.cluster.settle()
-    assert list(world.terms) == ["second"]
+    second.handle_lease_update(await election.cluster.client.get(LEASES, CONFIG.namespace, CONFIG.name))
+    await election.cluster.settle()
+    assert list(election.terms) == ["second"]
 
 
-async def test_a_leader_that_cannot_renew_stops_before_another_begins(world: World) -> None:
-    await world.candidate("first")
-    await world.candidate("second")
-    await world.cluster.advance(1)
-    world.clients["first"].off = True
-    await world.cluster.advance(RULES.renew_deadline - RULES.retry_period - 0.1)
-    assert list(world.terms) == ["first"]
-    await world.cluster.advance(2 * RULES.retry_period)
-    assert world.terms == {}
-    await world.cluster.advance(RULES.lease_duration - RULES.renew_deadline + SHORTLY)
-    assert list(world.terms) == ["second"]
+async def test_leader_that_cannot_renew_stops_before_successor_starts(election: Election) -> None:
+    await election.candidate("first")
+    await election.candidate("second")
+    await election.cluster.advance(1)
+    election.clients["first"].failing = True
+    await election.cluster.advance(CONFIG.renew_deadline - CONFIG.retry_period - 0.1)
+    assert list(election.terms) == ["first"]
+    await election.cluster.advance(2 * CONFIG.retry_period)
+    assert election.terms == {}
+    await election.cluster.advance(CONFIG.lease_duration - CONFIG.renew_deadline + MAX_RETRY_DELAY)
+    assert list(election.terms) == ["second"]
 
-    world.clients["first"].off = False  # and stands again
-    await world.cluster.advance(60)
-    assert list(world.terms) == ["second"]
-    world.clients["second"].off = True
-    await world.cluster.advance(RULES.lease_duration + SHORTLY)
-    assert list(world.terms) == ["first"]
-    assert (await world.lease())["leaseTransitions"] == 2
+    election.clients["first"].failing = False  # becomes a candidate again
+    await election.cluster.advance(60)
+    assert list(election.terms) == ["second"]
+    election.clients["second"].failing = True
+    await election.cluster.advance(CONFIG.lease_duration + MAX_RETRY_DELAY)
+    assert list(election.terms) == ["first"]
+    assert (await election.lease())["leaseTransitions"] == 2
 
 
-async def test_another_leads_as_soon_as_the_lease_has_run_out(world: World) -> None:
-    await world.candidate("first")
-    second = await world.candidate("second")
-    world.cluster.store.subscribe(
+async def test_candidate_takes_over_as_soon_as_lease_expires(election: Election) -> None:
+    await election.candidate("first")
+    second = await election.candidate("second")
+    election.cluster.store.subscribe(
         lambda event: second.handle_lease_update(event.stored.object()), [(LEASES.group, LEASES.plural)]
     )
-    await world.cluster.advance(20)
-    world.clients["first"].off = True
-    renewed = parse_time((await world.lease())["renewTime"])
-    await world.cluster.advance(renewed + RULES.lease_duration - world.cluster.clock.now() - 0.1)
-    assert world.terms == {}
-    await world.cluster.advance(0.2)
-    assert list(world.terms) == ["second"]
+    await election.cluster.advance(20)
+    election.clients["first"].failing = True
+    renewed = parse_time((await election.lease())["renewTime"])
+    await election.cluster.advance(renewed + CONFIG.lease_duration - election.cluster.clock.now() - 0.1)
+    assert election.terms == {}
+    await election.cluster.advance(0.2)
+    assert list(election.terms) == ["second"]
 
 
-async def test_times_of_other_clocks_say_nothing(world: World) -> None:
-    """A lease whose times are long past, or far ahead, counts from when it was seen."""
+async def test_lease_expiry_uses_local_observation_time(election: Election) -> None:
     for year in ("2001", "2093"):
-        who = f"holder-{year}"
+        identity = f"holder-{year}"
         time = f"{year}-01-01T00:00:00.000000Z"
-        spec = {"holderIdentity": who, "leaseDurationSeconds": 15, "acquireTime": time, "renewTime": time}
-        lease = {"metadata": {"name": RULES.name}, "spec": {**spec, "leaseTransitions": 4}}
-        await world.cluster.client.create(LEASES, RULES.namespace, lease)
-        elector = await world.candidate(f"after-{year}")
-        await world.cluster.advance(RULES.lease_duration - 0.1)
-        assert world.terms == {}
-        await world.cluster.advance(SHORTLY)
-        assert list(world.terms) == [f"after-{year}"]
-        assert (await world.lease())["leaseTransitions"] == 5
+        spec = {"holderIdentity": identity, "leaseDurationSeconds": 15, "acquireTime": time, "renewTime": time}
+        lease = {"metadata": {"name": CONFIG.name}, "spec": {**spec, "leaseTransitions": 4}}
+        await election.cluster.client.create(LEASES, CONFIG.namespace, lease)
+        elector = await election.candidate(f"after-{year}")
+        await election.cluster.advance(CONFIG.lease_duration - 0.1)
+        assert election.terms == {}
+        await election.cluster.advance(MAX_RETRY_DELAY)
+        assert list(election.terms) == [f"after-{year}"]
+        assert (await election.lease())["leaseTransitions"] == 5
         await elector.stop()
-        await world.cluster.client.delete(LEASES, RULES.namespace, RULES.name)
+        await election.cluster.client.delete(LEASES, CONFIG.namespace, CONFIG.name)
 
 
-async def test_whose_lease_another_has_stops_at_once(world: World) -> None:
-    await world.candidate("first")
-    lease = await world.cluster.client.get(LEASES, RULES.namespace, RULES.name)
+async def test_leader_stops_when_lease_holder_changes(election: Election) -> None:
+    await election.candidate("first")
+    lease = await election.cluster.client.get(LEASES, CONFIG.namespace, CONFIG.name)
     lease["spec"]["holderIdentity"] = "somebody else"
-    await world.cluster.client.update(LEASES, RULES.namespace, lease)
-    await world.cluster.advance(RULES.retry_period)
-    assert world.terms == {}
-    assert world.told == ["first became leader", "first stopped leading"]
+    await election.cluster.client.update(LEASES, CONFIG.namespace, lease)
+    await election.cluster.advance(CONFIG.retry_period)
+    assert election.terms == {}
+    assert election.events == ["first became leader", "first stopped leading"]
 
 
-async def test_a_lease_that_was_deleted_is_made_again(world: World) -> None:
-    await world.candidate("first")
-    await world.cluster.client.delete(LEASES, RULES.namespace, RULES.name)
-    await world.cluster.advance(RULES.retry_period)
-    assert list(world.terms) == ["first"]
-    assert (await world.lease())["holderIdentity"] == "first"
+async def test_deleted_lease_is_recreated(election: Election) -> None:
+    await election.candidate("first")
+    await election.cluster.client.delete(LEASES, CONFIG.namespace, CONFIG.name)
+    await election.cluster.advance(CONFIG.retry_period)
+    assert list(election.terms) == ["first"]
+    assert (await election.lease())["holderIdentity"] == "first"
 
 
-@pytest.mark.parametrize("at", ["make", "start"])
-async def test_a_term_that_fails_is_begun_again(world: World, at: str) -> None:
-    tries: list[str] = []
+@pytest.mark.parametrize("stage", ["make", "start"])
+async def test_failed_term_start_is_retried(election: Election, stage: str) -> None:
+    attempts: list[str] = []
 
-    class Failing(Term):
+    class Failing(RecordingCallbacks):
         async def start(self) -> None:
-            if at == "start" and len(tries) < 3:
+            if stage == "start" and len(attempts) < 3:
                 raise OSError("no")
             await super().start()
 
-    async def duties() -> LeaderCallbacks:
-        tries.append(CURRENT_TERM.get())
-        if at == "make" and len(tries) < 3:
+    async def make_callbacks() -> LeaderCallbacks:
+        attempts.append(CURRENT_TERM.get())
+        if stage == "make" and len(attempts) < 3:
             raise ApiError(503, "ServiceUnavailable", "etcd does not answer")
-        return Failing(world.terms, "it")
+        return Failing(election.terms, "it")
 
-    elector = LeaderElector(world.cluster.client, world.cluster.clock, IdGenerator(0), RULES, "it", duties)
+    elector = LeaderElector(
+        election.cluster.client, election.cluster.clock, IdGenerator(0), CONFIG, "it", make_callbacks
+    )
     elector.start()
-    await world.cluster.advance(4 * SHORTLY)
-    assert (list(world.terms), len(tries)) == (["it"], 3)
-    assert tries == ["it 1", "it 2", "it 3"]
+    await election.cluster.advance(4 * MAX_RETRY_DELAY)
+    assert (list(election.terms), len(attempts)) == (["it"], 3)
+    assert attempts == ["it 1", "it 2", "it 3"]
     await elector.stop()
-    assert world.terms == {}
+    assert election.terms == {}
 
 
-async def test_whose_terms_keep_failing_lets_another_lead(world: World) -> None:
-    tries: list[str] = []
+async def test_repeatedly_failing_leader_yields_to_another_candidate(election: Election) -> None:
+    attempts: list[str] = []
 
-    async def duties() -> LeaderCallbacks:
-        tries.append(CURRENT_TERM.get())
+    async def make_callbacks() -> LeaderCallbacks:
+        attempts.append(CURRENT_TERM.get())
         raise OSError("no")
 
-    elector = LeaderElector(world.cluster.client, world.cluster.clock, IdGenerator(0), RULES, "it", duties)
+    elector = LeaderElector(
+        election.cluster.client, election.cluster.clock, IdGenerator(0), CONFIG, "it", make_callbacks
+    )
     elector.start()
-    await world.cluster.clock.settle()
-    await world.candidate("other")
-    await world.cluster.advance(4 * SHORTLY)
-    assert (len(tries), list(world.terms)) == (3, ["other"])
+    await election.cluster.clock.settle()
+    await election.candidate("other")
+    await election.cluster.advance(4 * MAX_RETRY_DELAY)
+    assert (len(attempts), list(election.terms)) == (3, ["other"])
     await elector.stop()
 
 
-async def test_whose_terms_keep_failing_tries_again_if_nobody_else_leads(world: World) -> None:
-    tries: list[str] = []
+async def test_repeatedly_failing_leader_retries_without_other_candidates(election: Election) -> None:
+    attempts: list[str] = []
 
-    async def duties() -> LeaderCallbacks:
-        tries.append(CURRENT_TERM.get())
-        if len(tries) <= 3:
+    async def make_callbacks() -> LeaderCallbacks:
+        attempts.append(CURRENT_TERM.get())
+        if len(attempts) <= 3:
             raise OSError("no")
-        return Term(world.terms, "it")
+        return RecordingCallbacks(election.terms, "it")
 
-    elector = LeaderElector(world.cluster.client, world.cluster.clock, IdGenerator(0), RULES, "it", duties)
+    elector = LeaderElector(
+        election.cluster.client, election.cluster.clock, IdGenerator(0), CONFIG, "it", make_callbacks
+    )
     elector.start()
-    await world.cluster.advance(3 * RULES.retry_period)
-    assert (len(tries), (await world.lease()).get("holderIdentity")) == (3, None)
-    await world.cluster.advance(RULES.lease_duration + SHORTLY)
-    assert (len(tries), list(world.terms)) == (4, ["it"])
+    await election.cluster.advance(3 * CONFIG.retry_period)
+    assert (len(attempts), (await election.lease()).get("holderIdentity")) == (3, None)
+    await election.cluster.advance(CONFIG.lease_duration + MAX_RETRY_DELAY)
+    assert (len(attempts), list(election.terms)) == (4, ["it"])
     await elector.stop()
 
 
-async def test_all_of_a_term_is_stopped_whatever_becomes_of_a_part(
-    world: World, caplog: pytest.LogCaptureFixture
+async def test_term_stops_all_components_even_if_one_fails(
+    election: Election, caplog: pytest.LogCaptureFixture
 ) -> None:
     class Part:
         def __init__(self, name: str, *, fails: bool = False) -> None:
@@ -335,132 +348,140 @@ async def test_all_of_a_term_is_stopped_whatever_becomes_of_a_part(
             if self.fails:
                 raise OSError("no")
 
-    async def none() -> None:
+    async def noop() -> None:
         return
 
     stopped: list[str] = []
-    loops, boards, recorder = Part("loops"), Part("boards", fails=True), Part("recorder")
-    more: Any = (none, none, world.cluster.clock)
+    controllers, kubelets, recorder = Part("loops"), Part("boards", fails=True), Part("recorder")
+    args: Any = (noop, noop, election.cluster.clock)
 
-    async def duties() -> LeaderCallbacks:
-        return leadership.LeaderTerm(loops, boards, recorder, *more)  # type: ignore[arg-type]
+    async def make_callbacks() -> LeaderCallbacks:
+        return leadership.LeaderTerm(controllers, kubelets, recorder, *args)  # type: ignore[arg-type]
 
-    elector = LeaderElector(world.cluster.client, world.cluster.clock, IdGenerator(0), RULES, "it", duties)
+    elector = LeaderElector(
+        election.cluster.client, election.cluster.clock, IdGenerator(0), CONFIG, "it", make_callbacks
+    )
     elector.start()
-    await world.cluster.clock.settle()
+    await election.cluster.clock.settle()
     await elector.stop()
     assert stopped == ["boards", "loops", "recorder"]
-    assert "the end of a term of kube32-sim is not as it should be" in caplog.text
+    assert "failed to stop the leader's work for kube32-sim" in caplog.text
 
 
-def borrower(world: World, who: str) -> LeaderElector:
-    async def none() -> LeaderCallbacks:
-        raise AssertionError("who borrows has no duties")
+def make_borrower(election: Election, identity: str) -> LeaderElector:
+    async def make_callbacks() -> LeaderCallbacks:
+        raise AssertionError("a borrower must not run leader callbacks")
 
-    return LeaderElector(world.cluster.client, world.cluster.clock, IdGenerator(7), RULES, who + BORROWER_SUFFIX, none)
+    return LeaderElector(
+        election.cluster.client,
+        election.cluster.clock,
+        IdGenerator(7),
+        CONFIG,
+        identity + BORROWER_SUFFIX,
+        make_callbacks,
+    )
 
 
-async def test_who_borrows_the_lease_has_it_at_once_and_gives_it_back(world: World) -> None:
-    first = await world.candidate("first")
-    term = world.terms["first"]
+async def test_borrow_takes_lease_immediately_and_releases_it(election: Election) -> None:
+    first = await election.candidate("first")
+    term = election.terms["first"]
 
     async def work() -> tuple[str, str]:
-        return CURRENT_TERM.get(), (await world.lease())["holderIdentity"]
+        return CURRENT_TERM.get(), (await election.lease())["holderIdentity"]
 
-    lent, holder = await borrower(world, "load").borrow(work)
+    borrowed_term, holder = await make_borrower(election, "load").borrow(work)
     assert holder == f"load{BORROWER_SUFFIX}"
-    assert lent not in ("", term)
-    assert "holderIdentity" not in await world.lease()
-    await world.cluster.advance(2 * SHORTLY)
+    assert borrowed_term not in ("", term)
+    assert "holderIdentity" not in await election.lease()
+    await election.cluster.advance(2 * MAX_RETRY_DELAY)
     assert first.is_leader
-    assert world.terms["first"] not in (term, lent)
+    assert election.terms["first"] not in (term, borrowed_term)
 
 
-async def test_a_lease_that_others_have_had_meanwhile_begins_a_new_term(world: World) -> None:
-    """A leader that slept through the whole term of another writes no more under its own, though the lease is free."""
-    first = await world.candidate("first")
-    term = world.terms["first"]
-    lease = await world.cluster.client.get(LEASES, RULES.namespace, RULES.name)
+async def test_reacquiring_released_or_deleted_lease_starts_new_term(election: Election) -> None:
+    first = await election.candidate("first")
+    term = election.terms["first"]
+    lease = await election.cluster.client.get(LEASES, CONFIG.namespace, CONFIG.name)
     free = {name: value for name, value in lease["spec"].items() if name != "holderIdentity"}
-    await world.cluster.client.update(LEASES, RULES.namespace, {**lease, "spec": free})
-    await world.cluster.advance(SHORTLY)
+    await election.cluster.client.update(LEASES, CONFIG.namespace, {**lease, "spec": free})
+    await election.cluster.advance(MAX_RETRY_DELAY)
     assert first.is_leader
-    assert world.terms["first"] != term
-    term = world.terms["first"]
-    await world.cluster.client.delete(LEASES, RULES.namespace, RULES.name)
-    await world.cluster.advance(SHORTLY)
+    assert election.terms["first"] != term
+    term = election.terms["first"]
+    await election.cluster.client.delete(LEASES, CONFIG.namespace, CONFIG.name)
+    await election.cluster.advance(MAX_RETRY_DELAY)
     assert first.is_leader
-    assert world.terms["first"] != term
+    assert election.terms["first"] != term
 
 
-async def test_two_do_not_borrow_it_at_once(world: World) -> None:
+async def test_concurrent_borrow_is_rejected(election: Election) -> None:
     async def second() -> None:
-        raise AssertionError("nobody else has it meanwhile")
+        raise AssertionError("the second borrower must not run")
 
     async def work() -> str:
-        with pytest.raises(ApiError, match="cannot be had now") as caught:
-            await borrower(world, "second").borrow(second)
+        with pytest.raises(ApiError, match="cannot acquire the lease") as caught:
+            await make_borrower(election, "second").borrow(second)
         assert caught.value.code == 503
         return "done"
 
-    assert await borrower(world, "first").borrow(work) == "done"
+    assert await make_borrower(election, "first").borrow(work) == "done"
 
 
-async def test_work_that_fails_gives_the_lease_back_too(world: World) -> None:
+async def test_borrow_releases_lease_when_work_fails(election: Election) -> None:
     async def work() -> None:
         raise ApiError(409, "Conflict", "in the way")
 
     with pytest.raises(ApiError, match="in the way"):
-        await borrower(world, "load").borrow(work)
-    assert "holderIdentity" not in await world.lease()
+        await make_borrower(election, "load").borrow(work)
+    assert "holderIdentity" not in await election.lease()
 
 
-async def test_work_ends_when_another_takes_the_lease_by_force(world: World) -> None:
+async def test_borrowed_work_is_cancelled_when_lease_is_lost(election: Election) -> None:
     ended, taking = [], asyncio.Event()
 
     async def work() -> None:
-        lease = await world.cluster.client.get(LEASES, RULES.namespace, RULES.name)
+        lease = await election.cluster.client.get(LEASES, CONFIG.namespace, CONFIG.name)
         taken = {**lease, "spec": {**lease["spec"], "holderIdentity": "somebody"}}
-        await world.cluster.client.update(LEASES, RULES.namespace, taken)
+        await election.cluster.client.update(LEASES, CONFIG.namespace, taken)
         taking.set()
         try:
-            await world.cluster.clock.sleep(3600)
+            await election.cluster.clock.sleep(3600)
         finally:
             ended.append("work")
 
-    borrowing = asyncio.ensure_future(borrower(world, "load").borrow(work))
+    borrowing = asyncio.ensure_future(make_borrower(election, "load").borrow(work))
     await taking.wait()
-    await world.cluster.advance(2 * SHORTLY)
-    with pytest.raises(ApiError, match="was lost before all was done"):
+    await election.cluster.advance(2 * MAX_RETRY_DELAY)
+    with pytest.raises(ApiError, match="was lost before the operation finished"):
         await borrowing
     assert ended == ["work"]
-    assert (await world.lease())["holderIdentity"] == "somebody"
+    assert (await election.lease())["holderIdentity"] == "somebody"
 
 
-async def test_the_log_tells_who_leads(world: World, caplog: pytest.LogCaptureFixture) -> None:
+async def test_candidates_and_new_leaders_are_logged(election: Election, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO)
-    first = await world.candidate("first")
-    await world.candidate("second")
-    await world.cluster.advance(60)
+    first = await election.candidate("first")
+    await election.candidate("second")
+    await election.cluster.advance(60)
     await first.stop()
-    await world.cluster.advance(60)
+    await election.cluster.advance(60)
     assert [message for message in caplog.messages if "candidate" in message or "elected" in message] == [
         "first is a candidate for the lease kube-system/kube32-sim",
         "second is a candidate for the lease kube-system/kube32-sim",
         "new leader elected: first",
     ]
     caplog.clear()
-    await world.candidate("third")
-    await world.cluster.advance(60)
+    await election.candidate("third")
+    await election.cluster.advance(60)
     assert [message for message in caplog.messages if "elected" in message] == ["new leader elected: second"]
 
 
-async def test_that_the_lease_cannot_be_renewed_is_told_once(world: World, caplog: pytest.LogCaptureFixture) -> None:
-    await world.candidate("first")
+async def test_renewal_failure_is_logged_once_per_outage(election: Election, caplog: pytest.LogCaptureFixture) -> None:
+    await election.candidate("first")
     for outage in (1, 2):
-        world.clients["first"].off = True
-        await world.cluster.advance(RULES.renew_deadline * 5)
-        told = [message for message in caplog.messages if message.endswith("etcd does not answer")]
-        assert told == ["the lease kube32-sim: etcd does not answer"] * outage
-        world.clients["first"].off = False
-        await world.cluster.advance(RULES.renew_deadline * 5)
+        election.clients["first"].failing = True
+        await election.cluster.advance(CONFIG.renew_deadline * 5)
+        logged = [message for message in caplog.messages if message.endswith("etcd does not answer")]
+        assert logged == ["the lease kube32-sim: etcd does not answer"] * outage
+        election.clients["first"].failing = False
+        await election.cluster.advance(CONFIG.renew_deadline * 5)

@@ -1,4 +1,4 @@
-"""What is printed at the start, and by what a server on every address of the machine is reached."""
+"""Test the startup banner and the discovery of local addresses."""
 
 from __future__ import annotations
 
@@ -28,66 +28,68 @@ def machine(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(banner, "local_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
 
 
-def greeted(**options: Any) -> list[str]:
-    made = ServeOptions(**options)
-    return banner.format_banner(made, f"http{'s' * made.tls}://{format_url_host(made.host)}:1", 1, KUBECONFIG)
+def banner_lines(**options: Any) -> list[str]:
+    serve_options = ServeOptions(**options)
+    return banner.format_banner(
+        serve_options, f"http{'s' * serve_options.tls}://{format_url_host(serve_options.host)}:1", 1, KUBECONFIG
+    )
 
 
-def test_on_this_machine_only() -> None:
+def test_loopback_banner_shows_url_kubeconfig_and_ui() -> None:
     first = "kube32-sim is serving on http://127.0.0.1:1"
-    use = "Use it:  export KUBECONFIG=/k  and then  kubectl get nodes"
-    see = "See it:  http://127.0.0.1:1/ui/  in a browser"
-    assert greeted() == [first, use, see]
-    moved = "Its clock stands still until it is moved:  kube32-sim clock advance 10s"
-    assert greeted(clock="virtual") == [first, use, see, moved]
+    kubectl_line = "kubectl: export KUBECONFIG=/k  and then  kubectl get nodes"
+    ui_line = "Web UI:  http://127.0.0.1:1/ui/  in a browser"
+    assert banner_lines() == [first, kubectl_line, ui_line]
+    clock_line = "The clock is virtual. To advance it, run:  kube32-sim clock advance 10s"
+    assert banner_lines(clock="virtual") == [first, kubectl_line, ui_line, clock_line]
 
 
 @pytest.mark.parametrize(
-    ("options", "said"),
+    ("options", "expected"),
     [
-        ({"tls_self_signed": True}, "https://192.0.2.7:1  (by another name: --allowed-host NAME)"),
+        ({"tls_self_signed": True}, "https://192.0.2.7:1  (for other hostnames, add --allowed-host NAME)"),
         (
             {"tls_self_signed": True, "allowed_hosts": ["sim.example"]},
-            "https://sim.example:1 or https://192.0.2.7:1  (by another name: --allowed-host NAME)",
+            "https://sim.example:1 or https://192.0.2.7:1  (for other hostnames, add --allowed-host NAME)",
         ),
         (
             {"host": "::", "tls_self_signed": True},
-            "https://[2001:db8::7]:1  (by another name: --allowed-host NAME)",
+            "https://[2001:db8::7]:1  (for other hostnames, add --allowed-host NAME)",
         ),
-        ({"allow_anonymous": True}, "http://192.0.2.7:1  (by another name: --allowed-host NAME)"),
+        ({"allow_anonymous": True}, "http://192.0.2.7:1  (for other hostnames, add --allowed-host NAME)"),
         ({"token_file": Path("t")}, "http://192.0.2.7:1"),
     ],
 )
-def test_on_every_address_others_are_told_one(options: dict[str, Any], said: str) -> None:
-    first, _, _, line = greeted(**{"host": "0.0.0.0", **options})
+def test_wildcard_banner_shows_remote_urls(options: dict[str, Any], expected: str) -> None:
+    first, _, _, line = banner_lines(**{"host": "0.0.0.0", **options})
     assert first.startswith("kube32-sim is serving on http")
-    assert line == f"Others reach it at  {said}"
+    assert line == f"Remote:  {expected}"
 
 
-def test_the_page_is_where_this_machine_reaches_it() -> None:
-    assert greeted(host="::", tls_self_signed=True)[2] == "See it:  https://[::1]:1/ui/  in a browser"
-    assert greeted(host="0.0.0.0", token_file=Path("t"))[2] == "See it:  http://127.0.0.1:1/ui/  in a browser"
+def test_wildcard_banner_shows_loopback_ui_url() -> None:
+    assert banner_lines(host="::", tls_self_signed=True)[2] == "Web UI:  https://[::1]:1/ui/  in a browser"
+    assert banner_lines(host="0.0.0.0", token_file=Path("t"))[2] == "Web UI:  http://127.0.0.1:1/ui/  in a browser"
 
 
-def test_what_somebody_elses_certificate_is_good_for_he_knows(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_banner_uses_generic_hint_if_remote_hostname_is_unknown(monkeypatch: pytest.MonkeyPatch) -> None:
     files = {"tls_cert": Path("c"), "tls_key": Path("k")}
-    assert greeted(host="0.0.0.0", **files)[3] == "Others reach it by what its certificate is good for, on port 1"
+    assert banner_lines(host="0.0.0.0", **files)[3] == "Remote:  any hostname in the certificate, port 1"
     monkeypatch.setattr(banner, "local_addresses", list)
-    line = greeted(host="0.0.0.0", token_file=Path("t"))[3]
-    assert line == "Others reach it at  an address of this machine, port 1"
+    line = banner_lines(host="0.0.0.0", token_file=Path("t"))[3]
+    assert line == "Remote:  an address of this machine, port 1"
 
 
-async def test_a_server_on_every_address_is_known_by_each(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_wildcard_certificate_covers_hostname_and_local_addresses(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(interfaces, "local_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
     monkeypatch.setattr(interfaces, "local_hostname", lambda: "bench")
     chains: list[bytes] = []
-    make = tls.self_signed_context
+    original = tls.self_signed_context
 
-    def seen(hosts: Any, now: float, authority: Any = None) -> Any:
-        chains.append(authority_names(hosts, now, authority))
-        return make(hosts, now, authority)
+    def recording_context(hosts: Any, now: float, authority: Any = None) -> Any:
+        chains.append(issue_chain(hosts, now, authority))
+        return original(hosts, now, authority)
 
-    monkeypatch.setattr(tls, "self_signed_context", seen)
+    monkeypatch.setattr(tls, "self_signed_context", recording_context)
     options = ServeOptions(host="0.0.0.0", port=0, nodes=0, controllers="none", tls_self_signed=True)
     async with Cluster(options) as cluster:
         assert cluster.url == f"https://0.0.0.0:{cluster.port}"
@@ -99,27 +101,27 @@ async def test_a_server_on_every_address_is_known_by_each(monkeypatch: pytest.Mo
     assert {"192.0.2.7", "2001:db8::7"} <= set(map(str, names.value.get_values_for_type(x509.IPAddress)))
 
 
-def authority_names(hosts: Any, now: float, authority: Any) -> bytes:
+def issue_chain(hosts: Any, now: float, authority: Any) -> bytes:
     from kube32_sim.apiserver.server.certificate_authority import issue_server_certificate
 
     return issue_server_certificate(hosts, now, authority)[0]
 
 
-def test_addresses_of_the_machine_are_others_to_reach(monkeypatch: pytest.MonkeyPatch) -> None:
-    found = ["192.0.2.9", "127.0.0.1", "fe80::1", "192.0.2.8", "192.0.2.9"]
-    monkeypatch.setattr(interfaces, "_outbound_addresses", lambda: iter(found[:3]))
-    monkeypatch.setattr(interfaces, "_interface_addresses", lambda: iter(found[3:]))
+def test_local_addresses_exclude_loopback_link_local_and_duplicates(monkeypatch: pytest.MonkeyPatch) -> None:
+    addresses = ["192.0.2.9", "127.0.0.1", "fe80::1", "192.0.2.8", "192.0.2.9"]
+    monkeypatch.setattr(interfaces, "_outbound_addresses", lambda: iter(addresses[:3]))
+    monkeypatch.setattr(interfaces, "_interface_addresses", lambda: iter(addresses[3:]))
     assert interfaces.local_addresses() == ["192.0.2.9", "192.0.2.8"]
 
 
-def test_the_system_tells_addresses_without_asking_anybody() -> None:
+def test_address_discovery_returns_valid_addresses() -> None:
     assert all(
         parse_address(address) for address in (*interfaces._outbound_addresses(), *interfaces._interface_addresses())
     )
     assert "127.0.0.1" in interfaces._interface_addresses() or not hasattr(socket, "AF_PACKET")
 
 
-@pytest.mark.parametrize(("name", "told"), [("Bench", "bench"), ("localhost", ""), ("a b", ""), ("", "")])
-def test_a_name_that_others_can_use(name: str, told: str, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(("name", "expected"), [("Bench", "bench"), ("localhost", ""), ("a b", ""), ("", "")])
+def test_local_hostname_is_normalized_or_empty(name: str, expected: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(socket, "gethostname", lambda: name)
-    assert interfaces.local_hostname() == told
+    assert interfaces.local_hostname() == expected

@@ -1,4 +1,4 @@
-"""The embedded cluster on a virtual clock: nothing happens until time is advanced, then all that is due has."""
+"""Test the embedded cluster's lifecycle, isolation and virtual clock."""
 
 import asyncio
 import logging
@@ -21,13 +21,13 @@ from tests.support.objects import DEPLOYMENT, ENDPOINTS
 
 
 @pytest.fixture(autouse=True)
-def quiet(caplog):
-    """Nothing that happens here is worth a warning."""
+def no_warnings(caplog):
+    """Fail the test if a warning is logged."""
     yield
     assert [record.getMessage() for record in caplog.records if record.levelno >= logging.WARNING] == []
 
 
-async def test_a_deployment_runs_after_the_time_it_takes(virtual_cluster):
+async def test_deployment_becomes_available_after_clock_advances(virtual_cluster):
     client, clock = virtual_cluster.client, virtual_cluster.clock
     started = clock.now()
     await client.create(DEPLOYMENTS, "default", DEPLOYMENT)
@@ -39,7 +39,7 @@ async def test_a_deployment_runs_after_the_time_it_takes(virtual_cluster):
     assert (await client.get(DEPLOYMENTS, "default", "web"))["status"]["availableReplicas"] == 2
 
 
-async def test_leases_follow_the_clock(virtual_cluster):
+async def test_node_leases_renew_only_as_clock_advances(virtual_cluster):
     client, clock = virtual_cluster.client, virtual_cluster.clock
     before = await client.get(LEASES, "kube-node-lease", "esp32-0")
     await clock.settle()
@@ -52,7 +52,7 @@ async def test_leases_follow_the_clock(virtual_cluster):
     assert all(ready(node) == "True" for node in nodes)
 
 
-async def test_a_stopped_board_loses_its_pods_to_the_other(virtual_cluster):
+async def test_pods_move_off_stopped_node(virtual_cluster):
     client, clock = virtual_cluster.client, virtual_cluster.clock
     await client.create(DEPLOYMENTS, "default", DEPLOYMENT)
     await clock.advance(10)
@@ -71,7 +71,7 @@ def ready(node):
     return next(condition["status"] for condition in node["status"]["conditions"] if condition["type"] == "Ready")
 
 
-async def test_it_serves_http_and_leaves_nothing_behind():
+async def test_cluster_serves_http_and_releases_port_and_tasks_on_exit():
     async with Cluster(ServeOptions(port=0, nodes=1, clock="virtual")) as cluster:
         client = Http(cluster.url)
         nodes = await asyncio.to_thread(client.get, "/api/v1/nodes")
@@ -83,8 +83,8 @@ async def test_it_serves_http_and_leaves_nothing_behind():
         await asyncio.to_thread(Http(cluster.url).get, "/api/v1/nodes")
 
 
-async def run(cluster, replicas):
-    """Something to do, and what has come of it: pods by their names and nodes.  The boards start first."""
+async def run_deployment(cluster, replicas):
+    """Create a Deployment once the nodes have started, and return each pod's name, UID and node."""
     await cluster.clock.wait_until_idle()
     await cluster.client.create(
         DEPLOYMENTS, "default", DEPLOYMENT | {"spec": DEPLOYMENT["spec"] | {"replicas": replicas}}
@@ -94,29 +94,29 @@ async def run(cluster, replicas):
     return [(pod["metadata"]["name"], pod["metadata"]["uid"], pod["spec"]["nodeName"]) for pod in pods]
 
 
-async def test_two_clusters_in_one_process_do_not_know_of_each_other():
+async def test_clusters_in_one_process_are_isolated():
     options = ServeOptions(port=0, clock="virtual", seed=3)
     async with Cluster(options) as alone:
-        expected = await run(alone, 3)
-    async with Cluster(options) as one, Cluster(options) as other:
+        expected = await run_deployment(alone, 3)
+    async with Cluster(options) as primary, Cluster(options) as other:
         await other.clock.advance(1000)
-        first, second = await asyncio.gather(run(one, 3), run(other, 2))
+        first, second = await asyncio.gather(run_deployment(primary, 3), run_deployment(other, 2))
         assert first == expected
         assert len(second) == 2
-        assert other.clock.now() - one.clock.now() == 1000
+        assert other.clock.now() - primary.clock.now() == 1000
         await other.client.patch(NODES, "", "esp32-0", {"spec": {"unschedulable": True}})
-        assert "unschedulable" not in (await one.client.get(NODES, "", "esp32-0"))["spec"]
-        one.store.check()
+        assert "unschedulable" not in (await primary.client.get(NODES, "", "esp32-0"))["spec"]
+        primary.store.check()
         other.store.check()
 
 
-async def test_clusters_with_other_options_side_by_side():
+async def test_concurrent_clusters_use_their_own_options():
     bare = ServeOptions(port=0, nodes=0, controllers="none", clock="virtual", service_cluster_ip_range="10.7.0.0/24")
     async with Cluster(ServeOptions(port=0, clock="virtual")) as full, Cluster(bare) as other:
         service = {"metadata": {"name": "s"}, "spec": {"selector": {"a": "b"}, "ports": [{"port": 80}]}}
-        made = [await cluster.client.create(SERVICES, "default", service) for cluster in (full, other)]
-        assert [obj["spec"]["clusterIP"].rpartition(".")[0] for obj in made][1] == "10.7.0"
-        assert made[0]["spec"]["clusterIP"].startswith("10.96.")
+        created = [await cluster.client.create(SERVICES, "default", service) for cluster in (full, other)]
+        assert [obj["spec"]["clusterIP"].rpartition(".")[0] for obj in created][1] == "10.7.0"
+        assert created[0]["spec"]["clusterIP"].startswith("10.96.")
         node = {"metadata": {"name": "n"}}
         tainted = [(await c.client.create(NODES, "", node))["spec"].get("taints") for c in (full, other)]
         assert tainted == [None, [{"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}]]
@@ -125,13 +125,16 @@ async def test_clusters_with_other_options_side_by_side():
         assert placed[0] in ("esp32-0", "esp32-1")
         assert placed[1] is None
         computed = [(await c.client.list(ENDPOINTS, "default")).items for c in (full, other)]
-        assert [[e["metadata"]["name"] for e in found] for found in computed] == [["kubernetes", "s"], ["kubernetes"]]
+        assert [[e["metadata"]["name"] for e in endpoints] for endpoints in computed] == [
+            ["kubernetes", "s"],
+            ["kubernetes"],
+        ]
         with pytest.raises(ApiError, match="not support"):
             await full.client.create(ENDPOINTS, "default", {"metadata": {"name": "e"}})
         await other.client.create(ENDPOINTS, "default", {"metadata": {"name": "e"}})
 
 
-async def test_a_token_of_one_cluster_opens_no_other(tmp_path):
+async def test_service_account_token_is_rejected_by_other_cluster(tmp_path):
     tokens = tmp_path / "tokens.csv"
     tokens.write_text('root,admin,1,"system:masters"\n')
     accounts = Resource("", "v1", "serviceaccounts")
@@ -141,18 +144,18 @@ async def test_a_token_of_one_cluster_opens_no_other(tmp_path):
         )
         for seed in (1, 2)
     ]
-    async with Cluster(options[0]) as one, Cluster(options[1]) as other:
-        for cluster in (one, other):
+    async with Cluster(options[0]) as primary, Cluster(options[1]) as other:
+        for cluster in (primary, other):
             await cluster.client.create(accounts, "default", {"metadata": {"name": "robot"}})
-        made = await one.client.create(accounts, "default", {"spec": {}}, subresource="token", name="robot")
-        token = made["status"]["token"]
-        async with HttpClient(Access(one.url, token)) as allowed, HttpClient(Access(other.url, token)) as refused:
+        created = await primary.client.create(accounts, "default", {"spec": {}}, subresource="token", name="robot")
+        token = created["status"]["token"]
+        async with HttpClient(Access(primary.url, token)) as allowed, HttpClient(Access(other.url, token)) as rejected:
             assert (await allowed.list(NODES)).items == []
             with pytest.raises(ApiError, match="Unauthorized"):
-                await refused.list(NODES)
+                await rejected.list(NODES)
 
 
-async def test_a_cluster_that_cannot_start_leaves_nothing_behind():
+async def test_failed_start_leaks_no_tasks():
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="none")) as first:
         before = asyncio.all_tasks()
         with pytest.raises(OSError, match="address already in use"):
@@ -161,14 +164,14 @@ async def test_a_cluster_that_cannot_start_leaves_nothing_behind():
         assert (await first.client.list(NODES)).items == []
 
 
-async def test_a_cluster_may_be_stopped_twice():
+async def test_stop_is_idempotent():
     cluster = Cluster(ServeOptions(port=0, nodes=1, clock="virtual"))
     await cluster.start()
     await cluster.stop()
     await cluster.stop()
 
 
-START = """
+START_SCRIPT = """
 import asyncio, sys
 from kube32_sim.cluster.cluster import Cluster
 
@@ -178,7 +181,7 @@ async def start():
 
 asyncio.run(start())
 """
-LATE = {
+LAZY_MODULES = {
     "kube32_sim.apis.cel",
     "kube32_sim.apis.apiextensions.version",
     "kube32_sim.apiserver.admission.policy.compiled",
@@ -191,12 +194,12 @@ LATE = {
 """Modules that load on first use of custom resources, policies, patterns, tokens or the Kestrel scheduler."""
 
 
-def test_a_start_does_without_what_few_clusters_need():
-    done = subprocess.run([sys.executable, "-c", START], check=True, capture_output=True, text=True)
-    loaded = set(done.stdout.split())
+def test_startup_does_not_import_lazy_modules():
+    result = subprocess.run([sys.executable, "-c", START_SCRIPT], check=True, capture_output=True, text=True)
+    loaded = set(result.stdout.split())
     assert "kube32_sim.apis.rbac.authorizer" in loaded
-    assert all(map(find_spec, LATE))
-    assert loaded & LATE == set()
+    assert all(map(find_spec, LAZY_MODULES))
+    assert loaded & LAZY_MODULES == set()
 
 
 def test_scheduler_profile_overrides_only_the_plugin_set():

@@ -1,4 +1,4 @@
-"""What is over is forgotten: alarms that were called off, types that have gone, events told long ago."""
+"""Test that cancelled timers, removed resource types and old events are released."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client.runtime.recorder import TTL, EventRecorder
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.memory import MemoryStore
-from tests.support.events import Kept, emit
+from tests.support.events import FakeEventClient, emit
 
 MAPS = ("", "configmaps")
 
 
-async def test_what_is_called_off_does_not_lie_about_until_its_time() -> None:
+async def test_cancelled_timers_are_removed_before_their_deadline() -> None:
     clock, fired = VirtualClock(), []
     for number in range(10_000):
         clock.call_at(EPOCH + 1e6 + number, lambda: fired.append("never"))()
@@ -29,42 +29,47 @@ async def test_what_is_called_off_does_not_lie_about_until_its_time() -> None:
     assert not clock._due
 
 
-def test_callbacks_come_in_order_of_their_moments_and_once() -> None:
-    table, told = TimerQueue(), []
-    cancel = [table.add(moment, moment, lambda moment=moment: told.append(moment)) for moment in (3.0, 1.0, 2.0, 1.0)]  # type: ignore[misc]
+def test_timer_queue_fires_callbacks_once_in_deadline_order() -> None:
+    queue, fired = TimerQueue(), []
+    cancel = [
+        queue.add(deadline, deadline, lambda deadline=deadline: fired.append(deadline))
+        for deadline in (3.0, 1.0, 2.0, 1.0)
+    ]  # type: ignore[misc]
     cancel[2]()
     cancel[2]()
-    while (found := table.take(3.0)) is not None:
-        found[1]()
-    assert told == [1.0, 1.0, 3.0]
+    while (timer := queue.pop_due(3.0)) is not None:
+        timer[1]()
+    assert fired == [1.0, 1.0, 3.0]
     cancel[0]()
-    assert len(table) == 0
+    assert len(queue) == 0
 
 
-async def test_of_types_that_have_gone_only_the_last_are_remembered() -> None:
+async def test_only_recently_removed_types_are_remembered() -> None:
     table, clock = builtin_table(), VirtualClock()
     store = MemoryStore(table, clock, history_events=1)
-    row = table.by_group_resource(MAPS)
+    template = table.by_group_resource(MAPS)
     for number in range(MAX_REMOVED_TYPES + 10):
-        made = replace(row, group=f"g{number}", group_resource=(f"g{number}", "things"), plural="things", kind="Thing")
-        table.add(made)
+        resource_type = replace(
+            template, group=f"g{number}", group_resource=(f"g{number}", "things"), plural="things", kind="Thing"
+        )
+        table.add(resource_type)
         obj = {"metadata": {"name": "one", "uid": f"u{number}"}}
-        await store.create(made.group_resource, "one", obj)
-        await store.delete(made.group_resource, "one", lambda _: None)
-        table.remove(made)
+        await store.create(resource_type.group_resource, "one", obj)
+        await store.delete(resource_type.group_resource, "one", lambda _: None)
+        table.remove(resource_type)
     with pytest.raises(KeyError):
         table.by_group_resource(("g0", "things"))
     assert table.by_group_resource(("g200", "things")).custom is None
-    assert len(store.group_resources()) == 1, "the one of which the history tells"
-    again = replace(row, group="g200", group_resource=("g200", "things"), plural="things", kind="Thing")
-    table.add(again)
+    assert len(store.group_resources()) == 1, "only the type that is still in the history remains"
+    recreated = replace(template, group="g200", group_resource=("g200", "things"), plural="things", kind="Thing")
+    table.add(recreated)
     with pytest.raises(CompactedError):
-        store.events_since(again.group_resource, 1)
+        store.events_since(recreated.group_resource, 1)
 
 
-async def test_events_that_were_told_long_ago_are_not_remembered() -> None:
+async def test_event_recorder_drops_expired_entries() -> None:
     clock = VirtualClock()
-    recorder = EventRecorder(Kept(), clock)
+    recorder = EventRecorder(FakeEventClient(), clock)
     for number in range(100):
         recorder.record(emit(str(number)))
     await clock.advance(TTL / 2)

@@ -1,4 +1,4 @@
-"""A cluster for programs that do not await: `with Cluster(...) as cluster`."""
+"""The synchronous API: `with Cluster(...) as cluster`."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from kube32_sim.cluster.sync.event_loop import THREAD_NAME
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support.crds import definition
 from tests.support.servers import command_environment
-from tests.support.waiting import PATIENCE, until
+from tests.support.waiting import WAIT_TIMEOUT, until
 
 POD: dict[str, Any] = {
     "apiVersion": "v1",
@@ -49,7 +49,7 @@ WEB: dict[str, Any] = {
 }
 
 
-def threads() -> list[str]:
+def loop_threads() -> list[str]:
     return [thread.name for thread in threading.enumerate() if thread.name == THREAD_NAME]
 
 
@@ -66,14 +66,14 @@ def cluster(loop: None) -> Iterator[BlockingCluster]:
         yield cluster
 
 
-def test_time_is_driven_without_await(cluster: BlockingCluster) -> None:
+def test_advance_moves_virtual_time(cluster: BlockingCluster) -> None:
     cluster.apply(WEB)
     cluster.advance("5s")
     assert [pod["status"]["phase"] for pod in cluster.list("pods", labels="app=web")] == ["Running"] * 2
     assert cluster.now == datetime(2026, 1, 1, 0, 0, 5, tzinfo=UTC)
 
 
-def test_a_wait_moves_time_no_further_than_necessary(cluster: BlockingCluster) -> None:
+def test_wait_for_advances_time_only_as_far_as_needed(cluster: BlockingCluster) -> None:
     metadata = {"name": "led", "annotations": {"sim.kube32.io/run-seconds": "90"}}
     cluster.apply({**POD, "metadata": metadata, "spec": {**POD["spec"], "restartPolicy": "Never"}})
     (pod,) = cluster.wait_for("pod/led", "jsonpath={.status.phase}=Succeeded")
@@ -81,25 +81,27 @@ def test_a_wait_moves_time_no_further_than_necessary(cluster: BlockingCluster) -
     assert 90 <= (cluster.now - datetime(2026, 1, 1, tzinfo=UTC)).total_seconds() < 92
 
 
-def test_all_of_a_type_are_waited_for(cluster: BlockingCluster) -> None:
+def test_wait_for_covers_all_matching_objects(cluster: BlockingCluster) -> None:
     cluster.apply(WEB)
-    found = cluster.wait_for("pods", "condition=Ready", labels="app=web")
-    assert len(found) == 2
+    results = cluster.wait_for("pods", "condition=Ready", labels="app=web")
+    assert len(results) == 2
     cluster.delete("deploy/web")
     cluster.wait_for("pods", "delete", labels="app=web")
     assert cluster.list("pods") == []
 
 
-def test_a_wait_in_vain_ends_at_its_limit(cluster: BlockingCluster) -> None:
+def test_wait_for_times_out_with_diagnostics(cluster: BlockingCluster) -> None:
     cluster.apply(POD)
-    with pytest.raises(TimeoutError, match=r"pod/led in default: condition=Blue is not met within 1m30s"):
+    with pytest.raises(TimeoutError, match=r"pod/led in default: condition=Blue was not met within 1m30s"):
         cluster.wait_for("pod/led", "condition=Blue", timeout="90s")
     assert cluster.now == datetime(2026, 1, 1, 0, 1, 30, tzinfo=UTC)
-    with pytest.raises(TimeoutError, match="last seen: nothing; there are: led\n  nobody outside watches"):
+    with pytest.raises(
+        TimeoutError, match="last seen: no matching object; existing objects: led\n  no external client"
+    ):
         cluster.wait_for("pod/leg", "create", timeout=1)
 
 
-def test_a_real_clock_is_waited_for_too(loop: None) -> None:
+def test_wait_for_works_with_real_clock(loop: None) -> None:
     with Cluster(nodes=1) as cluster:
         cluster.apply(POD)
         cluster.wait_for("pod/led", lambda pod: pod["status"]["phase"] == "Running")
@@ -107,7 +109,7 @@ def test_a_real_clock_is_waited_for_too(loop: None) -> None:
             cluster.wait_for("pod/led", "delete", timeout=0.05)
 
 
-def test_a_lost_board(cluster: BlockingCluster) -> None:
+def test_fault_moves_pods_and_heal_restores_node(cluster: BlockingCluster) -> None:
     (pod,) = cluster.apply(POD)
     lost = pod["spec"]["nodeName"]
     cluster.wait_for("pod/led", "condition=Ready")
@@ -116,34 +118,34 @@ def test_a_lost_board(cluster: BlockingCluster) -> None:
     cluster.wait_for("pod/led", lambda pod: pod["spec"]["nodeName"] != lost and pod["status"]["phase"] == "Running")
     cluster.heal(lost)
     cluster.wait_for(f"node/{lost}", "condition=Ready")
-    with pytest.raises(ValueError, match="no fault 'burnt'; there are: partitioned, stopped"):
+    with pytest.raises(ValueError, match="invalid fault 'burnt': must be one of partitioned, stopped"):
         cluster.fault(lost, "burnt")
     with pytest.raises(ApiError, match='nodes "esp32-9" not found'):
         cluster.fault("esp32-9")
 
 
-def test_manifests_of_every_form(cluster: BlockingCluster, tmp_path: Path) -> None:
+def test_apply_accepts_text_paths_and_dicts_and_rejects_invalid_input(cluster: BlockingCluster, tmp_path: Path) -> None:
     text = "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {0}}}\ndata: {{key: value}}\n"
     file = tmp_path / "one.yaml"
     file.write_text(text.format("c"))
     cluster.apply(text.format("a") + "---\n" + text.format("b"))
     cluster.apply(file)
     cluster.apply([str(tmp_path), {"apiVersion": "v1", "kind": "List", "items": [POD]}])
-    assert {"a", "b", "c"} <= {found["metadata"]["name"] for found in cluster.list("cm")}
+    assert {"a", "b", "c"} <= {obj["metadata"]["name"] for obj in cluster.list("cm")}
     assert cluster.get("pod/led")["spec"]["nodeName"]
-    for wrong, why in (
+    for invalid, message in (
         ({"kind": "Pod"}, "an object without apiVersion"),
-        ({**POD, "kind": "Pot"}, "no type Pot of v1"),
+        ({**POD, "kind": "Pot"}, "unknown kind Pot in version v1"),
         ({**POD, "metadata": {}}, "metadata.name is missing"),
         ("a: [\n", "document 1: "),
         (tmp_path / "missing.yaml", "missing.yaml"),
-        ("-", "nothing is read from standard input"),
+        ("-", "standard input is not supported"),
     ):
-        with pytest.raises(ValueError, match=why):
-            cluster.apply(wrong)  # type: ignore[arg-type]
+        with pytest.raises(ValueError, match=message):
+            cluster.apply(invalid)  # type: ignore[arg-type]
 
 
-def test_what_the_schema_does_not_know_is_refused(cluster: BlockingCluster) -> None:
+def test_unknown_fields_are_rejected(cluster: BlockingCluster) -> None:
     with pytest.raises(ApiError, match="field not declared in schema"):
         cluster.apply({**POD, "spec": {**POD["spec"], "colour": "red"}})
     with pytest.raises(ApiError, match=r'unknown field "spec.colour"'):
@@ -151,19 +153,19 @@ def test_what_the_schema_does_not_know_is_refused(cluster: BlockingCluster) -> N
     assert cluster.list("pods") == []
 
 
-def test_custom_types_with_their_definition(cluster: BlockingCluster) -> None:
-    made = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", **definition("widgets")}
-    version, group = made["spec"]["versions"][0]["name"], made["spec"]["group"]
-    custom = {"apiVersion": f"{group}/{version}", "kind": made["spec"]["names"]["kind"], "metadata": {"name": "one"}}
-    cluster.apply([made, custom])
+def test_custom_resource_can_be_applied_with_its_crd(cluster: BlockingCluster) -> None:
+    crd = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", **definition("widgets")}
+    version, group = crd["spec"]["versions"][0]["name"], crd["spec"]["group"]
+    custom = {"apiVersion": f"{group}/{version}", "kind": crd["spec"]["names"]["kind"], "metadata": {"name": "one"}}
+    cluster.apply([crd, custom])
     assert cluster.get("widget/one") == cluster.get(f"widgets.{group}/one")
     cluster.delete("widget/one")
     cluster.wait_for("widgets", "delete")
-    named = cluster.create({**custom, "metadata": {"generateName": "some-"}})["metadata"]["name"]
-    assert named.startswith("some-")
+    name = cluster.create({**custom, "metadata": {"generateName": "some-"}})["metadata"]["name"]
+    assert name.startswith("some-")
 
 
-def test_events_are_told_by_object(cluster: BlockingCluster) -> None:
+def test_events_can_be_filtered_by_object(cluster: BlockingCluster) -> None:
     cluster.apply([POD, WEB])
     cluster.advance(5)
     assert [event["reason"] for event in cluster.events("pod/led")] == ["Scheduled", "Pulled", "Created", "Started"]
@@ -171,21 +173,21 @@ def test_events_are_told_by_object(cluster: BlockingCluster) -> None:
     assert [event["reason"] for event in cluster.events("node/esp32-0", None)] == ["Starting"]
 
 
-def test_the_client_of_the_library(cluster: BlockingCluster) -> None:
-    made = cluster.client.create(PODS, "default", POD)
-    assert cluster.client.get(PODS, "default", "led")["metadata"]["uid"] == made["metadata"]["uid"]
+def test_client_is_synchronous(cluster: BlockingCluster) -> None:
+    created = cluster.client.create(PODS, "default", POD)
+    assert cluster.client.get(PODS, "default", "led")["metadata"]["uid"] == created["metadata"]["uid"]
     assert len(cluster.client.list(PODS).items) == 1
 
 
-async def test_in_a_loop_that_runs_as_in_a_notebook() -> None:
+async def test_sync_api_works_inside_running_event_loop() -> None:
     with Cluster(clock="virtual", nodes=1) as cluster:
         cluster.apply(POD)
         assert cluster.wait_for("pod/led", "condition=Ready")[0]["metadata"]["name"] == "led"
-        found = await asyncio.gather(cluster.aio.get("pod/led"), cluster.aio.list("nodes"))
-        assert found[0]["spec"]["nodeName"] == found[1][0]["metadata"]["name"]
+        results = await asyncio.gather(cluster.aio.get("pod/led"), cluster.aio.list("nodes"))
+        assert results[0]["spec"]["nodeName"] == results[1][0]["metadata"]["name"]
 
 
-async def test_a_wait_that_is_cancelled_ends() -> None:
+async def test_cancelling_wait_stops_its_task() -> None:
     with Cluster(nodes=0, controllers="none") as cluster:
         waiting = asyncio.create_task(cluster.aio.wait_for("pod/led", "create"))
         await cluster.aio.list("pods")
@@ -193,14 +195,14 @@ async def test_a_wait_that_is_cancelled_ends() -> None:
         with pytest.raises(asyncio.CancelledError):
             await waiting
 
-        async def others() -> bool:
-            return any("Acts.wait_for" in repr(task) for task in asyncio.all_tasks())
+        async def is_waiting() -> bool:
+            return any("ClusterOperations.wait_for" in repr(task) for task in asyncio.all_tasks())
 
-        until(lambda: not cluster.run(others()), "nobody waits any more")
+        until(lambda: not cluster.run(is_waiting()), "the wait task has stopped")
 
 
-async def test_a_program_outside_gives_time_its_pace(loop: None) -> None:
-    """Somebody who watches, and answers a while later, does not find that ten minutes have gone."""
+async def test_wait_for_paces_virtual_time_for_external_client(loop: None) -> None:
+    """A slow external operator can react before the virtual timeout expires."""
     with Cluster(clock="virtual", nodes=1) as cluster:
 
         async def operate() -> None:
@@ -214,7 +216,7 @@ async def test_a_program_outside_gives_time_its_pace(loop: None) -> None:
                         return
 
         operator = asyncio.create_task(operate())
-        await cluster.aio.wait_for_watch("pods", PATIENCE)
+        await cluster.aio.wait_for_watch("pods", WAIT_TIMEOUT)
         await cluster.aio.apply(POD)
         await cluster.aio.wait_for("pod/led", "jsonpath={.metadata.annotations.seen}=true")
         await operator
@@ -222,8 +224,8 @@ async def test_a_program_outside_gives_time_its_pace(loop: None) -> None:
         cluster.list("pods")
 
 
-def test_what_is_not_there_yet_is_waited_for(cluster: BlockingCluster) -> None:
-    """A function need not ask whether there is a status; what it raised is told where it never comes."""
+def test_wait_for_predicate_may_access_missing_keys(cluster: BlockingCluster) -> None:
+    """A KeyError counts as "not yet" and is reported on timeout."""
     cluster.apply(WEB)
     cluster.wait_for("deployment/web", lambda web: web["status"]["readyReplicas"] == 2)
     with pytest.raises(TimeoutError, match="last seen: KeyError: 'colour'; status is"):
@@ -232,12 +234,12 @@ def test_what_is_not_there_yet_is_waited_for(cluster: BlockingCluster) -> None:
         cluster.wait_for("deployment/web", lambda web: web.status)  # type: ignore[attr-defined]
 
 
-def test_nobody_watches(cluster: BlockingCluster) -> None:
-    with pytest.raises(TimeoutError, match="nobody outside watches pods"):
+def test_wait_for_watch_times_out_without_watcher(cluster: BlockingCluster) -> None:
+    with pytest.raises(TimeoutError, match="waiting for an external client to watch pods"):
         cluster.wait_for_watch("pods", timeout=0.01)
 
 
-def test_its_kubeconfig_is_a_file_that_goes(tmp_path: Path) -> None:
+def test_kubeconfig_is_temporary_unless_path_is_given(tmp_path: Path) -> None:
     with Cluster(nodes=0) as cluster:
         path = cluster.kubeconfig
         assert read_access([path]).server == cluster.url
@@ -247,8 +249,7 @@ def test_its_kubeconfig_is_a_file_that_goes(tmp_path: Path) -> None:
         assert read_access([tmp_path / "mine"]).server == cluster.url
 
 
-def test_a_file_is_gone_on_from(tmp_path: Path) -> None:
-    """Objects and virtual time of a store in a file."""
+def test_sqlite_store_restores_objects_and_virtual_time(tmp_path: Path) -> None:
     options = ServeOptions(port=0, nodes=0, clock="virtual", store=f"sqlite:{tmp_path / 'store'}")
     with Cluster(options) as cluster:
         cluster.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "kept"}})
@@ -258,8 +259,8 @@ def test_a_file_is_gone_on_from(tmp_path: Path) -> None:
         assert cluster.now == datetime(2026, 1, 1, 0, 1, 40, tzinfo=UTC)
 
 
-async def test_permissions_and_tls() -> None:
-    """The kubeconfig is an administrator's; what a test does is not asked for permissions."""
+async def test_sync_api_works_with_tls_and_rbac() -> None:
+    """The kubeconfig has admin credentials, and in-process calls bypass authorization."""
     with Cluster(nodes=1, clock="virtual", tls_self_signed=True, authorization_mode="RBAC") as cluster:
         await cluster.aio.apply(POD)
         await cluster.aio.wait_for("pod/led", "condition=Ready")
@@ -272,17 +273,17 @@ async def test_permissions_and_tls() -> None:
                 await client.get(PODS, "default", "led")
 
 
-def test_one_that_is_forgotten_ends_with_the_interpreter(tmp_path: Path) -> None:
+def test_unclosed_cluster_is_cleaned_up_at_interpreter_exit(tmp_path: Path) -> None:
     program = "from kube32_sim import Cluster\nprint(Cluster(clock='virtual').__enter__().kubeconfig)"
     command = [sys.executable, "-W", "error", "-c", program]
     environment = command_environment(TMPDIR=str(tmp_path))
-    done = subprocess.run(command, check=True, capture_output=True, text=True, env=environment, timeout=PATIENCE)
-    assert done.stdout.startswith(str(tmp_path))
-    assert (done.stderr, list(tmp_path.iterdir())) == ("", [])
+    result = subprocess.run(command, check=True, capture_output=True, text=True, env=environment, timeout=WAIT_TIMEOUT)
+    assert result.stdout.startswith(str(tmp_path))
+    assert (result.stderr, list(tmp_path.iterdir())) == ("", [])
 
 
-def test_the_end_leaves_no_port_and_no_thread() -> None:
-    before, ports = threads(), []
+def test_exit_releases_port_and_thread() -> None:
+    before, ports = loop_threads(), []
 
     def fail(cluster: BlockingCluster) -> None:
         ports.append(cluster.port)
@@ -290,35 +291,35 @@ def test_the_end_leaves_no_port_and_no_thread() -> None:
 
     with pytest.raises(KeyError, match="mine"), Cluster(nodes=0) as cluster:
         fail(cluster)
-    with socket.socket() as one, pytest.raises(ConnectionRefusedError):
-        one.connect(("127.0.0.1", ports[0]))
-    assert threads() == before
-    cluster.close()  # a second time
+    with socket.socket() as probe, pytest.raises(ConnectionRefusedError):
+        probe.connect(("127.0.0.1", ports[0]))
+    assert loop_threads() == before
+    cluster.close()  # Closing again is a no-op.
 
 
-def test_a_start_that_fails_leaves_nothing() -> None:
-    before = threads()
+def test_failed_start_leaves_no_thread() -> None:
+    before = loop_threads()
     with socket.create_server(("127.0.0.1", 0)) as taken, pytest.raises(OSError, match="address already in use"):
         Cluster(port=taken.getsockname()[1]).__enter__()
-    assert threads() == before
+    assert loop_threads() == before
     with pytest.raises(OptionError, match='invalid value "-1" for --nodes'):
         Cluster(ServeOptions(nodes=-1))
 
 
-def test_several_share_one_thread() -> None:
-    with Cluster(nodes=0) as one, Cluster(nodes=0) as other:
-        assert one.port != other.port
-        assert len(threads()) == 1
+def test_clusters_share_one_thread() -> None:
+    with Cluster(nodes=0) as first, Cluster(nodes=0) as other:
+        assert first.port != other.port
+        assert len(loop_threads()) == 1
 
 
-def test_its_own_loop_is_not_held_up(cluster: BlockingCluster) -> None:
+def test_blocking_call_from_cluster_loop_raises(cluster: BlockingCluster) -> None:
     with pytest.raises(RuntimeError, match="own event loop"):
         cluster.wait_for("node/esp32-0", lambda node: cluster.list("pods"))
 
 
-@pytest.mark.skipif(not hasattr(os, "fork"), reason="no processes are forked here")
+@pytest.mark.skipif(not hasattr(os, "fork"), reason="os.fork is not available")
 @pytest.mark.filterwarnings("ignore:This process:DeprecationWarning")
-def test_a_forked_process_has_a_thread_of_its_own(cluster: BlockingCluster) -> None:
+def test_forked_process_starts_its_own_loop_thread(cluster: BlockingCluster) -> None:
     child = os.fork()
     if child == 0:
         code = 1

@@ -1,4 +1,4 @@
-"""Binding inside create, the Unschedulable condition, the retry loop.  Times are the virtual clock's."""
+"""Binding during pod creation, the Unschedulable condition and scheduling retries."""
 
 import pytest
 from kube32_controllers.scheduler import Scheduler, bind_actions, retry_period, unschedulable, unschedulable_actions
@@ -10,7 +10,7 @@ from kube32_sim.scheduler import kube32
 from tests.support.control_plane import control_plane
 from tests.support.scheduling_objects import node, pod
 
-ROOM = {"memory": "100Ki", "esp32.io/gpio": "10"}
+NODE_RESOURCES = {"memory": "100Ki", "esp32.io/gpio": "10"}
 NOW = "2026-01-01T00:00:10Z"
 TOO_BIG = "0/1 nodes are available: 1 Insufficient memory."
 
@@ -34,24 +34,23 @@ def scheduler_with(*nodes):
     return scheduler
 
 
-# inside the create request
-
-
-def test_create_binds_and_says_so():
+def test_create_binds_pod_and_emits_scheduled_event():
     obj = pod("p", {"memory": "10Ki"})
-    events = scheduler_with(node("a", allocatable=ROOM)).bind_on_create(obj, NOW)
+    events = scheduler_with(node("a", allocatable=NODE_RESOURCES)).bind_on_create(obj, NOW)
     assert obj["spec"]["nodeName"] == "a"
     assert obj["status"] == {
         "phase": "Pending",
         "conditions": [{"type": "PodScheduled", "status": "True", "lastTransitionTime": NOW}],
     }
-    about = {"kind": "Pod", "apiVersion": "v1", "namespace": "default", "name": "p", "uid": "uid-p"}
-    assert events == [Emit(about, "Normal", "Scheduled", "Successfully assigned default/p to a", "default-scheduler")]
+    reference = {"kind": "Pod", "apiVersion": "v1", "namespace": "default", "name": "p", "uid": "uid-p"}
+    assert events == [
+        Emit(reference, "Normal", "Scheduled", "Successfully assigned default/p to a", "default-scheduler")
+    ]
 
 
-def test_create_of_what_fits_nowhere():
+def test_create_marks_oversized_pod_unschedulable():
     obj = pod("p", {"memory": "1Mi"})
-    (event,) = scheduler_with(node("a", allocatable=ROOM)).bind_on_create(obj, NOW)
+    (event,) = scheduler_with(node("a", allocatable=NODE_RESOURCES)).bind_on_create(obj, NOW)
     assert "nodeName" not in obj["spec"]
     assert condition(obj) == {
         "type": "PodScheduled",
@@ -68,14 +67,11 @@ def test_create_of_what_fits_nowhere():
     "spec",
     [{"nodeName": "elsewhere"}, {"schedulingGates": [{"name": "wait"}]}, {"schedulerName": "my-scheduler"}],
 )
-def test_pods_that_skip_the_scheduler(spec):
+def test_bound_gated_and_foreign_pods_skip_scheduling(spec):
     obj = pod("p", **spec)
     before = {**obj["spec"]}, {**obj["status"]}
-    assert scheduler_with(node("a", allocatable=ROOM)).bind_on_create(obj, NOW) == []
+    assert scheduler_with(node("a", allocatable=NODE_RESOURCES)).bind_on_create(obj, NOW) == []
     assert (obj["spec"], obj["status"]) == before
-
-
-# what the retry loop decides
 
 
 def test_condition_keeps_its_transition_time_until_it_flips():
@@ -87,7 +83,7 @@ def test_condition_keeps_its_transition_time_until_it_flips():
     assert with_condition(old, flipped)["conditions"] == [flipped]
 
 
-def test_refusal_writes_the_condition_only_when_it_says_something_new():
+def test_unschedulable_condition_is_written_only_when_changed():
     obj = pod("p", status={"conditions": [unschedulable("old", "2026-01-01T00:00:00Z")]})
     update, event = unschedulable_actions(obj, "new", NOW)
     assert isinstance(update, Update)
@@ -100,7 +96,7 @@ def test_refusal_writes_the_condition_only_when_it_says_something_new():
     )
 
 
-def test_binding_goes_through_the_binding_subresource():
+def test_binding_uses_binding_subresource():
     (bind,) = bind_actions(pod("p"), "a")
     assert isinstance(bind, Create)
     assert (bind.resource, bind.namespace, bind.name, bind.subresource) == (PODS, "default", "p", "binding")
@@ -116,63 +112,60 @@ def test_binding_of_an_evicted_pod_clears_reason_and_message_first():
     assert isinstance(bind, Create)
 
 
-def test_hopeless_pods_are_tried_less_often_the_longer_and_the_more_they_are():
+def test_retry_period_grows_with_attempts_and_backlog():
     assert retry_period(1, 1, 1.0) == 1.0
     assert retry_period(100, 1, 1.0) == 10.0
     assert retry_period(1, 5000, 1.0) == 50.0
     assert retry_period(100, 1, 30.0) == 30.0
 
 
-def swept(scheduler):
+def sweep_keys(scheduler):
     return [key for key in scheduler.sweep(None, 0.0) if key]
 
 
-def test_sweep_takes_pods_in_the_order_of_their_creation_and_only_where_there_is_news():
-    scheduler = scheduler_with(node("a", allocatable=ROOM))
+def test_sweep_returns_pods_with_changed_outcome_in_creation_order():
+    scheduler = scheduler_with(node("a", allocatable=NODE_RESOURCES))
     pods = [pod("z", {"memory": "1Mi"}, created="2026-01-01T00:00:00Z"), pod("a", {"memory": "1Mi"}, created=NOW)]
     for revision, obj in enumerate(reversed(pods), 10):
         obj["status"]["conditions"] = [unschedulable(TOO_BIG, NOW)]
         scheduler.cache.put_pod(obj, revision)
-    assert swept(scheduler) == ["default/z", "default/a"]
+    assert sweep_keys(scheduler) == ["default/z", "default/a"]
     scheduler._tries = {("uid-z", 1): 1, ("uid-a", 1): 1}
-    assert swept(scheduler) == []
-    scheduler.cache.put_node(node("a", allocatable={**ROOM, "memory": "90Ki"}), 20)
-    assert swept(scheduler) == []
-    scheduler.cache.put_node(node("a", allocatable=ROOM, unschedulable=True), 21)
-    assert swept(scheduler) == ["default/z", "default/a"]
+    assert sweep_keys(scheduler) == []
+    scheduler.cache.put_node(node("a", allocatable={**NODE_RESOURCES, "memory": "90Ki"}), 20)
+    assert sweep_keys(scheduler) == []
+    scheduler.cache.put_node(node("a", allocatable=NODE_RESOURCES, unschedulable=True), 21)
+    assert sweep_keys(scheduler) == ["default/z", "default/a"]
     scheduler.cache.put_node(node("a", allocatable={"memory": "2Mi"}), 22)
-    assert swept(scheduler) == ["default/z", "default/a"]
-    asks_less = pod("a", {"memory": "1Ki"}, created=NOW)
-    asks_less["metadata"]["generation"] = 2
-    scheduler.cache.put_node(node("a", allocatable=ROOM), 23)
-    assert swept(scheduler) == []
-    scheduler.cache.put_pod(asks_less, 24)
-    assert swept(scheduler) == ["default/a"]
+    assert sweep_keys(scheduler) == ["default/z", "default/a"]
+    smaller = pod("a", {"memory": "1Ki"}, created=NOW)
+    smaller["metadata"]["generation"] = 2
+    scheduler.cache.put_node(node("a", allocatable=NODE_RESOURCES), 23)
+    assert sweep_keys(scheduler) == []
+    scheduler.cache.put_pod(smaller, 24)
+    assert sweep_keys(scheduler) == ["default/a"]
 
 
-def test_a_pass_tells_only_so_many_that_they_fit_nowhere_and_the_others_next(monkeypatch):
+def test_sweep_limits_failures_per_pass_and_resumes(monkeypatch):
     monkeypatch.setattr("kube32_controllers.scheduler.MAX_FAILURES_PER_PASS", 4)
-    scheduler = scheduler_with(node("a", allocatable=ROOM))
+    scheduler = scheduler_with(node("a", allocatable=NODE_RESOURCES))
     for number in range(10):
         scheduler.cache.put_pod(pod(f"p{number}", {"memory": "1Mi"}), 10 + number)
-    told = []
+    reported = []
     for _ in range(3):
-        keys = swept(scheduler)
-        told += keys
+        keys = sweep_keys(scheduler)
+        reported += keys
         for key in keys:
             name = key.partition("/")[2]
             obj = pod(name, {"memory": "1Mi"}, status={"conditions": [unschedulable(TOO_BIG, NOW)]})
-            scheduler.cache.put_pod(obj, 100 + len(told))
+            scheduler.cache.put_pod(obj, 100 + len(reported))
             scheduler._tries[f"uid-{name}", 1] = 1
-    assert told == [f"default/p{number}" for number in range(10)]
-    assert swept(scheduler) == []
-
-
-# the whole
+    assert reported == [f"default/p{number}" for number in range(10)]
+    assert sweep_keys(scheduler) == []
 
 
 async def add_node(plane, name, **args):
-    obj = node(name, allocatable=ROOM, capacity=ROOM, **args)
+    obj = node(name, allocatable=NODE_RESOURCES, capacity=NODE_RESOURCES, **args)
     status = obj.pop("status")
     del obj["metadata"]["uid"]
     created = await plane.client.create(NODES, "", obj)
@@ -181,11 +174,11 @@ async def add_node(plane, name, **args):
 
 async def failures(plane, name):
     selector = f"involvedObject.name={name},reason=FailedScheduling"
-    found = await plane.client.list(EVENTS, "default", field_selector=selector)
-    return [(event["message"], event["count"]) for event in found.items]
+    listed = await plane.client.list(EVENTS, "default", field_selector=selector)
+    return [(event["message"], event["count"]) for event in listed.items]
 
 
-async def test_retry_binds_when_a_node_comes():
+async def test_retry_binds_pod_when_node_is_added():
     async with control_plane() as plane:
         created = await plane.client.create(PODS, "default", new_pod("p"))
         assert condition(created)["message"] == "no nodes available to schedule pods"
@@ -200,7 +193,7 @@ async def test_retry_binds_when_a_node_comes():
         assert await failures(plane, "p") == [("no nodes available to schedule pods", 5)]
 
 
-async def test_one_event_a_message_and_the_transition_time_stays():
+async def test_failure_events_aggregate_by_message_and_keep_transition_time():
     async with control_plane() as plane:
         await add_node(plane, "a")
         await plane.client.create(PODS, "default", new_pod("p", "1Mi"))
@@ -217,7 +210,7 @@ async def test_one_event_a_message_and_the_transition_time_stays():
         assert condition(waiting)["lastTransitionTime"] == "2026-01-01T00:00:00Z"
 
 
-async def test_older_pods_come_first_when_room_appears():
+async def test_older_pod_is_scheduled_first_when_capacity_appears():
     async with control_plane() as plane:
         await plane.client.create(PODS, "default", new_pod("z", "60Ki"))
         await plane.clock.advance(1.0)
@@ -235,11 +228,11 @@ async def test_pods_created_at_once_do_not_overbook_a_node():
         await add_node(plane, "a")
         for number in range(12):
             await plane.client.create(PODS, "default", new_pod(f"p{number}", "10Ki"))
-        found = (await plane.client.list(PODS, "default", field_selector="spec.nodeName=a")).items
-        assert len(found) == 10
+        listed = (await plane.client.list(PODS, "default", field_selector="spec.nodeName=a")).items
+        assert len(listed) == 10
 
 
-async def test_dry_run_and_refused_creates_leave_nothing_behind():
+async def test_unstored_binding_reserves_no_resources():
     async with control_plane() as plane:
         await add_node(plane, "a")
         free = plane.scheduler.cache.table.nodes["a"].free

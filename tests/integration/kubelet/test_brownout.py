@@ -1,4 +1,4 @@
-"""A board whose supply voltage drops: the chip resets, boots, and starts its containers again, over and over."""
+"""Test the brownout fault, which periodically reboots a node and restarts its containers."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ async def annotate(cluster: Cluster, fault: str | None, node: str = "esp32-0") -
 
 
 async def run_pod(cluster: Cluster, name: str, policy: str = "Always", **annotations: str) -> None:
-    steering = {f"sim.kube32.io/{key.replace('_', '-')}": value for key, value in annotations.items()}
+    sim_annotations = {f"sim.kube32.io/{key.replace('_', '-')}": value for key, value in annotations.items()}
     spec = {"restartPolicy": policy, "nodeName": "esp32-0", "containers": [{"name": "c", "image": "i"}]}
-    pod = {"metadata": {"name": name, "annotations": steering}, "spec": spec}
+    pod = {"metadata": {"name": name, "annotations": sim_annotations}, "spec": spec}
     await cluster.client.create(PODS, "default", pod)
     if cluster.clock.mode == "Virtual":
         await cluster.settle()
@@ -42,19 +42,19 @@ async def boot_id(cluster: Cluster) -> str:
     return str((await cluster.client.get(NODES, "", "esp32-0"))["status"]["nodeInfo"]["bootID"])
 
 
-async def told(cluster: Cluster, about: str, reason: str) -> list[JsonObject]:
-    found = await cluster.client.list(EVENTS, "default")
-    return [one for one in found.items if one["involvedObject"]["name"] == about and one["reason"] == reason]
+async def find_events(cluster: Cluster, name: str, reason: str) -> list[JsonObject]:
+    events = await cluster.client.list(EVENTS, "default")
+    return [item for item in events.items if item["involvedObject"]["name"] == name and item["reason"] == reason]
 
 
-async def test_containers_start_again_and_say_why() -> None:
+async def test_brownout_restarts_containers_and_reports_reboot() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
         await run_pod(cluster, "p")
         await cluster.advance(20)
         before = await boot_id(cluster)
         uid = (await cluster.client.get(PODS, "default", "p"))["metadata"]["uid"]
         await annotate(cluster, "brownout")
-        assert (await container(cluster, "p"))["restartCount"] == 0  # nothing is heard of a board that boots
+        assert (await container(cluster, "p"))["restartCount"] == 0  # a booting node reports nothing
         await cluster.advance(BOOT_SECONDS)
         status = await container(cluster, "p")
         assert (status["restartCount"], status["ready"]) == (1, True)
@@ -66,14 +66,14 @@ async def test_containers_start_again_and_say_why() -> None:
         assert (await cluster.client.get(PODS, "default", "p"))["metadata"]["uid"] == uid
         after = await boot_id(cluster)
         assert after != before
-        (rebooted,) = await told(cluster, "esp32-0", "Rebooted")
+        (rebooted,) = await find_events(cluster, "esp32-0", "Rebooted")
         assert (rebooted["type"], rebooted["source"]["component"]) == ("Warning", "kubelet")
         assert rebooted["message"] == f"Node esp32-0 has been rebooted, boot id: {after}"
-        assert await told(cluster, "p", "SandboxChanged")
+        assert await find_events(cluster, "p", "SandboxChanged")
 
 
 @pytest.mark.parametrize(("fault", "period"), [("brownout", 60), ("brownout:20s", 20)])
-async def test_it_happens_again_until_the_fault_is_gone(fault: str, period: int) -> None:
+async def test_brownout_repeats_until_fault_is_cleared(fault: str, period: int) -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
         await run_pod(cluster, "p")
         await annotate(cluster, fault)
@@ -84,18 +84,18 @@ async def test_it_happens_again_until_the_fault_is_gone(fault: str, period: int)
             boots.add(await boot_id(cluster))
             await cluster.advance(period - BOOT_SECONDS)
         assert len(boots) == 4
-        await annotate(cluster, None)  # the fifth has just begun: it boots to its end
+        await annotate(cluster, None)  # the fifth reboot has just started and still completes
         await cluster.advance(10 * period)
         assert (await container(cluster, "p"))["restartCount"] == 5
 
 
-async def test_the_node_stays_ready_and_its_lease_is_renewed() -> None:
+async def test_node_stays_ready_during_brownouts() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
         await annotate(cluster, "brownout:10s")
         for _ in range(120):
             await cluster.advance(1)
             node = await cluster.client.get(NODES, "", "esp32-0")
-            assert all(one["status"] == "True" for one in node["status"]["conditions"] if one["type"] == "Ready")
+            assert all(item["status"] == "True" for item in node["status"]["conditions"] if item["type"] == "Ready")
         lease = await cluster.client.get(LEASES, "kube-node-lease", "esp32-0")
         assert lease["spec"]["renewTime"] > "2026-01-01T00:01:50"
 
@@ -103,7 +103,7 @@ async def test_the_node_stays_ready_and_its_lease_is_renewed() -> None:
 @pytest.mark.parametrize(
     ("policy", "phase", "restarts"), [("Always", "Running", 1), ("OnFailure", "Running", 1), ("Never", "Failed", 0)]
 )
-async def test_a_pod_goes_on_as_its_policy_has_it(policy: str, phase: str, restarts: int) -> None:
+async def test_brownout_respects_restart_policy(policy: str, phase: str, restarts: int) -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
         await run_pod(cluster, "p", policy)
         await annotate(cluster, "brownout")
@@ -112,12 +112,11 @@ async def test_a_pod_goes_on_as_its_policy_has_it(policy: str, phase: str, resta
         assert pod["status"]["phase"] == phase
         status = pod["status"]["containerStatuses"][0]
         assert status["restartCount"] == restarts
-        ended = status["state"] if policy == "Never" else status["lastState"]
-        assert ended["terminated"]["exitCode"] == 255
+        state = status["state"] if policy == "Never" else status["lastState"]
+        assert state["terminated"]["exitCode"] == 255
 
 
-async def test_a_crash_loop_begins_anew() -> None:
-    """What waited for its back-off is started with the board, as a kubelet forgets back-offs when it is restarted."""
+async def test_brownout_resets_crash_loop_backoff() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
         await run_pod(cluster, "p", run_seconds="1", exit_code="7")
         await cluster.advance(30)
@@ -131,7 +130,7 @@ async def test_a_crash_loop_begins_anew() -> None:
         assert status["lastState"]["terminated"]["exitCode"] == 7
 
 
-async def test_finished_pods_stay_finished_and_deleted_ones_go() -> None:
+async def test_reboot_keeps_finished_pods_and_removes_deleted_ones() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
         await run_pod(cluster, "done", "Never", run_seconds="1")
         await run_pod(cluster, "leaving")
@@ -145,7 +144,7 @@ async def test_finished_pods_stay_finished_and_deleted_ones_go() -> None:
             await cluster.client.get(PODS, "default", "leaving")
 
 
-async def test_a_pod_that_is_bound_while_it_boots_is_started_then() -> None:
+async def test_pod_bound_during_boot_starts_afterwards() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
         await annotate(cluster, "brownout")
         await run_pod(cluster, "p")
@@ -154,7 +153,7 @@ async def test_a_pod_that_is_bound_while_it_boots_is_started_then() -> None:
         assert (await container(cluster, "p"))["restartCount"] == 0
 
 
-async def test_off_while_it_boots_is_off() -> None:
+async def test_stopping_node_during_boot_cancels_the_reboot() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
         await run_pod(cluster, "p")
         boot = await boot_id(cluster)
@@ -169,26 +168,26 @@ async def test_off_while_it_boots_is_off() -> None:
             await cluster.client.get(PODS, "default", "p")
 
 
-async def test_an_agent_that_is_started_anew_is_no_reboot() -> None:
+async def test_kubelet_restart_keeps_boot_id() -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster:
-        made = Kubelet(cluster.client, cluster.clock, IdGenerator(1), "esp32-0", builtin_node_types()["esp32-s3"])
-        made.start()
+        kubelet = Kubelet(cluster.client, cluster.clock, IdGenerator(1), "esp32-0", builtin_node_types()["esp32-s3"])
+        kubelet.start()
         await cluster.settle()
         await annotate(cluster, "brownout")
         await cluster.advance(BOOT_SECONDS)
         await annotate(cluster, None)
         boot = await boot_id(cluster)
-        await made.stop()
-        again = Kubelet(cluster.client, cluster.clock, IdGenerator(1), "esp32-0", builtin_node_types()["esp32-s3"])
-        again.start()
+        await kubelet.stop()
+        restarted = Kubelet(cluster.client, cluster.clock, IdGenerator(1), "esp32-0", builtin_node_types()["esp32-s3"])
+        restarted.start()
         await cluster.advance(30)
         assert await boot_id(cluster) == boot
-        await again.stop()
+        await restarted.stop()
 
 
-async def test_a_board_over_http_resets_too() -> None:
+async def test_brownout_works_with_http_kubelet() -> None:
     async with Cluster(nodes=0) as cluster, HttpClient(cluster.access, program="kubelet") as client:
-        board = Kubelet(
+        kubelet = Kubelet(
             client,
             cluster.clock,
             IdGenerator(1),
@@ -196,8 +195,8 @@ async def test_a_board_over_http_resets_too() -> None:
             builtin_node_types()["esp32-s3"],
             HeartbeatConfig(report_interval=1.0),
         )
-        board.start()
-        await board.registered.wait()
+        kubelet.start()
+        await kubelet.registered.wait()
         await run_pod(cluster, "p")
         boot = await boot_id(cluster)
 
@@ -212,8 +211,8 @@ async def test_a_board_over_http_resets_too() -> None:
         def rebooted() -> bool:
             return bool(status("nodes", "esp32-0")["nodeInfo"]["bootID"] != boot)
 
-        await eventually(lambda: restarts() == 0, "it runs")
+        await eventually(lambda: restarts() == 0, "the pod runs")
         await annotate(cluster, "brownout")
-        await eventually(lambda: restarts() == 1, "it runs again")
-        await eventually(rebooted, "its Node tells of another boot")
-        await board.stop()
+        await eventually(lambda: restarts() == 1, "the pod restarts")
+        await eventually(rebooted, "the Node reports a new boot ID")
+        await kubelet.stop()

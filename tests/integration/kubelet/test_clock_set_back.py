@@ -1,4 +1,4 @@
-"""A machine whose clock is set back, as by NTP: what waits on it has waited as long as it would have, and goes on."""
+"""Test heartbeats and node failure detection when the system clock jumps backward."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from kube32_sim.cluster.cluster import Cluster
 HOUR = 3600.0
 
 
-class SetBack(VirtualClock):
-    """Tells the time as `RealClock` does on such a machine: waiting goes by another clock, which nobody sets."""
+class AdjustableClock(VirtualClock):
+    """A clock whose wall time can be set back without affecting pending timers, like `RealClock`."""
 
     behind = 0.0
 
@@ -34,62 +34,61 @@ class SetBack(VirtualClock):
             cancel()
 
 
-@pytest.fixture(params=["pulses", "no pulses"])
+@pytest.fixture(params=["heartbeat writer", "regular writes"])
 def heartbeats(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kube32_sim.cluster.dependencies.VirtualClock", SetBack)
-    if request.param == "no pulses":
+    monkeypatch.setattr("kube32_sim.cluster.dependencies.VirtualClock", AdjustableClock)
+    if request.param == "regular writes":
         monkeypatch.setattr(LocalClient, "heartbeat_writer", lambda *_: None)
 
 
 def set_back(cluster: Cluster) -> None:
-    assert isinstance(cluster.clock, SetBack)
+    assert isinstance(cluster.clock, AdjustableClock)
     cluster.clock.behind += HOUR
 
 
-async def renewed(cluster: Cluster, name: str) -> float:
+async def lease_renew_time(cluster: Cluster, name: str) -> float:
     lease = await cluster.client.get(LEASES, "kube-node-lease", name)
     return parse_time(lease["spec"]["renewTime"])
 
 
 async def ready(cluster: Cluster, name: str) -> tuple[str, str]:
-    """(status, lastHeartbeatTime) of the Node's condition Ready."""
+    """Return the status and lastHeartbeatTime of a node's Ready condition."""
     node = await cluster.client.get(NODES, "", name)
-    (found,) = [one for one in node["status"]["conditions"] if one["type"] == "Ready"]
-    return found["status"], found["lastHeartbeatTime"]
+    (condition,) = [item for item in node["status"]["conditions"] if item["type"] == "Ready"]
+    return condition["status"], condition["lastHeartbeatTime"]
 
 
 @pytest.mark.usefixtures("heartbeats")
-async def test_boards_go_on_renewing_and_reporting() -> None:
+async def test_heartbeats_continue_after_clock_jump() -> None:
     async with Cluster(nodes=2, clock="virtual") as cluster:
         await cluster.advance(60)
         set_back(cluster)
         before = await ready(cluster, "esp32-0")
         for _ in range(6):
             await cluster.advance(10)
-            status, told = await ready(cluster, "esp32-0")
+            status, heartbeat_time = await ready(cluster, "esp32-0")
             assert status == "True"
-            assert told != before[1]
-            assert 0 <= cluster.clock.now() - await renewed(cluster, "esp32-0") <= 5
-            before = status, told
+            assert heartbeat_time != before[1]
+            assert 0 <= cluster.clock.now() - await lease_renew_time(cluster, "esp32-0") <= 5
+            before = status, heartbeat_time
 
 
 @pytest.mark.usefixtures("heartbeats")
-@pytest.mark.parametrize("silent", [0.0, 7.0])
-async def test_a_board_lost_around_that_time_is_found_no_later(silent: float) -> None:
-    """silent: seconds before the clock is set back."""
+@pytest.mark.parametrize("seconds_before_jump", [0.0, 7.0])
+async def test_node_lost_just_before_clock_jump_is_detected(seconds_before_jump: float) -> None:
     async with Cluster(nodes=2, clock="virtual") as cluster:
         await cluster.advance(60)
         patch = {"metadata": {"annotations": {"sim.kube32.io/fault": "partitioned"}}}
         await cluster.client.patch(NODES, "", "esp32-0", patch)
-        await cluster.advance(silent)
+        await cluster.advance(seconds_before_jump)
         set_back(cluster)
-        await cluster.advance(31)  # two lease durations: what was seen before no longer counts
+        await cluster.advance(31)  # two lease durations, because earlier observations are discarded
         assert (await ready(cluster, "esp32-0"))[0] == "Unknown"
         assert (await ready(cluster, "esp32-1"))[0] == "True"
 
 
 @pytest.mark.usefixtures("heartbeats")
-async def test_a_board_lost_later_is_found_as_ever() -> None:
+async def test_node_lost_after_clock_jump_is_detected_on_time() -> None:
     async with Cluster(nodes=2, clock="virtual") as cluster:
         await cluster.advance(60)
         set_back(cluster)

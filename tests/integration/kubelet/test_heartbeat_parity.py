@@ -1,7 +1,4 @@
-"""Boards whose heartbeats are pulses and boards that write each in the ordinary way live the same lives.
-
-Random stories in which others change, delete and make anew the Nodes and Leases of boards, told twice.
-"""
+"""Test with random scenarios that `HeartbeatWriter` is equivalent to regular heartbeat writes."""
 
 from __future__ import annotations
 
@@ -27,9 +24,9 @@ from tests.support.objects import node, pod, pod_spec
 from tests.support.seeds import seeds
 
 STEPS = 40
-BOARDS = 3
-STORAGES = [(resource.group, resource.plural) for resource in (NODES, LEASES, PODS)]
-FORMS = (
+NODE_COUNT = 3
+GROUP_RESOURCES = [(resource.group, resource.plural) for resource in (NODES, LEASES, PODS)]
+ACCEPT_HEADERS = (
     "application/json;as=Table;g=meta.k8s.io;v=v1",
     "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1",
     "application/json",
@@ -44,8 +41,8 @@ LISTS = (
 REVISION = re.compile('"resourceVersion":"[^"]*",?')
 
 
-class Lines:
-    """The encoder of a watch whose lines are compared."""
+class LineEncoder:
+    """A watch encoder that produces comparable text lines."""
 
     key = "lines"
 
@@ -56,8 +53,8 @@ class Lines:
         return frames
 
 
-class Red:
-    """A selector of labels."""
+class RedSelector:
+    """A label selector for `colour=red`."""
 
     text, everything = "colour=red", False
 
@@ -65,100 +62,107 @@ class Red:
         return values.get("colour") == "red"
 
 
-class Story:
+class Scenario:
+    """A random sequence of changes to Nodes, Leases and Pods, with a transcript of the results."""
+
     def __init__(self, cluster: Cluster, seed: int) -> None:
         self.cluster = cluster
         self.client = cluster.client
-        self.dice = Random(seed)
-        self.told: list[str] = []
-        self.watched: list[list[str]] = []
-        """What each watch tells, which includes every revision of every Node, Lease and Pod."""
-        self.past: list[tuple[int, list[bytes]]] = []
-        """Revisions, and the Nodes at that time."""
+        self.rng = Random(seed)
+        self.transcript: list[str] = []
+        self.watched: list[list[str]] = []  # events received by each watch
+        self.past: list[tuple[int, list[bytes]]] = []  # (revision, encoded Nodes at that revision)
         self.pods = 0
 
-    def board(self) -> str:
-        return f"esp32-{self.dice.randrange(BOARDS)}"
+    def random_node(self) -> str:
+        return f"esp32-{self.rng.randrange(NODE_COUNT)}"
 
-    # what may happen
+    async def change_labels(self) -> None:
+        patch = {"metadata": {"labels": {"colour": self.rng.choice(("red", "blue", None))}}}
+        await self.client.patch(NODES, "", self.random_node(), patch)
 
-    async def labels(self) -> None:
-        patch = {"metadata": {"labels": {"colour": self.dice.choice(("red", "blue", None))}}}
-        await self.client.patch(NODES, "", self.board(), patch)
-
-    async def fault(self) -> None:
-        fault = self.dice.choice(("stopped", "partitioned", None, None))
+    async def change_fault(self) -> None:
+        fault = self.rng.choice(("stopped", "partitioned", None, None))
         patch = {"metadata": {"annotations": {"sim.kube32.io/fault": fault}}}
-        await self.client.patch(NODES, "", self.board(), patch)
+        await self.client.patch(NODES, "", self.random_node(), patch)
 
-    async def status(self) -> None:
-        """Somebody writes what only the board should."""
-        moment = rfc3339(self.cluster.clock.now() - self.dice.choice((0, 0, 30)))
+    async def overwrite_status(self) -> None:
+        """Overwrite status fields that the kubelet owns."""
+        timestamp = rfc3339(self.cluster.clock.now() - self.rng.choice((0, 0, 30)))
         conditions = [
-            {"type": "Ready", "status": "False", "reason": "Mine", "lastHeartbeatTime": moment},
-            {"type": "MemoryPressure", "status": "True", "message": "full", "lastHeartbeatTime": moment},
-            {"type": "DiskPressure", "status": "False", "message": "none", "lastHeartbeatTime": moment},
-            {"type": "Odd", "status": "True", "lastHeartbeatTime": moment},
+            {"type": "Ready", "status": "False", "reason": "Mine", "lastHeartbeatTime": timestamp},
+            {"type": "MemoryPressure", "status": "True", "message": "full", "lastHeartbeatTime": timestamp},
+            {"type": "DiskPressure", "status": "False", "message": "none", "lastHeartbeatTime": timestamp},
+            {"type": "Odd", "status": "True", "lastHeartbeatTime": timestamp},
         ]
-        amount: JsonObject = {"esp32.io/gpio": self.dice.choice(("1", None)), "memory": "1Ki"}
-        status = self.dice.choice(
-            ({"allocatable": amount}, {"capacity": amount}, {"conditions": [self.dice.choice(conditions)]})
+        amount: JsonObject = {"esp32.io/gpio": self.rng.choice(("1", None)), "memory": "1Ki"}
+        status = self.rng.choice(
+            ({"allocatable": amount}, {"capacity": amount}, {"conditions": [self.rng.choice(conditions)]})
         )
-        name = self.board()
+        name = self.random_node()
         await self.client.patch(NODES, "", name, {"status": status}, subresource="status", kind="strategic")
 
     async def cordon(self) -> None:
-        spec = {"unschedulable": self.dice.choice((True, None))}
-        await self.client.patch(NODES, "", self.board(), {"spec": spec})
+        spec = {"unschedulable": self.rng.choice((True, None))}
+        await self.client.patch(NODES, "", self.random_node(), {"spec": spec})
 
-    async def lease(self) -> None:
-        later = rfc3339_micro(self.cluster.clock.now() + self.dice.choice((-30, 30)))
-        spec: JsonObject = self.dice.choice(
+    async def change_lease(self) -> None:
+        later = rfc3339_micro(self.cluster.clock.now() + self.rng.choice((-30, 30)))
+        spec: JsonObject = self.rng.choice(
             ({"leaseDurationSeconds": 4}, {"leaseDurationSeconds": 40}, {"renewTime": None}, {"renewTime": later})
         )
-        metadata = {"annotations": {"renewTime": self.dice.choice(("now", None))}}
-        patch = self.dice.choice(({"spec": spec}, {"metadata": metadata}, {"metadata": {"ownerReferences": None}}))
-        await self.client.patch(LEASES, "kube-node-lease", self.board(), patch)
+        metadata = {"annotations": {"renewTime": self.rng.choice(("now", None))}}
+        patch = self.rng.choice(({"spec": spec}, {"metadata": metadata}, {"metadata": {"ownerReferences": None}}))
+        await self.client.patch(LEASES, "kube-node-lease", self.random_node(), patch)
 
-    async def lease_away(self) -> None:
-        await self.client.delete(LEASES, "kube-node-lease", self.board())
+    async def delete_lease(self) -> None:
+        await self.client.delete(LEASES, "kube-node-lease", self.random_node())
 
-    async def node_away(self) -> None:
-        name = self.board()
+    async def delete_node(self) -> None:
+        name = self.random_node()
         await self.client.delete(NODES, "", name)
-        if self.dice.random() < 0.7:
-            await self.cluster.advance(self.dice.choice((0.0, 0.3, 20.0)))
+        if self.rng.random() < 0.7:
+            await self.cluster.advance(self.rng.choice((0.0, 0.3, 20.0)))
             await self.client.create(NODES, "", node(name))
 
-    async def more_pods(self) -> None:
+    async def create_pod(self) -> None:
         self.pods += 1
-        metadata = {"annotations": {"sim.kube32.io/run-seconds": str(self.dice.randrange(1, 60))}}
-        bound = {"nodeName": self.board()} if self.dice.random() < 0.3 else {}
-        made = pod(f"p-{self.pods}", spec={"restartPolicy": self.dice.choice(("Never", "Always")), **bound}, **metadata)
-        await self.client.create(PODS, "default", made)
+        metadata = {"annotations": {"sim.kube32.io/run-seconds": str(self.rng.randrange(1, 60))}}
+        bound = {"nodeName": self.random_node()} if self.rng.random() < 0.3 else {}
+        manifest = pod(
+            f"p-{self.pods}", spec={"restartPolicy": self.rng.choice(("Never", "Always")), **bound}, **metadata
+        )
+        await self.client.create(PODS, "default", manifest)
 
-    async def fewer_pods(self) -> None:
-        await self.client.delete(PODS, "default", f"p-{self.dice.randrange(1, self.pods + 2)}")
+    async def delete_pod(self) -> None:
+        await self.client.delete(PODS, "default", f"p-{self.rng.randrange(1, self.pods + 2)}")
 
     async def scale(self) -> None:
-        await self.client.patch(DEPLOYMENTS, "default", "web", {"spec": {"replicas": self.dice.randrange(12)}})
+        await self.client.patch(DEPLOYMENTS, "default", "web", {"spec": {"replicas": self.rng.randrange(12)}})
 
-    async def forget(self) -> None:
-        self.cluster.store.compact(self.cluster.store.revision - self.dice.randrange(50))
+    async def compact(self) -> None:
+        self.cluster.store.compact(self.cluster.store.revision - self.rng.randrange(50))
 
-    # telling
-
-    async def tell(self) -> None:
-        happenings: tuple[Callable[[], Awaitable[None]], ...] = (
-            *(self.labels, self.fault, self.fault, self.status, self.status, self.cordon, self.lease, self.lease),
+    async def run(self) -> None:
+        actions: tuple[Callable[[], Awaitable[None]], ...] = (
             *(
-                self.lease_away,
-                self.node_away,
-                self.more_pods,
-                self.more_pods,
-                self.fewer_pods,
+                self.change_labels,
+                self.change_fault,
+                self.change_fault,
+                self.overwrite_status,
+                self.overwrite_status,
+                self.cordon,
+                self.change_lease,
+                self.change_lease,
+            ),
+            *(
+                self.delete_lease,
+                self.delete_node,
+                self.create_pod,
+                self.create_pod,
+                self.delete_pod,
                 self.scale,
-                self.forget,
+                self.compact,
             ),
         )
         template = {"metadata": {"labels": {"app": "web"}}, "spec": pod_spec()}
@@ -167,57 +171,61 @@ class Story:
         self.watch()
         async with aiohttp.ClientSession(self.cluster.url) as http:
             for number in range(STEPS):
-                happening = self.dice.choice(happenings)
-                self.told.append(f"{number} at {self.cluster.clock.now()}: {happening.__name__}")
-                with suppress(ApiError):  # what is not there cannot be changed
-                    await happening()
-                await self.cluster.advance(round(self.dice.choice((0, 0.4, 3, 11, 45)) * self.dice.random(), 3))
-                await self.look(http)
-        self.end()
+                action = self.rng.choice(actions)
+                self.transcript.append(f"{number} at {self.cluster.clock.now()}: {action.__name__}")
+                with suppress(ApiError):  # the target object may not exist
+                    await action()
+                await self.cluster.advance(round(self.rng.choice((0, 0.4, 3, 11, 45)) * self.rng.random(), 3))
+                await self.observe(http)
+        self.record_final_state()
         for lines in self.watched:
-            self.told += sorted(lines, key=lambda line: line.split(" ", 2)[1])
+            self.transcript += sorted(lines, key=lambda line: line.split(" ", 2)[1])
 
     def watch(self) -> None:
-        ways = (Selection(), Selection(name="esp32-1"), Selection(labels=Red()))
-        for storage in STORAGES:
-            for selection in ways:
+        selections = (Selection(), Selection(name="esp32-1"), Selection(labels=RedSelector()))
+        for group_resource in GROUP_RESOURCES:
+            for selection in selections:
                 lines: list[str] = []
-                self.cluster.hub.add_watcher(storage, selection, Lines(), lines.extend, lambda: None).go_live()
+                self.cluster.broadcaster.add_watcher(
+                    group_resource, selection, LineEncoder(), lines.extend, lambda: None
+                ).go_live()
                 self.watched.append(lines)
 
-    async def look(self, http: aiohttp.ClientSession) -> None:
-        """As kubectl does, and into the past."""
-        path, form = self.dice.choice(LISTS), self.dice.choice(FORMS)
-        async with http.get(path, headers={"Accept": form}) as answer:
-            self.told.append(await answer.text())
+    async def observe(self, http: aiohttp.ClientSession) -> None:
+        """Record a list response, and check that a past revision still reads the same."""
+        path, accept = self.rng.choice(LISTS), self.rng.choice(ACCEPT_HEADERS)
+        async with http.get(path, headers={"Accept": accept}) as response:
+            self.transcript.append(await response.text())
         store = self.cluster.store
-        revision, nodes = self.dice.choice(self.past) if self.past else (0, [])
+        revision, nodes = self.rng.choice(self.past) if self.past else (0, [])
         with suppress(CompactedError):
-            assert [stored.raw for stored in store.snapshot(STORAGES[0], "", revision)] == nodes
-            self.told.append(f"{len(store.events_since(STORAGES[1], revision))} events since {revision}")
-        self.past.append((store.revision, [stored.raw for stored in store.list(STORAGES[0])]))
+            assert [stored.raw for stored in store.snapshot(GROUP_RESOURCES[0], "", revision)] == nodes
+            self.transcript.append(f"{len(store.events_since(GROUP_RESOURCES[1], revision))} events since {revision}")
+        self.past.append((store.revision, [stored.raw for stored in store.list(GROUP_RESOURCES[0])]))
         store.check()
 
-    def end(self) -> None:
+    def record_final_state(self) -> None:
         store = self.cluster.store
-        for storage in sorted(store.group_resources()):
-            self.told += [f"{storage} {stored.key} {stored.raw.decode()}" for stored in store.list(storage)]
+        for group_resource in sorted(store.group_resources()):
+            self.transcript += [
+                f"{group_resource} {stored.key} {stored.raw.decode()}" for stored in store.list(group_resource)
+            ]
 
 
-async def told(seed: int) -> list[str]:
-    async with Cluster(nodes=BOARDS, clock="virtual", seed=seed) as cluster:
-        story = Story(cluster, seed)
-        await story.tell()
-        its_port = re.compile(rf"\b{cluster.port}\b")  # wherever the API server tells of itself
-        return [REVISION.sub("", its_port.sub("6443", line)) for line in story.told]
+async def run_scenario(seed: int) -> list[str]:
+    async with Cluster(nodes=NODE_COUNT, clock="virtual", seed=seed) as cluster:
+        scenario = Scenario(cluster, seed)
+        await scenario.run()
+        port_pattern = re.compile(rf"\b{cluster.port}\b")  # the port differs between runs
+        return [REVISION.sub("", port_pattern.sub("6443", line)) for line in scenario.transcript]
 
 
 @pytest.mark.parametrize("seed", seeds(range(4)))
-async def test_with_pulses_and_without_them_everything_is_the_same(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    """But for resourceVersions: of two boards that report at the same instant either may come first."""
-    quick = await told(seed)
+async def test_heartbeat_writer_matches_regular_writes(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Resource versions are ignored, because simultaneous heartbeats can be written in either order."""
+    fast = await run_scenario(seed)
     monkeypatch.setattr(LocalClient, "heartbeat_writer", lambda *_: None)
-    slow = await told(seed)
-    different = next((place for place, pair in enumerate(zip(quick, slow, strict=False)) if pair[0] != pair[1]), None)
-    assert different is None, (quick[different - 1], quick[different], slow[different])
-    assert len(quick) == len(slow)
+    slow = await run_scenario(seed)
+    different = next((index for index, pair in enumerate(zip(fast, slow, strict=False)) if pair[0] != pair[1]), None)
+    assert different is None, (fast[different - 1], fast[different], slow[different])
+    assert len(fast) == len(slow)

@@ -1,4 +1,4 @@
-"""Boards at work: the agent against the real API layer in this process, on a virtual clock."""
+"""Test one kubelet against an in-process API server on a virtual clock."""
 
 from collections.abc import AsyncIterator
 from typing import Any
@@ -15,25 +15,25 @@ from kube32_sim.options import ServeOptions
 NODE = "bench-0"
 
 
-class Bench:
-    """One board on an API server without loops, and short words for what the tests ask of it."""
+class KubeletHarness:
+    """One kubelet on a cluster without controllers, with shortcuts for tests."""
 
     def __init__(self, cluster: Cluster) -> None:
         assert isinstance(cluster.clock, VirtualClock)
         self.clock = cluster.clock
         self.client = cluster.client
         self.ids = cluster.ids
-        self.board = self.new_board()
+        self.kubelet = self.new_kubelet()
 
-    def new_board(self) -> Kubelet:
+    def new_kubelet(self) -> Kubelet:
         return Kubelet(self.client, self.clock, self.ids, NODE, builtin_node_types()["esp32-s3"])
 
     async def run_pod(self, name: str, annotations: dict[str, str] | None = None, **spec: Any) -> None:
-        """Create a pod bound to the board, and let what follows happen.  annotations: without their prefix."""
+        """Create a pod on the node and let the cluster settle. Annotation keys omit their prefix."""
         requests = spec.pop("requests", {"memory": "32Ki"})
         container = {"name": "app", "image": "app:1", "resources": {"requests": requests, "limits": requests}}
-        noted = {f"sim.kube32.io/{key}": value for key, value in (annotations or {}).items()}
-        metadata = {"name": name, "annotations": noted, **spec.pop("metadata", {})}
+        prefixed = {f"sim.kube32.io/{key}": value for key, value in (annotations or {}).items()}
+        metadata = {"name": name, "annotations": prefixed, **spec.pop("metadata", {})}
         pod = {
             "apiVersion": "v1",
             "kind": "Pod",
@@ -47,8 +47,8 @@ class Bench:
         return await self.client.get(PODS, "default", name)
 
     async def phase(self, name: str) -> str:
-        found = await self.client.list(PODS, "default", field_selector=f"metadata.name={name}")
-        return str(found.items[0]["status"]["phase"]) if found.items else "gone"
+        listed = await self.client.list(PODS, "default", field_selector=f"metadata.name={name}")
+        return str(listed.items[0]["status"]["phase"]) if listed.items else "gone"
 
     async def delete(self, name: str) -> None:
         await self.client.delete(PODS, "default", name)
@@ -57,388 +57,390 @@ class Bench:
     async def node(self) -> dict[str, Any]:
         return await self.client.get(NODES, "", NODE)
 
-    async def free(self, resource: str = "memory") -> str:
+    async def allocatable(self, resource: str = "memory") -> str:
         return str((await self.node())["status"]["allocatable"][resource])
 
-    async def renewed(self) -> float:
+    async def renew_time(self) -> float:
         lease = await self.client.get(LEASES, "kube-node-lease", NODE)
         return parse_time(lease["spec"]["renewTime"])
 
-    async def annotate(self, fault: str | None) -> None:
+    async def set_fault(self, fault: str | None) -> None:
         await self.client.patch(NODES, "", NODE, {"metadata": {"annotations": {"sim.kube32.io/fault": fault}}})
         await self.clock.settle()
 
     async def events(self, name: str) -> list[tuple[str, int]]:
-        found = await self.client.list(EVENTS, "default")
-        return sorted((e["reason"], e["count"]) for e in found.items if e["involvedObject"]["name"] == name)
+        listed = await self.client.list(EVENTS, "default")
+        return sorted((e["reason"], e["count"]) for e in listed.items if e["involvedObject"]["name"] == name)
 
 
 @pytest_asyncio.fixture
-async def bench() -> AsyncIterator[Bench]:
+async def harness() -> AsyncIterator[KubeletHarness]:
     options = ServeOptions(port=0, clock="virtual", nodes=0, controllers="none")
     async with Cluster(options) as cluster:
-        bench = Bench(cluster)
-        bench.board.start()
-        await bench.clock.settle()
-        yield bench
-        await bench.board.stop()
+        harness = KubeletHarness(cluster)
+        harness.kubelet.start()
+        await harness.clock.settle()
+        yield harness
+        await harness.kubelet.stop()
 
 
-async def test_a_board_registers_and_renews_its_lease_every_five_seconds(bench: Bench) -> None:
-    node = await bench.node()
+async def test_kubelet_registers_and_renews_lease_every_five_seconds(harness: KubeletHarness) -> None:
+    node = await harness.node()
     assert node["metadata"]["labels"]["esp32.io/board"] == "esp32-s3"
-    assert await bench.renewed() == bench.clock.now()
-    lease = await bench.client.get(LEASES, "kube-node-lease", NODE)
+    assert await harness.renew_time() == harness.clock.now()
+    lease = await harness.client.get(LEASES, "kube-node-lease", NODE)
     assert lease["spec"]["leaseDurationSeconds"] == 15
     assert lease["metadata"]["ownerReferences"][0]["uid"] == node["metadata"]["uid"]
     for _ in range(20):
-        await bench.clock.advance(5.0)
-        assert bench.clock.now() - await bench.renewed() <= 5.0
+        await harness.clock.advance(5.0)
+        assert harness.clock.now() - await harness.renew_time() <= 5.0
 
 
-async def test_it_reports_at_least_every_ten_seconds(bench: Bench) -> None:
+async def test_node_status_is_reported_every_ten_seconds(harness: KubeletHarness) -> None:
     for _ in range(10):
-        await bench.clock.advance(10.0)
-        (ready,) = [c for c in (await bench.node())["status"]["conditions"] if c["type"] == "Ready"]
-        assert bench.clock.now() - parse_time(ready["lastHeartbeatTime"]) <= 10.0
+        await harness.clock.advance(10.0)
+        (ready,) = [c for c in (await harness.node())["status"]["conditions"] if c["type"] == "Ready"]
+        assert harness.clock.now() - parse_time(ready["lastHeartbeatTime"]) <= 10.0
 
 
-async def test_what_others_write_into_its_report_is_put_right_by_the_next(bench: Bench) -> None:
-    await bench.clock.advance(20.0)
-    before = (await bench.node())["status"]
+async def test_next_report_overwrites_external_status_changes(harness: KubeletHarness) -> None:
+    await harness.clock.advance(20.0)
+    before = (await harness.node())["status"]
     ready = {"type": "Ready", "status": "True", "message": "says somebody"}
     for status in ({"allocatable": {"memory": "1Ki", "esp32.io/gpio": None}}, {"conditions": [ready]}):
-        await bench.client.patch(NODES, "", NODE, {"status": status}, subresource="status", kind="strategic")
-        await bench.clock.advance(10.0)
-        after = (await bench.node())["status"]
+        await harness.client.patch(NODES, "", NODE, {"status": status}, subresource="status", kind="strategic")
+        await harness.clock.advance(10.0)
+        after = (await harness.node())["status"]
         assert after["allocatable"] == before["allocatable"]
-        assert [one["message"] for one in after["conditions"]] == [one["message"] for one in before["conditions"]]
+        assert [item["message"] for item in after["conditions"]] == [item["message"] for item in before["conditions"]]
 
 
-async def test_a_pod_runs_and_the_board_has_less_to_give(bench: Bench) -> None:
-    assert await bench.free() == "288Ki"
-    await bench.run_pod("a", requests={"memory": "32Ki", "esp32.io/gpio": "4"})
-    status = (await bench.pod("a"))["status"]
+async def test_running_pod_reduces_allocatable(harness: KubeletHarness) -> None:
+    assert await harness.allocatable() == "288Ki"
+    await harness.run_pod("a", requests={"memory": "32Ki", "esp32.io/gpio": "4"})
+    status = (await harness.pod("a"))["status"]
     assert status["phase"] == "Running"
     assert status["podIP"].startswith("10.")
-    assert status["hostIP"] == (await bench.node())["status"]["addresses"][0]["address"]
-    assert await bench.free() == "256Ki"
-    assert await bench.free("esp32.io/gpio") == "30"
-    assert await bench.events("a") == [("Created", 1), ("Pulled", 1), ("Started", 1)]
+    assert status["hostIP"] == (await harness.node())["status"]["addresses"][0]["address"]
+    assert await harness.allocatable() == "256Ki"
+    assert await harness.allocatable("esp32.io/gpio") == "30"
+    assert await harness.events("a") == [("Created", 1), ("Pulled", 1), ("Started", 1)]
 
 
-async def test_the_report_is_newer_than_what_it_counts(bench: Bench) -> None:
-    await bench.run_pod("a")
-    pod, node = await bench.pod("a"), await bench.node()
+async def test_node_status_is_written_after_pod_status(harness: KubeletHarness) -> None:
+    await harness.run_pod("a")
+    pod, node = await harness.pod("a"), await harness.node()
     assert int(node["metadata"]["resourceVersion"]) > int(pod["metadata"]["resourceVersion"])
 
 
-async def test_a_quiet_board_writes_only_heartbeats(bench: Bench) -> None:
-    await bench.run_pod("a")
-    before = (await bench.pod("a"))["metadata"]["resourceVersion"]
-    await bench.clock.advance(120.0)
-    assert (await bench.pod("a"))["metadata"]["resourceVersion"] == before
+async def test_idle_kubelet_does_not_rewrite_pod(harness: KubeletHarness) -> None:
+    await harness.run_pod("a")
+    before = (await harness.pod("a"))["metadata"]["resourceVersion"]
+    await harness.clock.advance(120.0)
+    assert (await harness.pod("a"))["metadata"]["resourceVersion"] == before
 
 
-async def test_pods_have_addresses_of_their_own_and_those_are_used_again(bench: Bench) -> None:
+async def test_pod_ips_are_unique_and_reused(harness: KubeletHarness) -> None:
     for name in ("a", "b"):
-        await bench.run_pod(name)
-    first, second = [(await bench.pod(name))["status"]["podIP"] for name in ("a", "b")]
+        await harness.run_pod(name)
+    first, second = [(await harness.pod(name))["status"]["podIP"] for name in ("a", "b")]
     assert first != second
-    await bench.delete("a")
-    await bench.run_pod("c")
-    assert (await bench.pod("c"))["status"]["podIP"] == first
+    await harness.delete("a")
+    await harness.run_pod("c")
+    assert (await harness.pod("c"))["status"]["podIP"] == first
 
 
-async def test_a_deleted_pod_is_stopped_and_removed(bench: Bench) -> None:
-    await bench.run_pod("a")
-    await bench.delete("a")
-    assert await bench.phase("a") == "gone"
-    assert await bench.free() == "288Ki"
-    assert ("Killing", 1) in await bench.events("a")
+async def test_deleted_pod_is_stopped_and_removed(harness: KubeletHarness) -> None:
+    await harness.run_pod("a")
+    await harness.delete("a")
+    assert await harness.phase("a") == "gone"
+    assert await harness.allocatable() == "288Ki"
+    assert ("Killing", 1) in await harness.events("a")
 
 
-async def test_a_pod_with_a_finalizer_stays_until_that_is_gone(bench: Bench) -> None:
-    await bench.run_pod("a", metadata={"finalizers": ["example.com/hold"]})
-    await bench.delete("a")
-    assert await bench.phase("a") == "Failed"
-    assert await bench.free() == "288Ki"
-    await bench.client.patch(PODS, "default", "a", {"metadata": {"finalizers": None}})
-    assert await bench.phase("a") == "gone"
+async def test_deleted_pod_remains_until_finalizer_is_removed(harness: KubeletHarness) -> None:
+    await harness.run_pod("a", metadata={"finalizers": ["example.com/hold"]})
+    await harness.delete("a")
+    assert await harness.phase("a") == "Failed"
+    assert await harness.allocatable() == "288Ki"
+    await harness.client.patch(PODS, "default", "a", {"metadata": {"finalizers": None}})
+    assert await harness.phase("a") == "gone"
 
 
-async def test_a_pod_ends_when_its_annotation_says_so(bench: Bench) -> None:
-    await bench.run_pod("a", {"run-seconds": "30", "ready-after-seconds": "10"}, restartPolicy="Never")
+async def test_annotations_control_readiness_and_exit(harness: KubeletHarness) -> None:
+    await harness.run_pod("a", {"run-seconds": "30", "ready-after-seconds": "10"}, restartPolicy="Never")
     for seconds, phase, ready in ((9.0, "Running", False), (1.0, "Running", True), (20.0, "Succeeded", False)):
-        await bench.clock.advance(seconds)
-        status = (await bench.pod("a"))["status"]
+        await harness.clock.advance(seconds)
+        status = (await harness.pod("a"))["status"]
         assert (status["phase"], status["containerStatuses"][0]["ready"]) == (phase, ready)
-    assert await bench.free() == "288Ki"
+    assert await harness.allocatable() == "288Ki"
 
 
-async def test_a_pod_that_is_told_to_end_while_it_runs_ends_then_and_not_before(bench: Bench) -> None:
-    await bench.run_pod("a")
-    await bench.clock.advance(100)
-    told = bench.clock.now()
+async def test_run_seconds_added_later_does_not_apply_retroactively(harness: KubeletHarness) -> None:
+    await harness.run_pod("a")
+    await harness.clock.advance(100)
+    patched_at = harness.clock.now()
     annotations = {"sim.kube32.io/run-seconds": "1", "sim.kube32.io/exit-code": "1"}
-    await bench.client.patch(PODS, "default", "a", {"metadata": {"annotations": annotations}})
-    await bench.clock.settle()
-    (status,) = (await bench.client.get(PODS, "default", "a"))["status"]["containerStatuses"]
+    await harness.client.patch(PODS, "default", "a", {"metadata": {"annotations": annotations}})
+    await harness.clock.settle()
+    (status,) = (await harness.client.get(PODS, "default", "a"))["status"]["containerStatuses"]
     assert status["restartCount"] == 1
-    assert parse_time(status["lastState"]["terminated"]["finishedAt"]) == told
-    assert parse_time(status["state"]["running"]["startedAt"]) == told
+    assert parse_time(status["lastState"]["terminated"]["finishedAt"]) == patched_at
+    assert parse_time(status["state"]["running"]["startedAt"]) == patched_at
 
 
-async def test_a_pod_in_back_off_is_not_in_the_report(bench: Bench) -> None:
-    await bench.run_pod("a", {"run-seconds": "1", "exit-code": "1"})
-    await bench.clock.advance(2.5)
-    (container,) = (await bench.pod("a"))["status"]["containerStatuses"]
+async def test_pod_in_backoff_does_not_reduce_allocatable(harness: KubeletHarness) -> None:
+    await harness.run_pod("a", {"run-seconds": "1", "exit-code": "1"})
+    await harness.clock.advance(2.5)
+    (container,) = (await harness.pod("a"))["status"]["containerStatuses"]
     assert container["state"]["waiting"]["reason"] == "CrashLoopBackOff"
-    assert await bench.free() == "288Ki"
-    await bench.clock.advance(9.6)
-    (container,) = (await bench.pod("a"))["status"]["containerStatuses"]
+    assert await harness.allocatable() == "288Ki"
+    await harness.clock.advance(9.6)
+    (container,) = (await harness.pod("a"))["status"]["containerStatuses"]
     assert container["restartCount"] == 2
-    assert await bench.free() == "256Ki"
-    assert await bench.events("a") == [("BackOff", 1), ("Created", 3), ("Pulled", 3), ("Started", 3)]
+    assert await harness.allocatable() == "256Ki"
+    assert await harness.events("a") == [("BackOff", 1), ("Created", 3), ("Pulled", 3), ("Started", 3)]
 
 
-async def test_a_pod_that_does_not_fit_fails(bench: Bench) -> None:
-    await bench.run_pod("a", requests={"memory": "200Ki"})
-    await bench.run_pod("b", requests={"memory": "200Ki"})
-    status = (await bench.pod("b"))["status"]
+async def test_pod_exceeding_free_memory_is_rejected(harness: KubeletHarness) -> None:
+    await harness.run_pod("a", requests={"memory": "200Ki"})
+    await harness.run_pod("b", requests={"memory": "200Ki"})
+    status = (await harness.pod("b"))["status"]
     assert (status["phase"], status["reason"]) == ("Failed", "OutOfmemory")
     assert status["message"].startswith("Pod was rejected: Node didn't have enough resource: memory, ")
-    assert await bench.free() == "88Ki"
-    assert await bench.events("b") == [("OutOfmemory", 1)]
-    await bench.delete("b")
-    assert await bench.phase("b") == "gone"
+    assert await harness.allocatable() == "88Ki"
+    assert await harness.events("b") == [("OutOfmemory", 1)]
+    await harness.delete("b")
+    assert await harness.phase("b") == "gone"
 
 
-async def test_a_resized_pod_takes_what_it_asks_for_now(bench: Bench) -> None:
-    await bench.run_pod("a", requests={"memory": "32Ki"})
+async def test_resize_updates_allocatable_without_restart(harness: KubeletHarness) -> None:
+    await harness.run_pod("a", requests={"memory": "32Ki"})
     resources = {"requests": {"memory": "48Ki"}, "limits": {"memory": "48Ki"}}
     bigger = {"spec": {"containers": [{"name": "app", "resources": resources}]}}
-    await bench.client.patch(PODS, "default", "a", bigger, subresource="resize", kind="strategic")
-    await bench.clock.settle()
-    assert await bench.free() == "240Ki"
-    assert (await bench.pod("a"))["status"]["containerStatuses"][0]["restartCount"] == 0
+    await harness.client.patch(PODS, "default", "a", bigger, subresource="resize", kind="strategic")
+    await harness.clock.settle()
+    assert await harness.allocatable() == "240Ki"
+    assert (await harness.pod("a"))["status"]["containerStatuses"][0]["restartCount"] == 0
 
 
-async def test_a_restarted_agent_goes_on_with_its_pods(bench: Bench) -> None:
-    await bench.run_pod("a", {"run-seconds": "60"}, restartPolicy="Never")
-    before = await bench.pod("a")
-    await bench.board.stop()
-    await bench.clock.advance(20.0)
-    bench.board = bench.new_board()
-    bench.board.start()
-    await bench.clock.settle()
-    assert await bench.pod("a") == before
-    assert await bench.free() == "256Ki"
-    await bench.clock.advance(40.0)
-    assert await bench.phase("a") == "Succeeded"
+async def test_restarted_kubelet_resumes_pods(harness: KubeletHarness) -> None:
+    await harness.run_pod("a", {"run-seconds": "60"}, restartPolicy="Never")
+    before = await harness.pod("a")
+    await harness.kubelet.stop()
+    await harness.clock.advance(20.0)
+    harness.kubelet = harness.new_kubelet()
+    harness.kubelet.start()
+    await harness.clock.settle()
+    assert await harness.pod("a") == before
+    assert await harness.allocatable() == "256Ki"
+    await harness.clock.advance(40.0)
+    assert await harness.phase("a") == "Succeeded"
 
 
-async def test_pods_that_vanish_while_the_agent_is_away_are_forgotten(bench: Bench) -> None:
-    await bench.run_pod("a")
-    await bench.board.stop()
-    await bench.client.delete(PODS, "default", "a", options={"gracePeriodSeconds": 0})
-    bench.board = bench.new_board()
-    bench.board.start()
-    await bench.clock.settle()
-    assert await bench.free() == "288Ki"
+async def test_restarted_kubelet_frees_resources_of_deleted_pods(harness: KubeletHarness) -> None:
+    await harness.run_pod("a")
+    await harness.kubelet.stop()
+    await harness.client.delete(PODS, "default", "a", options={"gracePeriodSeconds": 0})
+    harness.kubelet = harness.new_kubelet()
+    harness.kubelet.start()
+    await harness.clock.settle()
+    assert await harness.allocatable() == "288Ki"
 
 
-async def test_a_pod_that_is_deleted_before_it_was_seen_is_not_started(bench: Bench) -> None:
-    await bench.board.stop()
-    await bench.run_pod("a")
-    await bench.delete("a")
-    bench.board = bench.new_board()
-    bench.board.start()
-    await bench.clock.settle()
-    assert await bench.phase("a") == "gone"
-    assert await bench.events("a") == []
+async def test_pod_deleted_before_admission_is_never_started(harness: KubeletHarness) -> None:
+    await harness.kubelet.stop()
+    await harness.run_pod("a")
+    await harness.delete("a")
+    harness.kubelet = harness.new_kubelet()
+    harness.kubelet.start()
+    await harness.clock.settle()
+    assert await harness.phase("a") == "gone"
+    assert await harness.events("a") == []
 
 
-async def test_a_lost_lease_is_made_anew(bench: Bench) -> None:
-    await bench.client.delete(LEASES, "kube-node-lease", NODE)
-    await bench.clock.advance(5.0)
-    assert bench.clock.now() - await bench.renewed() <= 5.0
+async def test_deleted_lease_is_recreated(harness: KubeletHarness) -> None:
+    await harness.client.delete(LEASES, "kube-node-lease", NODE)
+    await harness.clock.advance(5.0)
+    assert harness.clock.now() - await harness.renew_time() <= 5.0
 
 
-async def test_a_lease_that_somebody_changed_is_renewed_nevertheless(bench: Bench) -> None:
-    await bench.client.patch(LEASES, "kube-node-lease", NODE, {"metadata": {"labels": {"a": "b"}}})
-    await bench.clock.advance(5.0)
-    assert bench.clock.now() - await bench.renewed() <= 5.0
-    lease = await bench.client.get(LEASES, "kube-node-lease", NODE)
+async def test_externally_modified_lease_is_renewed(harness: KubeletHarness) -> None:
+    await harness.client.patch(LEASES, "kube-node-lease", NODE, {"metadata": {"labels": {"a": "b"}}})
+    await harness.clock.advance(5.0)
+    assert harness.clock.now() - await harness.renew_time() <= 5.0
+    lease = await harness.client.get(LEASES, "kube-node-lease", NODE)
     assert lease["metadata"]["labels"] == {"a": "b"}
 
 
-async def test_a_deleted_node_stays_away_until_somebody_makes_it_again(bench: Bench) -> None:
-    node = await bench.node()
-    await bench.client.delete(NODES, "", NODE)
-    await bench.clock.advance(60.0)
-    assert (await bench.client.list(NODES)).items == []
+async def test_deleted_node_is_not_recreated_by_kubelet(harness: KubeletHarness) -> None:
+    node = await harness.node()
+    await harness.client.delete(NODES, "", NODE)
+    await harness.clock.advance(60.0)
+    assert (await harness.client.list(NODES)).items == []
     bare = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": NODE, "labels": node["metadata"]["labels"]}}
-    await bench.client.create(NODES, "", bare)
-    await bench.clock.settle()
-    assert (await bench.node())["status"]["nodeInfo"] == node["status"]["nodeInfo"]
-    await bench.clock.advance(5.0)
-    lease = await bench.client.get(LEASES, "kube-node-lease", NODE)
-    assert lease["metadata"]["ownerReferences"][0]["uid"] == (await bench.node())["metadata"]["uid"]
+    await harness.client.create(NODES, "", bare)
+    await harness.clock.settle()
+    assert (await harness.node())["status"]["nodeInfo"] == node["status"]["nodeInfo"]
+    await harness.clock.advance(5.0)
+    lease = await harness.client.get(LEASES, "kube-node-lease", NODE)
+    assert lease["metadata"]["ownerReferences"][0]["uid"] == (await harness.node())["metadata"]["uid"]
 
 
-async def test_a_board_that_finds_its_node_not_ready_says_otherwise_at_once(bench: Bench) -> None:
+async def test_kubelet_restores_ready_condition_immediately(harness: KubeletHarness) -> None:
     unknown = {"status": {"conditions": [{"type": "Ready", "status": "Unknown", "reason": "NodeStatusUnknown"}]}}
-    await bench.client.patch(NODES, "", NODE, unknown, subresource="status", kind="strategic")
-    await bench.clock.settle()
-    (ready,) = [c for c in (await bench.node())["status"]["conditions"] if c["type"] == "Ready"]
+    await harness.client.patch(NODES, "", NODE, unknown, subresource="status", kind="strategic")
+    await harness.clock.settle()
+    (ready,) = [c for c in (await harness.node())["status"]["conditions"] if c["type"] == "Ready"]
     assert (ready["status"], ready["reason"]) == ("True", "KubeletReady")
 
 
-async def test_nothing_of_a_partitioned_board_arrives_until_it_heals(bench: Bench) -> None:
-    await bench.run_pod("a", {"run-seconds": "20"}, restartPolicy="Never")
-    await bench.annotate("partitioned")
-    renewed = await bench.renewed()
-    await bench.clock.advance(60.0)
-    assert await bench.renewed() == renewed
-    assert await bench.phase("a") == "Running"
-    await bench.annotate(None)
-    assert await bench.renewed() == bench.clock.now()
-    status = (await bench.pod("a"))["status"]
+async def test_partitioned_node_writes_nothing_until_healed(harness: KubeletHarness) -> None:
+    await harness.run_pod("a", {"run-seconds": "20"}, restartPolicy="Never")
+    await harness.set_fault("partitioned")
+    renewed = await harness.renew_time()
+    await harness.clock.advance(60.0)
+    assert await harness.renew_time() == renewed
+    assert await harness.phase("a") == "Running"
+    await harness.set_fault(None)
+    assert await harness.renew_time() == harness.clock.now()
+    status = (await harness.pod("a"))["status"]
     assert status["phase"] == "Succeeded"
     terminated = status["containerStatuses"][0]["state"]["terminated"]
     assert parse_time(terminated["finishedAt"]) - parse_time(terminated["startedAt"]) == 20
-    assert await bench.free() == "288Ki"
+    assert await harness.allocatable() == "288Ki"
 
 
-async def test_a_pod_deleted_during_a_partition_goes_when_it_heals(bench: Bench) -> None:
-    await bench.run_pod("a")
-    await bench.annotate("partitioned")
-    await bench.delete("a")
-    await bench.clock.advance(40.0)
-    assert await bench.phase("a") == "Running"
-    await bench.annotate(None)
-    assert await bench.phase("a") == "gone"
+async def test_pod_deleted_during_partition_is_removed_after_healing(harness: KubeletHarness) -> None:
+    await harness.run_pod("a")
+    await harness.set_fault("partitioned")
+    await harness.delete("a")
+    await harness.clock.advance(40.0)
+    assert await harness.phase("a") == "Running"
+    await harness.set_fault(None)
+    assert await harness.phase("a") == "gone"
 
 
-async def test_the_pods_of_a_board_that_was_off_are_gone_when_it_returns(bench: Bench) -> None:
-    await bench.run_pod("a")
-    await bench.run_pod("once", {"run-seconds": "20"}, restartPolicy="Never")
-    await bench.run_pod("crashing", {"run-seconds": "1", "exit-code": "1"})
-    await bench.run_pod("going", terminationGracePeriodSeconds=600)
-    await bench.clock.advance(7.0)
-    await bench.annotate("stopped")
-    before = await bench.pod("a")
-    await bench.delete("going")
-    await bench.clock.advance(100.0)
-    assert await bench.pod("a") == before
-    assert [await bench.phase(name) for name in ("once", "crashing", "going")] == ["Running"] * 3
-    await bench.annotate(None)
-    assert [await bench.phase(name) for name in ("a", "once", "crashing", "going")] == ["gone"] * 4
-    assert ("Terminated", 1) in await bench.events("a")
-    assert await bench.free() == "288Ki"
+async def test_power_cycle_deletes_unfinished_pods(harness: KubeletHarness) -> None:
+    await harness.run_pod("a")
+    await harness.run_pod("once", {"run-seconds": "20"}, restartPolicy="Never")
+    await harness.run_pod("crashing", {"run-seconds": "1", "exit-code": "1"})
+    await harness.run_pod("going", terminationGracePeriodSeconds=600)
+    await harness.clock.advance(7.0)
+    await harness.set_fault("stopped")
+    before = await harness.pod("a")
+    await harness.delete("going")
+    await harness.clock.advance(100.0)
+    assert await harness.pod("a") == before
+    assert [await harness.phase(name) for name in ("once", "crashing", "going")] == ["Running"] * 3
+    await harness.set_fault(None)
+    assert [await harness.phase(name) for name in ("a", "once", "crashing", "going")] == ["gone"] * 4
+    assert ("Terminated", 1) in await harness.events("a")
+    assert await harness.allocatable() == "288Ki"
 
 
-async def test_a_board_that_was_off_has_what_had_ended_and_what_is_new(bench: Bench) -> None:
-    await bench.run_pod("done", {"run-seconds": "1"}, restartPolicy="Never")
-    await bench.run_pod("refused", requests={"memory": "1Mi"})
-    await bench.clock.advance(5.0)
-    ended = [await bench.pod(name) for name in ("done", "refused")]
-    await bench.annotate("stopped")
-    await bench.clock.advance(60.0)
-    await bench.run_pod("new", {"run-seconds": "5"}, restartPolicy="Never")
-    await bench.clock.advance(60.0)
-    assert await bench.phase("new") == "Pending"
-    await bench.annotate(None)
-    assert [await bench.pod(name) for name in ("done", "refused")] == ended
-    (container,) = (await bench.pod("new"))["status"]["containerStatuses"]
-    assert parse_time(container["state"]["running"]["startedAt"]) == bench.clock.now()
-    await bench.clock.advance(5.0)
-    assert await bench.phase("new") == "Succeeded"
+async def test_power_cycle_keeps_finished_pods_and_starts_new_ones(harness: KubeletHarness) -> None:
+    await harness.run_pod("done", {"run-seconds": "1"}, restartPolicy="Never")
+    await harness.run_pod("refused", requests={"memory": "1Mi"})
+    await harness.clock.advance(5.0)
+    ended = [await harness.pod(name) for name in ("done", "refused")]
+    await harness.set_fault("stopped")
+    await harness.clock.advance(60.0)
+    await harness.run_pod("new", {"run-seconds": "5"}, restartPolicy="Never")
+    await harness.clock.advance(60.0)
+    assert await harness.phase("new") == "Pending"
+    await harness.set_fault(None)
+    assert [await harness.pod(name) for name in ("done", "refused")] == ended
+    (container,) = (await harness.pod("new"))["status"]["containerStatuses"]
+    assert parse_time(container["state"]["running"]["startedAt"]) == harness.clock.now()
+    await harness.clock.advance(5.0)
+    assert await harness.phase("new") == "Succeeded"
 
 
-async def test_a_lost_pod_that_a_finalizer_holds_has_failed(bench: Bench) -> None:
-    await bench.run_pod("a", metadata={"finalizers": ["example.com/hold"]})
-    await bench.clock.advance(7.0)
-    off = bench.clock.now()
-    await bench.annotate("stopped")
-    await bench.clock.advance(100.0)
-    await bench.annotate(None)
-    left = await bench.pod("a")
-    assert left["metadata"]["deletionTimestamp"]
-    assert (left["status"]["phase"], left["status"]["reason"]) == ("Failed", "Terminated")
-    terminated = left["status"]["containerStatuses"][0]["state"]["terminated"]
-    assert (terminated["exitCode"], parse_time(terminated["finishedAt"])) == (255, off)
-    assert await bench.free() == "288Ki"
+async def test_power_cycle_fails_pod_held_by_finalizer(harness: KubeletHarness) -> None:
+    await harness.run_pod("a", metadata={"finalizers": ["example.com/hold"]})
+    await harness.clock.advance(7.0)
+    stopped_at = harness.clock.now()
+    await harness.set_fault("stopped")
+    await harness.clock.advance(100.0)
+    await harness.set_fault(None)
+    pod = await harness.pod("a")
+    assert pod["metadata"]["deletionTimestamp"]
+    assert (pod["status"]["phase"], pod["status"]["reason"]) == ("Failed", "Terminated")
+    terminated = pod["status"]["containerStatuses"][0]["state"]["terminated"]
+    assert (terminated["exitCode"], parse_time(terminated["finishedAt"])) == (255, stopped_at)
+    assert await harness.allocatable() == "288Ki"
 
 
-async def test_a_board_that_comes_back_cut_off_tells_later_that_its_pods_are_gone(bench: Bench) -> None:
-    await bench.run_pod("a")
-    await bench.annotate("stopped")
-    await bench.clock.advance(30.0)
-    await bench.annotate("partitioned")
-    await bench.clock.advance(30.0)
-    assert await bench.phase("a") == "Running"
-    await bench.annotate(None)
-    assert await bench.phase("a") == "gone"
+async def test_partition_after_power_cycle_delays_pod_deletion(harness: KubeletHarness) -> None:
+    await harness.run_pod("a")
+    await harness.set_fault("stopped")
+    await harness.clock.advance(30.0)
+    await harness.set_fault("partitioned")
+    await harness.clock.advance(30.0)
+    assert await harness.phase("a") == "Running"
+    await harness.set_fault(None)
+    assert await harness.phase("a") == "gone"
 
 
-async def test_a_pod_taken_away_from_the_board_is_forgotten(bench: Bench) -> None:
-    """Eviction removes spec.nodeName: to a watch by node that is the same as a deletion."""
-    await bench.run_pod("a")
-    await bench.client.delete(PODS, "default", "a", options={"gracePeriodSeconds": 0})
-    await bench.clock.settle()
-    assert await bench.free() == "288Ki"
+async def test_force_deleted_pod_frees_resources(harness: KubeletHarness) -> None:
+    """Eviction clears spec.nodeName, which the kubelet's watch also sees as a deletion."""
+    await harness.run_pod("a")
+    await harness.client.delete(PODS, "default", "a", options={"gracePeriodSeconds": 0})
+    await harness.clock.settle()
+    assert await harness.allocatable() == "288Ki"
 
 
-async def test_in_a_namespace_that_is_going_pods_still_go(bench: Bench) -> None:
+async def test_pods_are_removed_in_terminating_namespace(harness: KubeletHarness) -> None:
     from kube32_sim.client import NAMESPACES
 
-    await bench.client.create(NAMESPACES, "", {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "short"}})
+    await harness.client.create(
+        NAMESPACES, "", {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "short"}}
+    )
     pod = {
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {"name": "a"},
         "spec": {"nodeName": NODE, "containers": [{"name": "app", "image": "app:1"}]},
     }
-    await bench.client.create(PODS, "short", pod)
-    await bench.clock.settle()
-    await bench.client.delete(NAMESPACES, "", "short")
-    await bench.client.delete(PODS, "short", "a")
-    await bench.clock.settle()
-    assert (await bench.client.list(PODS, "short")).items == []
+    await harness.client.create(PODS, "short", pod)
+    await harness.clock.settle()
+    await harness.client.delete(NAMESPACES, "", "short")
+    await harness.client.delete(PODS, "short", "a")
+    await harness.clock.settle()
+    assert (await harness.client.list(PODS, "short")).items == []
 
 
-async def complaints(bench: Bench, name: str) -> list[tuple[str, int]]:
-    """(annotation complained of, how often), in the order of the events."""
-    found = (await bench.client.list(EVENTS, "default")).items
-    about = [e for e in found if e["reason"] == "InvalidAnnotation" and e["involvedObject"]["name"] == name]
-    assert all(event["type"] == "Warning" for event in about)
-    return [(event["message"].split()[1].removeprefix("sim.kube32.io/"), event["count"]) for event in about]
+async def annotation_warnings(harness: KubeletHarness, name: str) -> list[tuple[str, int]]:
+    """Return the annotation name and count of each InvalidAnnotation event."""
+    listed = (await harness.client.list(EVENTS, "default")).items
+    warnings = [e for e in listed if e["reason"] == "InvalidAnnotation" and e["involvedObject"]["name"] == name]
+    assert all(event["type"] == "Warning" for event in warnings)
+    return [(event["message"].split()[1].removeprefix("sim.kube32.io/"), event["count"]) for event in warnings]
 
 
-async def test_it_complains_of_a_pods_annotations_once_each(bench: Bench) -> None:
-    await bench.run_pod("a", {"run-seconds": "soon", "run-secs": "1", "log": "x"})
+async def test_invalid_pod_annotations_are_reported_once(harness: KubeletHarness) -> None:
+    await harness.run_pod("a", {"run-seconds": "soon", "run-secs": "1", "log": "x"})
     expected = [("run-seconds", 1), ("run-secs", 1)]
-    assert sorted(await complaints(bench, "a")) == sorted(expected)
+    assert sorted(await annotation_warnings(harness, "a")) == sorted(expected)
     later = {"metadata": {"annotations": {"sim.kube32.io/exit-code": "ok"}}}
-    await bench.client.patch(PODS, "default", "a", later)
-    await bench.clock.advance(60.0)
-    await bench.board.stop()
-    bench.board = bench.new_board()
-    bench.board.start()
-    await bench.clock.advance(60.0)
-    assert sorted(await complaints(bench, "a")) == sorted([*expected, ("exit-code", 1)])
+    await harness.client.patch(PODS, "default", "a", later)
+    await harness.clock.advance(60.0)
+    await harness.kubelet.stop()
+    harness.kubelet = harness.new_kubelet()
+    harness.kubelet.start()
+    await harness.clock.advance(60.0)
+    assert sorted(await annotation_warnings(harness, "a")) == sorted([*expected, ("exit-code", 1)])
 
 
-async def test_it_complains_of_its_nodes_annotations_when_it_can(bench: Bench) -> None:
-    await bench.annotate("broken")
-    await bench.clock.advance(30.0)
-    assert await complaints(bench, NODE) == [("fault", 1)]
-    await bench.annotate("stopped")
+async def test_invalid_node_annotations_are_reported_unless_node_is_stopped(harness: KubeletHarness) -> None:
+    await harness.set_fault("broken")
+    await harness.clock.advance(30.0)
+    assert await annotation_warnings(harness, NODE) == [("fault", 1)]
+    await harness.set_fault("stopped")
     unknown = {"metadata": {"annotations": {"sim.kube32.io/colour": "red"}}}
-    await bench.client.patch(NODES, "", NODE, unknown)
-    await bench.clock.advance(30.0)
-    assert await complaints(bench, NODE) == [("fault", 1)]
-    await bench.annotate(None)
-    assert sorted(await complaints(bench, NODE)) == [("colour", 1), ("fault", 1)]
+    await harness.client.patch(NODES, "", NODE, unknown)
+    await harness.clock.advance(30.0)
+    assert await annotation_warnings(harness, NODE) == [("fault", 1)]
+    await harness.set_fault(None)
+    assert sorted(await annotation_warnings(harness, NODE)) == [("colour", 1), ("fault", 1)]

@@ -1,4 +1,4 @@
-"""Ordinary nodes: what was written for ordinary clusters runs on them, beside boards that stay as they are."""
+"""Test Linux nodes, alone and in clusters that also have boards."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ def pod_spec(requests: dict[str, str] | None = None, **spec: Any) -> JsonObject:
     return {"containers": [{"name": "web", "image": "nginx:1.29", "resources": {"requests": requests or {}}}], **spec}
 
 
-def chart(replicas: int) -> JsonObject:
-    """A Deployment such as an ordinary chart makes."""
+def linux_deployment(replicas: int) -> JsonObject:
+    """Build a Deployment that is typical of a Helm chart."""
     spec = pod_spec({"cpu": "100m", "memory": "100Mi"}, nodeSelector={"kubernetes.io/os": "linux"})
     labels = {"app.kubernetes.io/name": "web"}
     template = {"metadata": {"labels": labels}, "spec": spec}
@@ -43,8 +43,8 @@ def pod(name: str, spec: JsonObject) -> JsonObject:
     return objects.pod(name, namespace="default", spec=spec)
 
 
-async def seen(cluster: Cluster) -> list[tuple[str, str]]:
-    """(node, phase) of all pods."""
+async def pod_placements(cluster: Cluster) -> list[tuple[str, str]]:
+    """Return the sorted (node, phase) of all pods."""
     pods = (await cluster.client.list(PODS, "default")).items
     return sorted((pod["spec"].get("nodeName", ""), pod["status"]["phase"]) for pod in pods)
 
@@ -56,10 +56,7 @@ async def memory_left(cluster: Cluster, node: str = "linux-0") -> int:
     return cache.table.nodes[node].free[0]
 
 
-# what it is
-
-
-def test_a_machine_has_nothing_of_a_board() -> None:
+def test_linux_node_has_no_board_resources_or_labels() -> None:
     node = build_node("linux-0", MACHINE, MACHINE.allocatable(), 0.0)
     amounts = {"cpu": "4", "memory": "16Gi", "ephemeral-storage": "100Gi", "pods": "110"}
     assert node["status"]["capacity"] == amounts
@@ -70,14 +67,14 @@ def test_a_machine_has_nothing_of_a_board() -> None:
     assert not [label for label in labels if "esp32" in label or "kube32.io" in label]
 
 
-def test_a_machine_says_that_it_is_linux_and_simulated() -> None:
+def test_node_info_reports_simulated_linux() -> None:
     info = build_node("linux-0", MACHINE, {}, 0.0)["status"]["nodeInfo"]
     assert (info["operatingSystem"], info["architecture"]) == ("linux", "amd64")
     assert all("kube32-sim" in info[key] for key in ("osImage", "kernelVersion", "containerRuntimeVersion"))
     assert "ESP" not in str(info)
 
 
-def test_addresses_are_apart_from_those_of_boards() -> None:
+def test_linux_pod_cidrs_use_separate_range() -> None:
     number = addresses.node_cidr_index("linux-16383")
     assert ipaddress.ip_address(addresses.node_ip(number)) in ipaddress.ip_network("172.16.0.0/16")
     pods = ipaddress.ip_network(addresses.pod_cidr(number))
@@ -88,74 +85,72 @@ def test_addresses_are_apart_from_those_of_boards() -> None:
 @pytest.mark.parametrize(
     "resource", ["esp32.io/gpio", "esp32.io/gpio-5", "esp32.io/i2c-0", "esp32.io/rmt-tx", "hardware.kube32.io/wifi"]
 )
-def test_a_machine_refuses_what_only_boards_have(resource: str) -> None:
-    refused = admit(pod("p", pod_spec({resource: "1"})), MACHINE, [])
-    assert refused is not None
-    assert refused.reason == f"OutOf{resource}"
-    assert refused.message.endswith("requested: 1, used: 0, capacity: 0")
+def test_linux_node_rejects_board_resources(resource: str) -> None:
+    rejection = admit(pod("p", pod_spec({resource: "1"})), MACHINE, [])
+    assert rejection is not None
+    assert rejection.reason == f"OutOf{resource}"
+    assert rejection.message.endswith("requested: 1, used: 0, capacity: 0")
 
 
 def test_allocatable_does_not_depend_on_running_pods() -> None:
-    rest = compute_allocatable(MACHINE, [{"memory": 100 * MI, "cpu": 2}])
-    assert rest == MACHINE.allocatable()
+    allocatable = compute_allocatable(MACHINE, [{"memory": 100 * MI, "cpu": 2}])
+    assert allocatable == MACHINE.allocatable()
 
 
-# in a cluster
-
-
-async def test_a_chart_runs_on_the_ordinary_node_and_the_boards_stay_empty() -> None:
+async def test_linux_workload_runs_only_on_linux_node() -> None:
     async with Cluster(nodes="esp32-s3=2,linux=1", clock="virtual", controllers="*") as cluster:
         before = await memory_left(cluster, "esp32-s3-0")
-        await cluster.client.create(DEPLOYMENTS, "default", chart(3))
+        await cluster.client.create(DEPLOYMENTS, "default", linux_deployment(3))
         await cluster.advance("30s")
-        assert await seen(cluster) == [("linux-0", "Running")] * 3
+        assert await pod_placements(cluster) == [("linux-0", "Running")] * 3
         assert (await cluster.client.get(DEPLOYMENTS, "default", "web"))["status"]["readyReplicas"] == 3
         assert await memory_left(cluster) == MACHINE.allocatable()["memory"] - 300 * MI
         assert await memory_left(cluster, "esp32-s3-0") == before
 
 
-async def test_without_an_ordinary_node_the_chart_fits_nowhere() -> None:
+async def test_linux_workload_stays_pending_without_linux_node() -> None:
     async with Cluster(nodes=2, clock="virtual", controllers="*") as cluster:
-        await cluster.client.create(DEPLOYMENTS, "default", chart(1))
+        await cluster.client.create(DEPLOYMENTS, "default", linux_deployment(1))
         await cluster.advance("30s")
-        assert await seen(cluster) == [("", "Pending")]
+        assert await pod_placements(cluster) == [("", "Pending")]
 
 
-async def test_ordinary_nodes_alone_share_pods_by_memory_until_they_are_full() -> None:
+async def test_pods_spread_by_memory_until_nodes_are_full() -> None:
     async with Cluster(nodes=2, board=LINUX, clock="virtual", controllers="*") as cluster:
         assert [node["metadata"]["name"] for node in (await cluster.client.list(NODES)).items] == ["linux-0", "linux-1"]
         for number in range(5):
             await cluster.client.create(PODS, "default", pod(f"p{number}", pod_spec({"memory": "7Gi"})))
             await cluster.advance("5s")
-        assert await seen(cluster) == [("", "Pending"), *[("linux-0", "Running")] * 2, *[("linux-1", "Running")] * 2]
+        assert await pod_placements(cluster) == [
+            ("", "Pending"),
+            *[("linux-0", "Running")] * 2,
+            *[("linux-1", "Running")] * 2,
+        ]
 
 
-async def test_a_pod_that_declares_no_memory_counts_16_kib() -> None:
+async def test_pod_without_memory_request_counts_16_kib() -> None:
     async with Cluster(nodes=1, board=LINUX, clock="virtual") as cluster:
         await cluster.client.create(PODS, "default", pod("p", pod_spec()))
         await cluster.advance("5s")
-        assert await seen(cluster) == [("linux-0", "Running")]
+        assert await pod_placements(cluster) == [("linux-0", "Running")]
         assert await memory_left(cluster) == MACHINE.allocatable()["memory"] - 16 * 1024
 
 
-async def test_what_boards_can_have_goes_to_boards() -> None:
-    """Half of a node's score is the share of its pins that is free: an ordinary node has none."""
+async def test_small_pods_prefer_boards() -> None:
+    """Free pins make up half of the score, and a Linux node has none."""
     async with Cluster(nodes="linux=1,esp32-s3=1", clock="virtual") as cluster:
         for name, requests in (("pins", {"esp32.io/gpio": "2"}), ("small", {"memory": "16Ki"})):
             await cluster.client.create(PODS, "default", pod(name, pod_spec(requests)))
             await cluster.advance("5s")
-        assert await seen(cluster) == [("esp32-s3-0", "Running")] * 2
+        assert await pod_placements(cluster) == [("esp32-s3-0", "Running")] * 2
 
 
-async def test_a_refusal_on_an_ordinary_node_is_told_in_the_pods_status() -> None:
+async def test_linux_node_rejection_is_reported_in_pod_status() -> None:
     async with Cluster(nodes=1, board=LINUX, clock="virtual") as cluster:
         await cluster.client.create(PODS, "default", pod("p", pod_spec({"memory": "16Gi"}, nodeName="linux-0")))
         await cluster.advance("5s")
         status = (await cluster.client.get(PODS, "default", "p"))["status"]
         assert (status["phase"], status["reason"]) == ("Failed", "OutOfmemory")
-
-
-# in a preview
 
 
 def machine(memory: int) -> JsonObject:
@@ -165,14 +160,14 @@ def machine(memory: int) -> JsonObject:
 
 
 def board(name: str = "esp32-0") -> JsonObject:
-    profile = load_board_types()["esp32-s3"]
-    node = build_node(name, profile, profile.allocatable(), 0.0)
+    node_type = load_board_types()["esp32-s3"]
+    node = build_node(name, node_type, node_type.allocatable(), 0.0)
     return {**node, "metadata": {**node["metadata"], "resourceVersion": "5"}}
 
 
-def test_the_preview_places_a_chart_beside_boards() -> None:
+def test_preview_places_pods_on_matching_node_type() -> None:
     placer = create_placer("kube32", ClusterState([board(), machine(15 << 30)], []))
-    spec = chart(1)["spec"]["template"]["spec"]
+    spec = linux_deployment(1)["spec"]["template"]["spec"]
     placement = placer.place(CandidatePod(pod("web", spec)), details=True)
     assert (placement.node, placement.note) == ("linux-0", "")
     assert placer.place(CandidatePod(pod("led", pod_spec({"esp32.io/gpio": "1"}))), details=True).node == "esp32-0"
@@ -182,15 +177,18 @@ def test_preview_counts_a_running_pod_once_on_a_simulated_linux_node() -> None:
     running = pod("a", pod_spec({"memory": "10Gi"}, nodeName="linux-0")) | {"status": {"phase": "Running"}}
     running["metadata"] |= {"uid": "a", "resourceVersion": "1"}
     state = ClusterState([machine(15 << 30)], [running])
-    wanted = [CandidatePod(pod("b", pod_spec({"memory": "5Gi"}))), CandidatePod(pod("c", pod_spec({"memory": "1Gi"})))]
-    for placer in (create_placer("kube32", state), create_placer("kestrel", state, wanted)):
-        assert [placer.place(one, details=False).node for one in wanted] == ["linux-0", ""], placer.profile
+    candidates = [
+        CandidatePod(pod("b", pod_spec({"memory": "5Gi"}))),
+        CandidatePod(pod("c", pod_spec({"memory": "1Gi"}))),
+    ]
+    for placer in (create_placer("kube32", state), create_placer("kestrel", state, candidates)):
+        assert [placer.place(item, details=False).node for item in candidates] == ["linux-0", ""], placer.profile
     (warning,) = create_placer("kube32", state).warnings
     assert warning.startswith("no node is a board")
 
 
-def test_the_preview_tells_what_an_ordinary_node_would_refuse() -> None:
+def test_preview_warns_about_kubelet_rejection() -> None:
     placer = create_placer("kube32", ClusterState([machine(15 << 30)], []))
     spec = pod_spec({"hardware.kube32.io/wifi": "1"})
     note = placer.place(CandidatePod(pod("p", spec)), details=False).note
-    assert note == "linux-0 refuses it: OutOfhardware.kube32.io/wifi"
+    assert note == "linux-0 rejects the pod: OutOfhardware.kube32.io/wifi"

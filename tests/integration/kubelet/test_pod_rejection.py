@@ -1,4 +1,4 @@
-"""The capability firewall as users meet it: in a whole cluster, where controllers replace what boards refuse."""
+"""Test kubelet admission in a full cluster, where controllers replace rejected pods."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ MakeCluster = Callable[..., Awaitable[Cluster]]
 
 @pytest_asyncio.fixture
 async def make_cluster() -> AsyncIterator[MakeCluster]:
-    """On a virtual clock.  nodes: as `serve --nodes` has it."""
+    """A factory for clusters on a virtual clock."""
     async with AsyncExitStack() as stack:
 
         async def make(nodes: int | str, **options: Any) -> Cluster:
@@ -33,8 +33,8 @@ def template(limits: dict[str, str], restart: str = "Always", **spec: Any) -> Js
 
 
 async def run_pod(cluster: Cluster, name: str, limits: dict[str, str], **spec: Any) -> None:
-    made = template(limits, **spec)
-    await cluster.client.create(PODS, "default", {**made, "metadata": {"name": name}})
+    body = template(limits, **spec)
+    await cluster.client.create(PODS, "default", {**body, "metadata": {"name": name}})
     await cluster.settle()
 
 
@@ -45,9 +45,6 @@ async def status_of(cluster: Cluster, name: str) -> JsonObject:
 
 async def phases(cluster: Cluster) -> list[str]:
     return sorted(pod["status"]["phase"] for pod in (await cluster.client.list(PODS, "default")).items)
-
-
-# what is refused
 
 
 @pytest.mark.parametrize(
@@ -61,25 +58,25 @@ async def phases(cluster: Cluster) -> list[str]:
         ("example.com/laser", 0, 0),
     ],
 )
-async def test_a_pod_that_asks_for_what_is_not_there_fails_before_it_starts(
+async def test_pod_requesting_unavailable_resource_is_rejected(
     make_cluster: MakeCluster, resource: str, used: int, capacity: int
 ) -> None:
     cluster = await make_cluster("esp32-c3=1")
     await run_pod(cluster, "first", {"esp32.io/gpio-4": "1"})
     await run_pod(cluster, "asks", {resource: "1"})
     status = await status_of(cluster, "asks")
-    said = f"Node didn't have enough resource: {resource}, requested: 1, used: {used}, capacity: {capacity}"
+    message = f"Node didn't have enough resource: {resource}, requested: 1, used: {used}, capacity: {capacity}"
     assert (status["phase"], status["reason"]) == ("Failed", f"OutOf{resource}")
-    assert status["message"] == f"Pod was rejected: {said}"
+    assert status["message"] == f"Pod was rejected: {message}"
     assert not {"containerStatuses", "podIP", "hostIP"} & status.keys()
     await cluster.advance(5)
-    found = (await cluster.client.list(EVENTS, "default", field_selector="involvedObject.name=asks")).items
-    told = [(event["type"], event["reason"], event["message"]) for event in found if event["reason"] != "Scheduled"]
-    assert told == [("Warning", f"OutOf{resource}", said)]
+    events = (await cluster.client.list(EVENTS, "default", field_selector="involvedObject.name=asks")).items
+    actual = [(event["type"], event["reason"], event["message"]) for event in events if event["reason"] != "Scheduled"]
+    assert actual == [("Warning", f"OutOf{resource}", message)]
     assert (await status_of(cluster, "first"))["phase"] == "Running"
 
 
-async def test_memory_that_is_not_there_is_refused_to_pods_that_the_scheduler_never_saw(
+async def test_manually_bound_pod_is_rejected_for_memory(
     make_cluster: MakeCluster,
 ) -> None:
     cluster = await make_cluster("esp32-c3=1")
@@ -91,7 +88,7 @@ async def test_memory_that_is_not_there_is_refused_to_pods_that_the_scheduler_ne
     assert status["message"].endswith("memory, requested: 153600, used: 153600, capacity: 229376")
 
 
-async def test_a_pin_is_free_again_when_its_pod_has_gone(make_cluster: MakeCluster) -> None:
+async def test_pin_is_released_when_pod_is_deleted(make_cluster: MakeCluster) -> None:
     cluster = await make_cluster(1)
     await run_pod(cluster, "a", {"esp32.io/gpio-5": "1"})
     await cluster.client.delete(PODS, "default", "a")
@@ -100,10 +97,10 @@ async def test_a_pin_is_free_again_when_its_pod_has_gone(make_cluster: MakeClust
     assert (await status_of(cluster, "b"))["phase"] == "Running"
 
 
-async def test_a_deployment_waits_for_a_pin_and_gets_it(make_cluster: MakeCluster) -> None:
+async def test_deployment_gets_pin_after_holder_is_deleted(make_cluster: MakeCluster) -> None:
     cluster = await make_cluster(1)
     await run_pod(cluster, "holder", {"esp32.io/gpio-5": "1"})
-    await make(cluster, DEPLOYMENTS, {"esp32.io/gpio-5": "1"}, replicas=1)
+    await create_workload(cluster, DEPLOYMENTS, {"esp32.io/gpio-5": "1"}, replicas=1)
     await cluster.advance(120)
     assert set(await phases(cluster)) == {"Running", "Failed"}
     await cluster.client.delete(PODS, "default", "holder")
@@ -111,11 +108,8 @@ async def test_a_deployment_waits_for_a_pin_and_gets_it(make_cluster: MakeCluste
     assert (await phases(cluster)).count("Running") == 1
 
 
-# its controllers
-
-
-async def make(cluster: Cluster, resource: Resource, limits: dict[str, str], **spec: Any) -> None:
-    """A Deployment, DaemonSet or Job called x."""
+async def create_workload(cluster: Cluster, resource: Resource, limits: dict[str, str], **spec: Any) -> None:
+    """Create a Deployment, DaemonSet or Job named x."""
     kind = {DEPLOYMENTS: "Deployment", DAEMONSETS: "DaemonSet", JOBS: "Job"}[resource]
     restart = "Always" if resource.group == "apps" else "Never"
     selector = {"selector": {"matchLabels": {"app": "x"}}} if resource.group == "apps" else {}
@@ -128,11 +122,11 @@ async def make(cluster: Cluster, resource: Resource, limits: dict[str, str], **s
     await cluster.client.create(resource, "default", body)
 
 
-async def made_within(cluster: Cluster, seconds: int) -> int:
-    """How many pods of it there have been, by the events of its controller."""
+async def count_creations_after(cluster: Cluster, seconds: int) -> int:
+    """Advance the clock and return the total number of SuccessfulCreate events."""
     await cluster.advance(seconds)
-    found = (await cluster.client.list(EVENTS, "default", field_selector="involvedObject.name=x")).items
-    return sum(event["count"] for event in found if event["reason"] == "SuccessfulCreate")
+    events = (await cluster.client.list(EVENTS, "default", field_selector="involvedObject.name=x")).items
+    return sum(event["count"] for event in events if event["reason"] == "SuccessfulCreate")
 
 
 @pytest.mark.parametrize(
@@ -144,30 +138,27 @@ async def made_within(cluster: Cluster, seconds: int) -> int:
     ],
     ids=["Deployment", "DaemonSet", "Job"],
 )
-async def test_a_pod_that_no_board_takes_is_made_again_without_haste(
+async def test_rejected_pods_are_recreated_with_backoff(
     make_cluster: MakeCluster, resource: Resource, spec: JsonObject, first_minute: range, later: range
 ) -> None:
-    """Pods of the first minute, and of the hour from the eleventh minute on (events of the first are gone by then)."""
+    """Count creations in the first minute, and from minute 11 until just before events expire."""
     cluster = await make_cluster(1, controllers="*")
-    await make(cluster, resource, {"hardware.kube32.io/laser": "1"}, **spec)
-    assert await made_within(cluster, 60) in first_minute
+    await create_workload(cluster, resource, {"hardware.kube32.io/laser": "1"}, **spec)
+    assert await count_creations_after(cluster, 60) in first_minute
     await cluster.advance(600)
-    before = await made_within(cluster, 0)
-    assert await made_within(cluster, 2900) - before in later
-    assert len(await phases(cluster)) <= 10  # nor do they pile up
+    before = await count_creations_after(cluster, 0)
+    assert await count_creations_after(cluster, 2900) - before in later
+    assert len(await phases(cluster)) <= 10  # Failed pods do not accumulate.
 
 
-# boards of several kinds
-
-
-async def test_boards_of_a_mix_are_what_they_are_called(make_cluster: MakeCluster) -> None:
+async def test_mixed_cluster_nodes_match_their_types(make_cluster: MakeCluster) -> None:
     cluster = await make_cluster("esp32-s3=2,esp32-c3=1,esp32=1")
     nodes = (await cluster.client.list(NODES)).items
-    told = {
+    actual = {
         node["metadata"]["name"]: (node["metadata"]["labels"]["esp32.io/board"], node["status"]["capacity"]["memory"])
         for node in nodes
     }
-    assert told == {
+    assert actual == {
         "esp32-0": ("esp32", "296Ki"),
         "esp32-c3-0": ("esp32-c3", "320Ki"),
         "esp32-s3-0": ("esp32-s3", "384Ki"),

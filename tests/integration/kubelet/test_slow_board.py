@@ -1,4 +1,4 @@
-"""A board that is late: everything that it does and says takes longer, by as much as its fault says."""
+"""Test the `slow` node fault, which delays every kubelet operation."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from kube32_sim.cluster.cluster import Cluster
 FAULT = "sim.kube32.io/fault"
 
 
-async def annotate(cluster: Cluster, fault: str | None) -> None:
+async def set_fault(cluster: Cluster, fault: str | None) -> None:
     await cluster.client.patch(NODES, "", "esp32-0", {"metadata": {"annotations": {FAULT: fault}}})
     await cluster.settle()
 
@@ -23,77 +23,77 @@ async def create(cluster: Cluster, name: str) -> None:
     await cluster.client.create(PODS, "default", pod)
 
 
-async def running(cluster: Cluster) -> int:
+async def count_running(cluster: Cluster) -> int:
     return sum(pod["status"]["phase"] == "Running" for pod in (await cluster.client.list(PODS, "default")).items)
 
 
-async def ready(cluster: Cluster) -> str:
+async def ready_status(cluster: Cluster) -> str:
     node = await cluster.client.get(NODES, "", "esp32-0")
-    return str(next(one["status"] for one in node["status"]["conditions"] if one["type"] == "Ready"))
+    return str(next(item["status"] for item in node["status"]["conditions"] if item["type"] == "Ready"))
 
 
 @pytest.mark.parametrize(("fault", "delay"), [("slow", 5), ("slow:2s", 2)])
-async def test_pods_start_one_after_the_other_each_so_much_later(fault: str, delay: int) -> None:
+async def test_pods_start_sequentially_with_delay(fault: str, delay: int) -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
         await cluster.advance(12)
-        await annotate(cluster, fault)
-        await cluster.advance(60)  # at rest
+        await set_fault(cluster, fault)
+        await cluster.advance(60)  # Reach a steady state.
         started = cluster.clock.now()
         for name in ("a", "b", "c"):
             await create(cluster, name)
         await cluster.settle()
-        assert await running(cluster) == 0
-        await cluster.run_until(lambda: running(cluster), "1m")
-        assert delay <= cluster.clock.now() - started <= 2 * delay  # it may have been busy with a report
+        assert await count_running(cluster) == 0
+        await cluster.run_until(lambda: count_running(cluster), "1m")
+        assert delay <= cluster.clock.now() - started <= 2 * delay  # A status report may have been in progress.
         first = cluster.clock.now()
 
         async def all_run() -> bool:
-            return await running(cluster) == 3
+            return await count_running(cluster) == 3
 
         await cluster.run_until(all_run, "1m")
         assert cluster.clock.now() - first == 2 * delay
 
 
-async def test_a_node_that_is_late_within_its_lease_stays_ready() -> None:
+async def test_delay_shorter_than_lease_keeps_node_ready() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
-        await annotate(cluster, "slow")
+        await set_fault(cluster, "slow")
         renewed = set()
         for _ in range(120):
             await cluster.advance(1)
             renewed.add((await cluster.client.get(LEASES, "kube-node-lease", "esp32-0"))["spec"]["renewTime"])
-            assert await ready(cluster) == "True"
+            assert await ready_status(cluster) == "True"
         assert 20 <= len(renewed) <= 26
 
 
-async def test_a_node_that_is_later_than_its_lease_comes_and_goes() -> None:
+async def test_delay_longer_than_lease_makes_node_flap() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
-        await annotate(cluster, "slow:25s")
+        await set_fault(cluster, "slow:25s")
         seen = []
         for _ in range(300):
             await cluster.advance(1)
-            seen.append(await ready(cluster))
+            seen.append(await ready_status(cluster))
         changes = [after for before, after in pairwise(seen) if before != after]
         assert changes.count("Unknown") > 2
         assert changes.count("True") > 2
 
 
-async def test_a_board_that_is_well_again_is_quick_again() -> None:
+async def test_clearing_fault_removes_delay() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
-        await annotate(cluster, "slow:30s")
+        await set_fault(cluster, "slow:30s")
         await cluster.advance(60)
-        await annotate(cluster, None)
-        await cluster.advance(60)  # what it was late with
+        await set_fault(cluster, None)
+        await cluster.advance(60)  # Let delayed operations finish.
         await create(cluster, "p")
         await cluster.settle()
-        assert await running(cluster) == 1
+        assert await count_running(cluster) == 1
         before = cluster.clock.now()
         await cluster.advance(300)
         lease = await cluster.client.get(LEASES, "kube-node-lease", "esp32-0")
         assert parse_time(lease["spec"]["renewTime"]) >= before + 295
 
 
-async def test_heartbeats_over_the_short_way_stop_and_come_back() -> None:
-    """They wait for nobody, so a slow board must not use it, and a board that is well again has it again."""
+async def test_renewal_rate_is_unchanged_during_and_after_short_delay() -> None:
+    """A slow node leaves the heartbeat fast path, and returns to it when the fault is cleared."""
     async with Cluster(nodes=1, clock="virtual") as cluster:
         await cluster.advance(60)
         renewals = []
@@ -103,11 +103,11 @@ async def test_heartbeats_over_the_short_way_stop_and_come_back() -> None:
             return parse_time(lease["spec"]["renewTime"])
 
         for fault in ("slow:3s", None):
-            await annotate(cluster, fault)
+            await set_fault(cluster, fault)
             await cluster.advance(60)
             times = set()
             for _ in range(60):
                 await cluster.advance(1)
                 times.add(await renewed())
             renewals.append(len(times))
-        assert renewals == [12, 12] or all(11 <= many <= 13 for many in renewals)
+        assert renewals == [12, 12] or all(11 <= count <= 13 for count in renewals)

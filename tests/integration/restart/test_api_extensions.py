@@ -1,4 +1,4 @@
-"""Custom types, webhooks, policies and roles are in force from the first request after a restart."""
+"""Check that CRDs, webhooks, policies and roles apply immediately after a restart."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.objects import StoredObject
-from tests.support.crds import CRDS, custom, definition, object_schema, served, version
+from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
 from tests.support.objects import MAPS, config_map
-from tests.support.restart import Outliving
-from tests.support.webhook import VALIDATING, Hook, rule
+from tests.support.restart import RestartableCluster
+from tests.support.webhook import VALIDATING, WebhookServer, rule
 
-WIDGETS = served()
+WIDGETS = crd_resource()
 BARE: JsonObject = {"nodes": 0, "clock": "real"}
 POLICIES = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies")
 BINDINGS = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicybindings")
@@ -27,19 +27,19 @@ ROLES = Resource("rbac.authorization.k8s.io", "v1", "clusterroles")
 
 
 async def names(cluster: Cluster, resource: Resource, namespace: str = "") -> list[str]:
-    return [each["metadata"]["name"] for each in (await cluster.client.list(resource, namespace)).items]
+    return [item["metadata"]["name"] for item in (await cluster.client.list(resource, namespace)).items]
 
 
-def without(found: StoredObject, part: str) -> JsonObject:
-    return {name: value for name, value in found.copy().items() if name != part}
+def without(stored: StoredObject, part: str) -> JsonObject:
+    return {name: value for name, value in stored.copy().items() if name != part}
 
 
 SIZED = object_schema(spec=object_schema(size={"type": "integer", "maximum": 10}))
 
 
-async def test_custom_types_and_their_objects_are_served_again(tmp_path: Path) -> None:
-    async with Outliving(tmp_path, **BARE) as kept:
-        client = kept.cluster.client
+async def test_custom_resources_are_served_after_restart(tmp_path: Path) -> None:
+    async with RestartableCluster(tmp_path, **BARE) as server:
+        client = server.cluster.client
         columns = [{"name": "Size", "type": "integer", "jsonPath": ".spec.size"}]
         await client.create(
             CRDS,
@@ -50,28 +50,28 @@ async def test_custom_types_and_their_objects_are_served_again(tmp_path: Path) -
                 version(schema=SIZED, additionalPrinterColumns=columns, subresources={"status": {}}),
             ),
         )
-        made = await client.create(WIDGETS, "default", custom("one", spec={"size": 3}))
-        crd, revision = await client.get(CRDS, "", "widgets.example.com"), kept.cluster.store.revision
-        cluster = await kept.restart(port=kept.cluster.port)
-        assert await cluster.client.get(WIDGETS, "default", "one") == made
+        created = await client.create(WIDGETS, "default", custom_object("one", spec={"size": 3}))
+        crd, revision = await client.get(CRDS, "", "widgets.example.com"), server.cluster.store.revision
+        cluster = await server.restart(port=server.cluster.port)
+        assert await cluster.client.get(WIDGETS, "default", "one") == created
         assert await cluster.client.get(CRDS, "", "widgets.example.com") == crd
         with pytest.raises(ApiError, match="should be less than or equal to 10"):
-            await cluster.client.create(WIDGETS, "default", custom("two", spec={"size": 11}))
+            await cluster.client.create(WIDGETS, "default", custom_object("two", spec={"size": 11}))
         async with HttpClient(cluster.access) as http:
-            assert [each["metadata"]["name"] for each in (await http.list(WIDGETS)).items] == ["one"]
-        assert cluster.store.revision - revision < 5  # nothing was made anew
+            assert [item["metadata"]["name"] for item in (await http.list(WIDGETS)).items] == ["one"]
+        assert cluster.store.revision - revision < 5  # Nothing was recreated.
         await cluster.client.delete(CRDS, "", "widgets.example.com")
         assert "v1.example.com" not in await names(cluster, API_SERVICES)
 
 
-async def test_a_definition_that_is_going_waits_for_its_objects(tmp_path: Path) -> None:
-    async with Outliving(tmp_path, **BARE) as kept:
-        client = kept.cluster.client
+async def test_crd_deletion_resumes_after_restart(tmp_path: Path) -> None:
+    async with RestartableCluster(tmp_path, **BARE) as server:
+        client = server.cluster.client
         await client.create(CRDS, "", definition())
-        await client.create(WIDGETS, "default", custom("held", metadata={"finalizers": ["me.io/x"]}))
-        await client.create(WIDGETS, "default", custom("free"))
+        await client.create(WIDGETS, "default", custom_object("held", metadata={"finalizers": ["me.io/x"]}))
+        await client.create(WIDGETS, "default", custom_object("free"))
         await client.delete(CRDS, "", "widgets.example.com")
-        cluster = await kept.restart()
+        cluster = await server.restart()
         assert await names(cluster, CRDS) == ["widgets.example.com"]
         assert await names(cluster, WIDGETS) == ["held"]
         await cluster.client.patch(WIDGETS, "default", "held", {"metadata": {"finalizers": None}})
@@ -81,29 +81,29 @@ async def test_a_definition_that_is_going_waits_for_its_objects(tmp_path: Path) 
             await names(cluster, WIDGETS)
 
 
-async def test_one_that_nobody_has_accepted_yet_is_accepted_at_the_start(tmp_path: Path) -> None:
-    """The process ended between its write and that of its status; or before its APIService was made, or deleted."""
-    async with Outliving(tmp_path, **BARE) as kept:
-        client, store = kept.cluster.client, kept.cluster.store
+async def test_startup_repairs_crd_status_and_apiservices(tmp_path: Path) -> None:
+    """Simulate a crash between a CRD write and the dependent status and APIService writes."""
+    async with RestartableCluster(tmp_path, **BARE) as server:
+        client, store = server.cluster.client, server.cluster.store
         await client.create(CRDS, "", definition())
         await client.create(CRDS, "", definition("gadgets", "Gadget", group="gone.com"))
         crds = ("apiextensions.k8s.io", "customresourcedefinitions")
-        await store.update(crds, "widgets.example.com", lambda found: without(found, "status"))
+        await store.update(crds, "widgets.example.com", lambda stored: without(stored, "status"))
         await store.delete(("apiregistration.k8s.io", "apiservices"), "v1.example.com", lambda _: None)
         await store.delete(crds, "gadgets.gone.com", lambda _: None)
-        cluster = await kept.restart()
+        cluster = await server.restart()
         (crd,) = (await cluster.client.list(CRDS)).items
-        assert {each["type"]: each["status"] for each in crd["status"]["conditions"]}["Established"] == "True"
+        assert {item["type"]: item["status"] for item in crd["status"]["conditions"]}["Established"] == "True"
         assert await names(cluster, WIDGETS) == []
         services = await names(cluster, API_SERVICES)
         assert ("v1.example.com" in services, "v1.gone.com" in services) == (True, False)
 
 
-async def test_a_definition_that_a_webhook_holds_up_keeps_no_start(
+async def test_webhook_blocking_crd_sync_does_not_block_startup(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    async with Outliving(tmp_path, **BARE) as kept:
-        client, store = kept.cluster.client, kept.cluster.store
+    async with RestartableCluster(tmp_path, **BARE) as server:
+        client, store = server.cluster.client, server.cluster.store
         await client.create(CRDS, "", definition())
         await client.create(CRDS, "", definition("gadgets", "Gadget", group="gone.com"))
         await client.create(CRDS, "", definition("things", "Thing", group="fine.com"))
@@ -116,24 +116,24 @@ async def test_a_definition_that_a_webhook_holds_up_keeps_no_start(
         }
         await client.create(VALIDATING, "", {"metadata": {"name": "away"}, "webhooks": [hook]})
         crds = ("apiextensions.k8s.io", "customresourcedefinitions")
-        await store.update(crds, "widgets.example.com", lambda found: without(found, "status"))
+        await store.update(crds, "widgets.example.com", lambda stored: without(stored, "status"))
         await store.delete(crds, "gadgets.gone.com", lambda _: None)
-        cluster = await kept.restart()
-        assert await names(cluster, served("things", group="fine.com")) == []
-        assert "definition widgets.example.com is left as it is" in caplog.text
-        assert "APIServices of gone.com are left as they are" in caplog.text
+        cluster = await server.restart()
+        assert await names(cluster, crd_resource("things", group="fine.com")) == []
+        assert "failed to sync CRD widgets.example.com" in caplog.text
+        assert "failed to delete stale APIServices of group gone.com" in caplog.text
         await cluster.client.delete(VALIDATING, "", "away")
-        cluster = await kept.restart()
+        cluster = await server.restart()
         assert await names(cluster, WIDGETS) == []
         assert "v1.gone.com" not in await names(cluster, API_SERVICES)
 
 
-async def test_webhooks_are_asked_and_policies_obeyed(tmp_path: Path) -> None:
-    hook = Hook()
-    async with hook.serving(), Outliving(tmp_path, **BARE) as kept:
-        client = kept.cluster.client
+async def test_webhooks_and_policies_are_enforced_after_restart(tmp_path: Path) -> None:
+    hook = WebhookServer()
+    async with hook.serving(), RestartableCluster(tmp_path, **BARE) as server:
+        client = server.cluster.client
         await hook.configure(
-            kept.cluster, VALIDATING, "maps", rule(["configmaps"], ["CREATE"]), answer=lambda _: {"allowed": False}
+            server.cluster, VALIDATING, "maps", rule(["configmaps"], ["CREATE"]), handler=lambda _: {"allowed": False}
         )
         spec = {
             "matchConstraints": {
@@ -149,7 +149,7 @@ async def test_webhooks_are_asked_and_policies_obeyed(tmp_path: Path) -> None:
         )
         policy = await client.get(POLICIES, "", "p")
         assert policy["status"]["observedGeneration"] == 1
-        cluster = await kept.restart()
+        cluster = await server.restart()
         with pytest.raises(ApiError, match="denied the request"):
             await cluster.client.create(MAPS, "default", config_map("m"))
         with pytest.raises(ApiError, match="not ok"):
@@ -158,10 +158,9 @@ async def test_webhooks_are_asked_and_policies_obeyed(tmp_path: Path) -> None:
         assert await cluster.client.get(POLICIES, "", "p") == policy
 
 
-async def test_what_follows_from_a_policy_or_role_is_made_up_for(tmp_path: Path) -> None:
-    """The process ended between the write of one and what follows from it."""
-    async with Outliving(tmp_path, **BARE) as kept:
-        client, store = kept.cluster.client, kept.cluster.store
+async def test_startup_repairs_policy_status_and_aggregated_roles(tmp_path: Path) -> None:
+    async with RestartableCluster(tmp_path, **BARE) as server:
+        client, store = server.cluster.client, server.cluster.store
         await client.create(CRDS, "", definition("widgets", "Widget", version(schema=SIZED)))
         constraints = {
             "resourceRules": [
@@ -170,27 +169,27 @@ async def test_what_follows_from_a_policy_or_role_is_made_up_for(tmp_path: Path)
         }
         spec = {"matchConstraints": constraints, "validations": [{"expression": "object.spec.sizes > 1"}]}
         policy = await client.create(POLICIES, "", {"metadata": {"name": "p"}, "spec": spec})
-        told = (await client.get(POLICIES, "", "p"))["status"]["typeChecking"]
-        assert "undefined field 'sizes'" in told["expressionWarnings"][0]["warning"]
+        type_checking = (await client.get(POLICIES, "", "p"))["status"]["typeChecking"]
+        assert "undefined field 'sizes'" in type_checking["expressionWarnings"][0]["warning"]
         rules = [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]
         await client.create(ROLES, "", {"metadata": {"name": "part", "labels": {"in": "all"}}, "rules": rules})
-        whole = {"aggregationRule": {"clusterRoleSelectors": [{"matchLabels": {"in": "all"}}]}, "rules": []}
-        await client.create(ROLES, "", {"metadata": {"name": "whole"}, **whole})
+        aggregated = {"aggregationRule": {"clusterRoleSelectors": [{"matchLabels": {"in": "all"}}]}, "rules": []}
+        await client.create(ROLES, "", {"metadata": {"name": "whole"}, **aggregated})
         assert (await client.get(ROLES, "", "whole"))["rules"] == rules
         policies = ("admissionregistration.k8s.io", "validatingadmissionpolicies")
-        await store.update(policies, "p", lambda found: without(found, "status"))
+        await store.update(policies, "p", lambda stored: without(stored, "status"))
         await store.update(
-            ("rbac.authorization.k8s.io", "clusterroles"), "whole", lambda found: {**found.copy(), "rules": []}
+            ("rbac.authorization.k8s.io", "clusterroles"), "whole", lambda stored: {**stored.copy(), "rules": []}
         )
-        cluster = await kept.restart()
-        assert (await cluster.client.get(POLICIES, "", "p"))["status"]["typeChecking"] == told
+        cluster = await server.restart()
+        assert (await cluster.client.get(POLICIES, "", "p"))["status"]["typeChecking"] == type_checking
         assert (await cluster.client.get(ROLES, "", "whole"))["rules"] == rules
         assert policy["metadata"]["uid"] == (await cluster.client.get(POLICIES, "", "p"))["metadata"]["uid"]
 
 
-async def test_who_may_do_what_is_as_before(tmp_path: Path) -> None:
-    async with Outliving(tmp_path, **BARE, tls_self_signed=True) as kept:
-        client = kept.cluster.client
+async def test_rbac_permissions_survive_restart(tmp_path: Path) -> None:
+    async with RestartableCluster(tmp_path, **BARE, tls_self_signed=True) as server:
+        client = server.cluster.client
         accounts = Resource("", "v1", "serviceaccounts")
         bindings = Resource("rbac.authorization.k8s.io", "v1", "clusterrolebindings")
         for name in ("reader", "nobody"):
@@ -200,9 +199,9 @@ async def test_who_may_do_what_is_as_before(tmp_path: Path) -> None:
         await client.create(bindings, "", {"metadata": {"name": "reader"}, "subjects": [subject], "roleRef": role})
         tokens = {}
         for name in ("reader", "nobody"):
-            answer = await client.create(accounts, "default", {"spec": {}}, subresource="token", name=name)
-            tokens[name] = answer["status"]["token"]
-        cluster = await kept.restart()
+            response = await client.create(accounts, "default", {"spec": {}}, subresource="token", name=name)
+            tokens[name] = response["status"]["token"]
+        cluster = await server.restart()
         async with HttpClient(Access(cluster.url, tokens["reader"], cluster.access.ca)) as http:
             assert (await http.list(MAPS, "default")).items is not None
         async with HttpClient(Access(cluster.url, tokens["nobody"], cluster.access.ca)) as http:

@@ -1,4 +1,4 @@
-"""A start makes what is missing, changes what has to change, and touches nothing else."""
+"""Check that bootstrapping after a restart writes only missing or outdated objects."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 from kube32_sim.apiserver.bootstrap import API_SERVICES
 from kube32_sim.client import SERVICES, Resource
 from tests.support.objects import ENDPOINTS, SLICES, config_map, service
-from tests.support.restart import Manner, Outliving, contents
+from tests.support.restart import RestartableCluster, RestartMode, contents
 from tests.support.webhook import VALIDATING, rule
 
 MAPS = Resource("", "v1", "configmaps")
@@ -19,23 +19,23 @@ RANGES = Resource("networking.k8s.io", "v1", "servicecidrs")
 BARE = {"nodes": 0, "controllers": "none", "clock": "real"}
 
 
-@pytest.mark.parametrize("manner", ["stop", "crash"])
-async def test_a_restart_at_the_same_port_writes_nothing(tmp_path: Path, manner: Manner) -> None:
-    async with Outliving(tmp_path, **BARE) as kept:
-        first = kept.cluster
+@pytest.mark.parametrize("mode", ["stop", "crash"])
+async def test_restart_on_same_port_writes_nothing(tmp_path: Path, mode: RestartMode) -> None:
+    async with RestartableCluster(tmp_path, **BARE) as server:
+        first = server.cluster
         await first.client.create(MAPS, "default", config_map("mine", a="1"))
         before, revision = contents(first), first.store.revision
-        second = await kept.restart(manner, port=first.port)
+        second = await server.restart(mode, port=first.port)
         assert contents(second) == before
         assert second.store.revision == revision
         assert len(before) > 150  # roles, bindings, APIServices, namespaces, …
 
 
-async def test_at_another_port_only_what_leads_there_changes(tmp_path: Path) -> None:
-    async with Outliving(tmp_path, **BARE) as kept:
-        first = kept.cluster
+async def test_restart_on_new_port_updates_only_kubernetes_service_and_endpoints(tmp_path: Path) -> None:
+    async with RestartableCluster(tmp_path, **BARE) as server:
+        first = server.cluster
         before, revision = contents(first), first.store.revision
-        second = await kept.restart()
+        second = await server.restart()
         after = contents(second)
         assert second.port != first.port
         changed = {key for key in before.keys() | after.keys() if before.get(key) != after.get(key)}
@@ -50,69 +50,67 @@ async def test_at_another_port_only_what_leads_there_changes(tmp_path: Path) -> 
         assert (port["port"], port["targetPort"]) == (443, second.port)
         (subset,) = (await client.get(ENDPOINTS, "default", "kubernetes"))["subsets"]
         assert subset["ports"][0]["port"] == second.port
-        found = await client.get(SLICES, "default", "kubernetes")
-        assert (found["ports"][0]["port"], found["metadata"]["generation"]) == (second.port, 2)
+        endpoint_slice = await client.get(SLICES, "default", "kubernetes")
+        assert (endpoint_slice["ports"][0]["port"], endpoint_slice["metadata"]["generation"]) == (second.port, 2)
 
 
-async def test_the_endpoints_of_the_server_itself_stay_where_endpoints_are_computed(tmp_path: Path) -> None:
-    async with Outliving(tmp_path, nodes=0) as kept:
-        made = {"web": "web", "gone": "gone"}
-        for name in made:
-            await kept.cluster.client.create(SERVICES, "default", service(name, {"app": name}))
+async def test_restart_removes_only_stale_endpoints(tmp_path: Path) -> None:
+    async with RestartableCluster(tmp_path, nodes=0) as server:
+        services = {"web": "web", "gone": "gone"}
+        for name in services:
+            await server.cluster.client.create(SERVICES, "default", service(name, {"app": name}))
         for resource in (ENDPOINTS, SLICES):
-            await kept.cluster.client.list(resource, "default")
-        before = contents(kept.cluster)
-        await kept.cluster.client.delete(SERVICES, "default", "gone")  # and nobody looks
-        cluster = await kept.restart(port=kept.cluster.port)
+            await server.cluster.client.list(resource, "default")
+        before = contents(server.cluster)
+        await server.cluster.client.delete(SERVICES, "default", "gone")  # No read refreshes the endpoints.
+        cluster = await server.restart(port=server.cluster.port)
         for resource in (ENDPOINTS, SLICES):
-            found = (await cluster.client.list(resource, "default")).items
-            names = {each["metadata"]["name"].partition("-")[0] for each in found}
+            items = (await cluster.client.list(resource, "default")).items
+            names = {item["metadata"]["name"].partition("-")[0] for item in items}
             assert names == {"kubernetes", "web"}
         after = contents(cluster)
         computed = {key for key in after if key[1] in ("endpoints", "endpointslices")}
         assert {key: after[key] for key in computed} == {key: before[key] for key in computed}
 
 
-async def test_the_service_of_the_server_itself_is_made_again_and_its_endpoints_stay(tmp_path: Path) -> None:
-    async with Outliving(tmp_path, nodes=0) as kept:
-        await kept.cluster.client.delete(SERVICES, "default", "kubernetes")
-        client = (await kept.restart()).client
+async def test_deleted_kubernetes_service_is_recreated(tmp_path: Path) -> None:
+    async with RestartableCluster(tmp_path, nodes=0) as server:
+        await server.cluster.client.delete(SERVICES, "default", "kubernetes")
+        client = (await server.restart()).client
         assert (await client.get(SERVICES, "default", "kubernetes"))["spec"]["clusterIP"] == "10.96.0.1"
         for resource in (ENDPOINTS, SLICES):
-            assert [each["metadata"]["name"] for each in (await client.list(resource)).items] == ["kubernetes"]
+            assert [item["metadata"]["name"] for item in (await client.list(resource)).items] == ["kubernetes"]
 
 
-async def test_what_was_deleted_meanwhile_is_made_again_and_what_was_changed_stays(tmp_path: Path) -> None:
-    async with Outliving(tmp_path, **BARE) as kept:
-        client = kept.cluster.client
+async def test_restart_recreates_deleted_objects_and_keeps_edits(tmp_path: Path) -> None:
+    async with RestartableCluster(tmp_path, **BARE) as server:
+        client = server.cluster.client
         await client.delete(API_SERVICES, "", "v1.batch")
         await client.patch(SERVICES, "default", "kubernetes", {"metadata": {"labels": {"mine": "yes"}}})
-        client = (await kept.restart(port=kept.cluster.port)).client
+        client = (await server.restart(port=server.cluster.port)).client
         assert (await client.get(API_SERVICES, "", "v1.batch"))["spec"]["group"] == "batch"
         assert (await client.get(SERVICES, "default", "kubernetes"))["metadata"]["labels"]["mine"] == "yes"
 
 
-@pytest.mark.parametrize("cut", range(1, 40, 6))
-async def test_a_first_start_that_was_cut_off_is_made_whole(tmp_path: Path, cut: int) -> None:
-    """After any number of its writes: another start makes the rest, conditions too."""
-    async with Outliving(tmp_path, **BARE) as kept:
-        whole = contents(kept.cluster)
-        everything = sorted(whole, key=lambda key: int(orjson.loads(whole[key])["metadata"]["resourceVersion"]))
-        for group, plural, key in everything[-cut:]:  # the last ones were never written
-            await kept.cluster.store.delete((group, plural), key, lambda _: None)
-        ranges = await kept.cluster.client.get(RANGES, "", "kubernetes") if cut < len(everything) else None
+@pytest.mark.parametrize("lost_writes", range(1, 40, 6))
+async def test_interrupted_bootstrap_is_completed(tmp_path: Path, lost_writes: int) -> None:
+    async with RestartableCluster(tmp_path, **BARE) as server:
+        complete = contents(server.cluster)
+        keys = sorted(complete, key=lambda key: int(orjson.loads(complete[key])["metadata"]["resourceVersion"]))
+        for group, plural, key in keys[-lost_writes:]:  # Simulate losing the last writes.
+            await server.cluster.store.delete((group, plural), key, lambda _: None)
+        ranges = await server.cluster.client.get(RANGES, "", "kubernetes") if lost_writes < len(keys) else None
         if ranges is not None:
-            await kept.cluster.client.update(RANGES, "", {**ranges, "status": {}}, subresource="status")
-        cluster = await kept.restart()
-        assert contents(cluster).keys() == whole.keys()
+            await server.cluster.client.update(RANGES, "", {**ranges, "status": {}}, subresource="status")
+        cluster = await server.restart()
+        assert contents(cluster).keys() == complete.keys()
         (ready,) = (await cluster.client.get(RANGES, "", "kubernetes"))["status"]["conditions"]
         assert (ready["type"], ready["status"]) == ("Ready", "True")
 
 
-async def test_webhooks_that_are_away_keep_no_start(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
-    """One that wants to hear of everything, and must: what is there is not asked about; what is missing is told of."""
-    async with Outliving(tmp_path, **BARE) as kept:
-        client = kept.cluster.client
+async def test_unreachable_webhook_does_not_block_startup(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    async with RestartableCluster(tmp_path, **BARE) as server:
+        client = server.cluster.client
         hook = {
             "name": "all.example.com",
             "clientConfig": {"url": "https://127.0.0.1:1/"},
@@ -123,21 +121,17 @@ async def test_webhooks_that_are_away_keep_no_start(tmp_path: Path, caplog: pyte
         await client.delete(API_SERVICES, "", "v1.batch")
         await client.create(VALIDATING, "", {"metadata": {"name": "all"}, "webhooks": [hook]})
         caplog.set_level(logging.WARNING)
-        cluster = await kept.restart(port=kept.cluster.port)
-        told = [
-            record.getMessage()
-            for record in caplog.records
-            if "is not what it should be from the start" in record.getMessage()
-        ]
-        assert len(told) == 1, told
-        assert "apiservices v1.batch" in told[0]
+        cluster = await server.restart(port=server.cluster.port)
+        warnings = [record.getMessage() for record in caplog.records if "failed to bootstrap" in record.getMessage()]
+        assert len(warnings) == 1, warnings
+        assert "apiservices v1.batch" in warnings[0]
         assert (await cluster.client.get(SERVICES, "default", "kubernetes"))["spec"]["ports"]
 
 
-async def test_another_range_of_addresses_is_told_of(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
-    async with Outliving(tmp_path, **BARE) as kept:
+async def test_changed_service_ip_range_logs_warning(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    async with RestartableCluster(tmp_path, **BARE) as server:
         caplog.set_level(logging.WARNING)
-        cluster = await kept.restart(service_cluster_ip_range="10.50.0.0/24")
-        assert "--service-cluster-ip-range 10.50.0.0/24" in caplog.text
-        made = await cluster.client.create(SERVICES, "default", service("new", {"app": "new"}))
-        assert made["spec"]["clusterIP"].startswith("10.")
+        cluster = await server.restart(service_cluster_ip_range="10.50.0.0/24")
+        assert "--service-cluster-ip-range is 10.50.0.0/24" in caplog.text
+        created = await cluster.client.create(SERVICES, "default", service("new", {"app": "new"}))
+        assert created["spec"]["clusterIP"].startswith("10.")

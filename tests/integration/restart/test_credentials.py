@@ -1,4 +1,4 @@
-"""Keys, tokens and certificates that clients hold are good after a restart; those of a store in memory are not."""
+"""Check that keys, tokens and certificates survive a restart with a persistent store."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from kube32_sim.cluster.credentials import ensure_ca, last_revision
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import Event
 from tests.support.objects import MAPS
-from tests.support.restart import Manner, Outliving
+from tests.support.restart import RestartableCluster, RestartMode
 
 ACCOUNTS = Resource("", "v1", "serviceaccounts")
 SECRETS = Resource("", "v1", "secrets")
@@ -31,69 +31,70 @@ YEAR = 365 * 86400.0
 BARE: JsonObject = {"nodes": 0, "controllers": "serviceaccount", "clock": "real"}
 
 
-async def who(access: Access) -> str:
-    """As whom a server knows a caller."""
+async def get_username(access: Access) -> str:
     async with HttpClient(access) as client:
-        answer = await client.create(REVIEWS, "", {})
-        name: str = answer["status"]["userInfo"]["username"]
+        response = await client.create(REVIEWS, "", {})
+        name: str = response["status"]["userInfo"]["username"]
         return name
 
 
-async def token_of(cluster: Cluster, account: str) -> str:
-    made = await cluster.client.create(ACCOUNTS, "default", {"spec": {}}, subresource="token", name=account)
-    token: str = made["status"]["token"]
+async def request_token(cluster: Cluster, account: str) -> str:
+    created = await cluster.client.create(ACCOUNTS, "default", {"spec": {}}, subresource="token", name=account)
+    token: str = created["status"]["token"]
     return token
 
 
-@pytest.mark.parametrize("manner", ["stop", "crash"])
-async def test_a_kubeconfig_and_mounted_tokens_are_good_after_a_restart(tmp_path: Path, manner: Manner) -> None:
-    async with Outliving(tmp_path, **BARE, tls_self_signed=True) as kept:
-        first = kept.cluster
+@pytest.mark.parametrize("mode", ["stop", "crash"])
+async def test_kubeconfig_and_service_account_tokens_survive_restart(tmp_path: Path, mode: RestartMode) -> None:
+    async with RestartableCluster(tmp_path, **BARE, tls_self_signed=True) as server:
+        first = server.cluster
         await first.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
-        token, before, key = await token_of(first, "robot"), first.access, first.registry.signing_key.id
-        assert key != PROCESS_SIGNING_KEY.id  # which would be another's after a restart of the process
-        second = await kept.restart(manner)
+        token, before, key = await request_token(first, "robot"), first.access, first.registry.signing_key.id
+        assert key != PROCESS_SIGNING_KEY.id  # That key changes with each process.
+        second = await server.restart(mode)
         assert second.registry.signing_key.id == key
-        assert await who(Access(second.url, before.token, before.ca)) == "system:admin"
-        assert await who(Access(second.url, token, before.ca)) == "system:serviceaccount:default:robot"
+        assert await get_username(Access(second.url, before.token, before.ca)) == "system:admin"
+        assert await get_username(Access(second.url, token, before.ca)) == "system:serviceaccount:default:robot"
         assert (second.access.token, second.access.ca) == (before.token, before.ca)
 
 
-async def test_a_store_in_memory_keeps_no_secrets() -> None:
-    made = []
+async def test_memory_store_generates_new_credentials() -> None:
+    created = []
     for _ in range(2):
         async with Cluster(port=0, nodes=0, controllers="none", tls_self_signed=True) as cluster:
-            made.append(cluster.access)
-    assert made[0].token != made[1].token
-    assert made[0].ca != made[1].ca
+            created.append(cluster.access)
+    assert created[0].token != created[1].token
+    assert created[0].ca != created[1].ca
 
 
-async def test_two_clusters_of_a_process_know_their_own_tokens_only(tmp_path: Path) -> None:
+async def test_token_from_another_cluster_is_rejected(tmp_path: Path) -> None:
     for name in ("one", "other"):
         (tmp_path / name).mkdir()
-    async with Outliving(tmp_path / "one", **BARE) as one, Outliving(tmp_path / "other", **BARE) as other:
-        for kept in (one, other):
-            await kept.cluster.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
-        token = await token_of(one.cluster, "robot")
-        assert await who(Access(one.cluster.url, token)) == "system:serviceaccount:default:robot"
+    async with (
+        RestartableCluster(tmp_path / "one", **BARE) as first,
+        RestartableCluster(tmp_path / "other", **BARE) as second,
+    ):
+        for server in (first, second):
+            await server.cluster.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
+        token = await request_token(first.cluster, "robot")
+        assert await get_username(Access(first.cluster.url, token)) == "system:serviceaccount:default:robot"
         with pytest.raises(Exception, match="Unauthorized"):
-            await who(Access(other.cluster.url, token))
+            await get_username(Access(second.cluster.url, token))
 
 
-async def test_a_secret_with_a_token_is_left_as_it_is(tmp_path: Path) -> None:
-    """And it opens the door as before, with the authority that it names."""
-    async with Outliving(tmp_path, **BARE, tls_self_signed=True) as kept:
-        client = kept.cluster.client
+async def test_token_secret_is_unchanged_by_restart(tmp_path: Path) -> None:
+    async with RestartableCluster(tmp_path, **BARE, tls_self_signed=True) as server:
+        client = server.cluster.client
         await client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
-        wanted = {
+        body = {
             "metadata": {"name": "robot", "annotations": {"kubernetes.io/service-account.name": "robot"}},
             "type": "kubernetes.io/service-account-token",
         }
-        await client.create(SECRETS, "default", wanted)
-        await kept.cluster.settle()
+        await client.create(SECRETS, "default", body)
+        await server.cluster.settle()
         before = await client.get(SECRETS, "default", "robot")
         assert before["data"].keys() == {"token", "namespace", "ca.crt"}
-        cluster = await kept.restart()
+        cluster = await server.restart()
         await cluster.settle()
         assert await cluster.client.get(SECRETS, "default", "robot") == before
 
@@ -102,14 +103,14 @@ def store() -> MemoryStore:
     return MemoryStore(builtin_table(), VirtualClock())
 
 
-async def test_an_authority_is_renewed_in_time_for_the_same_key() -> None:
-    """Who has the certificate of before goes on trusting the server for as long as that is good itself."""
-    kept, now = store(), RealClock().now()
-    first = await ensure_ca(kept, now)
-    assert await ensure_ca(kept, now + 8 * YEAR) == first
-    later = await ensure_ca(kept, now + 9.5 * YEAR)
+async def test_ca_is_renewed_before_expiry_with_same_key() -> None:
+    """Clients that hold the old CA certificate keep trusting the server until it expires."""
+    ca_store, now = store(), RealClock().now()
+    first = await ensure_ca(ca_store, now)
+    assert await ensure_ca(ca_store, now + 8 * YEAR) == first
+    later = await ensure_ca(ca_store, now + 9.5 * YEAR)
     assert (later.key, later.certificate != first.certificate) == (first.key, True)
-    assert await ensure_ca(kept, now + 9.6 * YEAR) == later
+    assert await ensure_ca(ca_store, now + 9.6 * YEAR) == later
     chain, _ = issue_server_certificate("127.0.0.1", now + 9.5 * YEAR, later)
     leaf = x509.load_pem_x509_certificate(chain)
     for authority in (first, later):
@@ -139,44 +140,42 @@ async def test_stored_ca_without_key_usage_is_reissued_with_the_same_key() -> No
     assert extensions.get_extension_for_class(x509.KeyUsage).value.key_cert_sign
 
 
-async def test_names_and_uids_of_a_restart_are_new_and_the_same_every_time(tmp_path: Path) -> None:
-    """On a virtual clock chance is seeded: the same story gives the same names, but no start repeats another's."""
+async def test_generated_ids_are_deterministic_and_unique_across_restarts(tmp_path: Path) -> None:
+    async def run_scenario(directory: Path) -> list[tuple[str, str]]:
+        """Return the UID and key of every object ever stored."""
+        created: list[tuple[str, str]] = []
 
-    async def story(directory: Path) -> list[tuple[str, str]]:
-        """(uid, name) of everything that was ever stored."""
-        made: list[tuple[str, str]] = []
-
-        def note(event: Event) -> None:
+        def record(event: Event) -> None:
             if event.type == "ADDED":
-                made.append((event.stored.uid, event.stored.key))
+                created.append((event.stored.uid, event.stored.key))
 
-        async with Outliving(directory, nodes=0) as kept:
-            cluster = kept.cluster
-            made += [
-                (each.uid, each.key)
-                for storage in cluster.store.group_resources()
-                for each in cluster.store.list(storage)
+        async with RestartableCluster(directory, nodes=0) as server:
+            cluster = server.cluster
+            created += [
+                (item.uid, item.key)
+                for resource in cluster.store.group_resources()
+                for item in cluster.store.list(resource)
             ]
             for _ in range(3):
-                cluster.store.subscribe(note)
+                cluster.store.subscribe(record)
                 for _ in range(4):
-                    wanted = {"metadata": {"generateName": "n-"}}
-                    space = await cluster.client.create(MAPS, "default", wanted)
-                    await cluster.client.delete(MAPS, "default", space["metadata"]["name"])
-                cluster = await kept.restart("stop", port=cluster.port)
-        return made
+                    body = {"metadata": {"generateName": "n-"}}
+                    config_map = await cluster.client.create(MAPS, "default", body)
+                    await cluster.client.delete(MAPS, "default", config_map["metadata"]["name"])
+                cluster = await server.restart("stop", port=cluster.port)
+        return created
 
     for name in ("one", "other"):
         (tmp_path / name).mkdir()
-    one, other = await story(tmp_path / "one"), await story(tmp_path / "other")
-    assert one == other
-    assert len(one) > 150
-    assert len({uid for uid, _ in one}) == len(one)
-    assert len({key for _, key in one if key.startswith("default/n-")}) == 12
+    first, second = await run_scenario(tmp_path / "one"), await run_scenario(tmp_path / "other")
+    assert first == second
+    assert len(first) > 150
+    assert len({uid for uid, _ in first}) == len(first)
+    assert len({key for _, key in first if key.startswith("default/n-")}) == 12
 
 
-async def test_where_nothing_was_stored_nothing_was_reached() -> None:
-    kept = store()
-    assert last_revision(kept) == 0
-    await kept.create(("", "namespaces"), "a", {"metadata": {"name": "a", "uid": "u"}})
-    assert last_revision(kept) == kept.revision > 0
+async def test_last_revision_is_zero_for_empty_store() -> None:
+    memory_store = store()
+    assert last_revision(memory_store) == 0
+    await memory_store.create(("", "namespaces"), "a", {"metadata": {"name": "a", "uid": "u"}})
+    assert last_revision(memory_store) == memory_store.revision > 0

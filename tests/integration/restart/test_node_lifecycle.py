@@ -1,7 +1,6 @@
-"""What the node lifecycle loop makes of nodes after a restart of the control plane: the seed's rules, to the second.
+"""Timing of the node lifecycle controller after a control plane restart.
 
-The server is away while the nodes' boards are, too: then time does not stand still for it.  On a virtual clock that is
-a run without loops and boards, in which only time passes.
+Downtime is simulated by advancing the virtual clock of a server without controllers or kubelets.
 """
 
 from __future__ import annotations
@@ -15,17 +14,16 @@ from kube32_sim.apimachinery.util.clock import parse_time, rfc3339_micro
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import node, pod
-from tests.support.restart import Manner, Outliving
+from tests.support.restart import RestartableCluster, RestartMode
 
 UNREACHABLE = "node.kubernetes.io/unreachable"
-HERE: JsonObject = {"nodes": 0, "controllers": "*"}
-AWAY: JsonObject = {"nodes": 0, "controllers": "none"}
-"""Nothing happens but that time passes."""
+UP: JsonObject = {"nodes": 0, "controllers": "*"}
+DOWN: JsonObject = {"nodes": 0, "controllers": "none"}
 
 
-async def begin(kept: Outliving) -> Cluster:
-    """A node that others keep alive, and one more to move to."""
-    cluster = kept.cluster
+async def create_nodes(server: RestartableCluster) -> Cluster:
+    """Create the nodes `lost` and `other`, and a lease for `lost`."""
+    cluster = server.cluster
     for name in ("lost", "other"):
         await cluster.client.create(NODES, "", node(name))
     await renew(cluster, "lost")
@@ -35,32 +33,32 @@ async def begin(kept: Outliving) -> Cluster:
 async def renew(cluster: Cluster, name: str) -> None:
     spec = {"holderIdentity": name, "leaseDurationSeconds": 15, "renewTime": rfc3339_micro(cluster.clock.now())}
     lease = {"metadata": {"name": name, "namespace": "kube-node-lease"}, "spec": spec}
-    found = (await cluster.client.list(LEASES, "kube-node-lease")).items
-    if name in {each["metadata"]["name"] for each in found}:
+    current = (await cluster.client.list(LEASES, "kube-node-lease")).items
+    if name in {item["metadata"]["name"] for item in current}:
         await cluster.client.patch(LEASES, "kube-node-lease", name, {"spec": spec})
     else:
         await cluster.client.create(LEASES, "kube-node-lease", lease)
 
 
 async def ready(cluster: Cluster) -> JsonObject:
-    found = await cluster.client.get(NODES, "", "lost")
-    condition: JsonObject = next(each for each in found["status"]["conditions"] if each["type"] == "Ready")
+    current = await cluster.client.get(NODES, "", "lost")
+    condition: JsonObject = next(item for item in current["status"]["conditions"] if item["type"] == "Ready")
     return condition
 
 
 async def taints(cluster: Cluster) -> dict[str, JsonObject]:
-    found = await cluster.client.get(NODES, "", "lost")
-    return {each["effect"]: each for each in found["spec"].get("taints") or () if each["key"] == UNREACHABLE}
+    current = await cluster.client.get(NODES, "", "lost")
+    return {item["effect"]: item for item in current["spec"].get("taints") or () if item["key"] == UNREACHABLE}
 
 
-@pytest.mark.parametrize("manner", ["stop", "crash"])
-async def test_a_ready_node_gets_a_full_lease_duration(tmp_path: Path, manner: Manner) -> None:
-    """Though its lease has been over for hours."""
-    async with Outliving(tmp_path, **HERE) as kept:
-        await begin(kept)
-        await kept.cluster.advance("10s")
-        await (await kept.restart(manner, **AWAY)).advance("3h")
-        cluster = await kept.restart(manner, **HERE)
+@pytest.mark.parametrize("mode", ["stop", "crash"])
+async def test_ready_node_gets_full_lease_duration_after_restart(tmp_path: Path, mode: RestartMode) -> None:
+    """The grace period applies even though the lease expired hours ago."""
+    async with RestartableCluster(tmp_path, **UP) as server:
+        await create_nodes(server)
+        await server.cluster.advance("10s")
+        await (await server.restart(mode, **DOWN)).advance("3h")
+        cluster = await server.restart(mode, **UP)
         await cluster.advance("14s")
         assert (await ready(cluster))["status"] == "True"
         assert not await taints(cluster)
@@ -71,24 +69,24 @@ async def test_a_ready_node_gets_a_full_lease_duration(tmp_path: Path, manner: M
         assert set(await taints(cluster)) == {"NoSchedule", "NoExecute"}
 
 
-async def test_one_without_a_lease_gets_as_much(tmp_path: Path) -> None:
-    async with Outliving(tmp_path, **HERE) as kept:
-        await kept.cluster.client.create(NODES, "", node("lost"))
-        await kept.cluster.advance("10s")
-        await (await kept.restart(**AWAY)).advance("3h")
-        cluster = await kept.restart(**HERE)
+async def test_node_without_lease_gets_same_grace_period(tmp_path: Path) -> None:
+    async with RestartableCluster(tmp_path, **UP) as server:
+        await server.cluster.client.create(NODES, "", node("lost"))
+        await server.cluster.advance("10s")
+        await (await server.restart(**DOWN)).advance("3h")
+        cluster = await server.restart(**UP)
         await cluster.advance("14s")
         assert (await ready(cluster))["status"] == "True"
         await cluster.advance("2s")
         assert (await ready(cluster))["status"] == "Unknown"
 
 
-async def test_one_that_renews_within_that_is_never_lost(tmp_path: Path) -> None:
-    async with Outliving(tmp_path, **HERE) as kept:
-        await begin(kept)
-        await kept.cluster.advance("10s")
-        await (await kept.restart(**AWAY)).advance("3h")
-        cluster = await kept.restart(**HERE)
+async def test_node_that_renews_within_grace_period_stays_ready(tmp_path: Path) -> None:
+    async with RestartableCluster(tmp_path, **UP) as server:
+        await create_nodes(server)
+        await server.cluster.advance("10s")
+        await (await server.restart(**DOWN)).advance("3h")
+        cluster = await server.restart(**UP)
         for _ in range(5):
             await cluster.advance("10s")
             await renew(cluster, "lost")
@@ -99,13 +97,13 @@ async def test_one_that_renews_within_that_is_never_lost(tmp_path: Path) -> None
         ]
 
 
-async def test_a_lost_node_stays_lost_and_its_taint_keeps_its_time(tmp_path: Path) -> None:
-    async with Outliving(tmp_path, **HERE) as kept:
-        await begin(kept)
-        await kept.cluster.advance("40s")
-        before = await kept.cluster.client.get(NODES, "", "lost")
-        assert set(await taints(kept.cluster)) == {"NoSchedule", "NoExecute"}
-        cluster = await kept.restart()
+async def test_unreachable_node_keeps_its_taints_across_restart(tmp_path: Path) -> None:
+    async with RestartableCluster(tmp_path, **UP) as server:
+        await create_nodes(server)
+        await server.cluster.advance("40s")
+        before = await server.cluster.client.get(NODES, "", "lost")
+        assert set(await taints(server.cluster)) == {"NoSchedule", "NoExecute"}
+        cluster = await server.restart()
         await cluster.advance("60s")
         assert await cluster.client.get(NODES, "", "lost") == before
         await renew(cluster, "lost")
@@ -114,45 +112,45 @@ async def test_a_lost_node_stays_lost_and_its_taint_keeps_its_time(tmp_path: Pat
         assert (await ready(cluster))["status"] == "True"
 
 
-@pytest.mark.parametrize("away", [0, 100, 10_000])
-async def test_tolerations_count_on_from_the_taints_time(tmp_path: Path, away: int) -> None:
-    """Those whose time was over meanwhile end at once."""
-    async with Outliving(tmp_path, **HERE) as kept:
-        cluster = await begin(kept)
+@pytest.mark.parametrize("downtime", [0, 100, 10_000])
+async def test_toleration_counts_from_taint_time_across_restart(tmp_path: Path, downtime: int) -> None:
+    """Tolerations that expired during the downtime cause immediate eviction."""
+    async with RestartableCluster(tmp_path, **UP) as server:
+        cluster = await create_nodes(server)
         spec = {"nodeName": "lost"}
-        stays = [{"key": UNREACHABLE, "operator": "Exists", "effect": "NoExecute"}]
+        tolerations = [{"key": UNREACHABLE, "operator": "Exists", "effect": "NoExecute"}]
         await cluster.client.create(PODS, "default", pod("moves", spec=spec))
-        await cluster.client.create(PODS, "default", pod("stays", spec={**spec, "tolerations": stays}))
+        await cluster.client.create(PODS, "default", pod("stays", spec={**spec, "tolerations": tolerations}))
         await cluster.advance("40s")
         added = parse_time((await taints(cluster))["NoExecute"]["timeAdded"])
-        if away:
-            await (await kept.restart(**AWAY)).advance(away)
-        cluster = await kept.restart(**HERE)
-        left = added + 300 - cluster.clock.now()
-        if left > 0:
-            await cluster.advance(left - 1)
+        if downtime:
+            await (await server.restart(**DOWN)).advance(downtime)
+        cluster = await server.restart(**UP)
+        remaining = added + 300 - cluster.clock.now()
+        if remaining > 0:
+            await cluster.advance(remaining - 1)
             assert (await cluster.client.get(PODS, "default", "moves"))["spec"]["nodeName"] == "lost"
         await cluster.advance("2s")
         moved = await cluster.client.get(PODS, "default", "moves")
         assert moved["spec"].get("nodeName") != "lost"
-        assert "DisruptionTarget" in {each["type"] for each in moved["status"]["conditions"]}
+        assert "DisruptionTarget" in {item["type"] for item in moved["status"]["conditions"]}
         assert (await cluster.client.get(PODS, "default", "stays"))["spec"]["nodeName"] == "lost"
 
 
-@pytest.mark.parametrize("away", [0, 3600])
-async def test_the_eviction_timeout_counts_on_from_when_the_node_was_lost(tmp_path: Path, away: int) -> None:
-    """A node that was Unknown without the NoExecute taint gets it 15 s after that, or at once."""
-    async with Outliving(tmp_path, **HERE) as kept:
-        await begin(kept)
-        await kept.cluster.advance("20s")
-        assert set(await taints(kept.cluster)) == {"NoSchedule"}
-        lost = parse_time((await ready(kept.cluster))["lastTransitionTime"])
-        if away:
-            await (await kept.restart(**AWAY)).advance(away)
-        cluster = await kept.restart(**HERE)
-        left = lost + 15 - cluster.clock.now()
-        if left > 0:
-            await cluster.advance(left - 1)
+@pytest.mark.parametrize("downtime", [0, 3600])
+async def test_eviction_timeout_counts_from_transition_time_across_restart(tmp_path: Path, downtime: int) -> None:
+    """The NoExecute taint is added 15 seconds after the node became Unknown, or immediately if overdue."""
+    async with RestartableCluster(tmp_path, **UP) as server:
+        await create_nodes(server)
+        await server.cluster.advance("20s")
+        assert set(await taints(server.cluster)) == {"NoSchedule"}
+        lost = parse_time((await ready(server.cluster))["lastTransitionTime"])
+        if downtime:
+            await (await server.restart(**DOWN)).advance(downtime)
+        cluster = await server.restart(**UP)
+        remaining = lost + 15 - cluster.clock.now()
+        if remaining > 0:
+            await cluster.advance(remaining - 1)
             assert set(await taints(cluster)) == {"NoSchedule"}
         await cluster.advance("2s")
         added = parse_time((await taints(cluster))["NoExecute"]["timeAdded"])

@@ -1,4 +1,4 @@
-"""Time and revisions go on: a virtual clock from where it was, resourceVersions from the last, watches from any one."""
+"""Virtual time, resourceVersions, watches and pagination continue across a restart."""
 
 from __future__ import annotations
 
@@ -12,60 +12,59 @@ from kube32_sim.apimachinery.util.clock import EPOCH, parse_time
 from kube32_sim.client import CLOCKS, LEASES, NAMESPACES, PODS
 from kube32_sim.client.http import HttpClient
 from tests.support.objects import MAPS, config_map, pod
-from tests.support.restart import Manner, Outliving, contents
-from tests.support.waiting import PATIENCE
+from tests.support.restart import RestartableCluster, RestartMode, contents
+from tests.support.waiting import WAIT_TIMEOUT
 
 BARE: JsonObject = {"nodes": 0, "controllers": "none"}
 
 
-@pytest.mark.parametrize("manner", ["stop", "crash"])
-@pytest.mark.parametrize("over", ["library", "http"])
-async def test_a_virtual_clock_goes_on_from_the_last_advance(tmp_path: Path, manner: Manner, over: str) -> None:
-    """Though nothing happened in it."""
-    async with Outliving(tmp_path, **BARE) as kept:
+@pytest.mark.parametrize("mode", ["stop", "crash"])
+@pytest.mark.parametrize("via", ["library", "http"])
+async def test_virtual_clock_resumes_from_last_advance(tmp_path: Path, mode: RestartMode, via: str) -> None:
+    """The time is persisted even if the advance caused no writes."""
+    async with RestartableCluster(tmp_path, **BARE) as server:
         for step in (1, 2):
-            if over == "library":
-                await kept.cluster.advance("1h1s")
+            if via == "library":
+                await server.cluster.advance("1h1s")
             else:
-                async with HttpClient(kept.cluster.access) as client:
+                async with HttpClient(server.cluster.access) as client:
                     obj = {"spec": {"duration": "1h1s"}}
                     await client.create(CLOCKS, "", obj, subresource="advance", name="cluster")
-            cluster = await kept.restart(manner)
+            cluster = await server.restart(mode)
             assert cluster.clock.now() == EPOCH + step * 3601
 
 
-async def test_a_condition_that_was_waited_for_has_its_time_too(tmp_path: Path) -> None:
-    async with Outliving(tmp_path, **BARE) as kept:
-        clock = kept.cluster.clock
+async def test_time_reached_by_run_until_is_persisted(tmp_path: Path) -> None:
+    async with RestartableCluster(tmp_path, **BARE) as server:
+        clock = server.cluster.clock
         clock.call_at(EPOCH + 100, lambda: None)
-        await kept.cluster.run_until(lambda: clock.now() >= EPOCH + 100, "200s")
-        assert (await kept.restart()).clock.now() == EPOCH + 100
+        await server.cluster.run_until(lambda: clock.now() >= EPOCH + 100, "200s")
+        assert (await server.restart()).clock.now() == EPOCH + 100
 
 
-async def test_no_time_that_anything_tells_of_is_in_the_future(tmp_path: Path) -> None:
-    """A crash in the middle of an advance: the clock stands no earlier than anything that is kept."""
-    async with Outliving(tmp_path) as kept:
-        cluster = kept.cluster
+async def test_stored_timestamps_are_not_in_future_after_crash_during_advance(tmp_path: Path) -> None:
+    async with RestartableCluster(tmp_path) as server:
+        cluster = server.cluster
         await cluster.client.create(PODS, "default", pod("p", annotations={"sim.kube32.io/run-seconds": "7"}))
-        for _ in range(100):  # as an advance does, but that it ends
+        for _ in range(100):  # Simulate an interrupted advance.
             await cluster.clock.step(EPOCH + 600)
-        stood = cluster.clock.now()
-        await kept.restart("crash")
-        now = kept.cluster.clock.now()
-        assert EPOCH + 5 < now <= stood < EPOCH + 600
-        ran = (await kept.cluster.client.get(PODS, "default", "p"))["status"]["startTime"]
+        crash_time = cluster.clock.now()
+        await server.restart("crash")
+        now = server.cluster.clock.now()
+        assert EPOCH + 5 < now <= crash_time < EPOCH + 600
+        ran = (await server.cluster.client.get(PODS, "default", "p"))["status"]["startTime"]
         assert EPOCH <= parse_time(ran) <= now
-        renewed = [each["spec"]["renewTime"] for each in (await kept.cluster.client.list(LEASES)).items]
+        renewed = [item["spec"]["renewTime"] for item in (await server.cluster.client.list(LEASES)).items]
         assert len(renewed) == 2
         assert all(EPOCH < parse_time(text) <= now for text in renewed)
-        created = [each["metadata"]["creationTimestamp"] for each in (await kept.cluster.client.list(PODS)).items]
+        created = [item["metadata"]["creationTimestamp"] for item in (await server.cluster.client.list(PODS)).items]
         assert all(parse_time(text) <= now for text in created)
 
 
-@pytest.mark.parametrize("manner", ["stop", "crash"])
-async def test_everything_is_back_to_the_byte(tmp_path: Path, manner: Manner) -> None:
-    async with Outliving(tmp_path, **BARE) as kept:
-        client = kept.cluster.client
+@pytest.mark.parametrize("mode", ["stop", "crash"])
+async def test_objects_are_restored_byte_for_byte(tmp_path: Path, mode: RestartMode) -> None:
+    async with RestartableCluster(tmp_path, **BARE) as server:
+        client = server.cluster.client
         for number in range(20):
             await client.create(MAPS, "default", config_map(f"m{number}", text='ä\u2028"\\ \U0001f600', n=str(number)))
         for number in range(0, 20, 3):
@@ -74,77 +73,80 @@ async def test_everything_is_back_to_the_byte(tmp_path: Path, manner: Manner) ->
         for number in range(0, 20, 4):
             await client.delete(MAPS, "default", f"m{number}")
         await client.delete(MAPS, "default", "m1")
-        before, revision = contents(kept.cluster), kept.cluster.store.revision
-        cluster = await kept.restart(manner, port=kept.cluster.port)
+        before, revision = contents(server.cluster), server.cluster.store.revision
+        cluster = await server.restart(mode, port=server.cluster.port)
         assert contents(cluster) == before
         assert cluster.store.revision == revision
         assert (await cluster.client.get(MAPS, "default", "m1"))["metadata"]["deletionTimestamp"]
-        made = await cluster.client.create(MAPS, "default", config_map("new"))
-        assert int(made["metadata"]["resourceVersion"]) > revision
+        created = await cluster.client.create(MAPS, "default", config_map("new"))
+        assert int(created["metadata"]["resourceVersion"]) > revision
         await cluster.client.patch(MAPS, "default", "m1", {"metadata": {"finalizers": None}})
         assert "default/m1" not in {key for _, _, key in contents(cluster)}
         cluster.store.check()  # type: ignore[attr-defined]
 
 
-async def test_a_watch_goes_on_where_it_was(tmp_path: Path) -> None:
-    async with Outliving(tmp_path, **BARE) as kept:
-        async with HttpClient(kept.cluster.access) as client:
+async def test_watch_resumes_from_revision_before_restart(tmp_path: Path) -> None:
+    async with RestartableCluster(tmp_path, **BARE) as server:
+        async with HttpClient(server.cluster.access) as client:
             start = (await client.list(MAPS, "default")).resource_version
             await client.create(MAPS, "default", config_map("a"))
             await client.create(NAMESPACES, "", {"metadata": {"name": "other"}})
             middle = (await client.create(MAPS, "default", config_map("b")))["metadata"]["resourceVersion"]
             await client.patch(MAPS, "default", "a", {"data": {"x": "y"}})
             await client.delete(MAPS, "default", "b")
-        cluster = await kept.restart()
+        cluster = await server.restart()
         async with HttpClient(cluster.access) as client:
-            assert await told(client, start, 4) == [("ADDED", "a"), ("ADDED", "b"), ("MODIFIED", "a"), ("DELETED", "b")]
-            assert await told(client, middle, 2) == [("MODIFIED", "a"), ("DELETED", "b")]
-            newer = asyncio.get_running_loop().create_task(told(client, middle, 3))
+            assert await read_events(client, start, 4) == [
+                ("ADDED", "a"),
+                ("ADDED", "b"),
+                ("MODIFIED", "a"),
+                ("DELETED", "b"),
+            ]
+            assert await read_events(client, middle, 2) == [("MODIFIED", "a"), ("DELETED", "b")]
+            newer = asyncio.get_running_loop().create_task(read_events(client, middle, 3))
             await client.create(MAPS, "default", config_map("c"))
             assert (await newer)[2] == ("ADDED", "c")
 
 
-async def told(client: HttpClient, since: str, number: int) -> list[tuple[str, str]]:
-    found: list[tuple[str, str]] = []
-    async with asyncio.timeout(PATIENCE), client.watch(MAPS, "default", resource_version=since) as events:
+async def read_events(client: HttpClient, since: str, number: int) -> list[tuple[str, str]]:
+    seen: list[tuple[str, str]] = []
+    async with asyncio.timeout(WAIT_TIMEOUT), client.watch(MAPS, "default", resource_version=since) as events:
         async for event in events:
-            found.append((event.type, event.object["metadata"].get("name") or event.object["reason"]))
-            if len(found) == number:
+            seen.append((event.type, event.object["metadata"].get("name") or event.object["reason"]))
+            if len(seen) == number:
                 break
-    return found
+    return seen
 
 
-async def test_a_watch_from_before_what_is_retained_is_told_so(tmp_path: Path) -> None:
-    """As before the restart: history that had been forgotten does not come back."""
-    async with Outliving(tmp_path, **BARE) as kept:
-        client = kept.cluster.client
+async def test_compacted_revision_stays_expired_after_restart(tmp_path: Path) -> None:
+    async with RestartableCluster(tmp_path, **BARE) as server:
+        client = server.cluster.client
         start = (await client.list(MAPS, "default")).resource_version
         for name in "abc":
             await client.create(MAPS, "default", config_map(name))
-        kept.cluster.store.compact(kept.cluster.store.revision)
+        server.cluster.store.compact(server.cluster.store.revision)
         later = (await client.create(MAPS, "default", config_map("d")))["metadata"]["resourceVersion"]
-        cluster = await kept.restart()
+        cluster = await server.restart()
         async with HttpClient(cluster.access) as http:
-            assert await told(http, start, 1) == [("ERROR", "Expired")]
+            assert await read_events(http, start, 1) == [("ERROR", "Expired")]
             await http.create(MAPS, "default", config_map("e"))
-            assert await told(http, later, 1) == [("ADDED", "e")]
+            assert await read_events(http, later, 1) == [("ADDED", "e")]
 
 
-async def test_a_page_token_of_before_goes_on(tmp_path: Path) -> None:
-    """A list in pages that a restart interrupts ends as of the revision it began at, or is told that it cannot."""
-    async with Outliving(tmp_path, **BARE) as kept:
+async def test_continue_token_stays_valid_after_restart(tmp_path: Path) -> None:
+    async with RestartableCluster(tmp_path, **BARE) as server:
         for number in range(10):
-            await kept.cluster.client.create(MAPS, "default", config_map(f"m{number}"))
-        first = await page(kept, "limit=4")
-        await kept.cluster.client.delete(MAPS, "default", "m7")
-        await kept.restart(port=kept.cluster.port)
-        rest = await page(kept, f"limit=20&continue={first['metadata']['continue']}")
+            await server.cluster.client.create(MAPS, "default", config_map(f"m{number}"))
+        first = await page(server, "limit=4")
+        await server.cluster.client.delete(MAPS, "default", "m7")
+        await server.restart(port=server.cluster.port)
+        rest = await page(server, f"limit=20&continue={first['metadata']['continue']}")
         assert rest["metadata"]["resourceVersion"] == first["metadata"]["resourceVersion"]
-        found = [each["metadata"]["name"] for each in (*first["items"], *rest["items"])]
-        assert [name for name in found if name.startswith("m")] == [f"m{number}" for number in range(10)]
+        seen = [item["metadata"]["name"] for item in (*first["items"], *rest["items"])]
+        assert [name for name in seen if name.startswith("m")] == [f"m{number}" for number in range(10)]
 
 
-async def page(kept: Outliving, query: str) -> JsonObject:
-    async with HttpClient(kept.cluster.access) as client:
-        answer: JsonObject = await client._call("GET", f"/api/v1/namespaces/default/configmaps?{query}")
-        return answer
+async def page(server: RestartableCluster, query: str) -> JsonObject:
+    async with HttpClient(server.cluster.access) as client:
+        response: JsonObject = await client._call("GET", f"/api/v1/namespaces/default/configmaps?{query}")
+        return response

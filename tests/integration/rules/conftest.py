@@ -1,7 +1,7 @@
-"""The worlds in which the rules are tested.
+"""Fixtures that provide the cluster environment for the rule tests.
 
-A test takes `world` (two boards, all loops), or `make_world` where it needs other options: `await make_world(nodes=5)`.
-Marked `everywhere` it runs twice: on the virtual clock, and against processes (`processes.py`).
+Use `world`, or `make_world` for custom options. Tests marked `everywhere` run twice: on a virtual clock and against
+real processes.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Servers]:
 
 @pytest_asyncio.fixture
 async def make_world(request: pytest.FixtureRequest) -> AsyncIterator[MakeWorld]:
-    """options: fields of `ServeOptions`."""
+    """Yield a factory that creates an environment from `ServeOptions` fields."""
     in_processes = getattr(request, "param", "virtual") == "processes"
     servers: Servers | None = request.getfixturevalue("servers") if in_processes else None
     async with AsyncExitStack() as stack:
@@ -49,18 +49,18 @@ async def make_world(request: pytest.FixtureRequest) -> AsyncIterator[MakeWorld]
 
 async def _virtual_world(stack: AsyncExitStack, options: dict[str, Any]) -> VirtualWorld:
     cluster = await stack.enter_async_context(Cluster(clock="virtual", **options))
-    given = cluster.options
+    effective = cluster.options
     timings = Timings(
-        lease=given.not_ready_timeout or 15.0,
-        eviction=given.eviction_timeout,
-        toleration=given.default_toleration_seconds,
-        reconcile=given.reconcile_interval,
-        lease_check=given.lease_check_interval,
+        lease=effective.not_ready_timeout or 15.0,
+        eviction=effective.eviction_timeout,
+        toleration=effective.default_toleration_seconds,
+        reconcile=effective.reconcile_interval,
+        lease_check=effective.lease_check_interval,
     )
     return VirtualWorld(cluster, timings)
 
 
 @pytest_asyncio.fixture
 async def world(make_world: MakeWorld) -> World:
-    """Two boards and all loops."""
+    """Create an environment with two nodes and all controllers."""
     return await make_world()

@@ -1,4 +1,4 @@
-"""Deployments as the tests of the rules need them."""
+"""Create and inspect Deployments in the rule tests."""
 
 from __future__ import annotations
 
@@ -13,10 +13,8 @@ from tests.support import objects
 READY_AFTER = "sim.kube32.io/ready-after-seconds"
 HASH = "pod-template-hash"
 REVISION = "deployment.kubernetes.io/revision"
-NEVER = {READY_AFTER: "1000000"}
-"""Annotations of pods that run and never get ready."""
-TOO_LARGE = {"requests": {"memory": "1Gi"}}
-"""Resources that no board has."""
+NEVER = {READY_AFTER: "1000000"}  # annotations of pods that run but never become ready
+TOO_LARGE = {"requests": {"memory": "1Gi"}}  # exceeds the memory of every board
 
 
 def deployment(
@@ -28,14 +26,14 @@ def deployment(
     resources: JsonObject | None = None,
     **spec: Any,
 ) -> JsonObject:
-    """annotations, resources: of its pods."""
+    """Build a Deployment. `annotations` and `resources` apply to its pods."""
     container: JsonObject = {"name": "c", "image": image} | ({"resources": resources} if resources else {})
     template = {
         "metadata": {"labels": {"app": name}, "annotations": dict(annotations or {})},
         "spec": {"containers": [container], "terminationGracePeriodSeconds": 1},
     }
-    wanted: JsonObject = {} if replicas is None else {"replicas": replicas}
-    return objects.workload(name, **{**wanted, "template": template, **spec})
+    scale: JsonObject = {} if replicas is None else {"replicas": replicas}
+    return objects.workload(name, **{**scale, "template": template, **spec})
 
 
 def rolling(unavailable: int | str) -> JsonObject:
@@ -43,7 +41,7 @@ def rolling(unavailable: int | str) -> JsonObject:
 
 
 def new_image(image: str, annotations: Mapping[str, str | None] | None = None) -> JsonObject:
-    """A patch of the template.  annotations: of the pods, changed."""
+    """Build a patch that changes the template's image and optionally its annotations."""
     metadata = {"metadata": {"annotations": dict(annotations)}} if annotations else {}
     return {"spec": {"template": {**metadata, "spec": {"containers": [{"name": "c", "image": image}]}}}}
 
@@ -65,22 +63,22 @@ async def delete_pod(world: World, name: str) -> None:
 
 
 async def rolled_out(world: World, name: str = "web") -> JsonObject:
-    """The Deployment when all its pods are new and available, and no old one is left."""
+    """Wait until all pods are updated and available and no old pod remains, and return the Deployment."""
 
-    async def look() -> JsonObject | None:
-        found = await get(world, name)
-        status, wanted = found["status"], found["spec"]["replicas"]
-        seen = status.get("observedGeneration") == found["metadata"]["generation"]
+    async def check() -> JsonObject | None:
+        current = await get(world, name)
+        status, desired = current["status"], current["spec"]["replicas"]
+        seen = status.get("observedGeneration") == current["metadata"]["generation"]
         counts = {status.get(count, 0) for count in ("replicas", "updatedReplicas", "availableReplicas")}
-        return found if seen and counts == {wanted} and not status.get("terminatingReplicas") else None
+        return current if seen and counts == {desired} and not status.get("terminatingReplicas") else None
 
-    found = await world.until(look, f"Deployment {name} is rolled out", 100 * world.timings.reconcile)
-    assert found is not None
-    return found
+    current = await world.until(check, f"Deployment {name} is rolled out", 100 * world.timings.reconcile)
+    assert current is not None
+    return current
 
 
 async def live(world: World, name: str = "web") -> list[JsonObject]:
-    """The pods of that label that are not being deleted, by name."""
+    """Return the pods labeled `app=<name>` that are not terminating."""
     pods = [pod for pod in await pods_of(world) if pod["metadata"].get("labels", {}).get("app") == name]
     return [pod for pod in pods if "deletionTimestamp" not in pod["metadata"]]
 
@@ -95,5 +93,5 @@ def image_of(pod: JsonObject) -> str:
 
 
 async def images(world: World, *, ready: bool = False) -> list[str]:
-    """Images of the live pods, sorted; ready: only of those."""
+    """Return the sorted images of the non-terminating pods, optionally only of ready ones."""
     return sorted(image_of(pod) for pod in await live(world) if is_ready(pod) or not ready)

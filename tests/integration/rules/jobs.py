@@ -6,7 +6,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import JOBS
-from tests.integration.rules.workloads import get_job, job, of_owner
+from tests.integration.rules.workloads import get_job, job, owned_pods
 from tests.integration.rules.world import World, condition
 
 REACHED = ("CompletionsReached", "Reached expected number of succeeded pods")
@@ -17,23 +17,24 @@ async def create(world: World, **fields: Any) -> JsonObject:
     return await world.client.create(JOBS, world.namespace, job(**fields))
 
 
-async def ended(world: World, within: float, name: str = "sum") -> JsonObject:
-    """The Job, once it is Complete or Failed."""
+async def wait_until_finished(world: World, within: float, name: str = "sum") -> JsonObject:
+    """Wait until the Job is Complete or Failed, and return it."""
 
-    async def over() -> JsonObject | None:
-        found = await get_job(world, name)
-        states = (condition(found, kind).get("status") for kind in ("Complete", "Failed"))
-        return found if "True" in states else None
+    async def finished() -> JsonObject | None:
+        current = await get_job(world, name)
+        states = (condition(current, kind).get("status") for kind in ("Complete", "Failed"))
+        return current if "True" in states else None
 
-    return await world.until(over, f"{name} is over", within)
+    return await world.until(finished, f"{name} finishes", within)
 
 
 async def active(world: World, owner: JsonObject) -> list[JsonObject]:
-    pods = await of_owner(world, owner)
+    pods = await owned_pods(world, owner)
     return [pod for pod in pods if pod["status"]["phase"] in ("Pending", "Running")]
 
 
-def conditions(found: JsonObject) -> list[tuple[str, str, str, str]]:
+def conditions(current: JsonObject) -> list[tuple[str, str, str, str]]:
     return [
-        (one["type"], one["status"], one["reason"], one["message"]) for one in found["status"].get("conditions", ())
+        (item["type"], item["status"], item["reason"], item["message"])
+        for item in current["status"].get("conditions", ())
     ]

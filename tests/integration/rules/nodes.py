@@ -20,8 +20,8 @@ async def last_renewal(world: World, node: str) -> float:
     return parse_time(lease["spec"]["renewTime"])
 
 
-async def unplugged(world: World, node: str = "") -> tuple[str, float]:
-    """A board without a network, and when its lease was renewed for the last time."""
+async def unplug_node(world: World, node: str = "") -> tuple[str, float]:
+    """Disconnect a node and return its name and the time of its last lease renewal."""
     name = node or world.nodes[0]
     await world.wait(20)
     await world.unplug(name)

@@ -1,6 +1,6 @@
-"""The second world of the rules: a server, and each board a process of its own, over HTTP and on the real clock.
+"""Run the rule tests against server and kubelet subprocesses, over HTTP and in real time.
 
-A node's lease expires only after the test shortens it. Tests with the same options share a server, and share boards
+A node's lease expires only after the test shortens it. Tests with the same options share a server, and share kubelets
 unless they disturb them. Every test has its own namespace.
 """
 
@@ -22,8 +22,8 @@ from kube32_sim.client import LEASES, NAMESPACES, NODES, PODS, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from tests.integration.rules.world import T, Timings, is_ready
-from tests.support.servers import Server, put_away, running_server, start_command
-from tests.support.waiting import NEVER, PATIENCE, eventually, observe_for
+from tests.support.servers import Server, clean_up_process, running_server, start_command
+from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually, observe_for
 
 TIMINGS = Timings(lease=1, eviction=1, toleration=2, reconcile=0.1, lease_check=0.05)
 SERVER_OPTIONS = (
@@ -39,7 +39,7 @@ POLL_EVERY = 0.05
 
 
 class BoardProcess:
-    """`kube32-sim kubelet` for one board."""
+    """A `kube32-sim kubelet` process for one node."""
 
     def __init__(self, name: str, url: str, directory: Path, *options: str) -> None:
         self.name = name
@@ -48,58 +48,58 @@ class BoardProcess:
         self._process: subprocess.Popen[str] | None = None
 
     @property
-    def runs(self) -> bool:
-        """It was started, and nobody has ended it; AssertionError where it ended by itself."""
+    def is_running(self) -> bool:
+        """Whether the process is running. Raises `AssertionError` if it exited unexpectedly."""
         if self._process is None:
             return False
         if self._process.poll() is not None:
-            raise AssertionError(f"{self.name} ended with exit code {self._end()}; its log:\n{self.log.read_text()}")
+            raise AssertionError(
+                f"{self.name} ended with exit code {self._wait_for_exit()}; its log:\n{self.log.read_text()}"
+            )
         return True
 
     def start(self) -> None:
-        """Start it, again perhaps; its log begins anew."""
+        """Start or restart the process with an empty log."""
         assert self._process is None
         self._process = start_command(self._arguments, self.log, "tests.integration.rules.board_main")
 
     def pause(self) -> None:
-        """It hangs: it keeps its connections, and neither says nor hears anything."""
+        """Suspend the process, leaving its connections open."""
         self._signal(signal.SIGSTOP)
 
     def resume(self) -> None:
         self._signal(signal.SIGCONT)
 
     def kill(self) -> None:
-        """It is gone without a word."""
         self._signal(signal.SIGKILL)
-        self._end()
+        self._wait_for_exit()
 
     def stop(self) -> None:
-        """It is asked to end, and must do so cleanly."""
+        """Send SIGTERM and assert a clean exit."""
         self._signal(signal.SIGCONT)
         self._signal(signal.SIGTERM)
-        code, text = self._end(), self.log.read_text()
-        assert code == 0, f"SIGTERM is no clean end for {self.name}: exit code {code}; its log:\n{text}"
-        assert "Traceback" not in text, f"{self.name} had an accident; its log:\n{text}"
+        code, text = self._wait_for_exit(), self.log.read_text()
+        assert code == 0, f"unclean SIGTERM shutdown of {self.name}: exit code {code}; its log:\n{text}"
+        assert "Traceback" not in text, f"{self.name} logged a traceback; its log:\n{text}"
 
     def _signal(self, number: signal.Signals) -> None:
-        assert self._process is not None, f"{self.name} does not run"
+        assert self._process is not None, f"{self.name} is not running"
         self._process.send_signal(number)
 
-    def _end(self) -> int:
+    def _wait_for_exit(self) -> int:
         assert self._process is not None
         process, self._process = self._process, None
         try:
-            return process.wait(timeout=PATIENCE)
+            return process.wait(timeout=WAIT_TIMEOUT)
         finally:
-            put_away(process)
+            clean_up_process(process)
 
 
-Boards = dict[str, BoardProcess]
-"""By the names of their nodes."""
+Boards = dict[str, BoardProcess]  # by node name
 
 
 class ProcessWorld:
-    """touched: something was done to one of the boards, so that they are not for the next test."""
+    """A test environment of subprocesses. If `touched` is set, its kubelets are not reused."""
 
     timings = TIMINGS
 
@@ -112,7 +112,7 @@ class ProcessWorld:
 
     @property
     def boards(self) -> Boards:
-        """To do something to."""
+        """The kubelet processes. Accessing them prevents their reuse by the next test."""
         self.touched = True
         return self._boards
 
@@ -122,8 +122,8 @@ class ProcessWorld:
     async def wait(self, seconds: float) -> None:
         await asyncio.to_thread(observe_for, seconds)
 
-    async def until(self, condition: Callable[[], Awaitable[T]], what: str, within: float) -> T:
-        return await eventually(condition, what, within + PATIENCE)
+    async def until(self, condition: Callable[[], Awaitable[T]], description: str, within: float) -> T:
+        return await eventually(condition, description, within + WAIT_TIMEOUT)
 
     async def unplug(self, node: str) -> None:
         self.boards[node].pause()
@@ -142,18 +142,18 @@ class ProcessWorld:
         self.boards[node].resume()
 
     async def ready(self) -> None:
-        """Answers when every board that runs is registered and Ready."""
+        """Wait until the node of every running kubelet is Ready."""
 
         async def all_ready() -> bool:
-            names = {name for name, board in self._boards.items() if board.runs}
-            found = (await self.client.list(NODES)).items
-            return names <= {node["metadata"]["name"] for node in found if is_ready(node)}
+            names = {name for name, board in self._boards.items() if board.is_running}
+            nodes = (await self.client.list(NODES)).items
+            return names <= {node["metadata"]["name"] for node in nodes if is_ready(node)}
 
         await self.until(all_ready, f"nodes {', '.join(self.nodes)} are Ready", 0)
 
 
 class Servers:
-    """Servers that several tests share, by their options; and the boards of the last test, if they are as new."""
+    """A pool of shared servers keyed by options, plus the reusable kubelets of the previous test."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -169,12 +169,11 @@ class Servers:
             self._started[options] = self._stack.enter_context(running_server(directory, "--nodes", "0", *options))
         return self._started[options]
 
-    def number(self) -> int:
-        """Another one each time."""
+    def next_number(self) -> int:
         return next(self._numbers)
 
     def take(self, server: Server, count: int, profile: str) -> Boards | None:
-        """Boards that run already, if there are such."""
+        """Return the spare kubelets if they match the arguments, otherwise None."""
         if self._spare is None or self._spare[0] != (server, count, profile):
             return None
         boards, self._spare = self._spare[1], None
@@ -183,28 +182,28 @@ class Servers:
     def keep(self, server: Server, profile: str, boards: Boards) -> None:
         self._spare = ((server, len(boards), profile), boards)
 
-    def spare(self) -> tuple[Server | None, Boards]:
-        """Take whatever boards still run."""
+    def pop_spare(self) -> tuple[Server | None, Boards]:
+        """Remove and return the spare kubelets and their server."""
         (key, boards), self._spare = self._spare or ((None,), {}), None
         return key[0], boards
 
     def stop(self) -> None:
-        """Each must end cleanly, without an accident in its log."""
+        """Stop all processes and assert that they exit cleanly."""
         with self._stack:
-            stop_boards(self.spare()[1])
+            stop_boards(self.pop_spare()[1])
 
 
 def stop_boards(boards: Boards) -> None:
-    """All are asked to end, one of them failing or not."""
+    """Stop all kubelets, even if stopping one of them fails."""
     with ExitStack() as stack:
         for board in boards.values():
-            if board.runs:
+            if board.is_running:
                 stack.callback(board.stop)
 
 
 @contextmanager
 def running_boards(url: str, directory: Path, names: Iterable[str], *options: str) -> Iterator[Boards]:
-    """Boards by name, started; those that run at the end must end cleanly."""
+    """Run a kubelet per name. Those still running at the end must exit cleanly."""
     boards = start_boards(url, directory, names, *options)
     try:
         yield boards
@@ -221,12 +220,12 @@ def start_boards(url: str, directory: Path, names: Iterable[str], *options: str)
 
 @asynccontextmanager
 async def process_world(servers: Servers, options: Mapping[str, Any]) -> AsyncIterator[ProcessWorld]:
-    """options: fields of `ServeOptions`, but for the times, which are `TIMINGS` in this world."""
-    given = dict(options)
-    count, profile = given.pop("nodes", 2), given.pop("board", "esp32-s3")
-    server = servers.get(*SERVER_OPTIONS, *_words(given))
+    """Create an environment from `ServeOptions` fields. Timing options are fixed to `TIMINGS`."""
+    server_options = dict(options)
+    count, profile = server_options.pop("nodes", 2), server_options.pop("board", "esp32-s3")
+    server = servers.get(*SERVER_OPTIONS, *_to_cli_args(server_options))
     _check_log(server)
-    name = f"rules-{servers.number()}"
+    name = f"rules-{servers.next_number()}"
     async with HttpClient(Access(server.url)) as client:
         boards = servers.take(server, count, profile)
         if boards is None:
@@ -234,52 +233,49 @@ async def process_world(servers: Servers, options: Mapping[str, Any]) -> AsyncIt
             names = [f"{name}-{number}" for number in range(count)]
             boards = start_boards(server.url, servers.directory, names, "--board", profile, *BOARD_OPTIONS)
         world = ProcessWorld(client, name, boards)
-        as_new = None
+        initial = None
         try:
             await client.create(NAMESPACES, "", {"metadata": {"name": name}})
             await world.ready()
-            as_new = await _pictures(world)
+            initial = await _snapshot_nodes(world)
             yield world
         finally:
             servers.keep(server, profile, boards)
             await _clean(world)
-            if not await _are_again(world, as_new):
+            if not await _can_reuse_kubelets(world, initial):
                 await _remove_spare(servers)
     _check_log(server)
 
 
 def _check_log(server: Server) -> None:
     text = server.log.read_text()
-    assert "Traceback" not in text, f"the server had an accident; its log:\n{text}"
+    assert "Traceback" not in text, f"the server logged a traceback; its log:\n{text}"
 
 
-def _words(options: Mapping[str, Any]) -> tuple[str, ...]:
-    """Options of the command line for fields of `ServeOptions`."""
+def _to_cli_args(options: Mapping[str, Any]) -> tuple[str, ...]:
+    """Convert `ServeOptions` fields to command-line arguments."""
     times = [name for name in options if name.endswith(("_interval", "_timeout", "_seconds"))]
-    assert times == [], "a test that runs everywhere takes the times of its world: world.timings"
+    assert times == [], "tests marked `everywhere` must use world.timings"
     return tuple(word for name, value in options.items() for word in (f"--{name.replace('_', '-')}", str(value)))
 
 
-# so that nothing of a test is in the way of the next one
-
-
 async def _clean(world: ProcessWorld) -> None:
-    """The test's namespace is gone when this answers."""
+    """Delete the test's namespace and wait until it is removed."""
     client, namespace = world.client, world.namespace
     await _delete(client, NAMESPACES, "", namespace)
 
-    async def gone() -> bool:
-        for pod in (await client.list(PODS, namespace)).items:  # there may be no board any more that would end it
+    async def deleted() -> bool:
+        for pod in (await client.list(PODS, namespace)).items:  # The pod's kubelet may no longer be running.
             await _delete(client, PODS, namespace, pod["metadata"]["name"], gracePeriodSeconds=0)
-        return namespace not in {one["metadata"]["name"] for one in (await client.list(NAMESPACES)).items}
+        return namespace not in {item["metadata"]["name"] for item in (await client.list(NAMESPACES)).items}
 
-    await world.until(gone, f"namespace {namespace} is gone", 0)
-    left = [pod["metadata"]["name"] for pod in (await client.list(PODS)).items]
-    assert left == [], "a test that runs everywhere works in world.namespace"
+    await world.until(deleted, f"namespace {namespace} is deleted", 0)
+    remaining = [pod["metadata"]["name"] for pod in (await client.list(PODS)).items]
+    assert remaining == [], "tests marked `everywhere` must use world.namespace"
 
 
-async def _pictures(world: ProcessWorld) -> list[JsonObject]:
-    """Its nodes, without what changes by itself."""
+async def _snapshot_nodes(world: ProcessWorld) -> list[JsonObject]:
+    """Return the nodes without their volatile fields."""
     nodes = (await world.client.list(NODES)).items
     for node in nodes:
         node["metadata"] = {key: node["metadata"].get(key) for key in ("uid", "labels", "annotations")}
@@ -287,20 +283,20 @@ async def _pictures(world: ProcessWorld) -> list[JsonObject]:
     return nodes
 
 
-async def _are_again(world: ProcessWorld, as_new: list[JsonObject] | None) -> bool:
-    """Whether the boards have run all the time, and are soon as they were before the test."""
-    if world.touched or as_new is None:
+async def _can_reuse_kubelets(world: ProcessWorld, initial: list[JsonObject] | None) -> bool:
+    """Return whether the kubelets were undisturbed and their nodes soon return to the initial state."""
+    if world.touched or initial is None:
         return False
     for _ in range(20):
-        if await _pictures(world) == as_new:
+        if await _snapshot_nodes(world) == initial:
             return True
         await world.wait(POLL_EVERY)
     return False
 
 
 async def _remove_spare(servers: Servers) -> None:
-    """The boards that still run end, and their nodes are gone."""
-    server, boards = servers.spare()
+    """Stop the spare kubelets and delete their nodes."""
+    server, boards = servers.pop_spare()
     stop_boards(boards)
     if server is not None:
         async with HttpClient(Access(server.url)) as client:

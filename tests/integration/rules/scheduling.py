@@ -1,7 +1,4 @@
-"""Nodes made by hand and pods that ask for something, as the tests of scheduler and Endpoints need them.
-
-A node made by hand reports when its test says so, and only then: what is free on it is known to the byte.
-"""
+"""Helpers for scheduling tests, whose nodes have no kubelet and report only what the test sets."""
 
 from __future__ import annotations
 
@@ -13,18 +10,18 @@ from kube32_sim.client import NODES, PODS
 from tests.integration.rules.world import World, condition
 from tests.support.objects import node, pod
 
-ROOM = {"memory": "100Ki", "esp32.io/gpio": "10"}
+NODE_RESOURCES = {"memory": "100Ki", "esp32.io/gpio": "10"}
 
 
 def container(
-    requests: Mapping[str, str] | None = None, limits: Mapping[str, str] | None = None, **more: Any
+    requests: Mapping[str, str] | None = None, limits: Mapping[str, str] | None = None, **fields: Any
 ) -> JsonObject:
     resources = {"requests": dict(requests or {}), "limits": dict(limits or {})}
-    return {"name": "c", "image": "i", "resources": {key: value for key, value in resources.items() if value}, **more}
+    return {"name": "c", "image": "i", "resources": {key: value for key, value in resources.items() if value}, **fields}
 
 
-def asking(name: str, requests: Mapping[str, str] | None = None, **spec: Any) -> JsonObject:
-    """A pod of one container.  Devices are limits, as the API wants it."""
+def pod_requesting(name: str, requests: Mapping[str, str] | None = None, **spec: Any) -> JsonObject:
+    """Build a pod with resource requests. Extended resources also get the limits that the API requires."""
     devices = {key: value for key, value in (requests or {}).items() if "/" in key}
     return pod(name, spec={"containers": [container(requests, devices)], **spec})
 
@@ -32,35 +29,35 @@ def asking(name: str, requests: Mapping[str, str] | None = None, **spec: Any) ->
 async def add_node(
     world: World,
     name: str,
-    allocatable: Mapping[str, str] | None = ROOM,
+    allocatable: Mapping[str, str] | None = NODE_RESOURCES,
     *,
     ready: str = "True",
     labels: Mapping[str, str] | None = None,
     spec: Mapping[str, Any] | None = None,
     **status: Any,
 ) -> JsonObject:
-    """capacity is what is allocatable, unless given; None is what the node does not say."""
+    """Create a node. Capacity defaults to `allocatable`, and status fields that are None are omitted."""
     reported = {
         "allocatable": allocatable,
         "capacity": allocatable,
         "conditions": [{"type": "Ready", "status": ready}],
         **status,
     }
-    made = node(name, **reported)
-    made["status"] = {key: value for key, value in made["status"].items() if value is not None}
-    made["metadata"]["labels"] = dict(labels or {})
-    return await world.client.create(NODES, "", {**made, "spec": dict(spec or {})})
+    body = node(name, **reported)
+    body["status"] = {key: value for key, value in body["status"].items() if value is not None}
+    body["metadata"]["labels"] = dict(labels or {})
+    return await world.client.create(NODES, "", {**body, "spec": dict(spec or {})})
 
 
 async def report(world: World, name: str, **status: Any) -> None:
-    """The node's next report."""
+    """Patch a node's status, as its kubelet would."""
     await world.client.patch(NODES, "", name, {"status": status}, subresource="status")
 
 
-async def place(world: World, wanted: JsonObject) -> str:
-    """Where the answer to the create request says that the pod is, or why it is nowhere."""
-    made = await world.client.create(PODS, world.namespace, wanted)
-    return made["spec"].get("nodeName") or condition(made, "PodScheduled")["message"]
+async def place(world: World, body: JsonObject) -> str:
+    """Create a pod and return its node, or the scheduler's message if it is unschedulable."""
+    created = await world.client.create(PODS, world.namespace, body)
+    return created["spec"].get("nodeName") or condition(created, "PodScheduled")["message"]
 
 
 async def get_pod(world: World, name: str) -> JsonObject:
@@ -68,23 +65,26 @@ async def get_pod(world: World, name: str) -> JsonObject:
 
 
 async def node_of(world: World, name: str) -> str:
-    where: str = (await get_pod(world, name))["spec"].get("nodeName", "")
-    return where
+    node_name: str = (await get_pod(world, name))["spec"].get("nodeName", "")
+    return node_name
 
 
-async def tell(world: World, name: str, **status: Any) -> None:
-    """What a kubelet would say of the pod."""
+async def patch_pod_status(world: World, name: str, **status: Any) -> None:
+    """Patch a pod's status, as its kubelet would."""
     await world.client.patch(PODS, world.namespace, name, {"status": status}, subresource="status")
 
 
-async def verdict(world: World, wanted: JsonObject) -> str:
-    """What the one node says: its name where it takes the pod, else the reason.  The pod is gone again then."""
-    said = await place(world, wanted)
-    await world.client.delete(PODS, world.namespace, wanted["metadata"]["name"], options={"gracePeriodSeconds": 0})
-    return said.removeprefix("0/1 nodes are available: 1 ").removesuffix(".")
+async def try_schedule(world: World, body: JsonObject) -> str:
+    """Create and delete a pod in a one-node cluster. Return the node name or the reason for rejection."""
+    result = await place(world, body)
+    await world.client.delete(PODS, world.namespace, body["metadata"]["name"], options={"gracePeriodSeconds": 0})
+    return result.removeprefix("0/1 nodes are available: 1 ").removesuffix(".")
 
 
-async def fits(world: World, resource: str, most: int, unit: str = "") -> None:
-    """Exactly so much of the resource is free on the one node."""
-    assert await verdict(world, asking("fits", {resource: f"{most}{unit}"})) == "n"
-    assert await verdict(world, asking("more", {resource: f"{most + 1}{unit}"})) == f"Insufficient {resource}"
+async def assert_free(world: World, resource: str, amount: int, unit: str = "") -> None:
+    """Assert that exactly `amount` of a resource is free on the only node."""
+    assert await try_schedule(world, pod_requesting("fits", {resource: f"{amount}{unit}"})) == "n"
+    assert (
+        await try_schedule(world, pod_requesting("more", {resource: f"{amount + 1}{unit}"}))
+        == f"Insufficient {resource}"
+    )

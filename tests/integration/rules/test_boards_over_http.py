@@ -1,4 +1,4 @@
-"""What only boards in processes of their own go through: they are killed, end, hang, come back, lose their server."""
+"""Kubelet processes that are killed, stopped, paused or restarted, or that lose their server."""
 
 from __future__ import annotations
 
@@ -23,38 +23,38 @@ MEMORY = {"limits": {"memory": "32Ki"}}
 
 
 async def run(world: ProcessWorld, name: str) -> JsonObject:
-    """Create a pod; the pod once it is Ready."""
+    """Create a pod and return it once it is Ready."""
     spec = {"containers": [{"name": "c", "image": "i", "resources": MEMORY}]}
     await world.client.create(PODS, world.namespace, pod(name, spec=spec))
     return await running(world, name)
 
 
 async def running(world: ProcessWorld, name: str, *, away_from: str = "") -> JsonObject:
-    async def look() -> JsonObject | None:
-        found = await world.client.get(PODS, world.namespace, name)
-        return found if is_ready(found) and found["spec"].get("nodeName", "") != away_from else None
+    async def check() -> JsonObject | None:
+        current = await world.client.get(PODS, world.namespace, name)
+        return current if is_ready(current) and current["spec"].get("nodeName", "") != away_from else None
 
-    found = await world.until(look, f"pod {name} is Ready", world.timings.reconcile)
-    assert found is not None
-    return found
+    current = await world.until(check, f"pod {name} is Ready", world.timings.reconcile)
+    assert current is not None
+    return current
 
 
 async def ready_status(world: ProcessWorld, node: str, status: str) -> JsonObject:
-    """The node once its condition Ready has this status."""
+    """Wait until the node's Ready condition has this status, and return the node."""
 
-    async def look() -> JsonObject | None:
-        found = await world.client.get(NODES, "", node)
-        return found if condition(found, "Ready").get("status") == status else None
+    async def check() -> JsonObject | None:
+        current = await world.client.get(NODES, "", node)
+        return current if condition(current, "Ready").get("status") == status else None
 
-    found = await world.until(look, f"Ready of {node} is {status}", world.timings.lease)
-    assert found is not None
-    return found
+    current = await world.until(check, f"Ready of {node} is {status}", world.timings.lease)
+    assert current is not None
+    return current
 
 
 async def reports(world: ProcessWorld, node: str, memory: str) -> bool:
-    """Whether the board says that so much is free."""
-    found = await world.client.get(NODES, "", node)
-    return bool(found["status"]["allocatable"]["memory"] == memory)
+    """Return whether the node reports this amount of allocatable memory."""
+    current = await world.client.get(NODES, "", node)
+    return bool(current["status"]["allocatable"]["memory"] == memory)
 
 
 async def reasons(world: ProcessWorld, name: str) -> list[str]:
@@ -62,7 +62,7 @@ async def reasons(world: ProcessWorld, name: str) -> list[str]:
 
 
 @in_processes
-async def test_a_killed_board_loses_its_pods_and_is_ready_when_it_is_started_again(world: ProcessWorld) -> None:
+async def test_killed_kubelet_loses_its_pods_and_recovers_on_restart(world: ProcessWorld) -> None:
     first = await run(world, "a")
     lost = first["spec"]["nodeName"]
     nodes, pods = await record(world, NODES), await record(world, PODS)
@@ -74,8 +74,8 @@ async def test_a_killed_board_loses_its_pods_and_is_ready_when_it_is_started_aga
 
     moved = await running(world, "a", away_from=lost)
     assert next(list(taints(state[lost])) for state in await nodes() if taints(state[lost])) == ["NoSchedule"]
-    there = next(state["a"] for state in await pods() if not is_ready(state["a"]))
-    assert (there["spec"]["nodeName"], there["status"]["phase"]) == (lost, "Running")
+    unready = next(state["a"] for state in await pods() if not is_ready(state["a"]))
+    assert (unready["spec"]["nodeName"], unready["status"]["phase"]) == (lost, "Running")
     assert moved["metadata"]["uid"] == first["metadata"]["uid"]
     assert condition(moved, "DisruptionTarget")["reason"] == "DeletionByTaintManager"
     node = await world.client.get(NODES, "", lost)
@@ -89,13 +89,13 @@ async def test_a_killed_board_loses_its_pods_and_is_ready_when_it_is_started_aga
 
     await world.until(clean, "the taints are gone", world.timings.lease_check)
     assert (await world.client.get(PODS, world.namespace, "a"))["spec"] == moved["spec"]
-    told = await reasons(world, lost)
-    assert told.index("NodeNotReady") < told.index("NodeReady")
+    event_reasons = await reasons(world, lost)
+    assert event_reasons.index("NodeNotReady") < event_reasons.index("NodeReady")
 
 
 @in_processes
 @pytest.mark.slow
-async def test_a_board_that_hung_leaves_a_pod_alone_that_was_moved_meanwhile(world: ProcessWorld) -> None:
+async def test_resumed_kubelet_does_not_update_pod_that_was_moved(world: ProcessWorld) -> None:
     node = (await run(world, "a"))["spec"]["nodeName"]
     await world.until(lambda: reports(world, node, "256Ki"), "the pod is in the report", 1)
     await world.unplug(node)
@@ -108,7 +108,7 @@ async def test_a_board_that_hung_leaves_a_pod_alone_that_was_moved_meanwhile(wor
 
 
 @in_processes
-async def test_a_board_that_is_asked_to_end_leaves_its_node_and_finds_its_pods_again(world: ProcessWorld) -> None:
+async def test_gracefully_restarted_kubelet_keeps_its_node_and_pods(world: ProcessWorld) -> None:
     before = await run(world, "a")
     node = before["spec"]["nodeName"]
     uid = (await world.client.get(NODES, "", node))["metadata"]["uid"]
@@ -130,7 +130,7 @@ async def test_a_board_that_is_asked_to_end_leaves_its_node_and_finds_its_pods_a
 
 
 @pytest.mark.slow
-async def test_boards_register_again_with_a_server_that_takes_the_place_of_theirs(tmp_path: Path) -> None:
+async def test_kubelets_reregister_with_replacement_server(tmp_path: Path) -> None:
     port = reserve_port()
     url, uids = f"http://127.0.0.1:{port}", set()
     with running_boards(url, tmp_path, ("bench-0", "bench-1"), *BOARD_OPTIONS) as boards:
@@ -142,7 +142,7 @@ async def test_boards_register_again_with_a_server_that_takes_the_place_of_their
 
 
 async def run_on_empty_boards(url: str, boards: Boards) -> str:
-    """A server that has kept nothing knows of no pods, and its boards have none; answers the uid of the first node."""
+    """Assert that the nodes register without pods, run a pod, and return the first node's UID."""
     async with HttpClient(Access(url)) as client:
         world = ProcessWorld(client, "default", boards)
         await world.ready()

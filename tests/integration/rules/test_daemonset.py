@@ -1,7 +1,4 @@
-"""Rules DS1 to DS4 and DS9: where the pods of a DaemonSet are, how they are led there, and what stays.
-
-Updates (DS5 to DS8) are in `test_daemonset_updates.py`.
-"""
+"""Rules DS1 to DS4 and DS9: placement, retention and validation of DaemonSet pods."""
 
 from __future__ import annotations
 
@@ -18,7 +15,7 @@ from tests.integration.rules.workloads import (
     daemonset,
     get_daemonset,
     names,
-    of_owner,
+    owned_pods,
     template,
 )
 from tests.integration.rules.world import MakeWorld, World, condition, events_of, is_ready, pods_of
@@ -32,11 +29,11 @@ async def create(world: World, body: JsonObject | None = None) -> JsonObject:
 
 
 async def running_on(world: World, owner: JsonObject, *nodes: str) -> dict[str, JsonObject]:
-    """Its pods by node, once they are on exactly these nodes and Ready."""
+    """Wait until the owner's pods are Ready on exactly these nodes, and return them by node."""
 
     async def settled() -> dict[str, JsonObject] | None:
-        found = await by_node(world, owner)
-        return found if found.keys() == set(nodes) and all(map(is_ready, found.values())) else None
+        pods = await by_node(world, owner)
+        return pods if pods.keys() == set(nodes) and all(map(is_ready, pods.values())) else None
 
     return await world.until(settled, f"its pods run on {nodes}", 10)
 
@@ -45,12 +42,9 @@ async def label(world: World, name: str, **labels: str | None) -> None:
     await world.client.patch(NODES, "", name, {"metadata": {"labels": labels}})
 
 
-# DS1, DS3: where
-
-
 @pytest.mark.everywhere
 @pytest.mark.rule("DS1", "DS3")
-async def test_ds1_one_pod_on_each_node_that_matches_and_they_follow_the_labels(make_world: MakeWorld):
+async def test_ds1_pods_track_nodes_that_match_selector(make_world: MakeWorld):
     world = await make_world(nodes=3)
     first, second, third = world.nodes
     await label(world, first, role="sensor")
@@ -64,19 +58,19 @@ async def test_ds1_one_pod_on_each_node_that_matches_and_they_follow_the_labels(
 
 
 @pytest.mark.rule("DS1")
-async def test_ds1_a_new_node_gets_its_pod_in_the_next_pass(world: World):
+async def test_ds1_new_node_gets_pod_in_next_pass(world: World):
     owner = await create(world)
     await running_on(world, owner, *world.nodes)
     await world.client.create(NODES, "", node("esp32-9"))
     await world.wait(world.timings.reconcile)
-    (pod,) = [pod for pod in await of_owner(world, owner) if pod["spec"]["nodeSelector"][HOSTNAME] == "esp32-9"]
+    (pod,) = [pod for pod in await owned_pods(world, owner) if pod["spec"]["nodeSelector"][HOSTNAME] == "esp32-9"]
     await world.wait(world.timings.reconcile)
     bound = await world.client.get(PODS, world.namespace, pod["metadata"]["name"])
     assert bound["spec"]["nodeName"] == "esp32-9"
 
 
 @pytest.mark.rule("DS1")
-async def test_ds1_cordoned_and_lost_nodes_get_theirs_too_which_waits(make_world: MakeWorld):
+async def test_ds1_cordoned_and_unreachable_nodes_get_pending_pods(make_world: MakeWorld):
     world = await make_world(nodes=3)
     cordoned, lost, good = world.nodes
     await world.unplug(lost)
@@ -84,7 +78,7 @@ async def test_ds1_cordoned_and_lost_nodes_get_theirs_too_which_waits(make_world
     await world.wait(world.timings.lease + 1)
     owner = await create(world)
     await world.wait(5)
-    pods = {pod["spec"]["nodeSelector"][HOSTNAME]: pod for pod in await of_owner(world, owner)}
+    pods = {pod["spec"]["nodeSelector"][HOSTNAME]: pod for pod in await owned_pods(world, owner)}
     assert pods.keys() == set(world.nodes)
     assert [pods[name]["spec"].get("nodeName") for name in world.nodes] == [None, None, good]
     assert condition(pods[cordoned], "PodScheduled")["reason"] == "Unschedulable"
@@ -105,25 +99,25 @@ async def test_ds1_cordoned_and_lost_nodes_get_theirs_too_which_waits(make_world
 
 
 @pytest.mark.rule("DS1")
-async def test_ds1_a_pod_stays_on_a_node_that_is_cordoned_later(world: World):
+async def test_ds1_pod_stays_when_node_is_cordoned(world: World):
     owner = await create(world)
     before = await running_on(world, owner, *world.nodes)
     await world.client.patch(NODES, "", world.nodes[0], {"spec": {"unschedulable": True}})
     await world.wait(60)
-    assert names(await of_owner(world, owner)) == names(before.values())
+    assert names(await owned_pods(world, owner)) == names(before.values())
 
 
 @pytest.mark.rule("DS1")
-async def test_ds1_a_template_that_names_a_node_makes_one_pod_there(world: World):
+async def test_ds1_template_with_node_name_creates_one_pod(world: World):
     owner = await create(world, daemonset(pod={"nodeName": world.nodes[1]}))
     before = await running_on(world, owner, world.nodes[1])
     await world.wait(30)
-    assert names(await of_owner(world, owner)) == names(before.values())
+    assert names(await owned_pods(world, owner)) == names(before.values())
     assert (await get_daemonset(world))["status"]["desiredNumberScheduled"] == 1
 
 
 @pytest.mark.rule("DS3")
-async def test_ds3_a_node_that_leaves_takes_its_pod_along_and_gets_another_one_when_it_is_back(world: World):
+async def test_ds3_pod_is_deleted_and_recreated_with_its_node(world: World):
     owner = await create(world)
     before = await running_on(world, owner, *world.nodes)
     await world.client.delete(NODES, "", world.nodes[0])
@@ -142,7 +136,7 @@ async def test_ds3_a_node_that_leaves_takes_its_pod_along_and_gets_another_one_w
 
 
 @pytest.mark.rule("DS3")
-async def test_ds3_a_pod_of_a_lost_node_that_leaves_is_removed_though_its_board_cannot_end_it(world: World):
+async def test_ds3_pod_of_deleted_unreachable_node_is_removed(world: World):
     owner = await create(world)
     await running_on(world, owner, *world.nodes)
     await world.unplug(world.nodes[0])
@@ -152,7 +146,7 @@ async def test_ds3_a_pod_of_a_lost_node_that_leaves_is_removed_though_its_board_
 
 
 @pytest.mark.rule("DS3", "W2")
-async def test_ds3_a_pod_made_by_hand_that_names_the_daemonset_is_one_too_many(world: World):
+async def test_ds3_extra_owned_pod_is_deleted(world: World):
     owner = await create(world)
     before = await running_on(world, owner, *world.nodes)
     reference = before[world.nodes[0]]["metadata"]["ownerReferences"]
@@ -164,7 +158,7 @@ async def test_ds3_a_pod_made_by_hand_that_names_the_daemonset_is_one_too_many(w
 
 
 @pytest.mark.rule("W2")
-async def test_w2_pods_that_only_match_the_selector_are_nobodys(world: World):
+async def test_w2_pod_matching_selector_is_not_adopted(world: World):
     await world.client.create(PODS, world.namespace, {"metadata": {"name": "mine", "labels": {"app": "it"}}, **spec()})
     owner = await create(world)
     await running_on(world, owner, *world.nodes)
@@ -177,11 +171,8 @@ def spec() -> JsonObject:
     return {"spec": template()["spec"]}
 
 
-# DS2: how they are led there
-
-
 @pytest.mark.rule("DS2", "W2", "N18")
-async def test_ds2_what_a_pod_looks_like(world: World):
+async def test_ds2_pod_has_hostname_selector_owner_and_tolerations(world: World):
     for name in world.nodes:
         await label(world, name, role="sensor")
     owner = await create(world, daemonset(pod=SENSORS))
@@ -213,7 +204,7 @@ async def test_ds2_what_a_pod_looks_like(world: World):
 
 @pytest.mark.rule("DS2")
 @pytest.mark.parametrize(("labels", "value"), [({HOSTNAME: "kitchen"}, "kitchen"), ({}, "esp32-9")])
-async def test_ds2_the_hostname_is_the_nodes_label_or_its_name(make_world: MakeWorld, labels, value):
+async def test_ds2_hostname_selector_uses_label_or_node_name(make_world: MakeWorld, labels, value):
     world = await make_world(nodes=1)
     body = node("esp32-9")
     body["metadata"]["labels"] = labels
@@ -225,25 +216,22 @@ async def test_ds2_the_hostname_is_the_nodes_label_or_its_name(make_world: MakeW
 
 
 @pytest.mark.rule("DS2")
-async def test_ds2_a_node_that_is_called_otherwise_gets_a_pod_that_is_led_there_anew(world: World):
+async def test_ds2_pending_pod_is_replaced_when_hostname_label_changes(world: World):
     first = world.nodes[0]
     await world.client.patch(NODES, "", first, {"spec": {"unschedulable": True}})
     owner = await create(world)
     await world.wait(2)
-    (waiting,) = [pod for pod in await of_owner(world, owner) if not pod["spec"].get("nodeName")]
+    (waiting,) = [pod for pod in await owned_pods(world, owner) if not pod["spec"].get("nodeName")]
     await label(world, first, **{HOSTNAME: "kitchen"})
     await world.wait(2)
-    (other,) = [pod for pod in await of_owner(world, owner) if not pod["spec"].get("nodeName")]
+    (other,) = [pod for pod in await owned_pods(world, owner) if not pod["spec"].get("nodeName")]
     assert other["metadata"]["uid"] != waiting["metadata"]["uid"]
     assert other["spec"]["nodeSelector"] == {HOSTNAME: "kitchen"}
 
 
-# DS4: lost nodes keep theirs
-
-
 @pytest.mark.everywhere
 @pytest.mark.rule("DS4", "N18", "N22", "N10")
-async def test_ds4_a_lost_node_keeps_its_pod_while_a_deployments_pod_leaves(world: World):
+async def test_ds4_unreachable_node_keeps_daemon_pod_but_loses_deployment_pod(world: World):
     lost, other = world.nodes
     owner = await create(world)
     before = await running_on(world, owner, *world.nodes)
@@ -252,31 +240,31 @@ async def test_ds4_a_lost_node_keeps_its_pod_while_a_deployments_pod_leaves(worl
     deployment = await world.client.create(DEPLOYMENTS, world.namespace, {"metadata": {"name": "web"}, "spec": body})
 
     async def spread() -> bool:
-        pods = await of_owner(world, deployment)
+        pods = await owned_pods(world, deployment)
         return {pod["spec"].get("nodeName") for pod in pods} == {lost, other} and all(map(is_ready, pods))
 
     await world.until(spread, "the Deployment is on both nodes", 10)
     await world.unplug(lost)
 
     async def moved() -> bool:
-        return {pod["spec"].get("nodeName") for pod in await of_owner(world, deployment)} == {other}
+        return {pod["spec"].get("nodeName") for pod in await owned_pods(world, deployment)} == {other}
 
     timings = world.timings
     await world.until(moved, "its pods have moved", timings.lease + timings.eviction + timings.toleration + 10)
     await world.wait(timings.lease)
-    kept = await by_node(world, owner)
-    assert {name: pod["metadata"]["uid"] for name, pod in kept.items()} == {
+    remaining = await by_node(world, owner)
+    assert {name: pod["metadata"]["uid"] for name, pod in remaining.items()} == {
         name: pod["metadata"]["uid"] for name, pod in before.items()
     }
-    assert "deletionTimestamp" not in kept[lost]["metadata"]
-    assert await events_of(world, kept[lost]["metadata"]["name"], "Evicted") == []
+    assert "deletionTimestamp" not in remaining[lost]["metadata"]
+    assert await events_of(world, remaining[lost]["metadata"]["name"], "Evicted") == []
     await world.plug_in(lost)
     after = await running_on(world, owner, *world.nodes)
     assert names(after.values()) == names(before.values())
 
 
 @pytest.mark.rule("DS4")
-async def test_ds4_an_hour_without_its_board_changes_nothing_about_a_pod(world: World):
+async def test_ds4_pod_survives_an_hour_on_unreachable_node(world: World):
     lost = world.nodes[0]
     owner = await create(world)
     before = (await running_on(world, owner, *world.nodes))[lost]
@@ -290,7 +278,7 @@ async def test_ds4_an_hour_without_its_board_changes_nothing_about_a_pod(world: 
 
 
 @pytest.mark.rule("DS4", "DS7")
-async def test_ds4_a_pod_deleted_on_a_lost_node_has_its_successor_when_the_board_is_back(world: World):
+async def test_ds4_pod_deleted_on_unreachable_node_is_replaced_after_recovery(world: World):
     lost = world.nodes[0]
     owner = await create(world)
     before = (await running_on(world, owner, *world.nodes))[lost]
@@ -306,10 +294,7 @@ async def test_ds4_a_pod_deleted_on_a_lost_node_has_its_successor_when_the_board
     assert after[lost]["metadata"]["uid"] != before["metadata"]["uid"]
 
 
-# DS9: what is refused
-
-
-async def refused(world: World, body: JsonObject) -> list[tuple[str, str]]:
+async def create_errors(world: World, body: JsonObject) -> list[tuple[str, str]]:
     with pytest.raises(ApiError) as caught:
         await create(world, body)
     assert (caught.value.code, caught.value.reason) == (422, "Invalid")
@@ -318,28 +303,28 @@ async def refused(world: World, body: JsonObject) -> list[tuple[str, str]]:
 
 @pytest.mark.rule("DS9")
 @pytest.mark.parametrize("policy", ["Never", "OnFailure"])
-async def test_ds9_pods_that_are_not_always_restarted_are_refused(world: World, policy: str):
-    assert await refused(world, daemonset(pod={"restartPolicy": policy})) == [
+async def test_ds9_restart_policy_other_than_always_is_rejected(world: World, policy: str):
+    assert await create_errors(world, daemonset(pod={"restartPolicy": policy})) == [
         ("spec.template.spec.restartPolicy", f'Unsupported value: "{policy}": supported values: "Always"')
     ]
 
 
 @pytest.mark.rule("DS9")
-async def test_ds9_always_is_what_a_template_gets_and_it_cannot_be_changed_later(world: World):
-    made = await create(world)
-    assert made["spec"]["template"]["spec"]["restartPolicy"] == "Always"
+async def test_ds9_restart_policy_defaults_to_always_and_cannot_change(world: World):
+    created = await create(world)
+    assert created["spec"]["template"]["spec"]["restartPolicy"] == "Always"
     patch = {"spec": {"template": {"spec": {"restartPolicy": "Never"}}}}
     with pytest.raises(ApiError) as caught:
         await world.client.patch(DAEMONSETS, world.namespace, "agent", patch)
     assert caught.value.code == 422
-    # A change is checked twice, as upstream does it, and every check tells its causes.
+    # As upstream, an update is validated twice, so the cause is repeated.
     assert {cause["field"] for cause in (caught.value.details or {})["causes"]} == {"spec.template.spec.restartPolicy"}
 
 
-async def test_a_selector_matches_its_template_and_never_changes(world: World):
+async def test_selector_must_match_template_and_is_immutable(world: World):
     other = {"matchLabels": {"app": "other"}}
     mismatch = "`selector` does not match template `labels`"
-    assert await refused(world, daemonset(selector=other)) == [
+    assert await create_errors(world, daemonset(selector=other)) == [
         ("spec.template.metadata.labels", f'Invalid value: {{"app":"it"}}: {mismatch}')
     ]
     await create(world)
@@ -351,22 +336,19 @@ async def test_a_selector_matches_its_template_and_never_changes(world: World):
     assert "field is immutable" in caught.value.message
 
 
-# pods that cannot run
-
-
-async def test_pods_that_their_board_refuses_are_replaced_ever_more_slowly(make_world: MakeWorld):
+async def test_pods_rejected_by_kubelet_are_replaced_with_backoff(make_world: MakeWorld):
     world = await make_world(nodes=1, board="esp32-c3")
     needs = {"resources": {"limits": {"hardware.kube32.io/camera": "1"}}}
     body = daemonset(pod={"containers": [{"name": "c", "image": "i", **needs}]})
     owner = await create(world, body)
     await world.wait(600)
-    (pod,) = await of_owner(world, owner)
+    (pod,) = await owned_pods(world, owner)
     assert (pod["status"]["phase"], pod["status"]["reason"]) == ("Failed", "OutOfhardware.kube32.io/camera")
     created = len(await events_of(world, "agent", "SuccessfulCreate"))
     assert 10 <= created <= 20
-    told = (await events_of(world, "agent", "FailedDaemonPod"))[-1]
-    assert told["type"] == "Warning"
-    assert told["message"].startswith("Found failed daemon pod default/agent-")
-    assert told["message"].endswith(f" on node {world.nodes[0]}, will try to kill it")
+    event = (await events_of(world, "agent", "FailedDaemonPod"))[-1]
+    assert event["type"] == "Warning"
+    assert event["message"].startswith("Found failed daemon pod default/agent-")
+    assert event["message"].endswith(f" on node {world.nodes[0]}, will try to kill it")
     status = (await get_daemonset(world))["status"]
     assert (status["currentNumberScheduled"], status["numberReady"], status["numberUnavailable"]) == (1, 0, 1)

@@ -1,4 +1,4 @@
-"""Deployments: which pods there are, and which of them go first (D1–D3, D9)."""
+"""Tests for Deployment pod creation and scale-down order (rules D1 to D3 and D9)."""
 
 from __future__ import annotations
 
@@ -29,24 +29,24 @@ from tests.support.objects import REPLICASETS
 
 @pytest.mark.rule("D1", "D2")
 @pytest.mark.everywhere
-async def test_d1_a_pod_deleted_by_hand_has_a_successor_within_a_second(world: World) -> None:
+async def test_d1_deleted_pod_is_replaced_within_one_interval(world: World) -> None:
     await create(world, deployment(2))
     await rolled_out(world)
     first, second = await names(world)
     await delete_pod(world, first)
 
     async def replaced() -> list[str] | None:
-        found = await names(world)
-        return found if len(found) == 2 else None
+        current = await names(world)
+        return current if len(current) == 2 else None
 
-    left = await world.until(replaced, "there are two pods again", world.timings.reconcile)
-    assert second in left
-    assert first not in left
+    remaining = await world.until(replaced, "there are two pods again", world.timings.reconcile)
+    assert second in remaining
+    assert first not in remaining
     await rolled_out(world)
 
 
 @pytest.mark.rule("D1")
-async def test_d1_a_pass_comes_every_second_counted_from_the_first(world: World) -> None:
+async def test_d1_deployment_is_reconciled_every_second(world: World) -> None:
     await world.wait(0.25)
     await create(world, deployment(1))
     await world.wait(0.5)
@@ -61,7 +61,7 @@ async def test_d1_a_pass_comes_every_second_counted_from_the_first(world: World)
 
 
 @pytest.mark.rule("D1")
-async def test_d1_the_interval_is_an_option(make_world) -> None:
+async def test_d1_reconcile_interval_is_configurable(make_world) -> None:
     world = await make_world(reconcile_interval=5)
     await world.wait(1)
     await create(world, deployment(1))
@@ -72,8 +72,8 @@ async def test_d1_the_interval_is_an_option(make_world) -> None:
 
 
 @pytest.mark.rule("D2", "N13")
-async def test_d2_pods_are_made_from_the_template_with_a_label_of_its_hash(world: World) -> None:
-    made = await create(world, deployment(3, annotations={"team": "blue"}))
+async def test_d2_pods_get_template_metadata_hash_label_and_owner(world: World) -> None:
+    created = await create(world, deployment(3, annotations={"team": "blue"}))
     await rolled_out(world)
     pods = await live(world)
     (value,) = {pod["metadata"]["labels"][HASH] for pod in pods}
@@ -88,19 +88,19 @@ async def test_d2_pods_are_made_from_the_template_with_a_label_of_its_hash(world
                 "apiVersion": "apps/v1",
                 "kind": "Deployment",
                 "name": "web",
-                "uid": made["metadata"]["uid"],
+                "uid": created["metadata"]["uid"],
                 "controller": True,
                 "blockOwnerDeletion": True,
             }
         ]
-        assert [(one["key"], one["effect"], one["operator"]) for one in pod["spec"]["tolerations"]] == [
+        assert [(item["key"], item["effect"], item["operator"]) for item in pod["spec"]["tolerations"]] == [
             ("node.kubernetes.io/not-ready", "NoExecute", "Exists"),
             ("node.kubernetes.io/unreachable", "NoExecute", "Exists"),
         ]
 
 
 @pytest.mark.rule("N13", "N14")
-async def test_n13_pods_of_a_deployment_tolerate_for_300_seconds_what_its_template_does_not_speak_of(world) -> None:
+async def test_n13_pods_get_default_tolerations_missing_from_template(world) -> None:
     own = {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 7}
     obj = deployment(1)
     obj["spec"]["template"]["spec"]["tolerations"] = [own]
@@ -113,7 +113,7 @@ async def test_n13_pods_of_a_deployment_tolerate_for_300_seconds_what_its_templa
 
 
 @pytest.mark.rule("D2")
-async def test_d2_the_hash_tells_templates_apart_and_nothing_else(world: World) -> None:
+async def test_d2_hash_depends_only_on_template(world: World) -> None:
     async def hashes() -> set[str]:
         await world.wait(20)
         return {pod["metadata"]["labels"][HASH] for pod in await live(world)}
@@ -133,7 +133,7 @@ async def test_d2_the_hash_tells_templates_apart_and_nothing_else(world: World) 
 
 
 @pytest.mark.rule("D2")
-async def test_d2_a_long_name_is_cut_in_the_names_of_pods(world: World) -> None:
+async def test_d2_long_name_is_truncated_in_pod_names(world: World) -> None:
     name = "w" * 63
     await create(world, deployment(2, name=name))
     await rolled_out(world, name)
@@ -144,7 +144,7 @@ async def test_d2_a_long_name_is_cut_in_the_names_of_pods(world: World) -> None:
 
 
 @pytest.mark.rule("D2")
-async def test_d2_a_deployment_with_a_finalizer_that_is_deleted_makes_no_pods(world: World) -> None:
+async def test_d2_terminating_deployment_creates_no_pods(world: World) -> None:
     obj = deployment(2)
     obj["metadata"]["finalizers"] = ["example.com/wait"]
     await create(world, obj)
@@ -162,27 +162,27 @@ async def test_d2_a_deployment_with_a_finalizer_that_is_deleted_makes_no_pods(wo
 
 
 @pytest.mark.rule("D3")
-async def test_d3_surplus_that_is_not_ready_goes_first_though_it_is_not_stale(world: World) -> None:
+async def test_d3_scale_down_deletes_unready_updated_pod_before_stale_pods(world: World) -> None:
     await create(world, deployment(3))
     await rolled_out(world)
     await patch(world, new_image("i:2", NEVER))
 
-    async def under_way() -> bool:
+    async def rollout_started() -> bool:
         return await images(world) == ["i:1", "i:1", "i:2"]
 
-    await world.until(under_way, "one pod is replaced", 5 * world.timings.reconcile)
+    await world.until(rollout_started, "one pod is replaced", 5 * world.timings.reconcile)
     await patch(world, {"spec": {"paused": True, "replicas": 2}})
 
     async def scaled() -> list[str] | None:
-        left = await images(world)
-        return left if len(left) < 3 else None
+        remaining = await images(world)
+        return remaining if len(remaining) < 3 else None
 
-    left = await world.until(scaled, "one pod is deleted", 5 * world.timings.reconcile)
-    assert left == ["i:1", "i:1"]
+    remaining = await world.until(scaled, "one pod is deleted", 5 * world.timings.reconcile)
+    assert remaining == ["i:1", "i:1"]
 
 
 @pytest.mark.rule("D3")
-async def test_d3_among_pods_alike_in_readiness_stale_ones_go_first_then_the_newest(world: World) -> None:
+async def test_d3_scale_down_deletes_stale_then_newest_pods(world: World) -> None:
     await create(world, deployment(2, strategy=rolling(1)))
     await rolled_out(world)
     await patch(world, {"spec": {"paused": True, "replicas": 4}})
@@ -198,16 +198,16 @@ async def test_d3_among_pods_alike_in_readiness_stale_ones_go_first_then_the_new
     assert await images(world) == ["i:1", "i:2", "i:2"]
     await patch(world, {"spec": {"replicas": 2}})
     await world.wait(1)
-    left = await live(world)
+    remaining = await live(world)
     assert await images(world) == ["i:2", "i:2"]
-    oldest = min(left, key=lambda pod: pod["metadata"]["creationTimestamp"])
+    oldest = min(remaining, key=lambda pod: pod["metadata"]["creationTimestamp"])
     await patch(world, {"spec": {"replicas": 1}})
     await world.wait(1)
     assert await names(world) == [oldest["metadata"]["name"]]
 
 
 @pytest.mark.rule("D3")
-async def test_d3_a_stale_pod_that_is_not_ready_goes_before_a_fresh_one_that_is_not(world: World) -> None:
+async def test_d3_scale_down_prefers_stale_among_unready_pods(world: World) -> None:
     await create(world, deployment(3, annotations=NEVER))
     await world.wait(20)
     await patch(world, new_image("i:2"))
@@ -222,24 +222,24 @@ async def test_d3_a_stale_pod_that_is_not_ready_goes_before_a_fresh_one_that_is_
 
 
 @pytest.mark.rule("D3")
-async def test_d3_pods_that_are_going_or_have_ended_are_no_surplus_and_have_successors(world: World) -> None:
+async def test_d3_terminating_and_finished_pods_are_replaced_but_not_scaled_down(world: World) -> None:
     await create(world, deployment(2, resources=TOO_LARGE))
     await world.wait(1)
-    going, ended = await names(world)
-    await world.client.patch(PODS, "default", going, {"metadata": {"finalizers": ["example.com/wait"]}})
-    await world.client.delete(PODS, "default", going)
-    await world.client.patch(PODS, "default", ended, {"status": {"phase": "Failed"}}, subresource="status")
+    terminating, failed = await names(world)
+    await world.client.patch(PODS, "default", terminating, {"metadata": {"finalizers": ["example.com/wait"]}})
+    await world.client.delete(PODS, "default", terminating)
+    await world.client.patch(PODS, "default", failed, {"status": {"phase": "Failed"}}, subresource="status")
     await world.wait(5)
     assert len(await pods_of(world)) == 4
-    found = (await get(world))["status"]
-    assert (found["replicas"], found["terminatingReplicas"]) == (2, 1)
+    current = (await get(world))["status"]
+    assert (current["replicas"], current["terminatingReplicas"]) == (2, 1)
     await patch(world, {"spec": {"replicas": 0}})
     await world.wait(5)
-    assert sorted(pod["metadata"]["name"] for pod in await pods_of(world)) == sorted([going, ended])
+    assert sorted(pod["metadata"]["name"] for pod in await pods_of(world)) == sorted([terminating, failed])
 
 
 @pytest.mark.rule("D3", "N20")
-async def test_d3_evicted_pods_stay_the_deployments_and_are_not_replaced(world: World) -> None:
+async def test_d3_evicted_pods_are_not_replaced(world: World) -> None:
     await create(world, deployment(4))
     await rolled_out(world)
     before = {pod["metadata"]["name"]: pod["metadata"]["uid"] for pod in await live(world)}
@@ -255,11 +255,11 @@ async def test_d3_evicted_pods_stay_the_deployments_and_are_not_replaced(world: 
     assert (status["replicas"], status["readyReplicas"]) == (4, 4 - len(evicted))
     await patch(world, {"spec": {"replicas": 4 - len(evicted)}})
     await world.wait(1)
-    assert [pod for pod in await live(world) if not pod["spec"].get("nodeName")] == [], "they go first"
+    assert [pod for pod in await live(world) if not pod["spec"].get("nodeName")] == [], "evicted pods are deleted first"
 
 
 @pytest.mark.rule("D1")
-async def test_d1_pods_that_a_board_refuses_are_replaced_ever_more_slowly_and_ten_are_kept(world: World) -> None:
+async def test_d1_rejected_pods_are_replaced_with_backoff_and_ten_are_retained(world: World) -> None:
     await create(world, deployment(1, resources={"limits": {"esp32.io/gpio-99": "1"}}))
     await world.wait(10)
     assert len(await pods_of(world)) == 5
@@ -267,15 +267,15 @@ async def test_d1_pods_that_a_board_refuses_are_replaced_ever_more_slowly_and_te
     pods = await pods_of(world)
     assert len(pods) == 10
     assert {pod["status"]["phase"] for pod in pods} == {"Failed"}
-    told = await events_of(world, "web", "SuccessfulCreate")
-    assert sum(event["count"] for event in told) < 15
+    events = await events_of(world, "web", "SuccessfulCreate")
+    assert sum(event["count"] for event in events) < 15
     await patch(world, new_image("i:2"))
     await world.wait(1)
-    assert await images(world) == ["i:2"], "a new template is tried at once, and those of the old one are forgotten"
+    assert await images(world) == ["i:2"], "a new template resets the backoff and removes the failed pods"
 
 
 @pytest.mark.rule("D9")
-async def test_d9_there_are_no_replica_sets(world: World) -> None:
+async def test_d9_rollout_creates_no_replica_sets(world: World) -> None:
     await create(world, deployment(1))
     await rolled_out(world)
     await patch(world, new_image("i:2"))
@@ -287,7 +287,7 @@ async def test_d9_there_are_no_replica_sets(world: World) -> None:
 
 @pytest.mark.rule("D1")
 @pytest.mark.slow
-async def test_d1_huge_numbers_of_replicas_come_in_bursts_and_go_when_they_are_not_wanted(world: World) -> None:
+async def test_d1_huge_replica_count_is_created_in_bursts_and_scales_down(world: World) -> None:
     await create(world, deployment(2_147_483_647, resources=TOO_LARGE))
     await world.wait(1)
     assert len(await live(world)) == 500

@@ -1,4 +1,4 @@
-"""Deployments: which pods are theirs, and what becomes of them when the Deployment goes (D1, D4)."""
+"""Tests for pod ownership and cascading deletion of Deployments (rules D1 and D4)."""
 
 from __future__ import annotations
 
@@ -19,38 +19,38 @@ async def delete(world: World, policy: str = "") -> None:
     await world.client.delete(DEPLOYMENTS, world.namespace, "web", options=options)
 
 
-async def missing(world: World) -> bool:
-    found = (await world.client.list(DEPLOYMENTS, world.namespace)).items
-    return "web" not in [obj["metadata"]["name"] for obj in found]
+async def is_deleted(world: World) -> bool:
+    current = (await world.client.list(DEPLOYMENTS, world.namespace)).items
+    return "web" not in [obj["metadata"]["name"] for obj in current]
 
 
 @pytest.mark.rule("D4")
 @pytest.mark.everywhere
-async def test_d4_pods_of_a_deleted_deployment_go(world: World) -> None:
+async def test_d4_deleting_deployment_deletes_its_pods(world: World) -> None:
     await create(world, deployment(2))
     await rolled_out(world)
     await delete(world)
-    assert await missing(world)
+    assert await is_deleted(world)
 
-    async def gone() -> bool:
+    async def deleted() -> bool:
         return not await pods_of(world)
 
-    await world.until(gone, "the pods are gone", 60)
+    await world.until(deleted, "the pods are gone", 60)
 
 
 @pytest.mark.rule("D4")
-@pytest.mark.parametrize("without", ["garbage-collector", "deployment"])
-async def test_d4_either_loop_is_enough_for_it(make_world, without) -> None:
+@pytest.mark.parametrize("disabled", ["garbage-collector", "deployment"])
+async def test_d4_either_controller_alone_deletes_orphaned_pods(make_world, disabled) -> None:
     world = await make_world(controllers="*")
     await create(world, deployment(2))
     await rolled_out(world)
-    other = await make_world(controllers=f"*,-{without}")
-    made = await create(other, deployment(2))
-    for one in await live(world):
-        owner = one["metadata"]["ownerReferences"][0] | {"uid": made["metadata"]["uid"]}
-        kept = {key: one["metadata"][key] for key in ("name", "labels")}
+    other = await make_world(controllers=f"*,-{disabled}")
+    created = await create(other, deployment(2))
+    for item in await live(world):
+        owner = item["metadata"]["ownerReferences"][0] | {"uid": created["metadata"]["uid"]}
+        metadata = {key: item["metadata"][key] for key in ("name", "labels")}
         await other.client.create(
-            PODS, "default", {"metadata": kept | {"ownerReferences": [owner]}, "spec": one["spec"]}
+            PODS, "default", {"metadata": metadata | {"ownerReferences": [owner]}, "spec": item["spec"]}
         )
     await other.wait(10)
     await delete(other)
@@ -59,33 +59,33 @@ async def test_d4_either_loop_is_enough_for_it(make_world, without) -> None:
 
 
 @pytest.mark.rule("D4")
-async def test_d4_foreground_the_deployment_goes_after_its_pods(world: World) -> None:
+async def test_d4_foreground_deletion_waits_for_pods(world: World) -> None:
     await create(world, deployment(2))
     await rolled_out(world)
     held, _ = await names(world)
     await world.client.patch(PODS, "default", held, {"metadata": {"finalizers": ["example.com/wait"]}})
     await delete(world, "Foreground")
     await world.wait(30)
-    assert [one["metadata"]["name"] for one in await pods_of(world)] == [held]
-    found = await get(world)
-    assert found["metadata"]["finalizers"] == ["foregroundDeletion"]
-    assert found["status"]["terminatingReplicas"] == 1
+    assert [item["metadata"]["name"] for item in await pods_of(world)] == [held]
+    current = await get(world)
+    assert current["metadata"]["finalizers"] == ["foregroundDeletion"]
+    assert current["status"]["terminatingReplicas"] == 1
     await world.client.patch(PODS, "default", held, {"metadata": {"finalizers": None}})
     await world.wait(5)
     assert await pods_of(world) == []
-    assert await missing(world)
+    assert await is_deleted(world)
 
 
 @pytest.mark.rule("D4", "D1")
-async def test_d4_orphaned_pods_stay_and_no_later_deployment_takes_them(world: World) -> None:
+async def test_d4_orphaned_pods_survive_and_are_not_adopted(world: World) -> None:
     await create(world, deployment(2))
     await rolled_out(world)
     orphans = await names(world)
     await delete(world, "Orphan")
     await world.wait(30)
-    assert await missing(world)
+    assert await is_deleted(world)
     assert await names(world) == orphans
-    assert [one["metadata"].get("ownerReferences") for one in await live(world)] == [None, None]
+    assert [item["metadata"].get("ownerReferences") for item in await live(world)] == [None, None]
     await create(world, deployment(2))
     await rolled_out(world)
     assert len(await names(world)) == 4
@@ -95,7 +95,7 @@ async def test_d4_orphaned_pods_stay_and_no_later_deployment_takes_them(world: W
 
 
 @pytest.mark.rule("D4", "D1")
-async def test_d4_a_deployment_of_the_same_name_has_nothing_to_do_with_those_pods_that_are_still_going(world) -> None:
+async def test_d4_recreated_deployment_ignores_old_terminating_pods(world) -> None:
     await create(world, deployment(2))
     await rolled_out(world)
     held, old = await names(world)
@@ -103,31 +103,31 @@ async def test_d4_a_deployment_of_the_same_name_has_nothing_to_do_with_those_pod
     await delete(world)
     await create(world, deployment(1, image="i:2"))
     await world.wait(1)
-    found = await get(world)
-    assert found["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == "1"
-    assert (found["status"]["unavailableReplicas"], found["status"]["terminatingReplicas"]) == (1, 0)
+    current = await get(world)
+    assert current["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == "1"
+    assert (current["status"]["unavailableReplicas"], current["status"]["terminatingReplicas"]) == (1, 0)
     await rolled_out(world)
-    left = [one["metadata"]["name"] for one in await pods_of(world)]
-    assert held in left
-    assert old not in left
-    assert len(left) == 2
+    remaining = [item["metadata"]["name"] for item in await pods_of(world)]
+    assert held in remaining
+    assert old not in remaining
+    assert len(remaining) == 2
 
 
-def referring(pod_name: str, **owner: Any) -> JsonObject:
-    """A pod with the Deployment's labels and some other owner."""
+def pod_with_owner(pod_name: str, **owner: Any) -> JsonObject:
+    """Build a pod with the Deployment's labels and a modified owner reference."""
     reference = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "x", "controller": True}
     return pod(pod_name, labels={"app": "web"}, ownerReferences=[reference | owner])
 
 
 @pytest.mark.rule("D1")
-async def test_d1_pods_that_only_look_like_its_own_are_neither_counted_nor_taken(world: World) -> None:
+async def test_d1_pods_with_matching_labels_are_not_adopted(world: World) -> None:
     await create(world, deployment(1))
     await world.client.create(PODS, "default", pod("alone", labels={"app": "web"}))
-    config = {"apiVersion": "v1", "kind": "ServiceAccount", "name": "default", "uid": await account(world)}
-    await world.client.create(PODS, "default", referring("accounts", **config))
+    config = {"apiVersion": "v1", "kind": "ServiceAccount", "name": "default", "uid": await service_account_uid(world)}
+    await world.client.create(PODS, "default", pod_with_owner("accounts", **config))
     await world.wait(20)
-    mine = (await get(world))["status"]
-    assert (mine["replicas"], mine["readyReplicas"]) == (1, 1)
+    status = (await get(world))["status"]
+    assert (status["replicas"], status["readyReplicas"]) == (1, 1)
     assert {"alone", "accounts"} < set(await names(world))
     await patch(world, {"spec": {"replicas": 0}})
     await world.wait(20)
@@ -135,9 +135,9 @@ async def test_d1_pods_that_only_look_like_its_own_are_neither_counted_nor_taken
     assert "ownerReferences" not in (await world.client.get(PODS, "default", "alone"))["metadata"]
 
 
-async def account(world: World) -> str:
-    found = await world.client.get(Resource("", "v1", "serviceaccounts"), "default", "default")
-    uid: str = found["metadata"]["uid"]
+async def service_account_uid(world: World) -> str:
+    current = await world.client.get(Resource("", "v1", "serviceaccounts"), "default", "default")
+    uid: str = current["metadata"]["uid"]
     return uid
 
 
@@ -145,44 +145,44 @@ async def account(world: World) -> str:
 @pytest.mark.parametrize(
     "wrong", [{"uid": "gone"}, {"name": "wbe"}, {"kind": "DaemonSet"}], ids=["uid", "name", "kind"]
 )
-async def test_d4_a_pod_whose_owner_is_not_there_goes_and_costs_no_other_pod_its_place(world, wrong) -> None:
-    made = await create(world, deployment(2))
+async def test_d4_pod_with_dangling_owner_is_deleted_without_affecting_others(world, wrong) -> None:
+    created = await create(world, deployment(2))
     await rolled_out(world)
     before = await names(world)
-    await world.client.create(PODS, "default", referring("stray", **{"uid": made["metadata"]["uid"], **wrong}))
+    await world.client.create(PODS, "default", pod_with_owner("stray", **{"uid": created["metadata"]["uid"], **wrong}))
     await world.wait(40)
     assert await names(world) == before
 
 
 @pytest.mark.rule("D1", "D4")
-async def test_d4_an_owner_is_no_owner_in_another_namespace(world: World) -> None:
-    made = await create(world, deployment(2))
+async def test_d4_cross_namespace_owner_reference_is_treated_as_dangling(world: World) -> None:
+    created = await create(world, deployment(2))
     await rolled_out(world)
     before = await names(world)
     await world.client.create(NAMESPACES, "", {"metadata": {"name": "elsewhere"}})
-    await world.client.create(PODS, "elsewhere", referring("stray", uid=made["metadata"]["uid"]))
+    await world.client.create(PODS, "elsewhere", pod_with_owner("stray", uid=created["metadata"]["uid"]))
     await world.wait(40)
     assert await names(world) == before
     assert await pods_of(world, "elsewhere") == []
 
 
 @pytest.mark.rule("D1")
-async def test_d1_ownership_goes_by_the_reference_and_not_by_labels(world: World) -> None:
+async def test_d1_ownership_uses_references_not_labels(world: World) -> None:
     await create(world, deployment(2))
     await rolled_out(world)
     first, _ = before = await names(world)
     await world.client.patch(PODS, "default", first, {"metadata": {"labels": {"app": "debug"}}})
     await world.wait(20)
-    assert sorted(one["metadata"]["name"] for one in await pods_of(world)) == before
+    assert sorted(item["metadata"]["name"] for item in await pods_of(world)) == before
     assert (await get(world))["status"]["readyReplicas"] == 2
     await world.client.patch(PODS, "default", first, {"metadata": {"ownerReferences": None}})
     await world.wait(20)
-    assert len(await pods_of(world)) == 3, "a pod that was let go has a successor"
+    assert len(await pods_of(world)) == 3, "a disowned pod is replaced"
     assert len(await live(world)) == 2
 
 
 @pytest.mark.rule("D4")
-async def test_d4_deployments_of_a_namespace_go_with_it(world: World) -> None:
+async def test_d4_deleting_namespace_deletes_deployment_pods(world: World) -> None:
     await world.client.create(NAMESPACES, "", {"metadata": {"name": "short"}})
     await world.client.create(DEPLOYMENTS, "short", deployment(3))
     await world.wait(20)

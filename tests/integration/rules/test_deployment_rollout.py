@@ -1,4 +1,4 @@
-"""Deployments: how a changed template reaches the pods (D5, D7)."""
+"""Tests for Deployment rollouts (rules D5 and D7)."""
 
 from __future__ import annotations
 
@@ -27,17 +27,17 @@ from tests.integration.rules.world import World, count_available, events_of, is_
 RECREATE = {"type": "Recreate", "rollingUpdate": None}
 
 
-async def second_by_second(world: World, seconds: int) -> list[list[str]]:
-    found = []
+async def sample_images(world: World, seconds: int) -> list[list[str]]:
+    current = []
     for _ in range(seconds):
         await world.wait(1)
-        found.append(await images(world))
-    return found
+        current.append(await images(world))
+    return current
 
 
 @pytest.mark.rule("D5")
 @pytest.mark.everywhere
-async def test_d5_a_rollout_replaces_all_pods_and_keeps_enough_of_them_available(world: World) -> None:
+async def test_d5_rollout_replaces_all_pods_within_max_unavailable(world: World) -> None:
     await create(world, deployment(4, annotations={READY_AFTER: "0.5"}))
     await rolled_out(world)
     old = await names(world)
@@ -56,11 +56,11 @@ async def test_d5_a_rollout_replaces_all_pods_and_keeps_enough_of_them_available
 
 
 @pytest.mark.rule("D5")
-async def test_d5_one_stale_pod_goes_in_each_pass_and_its_successor_comes_in_the_same(world: World) -> None:
+async def test_d5_each_pass_replaces_one_stale_pod(world: World) -> None:
     await create(world, deployment(4, strategy=rolling("100%")))
     await rolled_out(world)
     await patch(world, new_image("i:2"))
-    assert await second_by_second(world, 4) == [
+    assert await sample_images(world, 4) == [
         ["i:1", "i:1", "i:1", "i:2"],
         ["i:1", "i:1", "i:2", "i:2"],
         ["i:1", "i:2", "i:2", "i:2"],
@@ -69,21 +69,21 @@ async def test_d5_one_stale_pod_goes_in_each_pass_and_its_successor_comes_in_the
 
 
 @pytest.mark.rule("D5")
-async def test_d5_a_stale_pod_that_is_not_ready_goes_always(world: World) -> None:
+async def test_d5_unready_stale_pods_are_replaced_regardless_of_budget(world: World) -> None:
     await create(world, deployment(3, resources=TOO_LARGE, strategy=rolling(1)))
     await world.wait(5)
     await patch(world, new_image("i:2"))
-    found = await second_by_second(world, 3)
-    assert found == [["i:1", "i:1", "i:2"], ["i:1", "i:2", "i:2"], ["i:2"] * 3]
+    current = await sample_images(world, 3)
+    assert current == [["i:1", "i:1", "i:2"], ["i:1", "i:2", "i:2"], ["i:2"] * 3]
 
 
 @pytest.mark.rule("D5")
-async def test_d5_a_stale_pod_that_is_not_ready_goes_first(world: World) -> None:
+async def test_d5_unready_stale_pod_is_replaced_first(world: World) -> None:
     await create(world, deployment(3, strategy=rolling(1)))
     await rolled_out(world)
     await patch(world, new_image("i:2", NEVER))
     await world.wait(30)
-    assert await images(world) == ["i:1", "i:1", "i:2"], "no more may go than 1 of 3"
+    assert await images(world) == ["i:1", "i:1", "i:2"], "at most 1 of 3 may be unavailable"
     await patch(world, new_image("i:3", {READY_AFTER: None}))
     await world.wait(1)
     assert await images(world) == ["i:1", "i:1", "i:3"]
@@ -105,28 +105,28 @@ async def test_d5_a_stale_pod_that_is_not_ready_goes_first(world: World) -> None
         (2, 5, 2),
     ],
 )
-async def test_d7_as_many_may_be_missing_as_max_unavailable_says(world, replicas, unavailable, stuck_at) -> None:
+async def test_d7_max_unavailable_limits_stalled_rollout(world, replicas, unavailable, stuck_at) -> None:
     extra = {} if unavailable is None else {"strategy": rolling(unavailable)}
     await create(world, deployment(replicas, **extra))
     await rolled_out(world)
     await patch(world, new_image("i:2", NEVER))
     await world.wait(30)
-    found = await images(world)
-    assert (found.count("i:2"), len(found)) == (stuck_at, replicas)
+    current = await images(world)
+    assert (current.count("i:2"), len(current)) == (stuck_at, replicas)
 
 
 @pytest.mark.rule("D5")
-async def test_d5_max_surge_makes_no_difference(world: World) -> None:
+async def test_d5_max_surge_is_ignored(world: World) -> None:
     strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": 3}}
     await create(world, deployment(2, strategy=strategy))
     await rolled_out(world)
     await patch(world, new_image("i:2"))
-    assert {len(found) for found in await second_by_second(world, 20)} == {2}
+    assert {len(current) for current in await sample_images(world, 20)} == {2}
     await rolled_out(world)
 
 
 @pytest.mark.rule("D5")
-async def test_d5_pods_count_as_available_min_ready_seconds_after_they_became_ready(world: World) -> None:
+async def test_d5_rollout_honors_min_ready_seconds(world: World) -> None:
     await create(world, deployment(2, minReadySeconds=60))
     await world.wait(20)
     status = (await get(world))["status"]
@@ -141,7 +141,7 @@ async def test_d5_pods_count_as_available_min_ready_seconds_after_they_became_re
 
 
 @pytest.mark.rule("D5")
-async def test_d5_strategy_recreate_starts_new_pods_when_all_old_ones_have_left(world: World) -> None:
+async def test_d5_recreate_waits_until_old_pods_are_deleted(world: World) -> None:
     await create(world, deployment(3, strategy=RECREATE))
     await rolled_out(world)
     held, *_ = await names(world)
@@ -158,42 +158,42 @@ async def test_d5_strategy_recreate_starts_new_pods_when_all_old_ones_have_left(
 
 
 @pytest.mark.rule("D5")
-async def test_d5_a_template_that_changes_back_makes_pods_fresh_again(world: World) -> None:
+async def test_d5_rollback_reuses_pods_of_original_template(world: World) -> None:
     await create(world, deployment(4))
     await rolled_out(world)
     old = await names(world)
     await patch(world, new_image("i:2", NEVER))
     await world.wait(5)
     await patch(world, new_image("i:1", {READY_AFTER: None}))
-    found = await rolled_out(world)
+    current = await rolled_out(world)
     assert len(set(old) & set(await names(world))) == 3
     assert await images(world) == ["i:1"] * 4
-    assert found["metadata"]["annotations"][REVISION] == "3"
+    assert current["metadata"]["annotations"][REVISION] == "3"
 
 
 @pytest.mark.rule("D5")
-async def test_d5_a_pod_whose_hash_label_was_edited_away_is_stale(world: World) -> None:
+async def test_d5_pod_without_hash_label_is_replaced(world: World) -> None:
     await create(world, deployment(2))
     await rolled_out(world)
     first, second = await names(world)
     await world.client.patch(PODS, "default", first, {"metadata": {"labels": {"pod-template-hash": None}}})
     await world.wait(20)
-    left = await names(world)
-    assert len(left) == 2
-    assert first not in left
-    assert second in left
+    remaining = await names(world)
+    assert len(remaining) == 2
+    assert first not in remaining
+    assert second in remaining
 
 
 @pytest.mark.rule("D5")
 @pytest.mark.everywhere
-async def test_d5_a_paused_deployment_holds_its_rollout_and_goes_on_when_it_is_resumed(world: World) -> None:
+async def test_d5_paused_deployment_defers_rollout_until_resumed(world: World) -> None:
     await create(world, deployment(2))
     await rolled_out(world)
     await patch(world, {"spec": {"paused": True, **new_image("i:2")["spec"]}})
 
     async def seen() -> bool:
-        found = await get(world)
-        return bool(found["status"]["observedGeneration"] == found["metadata"]["generation"])
+        current = await get(world)
+        return bool(current["status"]["observedGeneration"] == current["metadata"]["generation"])
 
     await world.until(seen, "the pause is seen", 5 * world.timings.reconcile)
     await world.wait(3 * world.timings.reconcile)
@@ -215,7 +215,7 @@ async def test_d5_a_paused_deployment_holds_its_rollout_and_goes_on_when_it_is_r
 
 
 @pytest.mark.rule("D5")
-async def test_d5_while_paused_the_middle_of_a_rollout_stays_and_missing_pods_are_new(world: World) -> None:
+async def test_d5_pause_during_rollout_creates_missing_pods_from_new_template(world: World) -> None:
     await create(world, deployment(4))
     await rolled_out(world)
     await patch(world, new_image("i:2", NEVER))
@@ -230,7 +230,7 @@ async def test_d5_while_paused_the_middle_of_a_rollout_stays_and_missing_pods_ar
 
 
 @pytest.mark.rule("D5")
-async def test_d5_a_deployment_that_is_created_paused_has_no_pods_until_it_is_resumed(world: World) -> None:
+async def test_d5_deployment_created_paused_has_no_pods_until_resumed(world: World) -> None:
     await create(world, deployment(2, paused=True))
     await world.wait(10)
     assert await pods_of(world) == []
@@ -240,7 +240,7 @@ async def test_d5_a_deployment_that_is_created_paused_has_no_pods_until_it_is_re
 
 
 @pytest.mark.rule("D5")
-async def test_d5_while_paused_and_without_a_pod_of_what_was_rolled_out_none_are_made(world: World) -> None:
+async def test_d5_paused_deployment_cannot_scale_up_without_pod_of_old_template(world: World) -> None:
     await create(world, deployment(2))
     await rolled_out(world)
     await patch(world, {"spec": {"paused": True, "replicas": 0, **new_image("i:2")["spec"]}})
@@ -254,11 +254,11 @@ async def test_d5_while_paused_and_without_a_pod_of_what_was_rolled_out_none_are
 
 
 @pytest.mark.rule("D5")
-async def test_d5_the_revision_counts_templates_and_survives_what_else_changes(world: World) -> None:
+async def test_d5_revision_increments_only_on_template_change(world: World) -> None:
     async def revision() -> str:
         await rolled_out(world)
-        found: str = (await get(world))["metadata"]["annotations"][REVISION]
-        return found
+        current: str = (await get(world))["metadata"]["annotations"][REVISION]
+        return current
 
     await create(world, deployment(1))
     assert await revision() == "1"
@@ -266,7 +266,7 @@ async def test_d5_the_revision_counts_templates_and_survives_what_else_changes(w
     assert await revision() == "1"
     await patch(world, new_image("i:2"))
     assert await revision() == "2"
-    for image, expected in (("i:3", "3"), ("i:4", "4"), ("i:4", "4")):  # as `kubectl replace` does it
+    for image, expected in (("i:3", "3"), ("i:4", "4"), ("i:4", "4")):  # like `kubectl replace`
         manifest = deployment(2, image=image)
         await world.client.update(DEPLOYMENTS, world.namespace, manifest)
         assert await revision() == expected
@@ -278,17 +278,17 @@ async def test_d5_the_revision_counts_templates_and_survives_what_else_changes(w
 
 
 @pytest.mark.rule("D5")
-async def test_d5_events_tell_of_each_step(world: World) -> None:
+async def test_d5_rollout_emits_scaling_event_per_step(world: World) -> None:
     await create(world, deployment(2))
     await rolled_out(world)
     await patch(world, new_image("i:2"))
     await rolled_out(world)
     await patch(world, {"spec": {"replicas": 0}})
     await world.wait(1)
-    told = await events_of(world, "web")
-    assert [(event["type"], event["reason"], event["message"]) for event in told] == [
-        ("Normal", "ScalingReplicaSet", f"Scaled {what}")
-        for what in (
+    events = await events_of(world, "web")
+    assert [(event["type"], event["reason"], event["message"]) for event in events] == [
+        ("Normal", "ScalingReplicaSet", f"Scaled {step}")
+        for step in (
             "up deployment web from 0 to 2",
             "down old pods of deployment web from 2 to 1",
             "up new pods of deployment web from 0 to 1",
@@ -300,7 +300,7 @@ async def test_d5_events_tell_of_each_step(world: World) -> None:
 
 
 @pytest.mark.rule("D2")
-async def test_d2_a_deployment_that_is_replaced_while_paused_can_still_be_scaled(world: World) -> None:
+async def test_d2_deployment_replaced_while_paused_scales_old_template(world: World) -> None:
     await create(world, deployment(1))
     await rolled_out(world)
     await world.client.update(DEPLOYMENTS, world.namespace, deployment(3, image="i:2", paused=True))

@@ -1,4 +1,4 @@
-"""Endpoints and EndpointSlices: who is told as an address of a Service, with which ports, and in which slice."""
+"""Tests for the addresses, ports and slicing of Endpoints and EndpointSlices."""
 
 from __future__ import annotations
 
@@ -13,132 +13,128 @@ import pytest_asyncio
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NAMESPACES, PODS, SERVICES, WatchEvent
-from tests.integration.rules.scheduling import container, tell
+from tests.integration.rules.scheduling import container, patch_pod_status
 from tests.integration.rules.world import MakeWorld, VirtualWorld, World
 from tests.support.objects import ENDPOINTS, SLICES, pod, service
-from tests.support.wire import PATIENCE, connected
+from tests.support.wire import WAIT_TIMEOUT, connected
 
 LABELS = {"app": "web"}
-OF_WEB = "kubernetes.io/service-name=web"
+WEB_SELECTOR = "kubernetes.io/service-name=web"
 
 
 @pytest_asyncio.fixture
-async def alone(make_world: MakeWorld) -> World:
-    """Endpoints alone, and no boards: pods are what the test says they are."""
+async def bare(make_world: MakeWorld) -> World:
+    """Return a cluster with no nodes and only the endpoints controller, so that tests control pod status."""
     return await make_world(nodes=0, controllers="endpoints")
 
 
-async def serve(world: World, name: str = "web", **spec: Any) -> JsonObject:
+async def create_service(world: World, name: str = "web", **spec: Any) -> JsonObject:
     return await world.client.create(SERVICES, world.namespace, service(name, LABELS, **spec))
 
 
-async def start(
+async def start_pod(
     world: World, name: str, address: str = "", *, ready: str = "True", phase: str = "Running", **spec: Any
 ) -> None:
-    """A pod that its board tells of; without an address it does not yet."""
-    made = pod(name, labels=LABELS, spec={"nodeName": "n", **spec})
-    await world.client.create(PODS, world.namespace, made)
+    """Create a bound pod and, if `address` is given, set its status."""
+    obj = pod(name, labels=LABELS, spec={"nodeName": "n", **spec})
+    await world.client.create(PODS, world.namespace, obj)
     if address:
         conditions = [{"type": "Ready", "status": ready}]
-        await tell(world, name, phase=phase, podIP=address, podIPs=[{"ip": address}], conditions=conditions)
+        await patch_pod_status(world, name, phase=phase, podIP=address, podIPs=[{"ip": address}], conditions=conditions)
 
 
-async def stop(world: World, name: str) -> None:
+async def stop_pod(world: World, name: str) -> None:
     await world.client.delete(PODS, world.namespace, name, options={"gracePeriodSeconds": 0})
 
 
-def listening(*ports: tuple[str, int] | tuple[str, int, str]) -> JsonObject:
-    """A container with named ports: (name, number), or (name, number, protocol)."""
+def with_ports(*ports: tuple[str, int] | tuple[str, int, str]) -> JsonObject:
+    """Build a container with ports given as (name, number) or (name, number, protocol)."""
     named = [dict(zip(("name", "containerPort", "protocol"), port, strict=False)) for port in ports]
     return container(ports=named)
 
 
 async def addresses(world: World, name: str = "web") -> tuple[list[str], list[str]]:
-    """(addresses, notReadyAddresses) of the Endpoints."""
+    """Return the ready and unready addresses of the Endpoints."""
     subsets = (await world.client.get(ENDPOINTS, world.namespace, name)).get("subsets") or ()
-    ready, waiting = (
-        [one["ip"] for subset in subsets for one in subset.get(kind) or ()]
+    ready, unready = (
+        [item["ip"] for subset in subsets for item in subset.get(kind) or ()]
         for kind in ("addresses", "notReadyAddresses")
     )
-    return ready, waiting
+    return ready, unready
 
 
-async def agreed(world: World) -> tuple[list[str], list[str]]:
-    """(addresses, notReadyAddresses), of which the slices say the same while time stands still."""
-    told = await addresses(world)
-    endpoints = [endpoint for one in await slices(world) for endpoint in one["endpoints"]]
+async def verified_addresses(world: World) -> tuple[list[str], list[str]]:
+    """Return the ready and unready addresses, asserting that the EndpointSlices agree."""
+    reported = await addresses(world)
+    endpoints = [endpoint for item in await slices(world) for endpoint in item["endpoints"]]
     assert sorted((endpoint["addresses"][0], endpoint["conditions"]["ready"]) for endpoint in endpoints) == sorted(
-        (address, ready) for ready, among in zip((True, False), told, strict=True) for address in among
+        (address, ready) for ready, group in zip((True, False), reported, strict=True) for address in group
     )
     for endpoint in endpoints:
         flags = endpoint["conditions"]
         assert flags == {"ready": flags["ready"], "serving": flags["ready"], "terminating": False}
-    return told
+    return reported
 
 
 async def slices(world: World, name: str = "web") -> list[JsonObject]:
-    chosen = f"kubernetes.io/service-name={name}"
-    return (await world.client.list(SLICES, world.namespace, label_selector=chosen)).items
+    selector = f"kubernetes.io/service-name={name}"
+    return (await world.client.list(SLICES, world.namespace, label_selector=selector)).items
 
 
 async def by_ports(world: World, name: str = "web") -> dict[tuple[int, ...], list[str]]:
-    """Addresses by the numbers of their ports: of the subsets, and the same in the slices that have ports."""
+    """Return the addresses by port numbers, asserting that Endpoints and EndpointSlices agree."""
     subsets = (await world.client.get(ENDPOINTS, world.namespace, name)).get("subsets") or ()
-    found = {
-        tuple(port["port"] for port in subset["ports"]): [one["ip"] for one in subset["addresses"]]
+    from_subsets = {
+        tuple(port["port"] for port in subset["ports"]): [item["ip"] for item in subset["addresses"]]
         for subset in subsets
     }
-    told = {
-        tuple(port["port"] for port in one["ports"]): [endpoint["addresses"][0] for endpoint in one["endpoints"]]
-        for one in await slices(world, name)
+    from_slices = {
+        tuple(port["port"] for port in item["ports"]): [endpoint["addresses"][0] for endpoint in item["endpoints"]]
+        for item in await slices(world, name)
     }
-    assert {ports: held for ports, held in told.items() if ports} == found
-    return found
+    assert {ports: ips for ports, ips in from_slices.items() if ports} == from_subsets
+    return from_subsets
 
 
-async def heard(events: AsyncIterator[WatchEvent]) -> WatchEvent:
-    """The next event of a watch, which is there already or about to come."""
-    async with asyncio.timeout(PATIENCE):
+async def next_event(events: AsyncIterator[WatchEvent]) -> WatchEvent:
+    async with asyncio.timeout(WAIT_TIMEOUT):
         return await anext(events)
 
 
-# computed, and read-only
-
-
 @pytest.mark.rule("E1")
-async def test_e1_they_are_there_from_the_moment_the_service_is(alone: World) -> None:
-    made = await serve(alone)
-    endpoints = await alone.client.get(ENDPOINTS, "default", "web")
+async def test_e1_endpoints_are_created_and_deleted_with_service(bare: World) -> None:
+    obj = await create_service(bare)
+    endpoints = await bare.client.get(ENDPOINTS, "default", "web")
     assert "subsets" not in endpoints
-    (only,) = await slices(alone)
+    (only,) = await slices(bare)
     assert (only["endpoints"], only["ports"], only["addressType"]) == ([], [], "IPv4")
     metadata = only["metadata"]
     assert metadata["labels"] == {
         "endpointslice.kubernetes.io/managed-by": "endpointslice-controller.k8s.io",
         "kubernetes.io/service-name": "web",
     }
-    assert [one["uid"] for one in metadata["ownerReferences"]] == [made["metadata"]["uid"]]
-    await alone.client.delete(SERVICES, "default", "web")
-    assert await slices(alone) == []
+    assert [item["uid"] for item in metadata["ownerReferences"]] == [obj["metadata"]["uid"]]
+    await bare.client.delete(SERVICES, "default", "web")
+    assert await slices(bare) == []
     with pytest.raises(ApiError, match='endpoints "web" not found'):
-        await alone.client.get(ENDPOINTS, "default", "web")
+        await bare.client.get(ENDPOINTS, "default", "web")
 
 
 @pytest.mark.rule("E1")
 @pytest.mark.parametrize("path", ["/api/v1", "/apis/discovery.k8s.io/v1"])
-@pytest.mark.parametrize("name", ["the one there", "another"])
-async def test_e1_every_write_is_405_method_not_allowed(alone: VirtualWorld, path: str, name: str) -> None:
-    await serve(alone)
-    await start(alone, "p", "10.0.0.1")
-    (only,) = await slices(alone)
-    plural, there = ("endpoints", "web") if path == "/api/v1" else ("endpointslices", only["metadata"]["name"])
+@pytest.mark.parametrize("name", ["existing", "another"])
+async def test_e1_writes_return_405(bare: VirtualWorld, path: str, name: str) -> None:
+    await create_service(bare)
+    await start_pod(bare, "p", "10.0.0.1")
+    (only,) = await slices(bare)
+    plural, existing = ("endpoints", "web") if path == "/api/v1" else ("endpointslices", only["metadata"]["name"])
     collection = f"{path}/namespaces/default/{plural}"
-    target = there if name == "the one there" else "another"
+    target = existing if name == "existing" else "another"
     obj = {"metadata": {"name": target}, **({} if plural == "endpoints" else {"addressType": "IPv4", "endpoints": []})}
     merge = {"Content_Type": "application/merge-patch+json"}
-    async with connected(alone.cluster.port) as wire:
+    async with connected(bare.cluster.port) as wire:
         before = (await wire("GET", collection)).json()["items"]
-        answers = [
+        responses = [
             await wire("POST", collection, obj),
             await wire("PUT", f"{collection}/{target}", obj),
             await wire("PATCH", f"{collection}/{target}", {"metadata": {"labels": {"a": "b"}}}, **merge),
@@ -146,138 +142,136 @@ async def test_e1_every_write_is_405_method_not_allowed(alone: VirtualWorld, pat
             await wire("DELETE", collection),
             await wire("POST", f"{collection}?dryRun=All", obj),
         ]
-        assert [(answer.status, answer.json()["reason"]) for answer in answers] == [(405, "MethodNotAllowed")] * 6
+        assert [(response.status, response.json()["reason"]) for response in responses] == [
+            (405, "MethodNotAllowed")
+        ] * 6
         assert (await wire("GET", collection)).json()["items"] == before
 
 
 @pytest.mark.rule("E1")
-async def test_e1_without_the_loop_they_are_what_users_write(make_world: MakeWorld) -> None:
+async def test_e1_endpoints_are_writable_when_controller_is_disabled(make_world: MakeWorld) -> None:
     world = await make_world(nodes=0, controllers="*,-endpoints")
-    await serve(world)
-    await start(world, "p", "10.0.0.1")
+    await create_service(world)
+    await start_pod(world, "p", "10.0.0.1")
     assert await slices(world) == []
     written = {"metadata": {"name": "web"}, "subsets": [{"addresses": [{"ip": "10.9.9.9"}], "ports": [{"port": 1}]}]}
     await world.client.create(ENDPOINTS, "default", written)
     await world.wait(60)
-    found = await world.client.get(ENDPOINTS, "default", "web")
-    assert found["subsets"][0]["addresses"] == [{"ip": "10.9.9.9"}]
+    current = await world.client.get(ENDPOINTS, "default", "web")
+    assert current["subsets"][0]["addresses"] == [{"ip": "10.9.9.9"}]
     await world.client.delete(ENDPOINTS, "default", "web")
 
 
 @pytest.mark.everywhere
 @pytest.mark.rule("E1", "E5")
-async def test_e1_a_watch_tells_what_a_read_would_show(world: World) -> None:
-    await serve(world)
+async def test_e1_watch_matches_get(world: World) -> None:
+    await create_service(world)
     async with world.client.watch(ENDPOINTS, world.namespace, field_selector="metadata.name=web") as events:
-        assert (await heard(events)).type == "ADDED"
+        assert (await next_event(events)).type == "ADDED"
         await world.client.create(PODS, world.namespace, pod("p", labels=LABELS))
 
         async def ready() -> list[str]:
             return (await addresses(world))[0]
 
-        told = await world.until(ready, "the pod is an address", world.timings.reconcile)
+        reported = await world.until(ready, "the pod's address is listed", world.timings.reconcile)
         seen: list[str] = []
         while not seen:
-            event = await heard(events)
+            event = await next_event(events)
             assert event.type == "MODIFIED"
             subsets = event.object.get("subsets") or ()
-            seen = [one["ip"] for subset in subsets for one in subset.get("addresses") or ()]
-        assert seen == told
+            seen = [item["ip"] for subset in subsets for item in subset.get("addresses") or ()]
+        assert seen == reported
 
 
 @pytest.mark.rule("E1")
-async def test_e1_a_watch_tells_nothing_where_nothing_has_changed(alone: World) -> None:
-    await serve(alone)
-    async with alone.client.watch(SLICES, "default", label_selector=OF_WEB) as events:
-        assert (await heard(events)).type == "ADDED"
-        await start(alone, "p", "10.0.0.1", ready="False")
-        await alone.wait(0)
-        await alone.client.patch(PODS, "default", "p", {"metadata": {"annotations": {"a": "b"}}})
-        await tell(alone, "p", message="of no interest")
-        await alone.wait(0)
-        await tell(alone, "p", conditions=[{"type": "Ready", "status": "True"}])
-        await alone.wait(0)
-        told = [await heard(events) for _ in range(2)]
-    flags = [event.object["endpoints"][0]["conditions"]["ready"] for event in told]
-    assert ([event.type for event in told], flags) == (["MODIFIED", "MODIFIED"], [False, True])
-
-
-# whose pods
+async def test_e1_irrelevant_pod_changes_emit_no_watch_events(bare: World) -> None:
+    await create_service(bare)
+    async with bare.client.watch(SLICES, "default", label_selector=WEB_SELECTOR) as events:
+        assert (await next_event(events)).type == "ADDED"
+        await start_pod(bare, "p", "10.0.0.1", ready="False")
+        await bare.wait(0)
+        await bare.client.patch(PODS, "default", "p", {"metadata": {"annotations": {"a": "b"}}})
+        await patch_pod_status(bare, "p", message="of no interest")
+        await bare.wait(0)
+        await patch_pod_status(bare, "p", conditions=[{"type": "Ready", "status": "True"}])
+        await bare.wait(0)
+        reported = [await next_event(events) for _ in range(2)]
+    flags = [event.object["endpoints"][0]["conditions"]["ready"] for event in reported]
+    assert ([event.type for event in reported], flags) == (["MODIFIED", "MODIFIED"], [False, True])
 
 
 @pytest.mark.rule("E2")
-async def test_e2_pods_of_its_namespace_that_match_and_have_an_address(alone: World) -> None:
-    await alone.client.create(NAMESPACES, "", {"metadata": {"name": "other"}})
-    await serve(alone)
-    await alone.client.create(SERVICES, "other", service("web", LABELS))
-    await start(alone, "p", "10.0.0.1")
-    await start(alone, "without-address")
-    await alone.client.create(PODS, "default", pod("unlike", labels={"app": "other"}, spec={"nodeName": "n"}))
-    await tell(alone, "unlike", phase="Running", podIP="10.0.0.2", podIPs=[{"ip": "10.0.0.2"}])
-    assert await agreed(alone) == (["10.0.0.1"], [])
-    assert "subsets" not in await alone.client.get(ENDPOINTS, "other", "web")
-    await alone.client.patch(PODS, "default", "unlike", {"metadata": {"labels": LABELS}})
-    assert await agreed(alone) == (["10.0.0.1"], ["10.0.0.2"])
+async def test_e2_only_matching_pods_with_ip_in_same_namespace_are_included(bare: World) -> None:
+    await bare.client.create(NAMESPACES, "", {"metadata": {"name": "other"}})
+    await create_service(bare)
+    await bare.client.create(SERVICES, "other", service("web", LABELS))
+    await start_pod(bare, "p", "10.0.0.1")
+    await start_pod(bare, "without-address")
+    await bare.client.create(PODS, "default", pod("unlike", labels={"app": "other"}, spec={"nodeName": "n"}))
+    await patch_pod_status(bare, "unlike", phase="Running", podIP="10.0.0.2", podIPs=[{"ip": "10.0.0.2"}])
+    assert await verified_addresses(bare) == (["10.0.0.1"], [])
+    assert "subsets" not in await bare.client.get(ENDPOINTS, "other", "web")
+    await bare.client.patch(PODS, "default", "unlike", {"metadata": {"labels": LABELS}})
+    assert await verified_addresses(bare) == (["10.0.0.1"], ["10.0.0.2"])
 
 
 @pytest.mark.rule("E2")
 @pytest.mark.parametrize("spec", [{}, {"type": "ExternalName", "externalName": "a.example", "selector": LABELS}])
-async def test_e2_services_that_select_nothing_have_none(alone: World, spec: Mapping[str, Any]) -> None:
-    made = {"metadata": {"name": "web"}, "spec": {"ports": [{"port": 80}], **spec}}
-    await alone.client.create(SERVICES, "default", made)
-    await start(alone, "p", "10.0.0.1")
-    for resource in (ENDPOINTS, SLICES):  # those of the API server alone
-        assert [obj["metadata"]["name"] for obj in (await alone.client.list(resource)).items] == ["kubernetes"]
+async def test_e2_selectorless_and_external_name_services_have_no_endpoints(
+    bare: World, spec: Mapping[str, Any]
+) -> None:
+    manifest = {"metadata": {"name": "web"}, "spec": {"ports": [{"port": 80}], **spec}}
+    await bare.client.create(SERVICES, "default", manifest)
+    await start_pod(bare, "p", "10.0.0.1")
+    for resource in (ENDPOINTS, SLICES):  # only the API server's own remain
+        assert [obj["metadata"]["name"] for obj in (await bare.client.list(resource)).items] == ["kubernetes"]
 
 
 @pytest.mark.rule("E2")
-async def test_e2_a_pod_that_is_terminating_is_none_from_then_on(alone: World) -> None:
-    await serve(alone)
+async def test_e2_terminating_pod_is_removed_immediately(bare: World) -> None:
+    await create_service(bare)
     for number in (1, 2):
-        await start(alone, f"p{number}", f"10.0.0.{number}")
-    await alone.client.delete(PODS, "default", "p1")
-    assert "deletionTimestamp" in (await alone.client.get(PODS, "default", "p1"))["metadata"]
-    assert await agreed(alone) == (["10.0.0.2"], [])
+        await start_pod(bare, f"p{number}", f"10.0.0.{number}")
+    await bare.client.delete(PODS, "default", "p1")
+    assert "deletionTimestamp" in (await bare.client.get(PODS, "default", "p1"))["metadata"]
+    assert await verified_addresses(bare) == (["10.0.0.2"], [])
 
 
 @pytest.mark.everywhere
 @pytest.mark.rule("E2", "E6")
-async def test_e2_pods_of_boards_come_become_ready_and_go(world: World) -> None:
-    await serve(world)
+async def test_e2_endpoints_follow_pod_lifecycle(world: World) -> None:
+    await create_service(world)
     never = {"sim.kube32.io/ready-after-seconds": "36000"}
     await world.client.create(PODS, world.namespace, pod("soon", labels=LABELS))
     await world.client.create(PODS, world.namespace, pod("late", labels=LABELS, annotations=never))
 
     async def one_of_each() -> tuple[str, str] | None:
-        ready, waiting = await addresses(world)
-        return (ready[0], waiting[0]) if len(ready) == len(waiting) == 1 else None
+        ready, unready = await addresses(world)
+        return (ready[0], unready[0]) if len(ready) == len(unready) == 1 else None
 
     soon, late = await world.until(one_of_each, "both pods have addresses", world.timings.reconcile) or ("", "")
     for name, address in (("soon", soon), ("late", late)):
         assert (await world.client.get(PODS, world.namespace, name))["status"]["podIP"] == address
     await world.client.delete(PODS, world.namespace, "soon")
 
-    async def gone() -> bool:
+    async def deleted() -> bool:
         return await addresses(world) == ([], [late])
 
-    await world.until(gone, "the pod is no address any more", 0)
-
-
-# ports
+    await world.until(deleted, "the pod's address is removed", 0)
 
 
 @pytest.mark.rule("E3", "E4")
-async def test_e4_a_named_port_with_different_numbers_makes_subsets_and_slices(alone: World) -> None:
-    await serve(alone, ports=[{"name": "http", "port": 80, "targetPort": "web"}])
+async def test_e4_named_port_with_different_numbers_splits_subsets_and_slices(bare: World) -> None:
+    await create_service(bare, ports=[{"name": "http", "port": 80, "targetPort": "web"}])
     for number, port in ((1, 8080), (2, 9090), (3, 8080)):
-        await start(alone, f"p{number}", f"10.0.0.{number}", containers=[listening(("web", port))])
-    assert await by_ports(alone) == {(8080,): ["10.0.0.1", "10.0.0.3"], (9090,): ["10.0.0.2"]}
-    subsets = (await alone.client.get(ENDPOINTS, "default", "web"))["subsets"]
+        await start_pod(bare, f"p{number}", f"10.0.0.{number}", containers=[with_ports(("web", port))])
+    assert await by_ports(bare) == {(8080,): ["10.0.0.1", "10.0.0.3"], (9090,): ["10.0.0.2"]}
+    subsets = (await bare.client.get(ENDPOINTS, "default", "web"))["subsets"]
     assert subsets[0]["ports"] == [{"name": "http", "port": 8080, "protocol": "TCP"}]
 
 
 @pytest.mark.rule("E3")
-async def test_e3_a_named_port_is_looked_up_by_protocol_in_all_containers(alone: World) -> None:
+async def test_e3_named_port_resolves_by_protocol_across_containers(bare: World) -> None:
     ports = [
         {"name": "a", "port": 1, "targetPort": "dns", "protocol": "TCP"},
         {"name": "b", "port": 2, "targetPort": "dns", "protocol": "UDP"},
@@ -285,10 +279,10 @@ async def test_e3_a_named_port_is_looked_up_by_protocol_in_all_containers(alone:
         {"name": "d", "port": 4, "targetPort": 7},
         {"name": "e", "port": 5},
     ]
-    await serve(alone, ports=ports)
-    second = {**listening(("admin", 9000), ("dns", 54)), "name": "second"}
-    await start(alone, "p", "10.0.0.1", containers=[listening(("dns", 53, "UDP"), ("other", 1)), second])
-    (subset,) = (await alone.client.get(ENDPOINTS, "default", "web"))["subsets"]
+    await create_service(bare, ports=ports)
+    second = {**with_ports(("admin", 9000), ("dns", 54)), "name": "second"}
+    await start_pod(bare, "p", "10.0.0.1", containers=[with_ports(("dns", 53, "UDP"), ("other", 1)), second])
+    (subset,) = (await bare.client.get(ENDPOINTS, "default", "web"))["subsets"]
     assert {(port["name"], port["port"], port["protocol"]) for port in subset["ports"]} == {
         ("a", 54, "TCP"),
         ("b", 53, "UDP"),
@@ -299,127 +293,125 @@ async def test_e3_a_named_port_is_looked_up_by_protocol_in_all_containers(alone:
 
 
 @pytest.mark.rule("E3")
-async def test_e3_a_named_port_that_resolves_nowhere_leads_nowhere(alone: World) -> None:
-    await serve(alone, ports=[{"name": "http", "port": 80, "targetPort": "web"}, {"name": "b", "port": 81}])
-    await serve(alone, "only", ports=[{"port": 80, "targetPort": "web"}])
-    await start(alone, "p", "10.0.0.1", containers=[listening(("web", 80, "UDP"))])
-    assert await by_ports(alone) == {(81,): ["10.0.0.1"]}
-    assert "subsets" not in await alone.client.get(ENDPOINTS, "default", "only")
-    (only,) = await slices(alone, "only")
+async def test_e3_unresolved_named_port_is_omitted(bare: World) -> None:
+    await create_service(bare, ports=[{"name": "http", "port": 80, "targetPort": "web"}, {"name": "b", "port": 81}])
+    await create_service(bare, "only", ports=[{"port": 80, "targetPort": "web"}])
+    await start_pod(bare, "p", "10.0.0.1", containers=[with_ports(("web", 80, "UDP"))])
+    assert await by_ports(bare) == {(81,): ["10.0.0.1"]}
+    assert "subsets" not in await bare.client.get(ENDPOINTS, "default", "only")
+    (only,) = await slices(bare, "only")
     assert (only["ports"], len(only["endpoints"])) == ([], 1)
 
 
 @pytest.mark.rule("E4")
-async def test_e4_a_service_whose_ports_change_moves_nobody(alone: World) -> None:
-    await serve(alone)
+async def test_e4_service_port_change_updates_slice_in_place(bare: World) -> None:
+    await create_service(bare)
     for number in range(3):
-        await start(alone, f"p{number}", f"10.0.0.{number}")
-    (before,) = await slices(alone)
-    await alone.client.patch(SERVICES, "default", "web", {"spec": {"ports": [{"port": 80, "targetPort": 9090}]}})
-    (after,) = await slices(alone)
+        await start_pod(bare, f"p{number}", f"10.0.0.{number}")
+    (before,) = await slices(bare)
+    await bare.client.patch(SERVICES, "default", "web", {"spec": {"ports": [{"port": 80, "targetPort": 9090}]}})
+    (after,) = await slices(bare)
     assert (before["ports"][0]["port"], after["ports"][0]["port"]) == (8080, 9090)
     assert (after["metadata"]["uid"], after["endpoints"]) == (before["metadata"]["uid"], before["endpoints"])
     assert after["metadata"]["generation"] == before["metadata"]["generation"] + 1
 
 
 @pytest.mark.rule("E4")
-async def test_e4_a_headless_service_without_ports_has_addresses_and_a_label(alone: World) -> None:
-    made = {"metadata": {"name": "web"}, "spec": {"clusterIP": "None", "selector": LABELS}}
-    await alone.client.create(SERVICES, "default", made)
-    await start(alone, "p", "10.0.0.1", hostname="db-0", subdomain="web")
-    endpoints = await alone.client.get(ENDPOINTS, "default", "web")
+async def test_e4_headless_service_without_ports_has_addresses_and_label(bare: World) -> None:
+    obj = {"metadata": {"name": "web"}, "spec": {"clusterIP": "None", "selector": LABELS}}
+    await bare.client.create(SERVICES, "default", obj)
+    await start_pod(bare, "p", "10.0.0.1", hostname="db-0", subdomain="web")
+    endpoints = await bare.client.get(ENDPOINTS, "default", "web")
     ((address,),) = [subset["addresses"] for subset in endpoints["subsets"]]
     assert (address["ip"], address["hostname"], address["nodeName"]) == ("10.0.0.1", "db-0", "n")
     assert "ports" not in endpoints["subsets"][0]
     assert endpoints["metadata"]["labels"]["service.kubernetes.io/headless"] == ""
-    (only,) = await slices(alone)
+    (only,) = await slices(bare)
     assert (only["ports"], only["endpoints"][0]["hostname"]) == ([], "db-0")
-
-
-# ready or not
 
 
 @pytest.mark.rule("E5", "E6")
 @pytest.mark.parametrize("ready", ["True", "False", "Unknown"])
 @pytest.mark.parametrize("phase", ["Pending", "Running", "Succeeded", "Failed"])
 @pytest.mark.parametrize("publish", [False, True])
-async def test_e5_ready_running_pods_are_addresses_and_e6_all_others_are_not_ready(
-    alone: World, phase: str, ready: str, publish: bool
+async def test_e5_only_running_ready_pods_are_ready_addresses(
+    bare: World, phase: str, ready: str, publish: bool
 ) -> None:
-    await serve(alone, publishNotReadyAddresses=publish)
-    await start(alone, "p", "10.0.0.1", phase=phase, ready=ready)
+    await create_service(bare, publishNotReadyAddresses=publish)
+    await start_pod(bare, "p", "10.0.0.1", phase=phase, ready=ready)
     serving = phase == "Running" and ready == "True"
-    assert await agreed(alone) == ((["10.0.0.1"], []) if serving else ([], ["10.0.0.1"]))
+    assert await verified_addresses(bare) == ((["10.0.0.1"], []) if serving else ([], ["10.0.0.1"]))
 
 
 @pytest.mark.rule("E5")
-async def test_e5_an_address_tells_its_pod_and_its_node(alone: World) -> None:
-    await serve(alone)
-    await start(alone, "p", "10.0.0.1")
-    uid = (await alone.client.get(PODS, "default", "p"))["metadata"]["uid"]
+async def test_e5_address_references_pod_and_node(bare: World) -> None:
+    await create_service(bare)
+    await start_pod(bare, "p", "10.0.0.1")
+    uid = (await bare.client.get(PODS, "default", "p"))["metadata"]["uid"]
     target = {"kind": "Pod", "namespace": "default", "name": "p", "uid": uid}
-    (subset,) = (await alone.client.get(ENDPOINTS, "default", "web"))["subsets"]
+    (subset,) = (await bare.client.get(ENDPOINTS, "default", "web"))["subsets"]
     assert subset["addresses"] == [{"ip": "10.0.0.1", "nodeName": "n", "targetRef": target}]
-    (only,) = await slices(alone)
+    (only,) = await slices(bare)
     conditions = {"ready": True, "serving": True, "terminating": False}
     assert only["endpoints"] == [
         {"addresses": ["10.0.0.1"], "conditions": conditions, "nodeName": "n", "targetRef": target}
     ]
 
 
-# a thousand pods
-
-
 async def layout(world: World) -> dict[str, str]:
-    """The slice of each pod, by name."""
-    found = await slices(world)
-    assert all(len(one["endpoints"]) <= 100 for one in found)
-    return {endpoint["targetRef"]["name"]: one["metadata"]["name"] for one in found for endpoint in one["endpoints"]}
+    """Return the slice name of each pod."""
+    current = await slices(world)
+    assert all(len(item["endpoints"]) <= 100 for item in current)
+    return {
+        endpoint["targetRef"]["name"]: item["metadata"]["name"] for item in current for endpoint in item["endpoints"]
+    }
 
 
 @pytest.mark.rule("E4")
 @pytest.mark.slow
-async def test_e4_under_a_thousand_pods_each_stays_in_its_slice_as_others_come_and_go(alone: World) -> None:
+async def test_e4_pods_keep_their_slice_under_churn(bare: World) -> None:
     rng = random.Random(1)
-    await serve(alone)
+    await create_service(bare)
     for number in range(1000):
-        await start(alone, f"p{number}", f"10.0.{number // 250}.{number % 250}")
-    before = await layout(alone)
+        await start_pod(bare, f"p{number}", f"10.0.{number // 250}.{number % 250}")
+    before = await layout(bare)
     assert (len(before), len(set(before.values()))) == (1000, 10)
     names = set(before.values())
     for step in range(3):
-        gone = rng.sample(sorted(before), 20)
-        for name in gone:
-            await stop(alone, name)
+        deleted = rng.sample(sorted(before), 20)
+        for name in deleted:
+            await stop_pod(bare, name)
         for number in range(15):
-            await start(alone, f"new-{step}-{number}", f"10.1.{step}.{number}")
-        after = await layout(alone)
-        assert {pod: where for pod, where in after.items() if pod in before} == {
-            pod: where for pod, where in before.items() if pod not in gone
+            await start_pod(bare, f"new-{step}-{number}", f"10.1.{step}.{number}")
+        after = await layout(bare)
+        assert {pod: location for pod, location in after.items() if pod in before} == {
+            pod: location for pod, location in before.items() if pod not in deleted
         }
         assert set(after.values()) == names
         before = after
-    assert len((await agreed(alone))[0]) == len(before) == 985
+    assert len((await verified_addresses(bare))[0]) == len(before) == 985
 
 
 @pytest.mark.rule("E1", "E4")
 @pytest.mark.slow
-async def test_e4_of_a_thousand_pods_one_that_changes_is_told_with_its_slice_alone(alone: World) -> None:
-    await serve(alone)
+async def test_e4_pod_change_updates_only_its_slice(bare: World) -> None:
+    await create_service(bare)
     for number in range(1000):
-        await start(alone, f"p{number}", f"10.0.{number // 250}.{number % 250}")
-    where = await layout(alone)
-    async with alone.client.watch(SLICES, "default", label_selector=OF_WEB) as events:
+        await start_pod(bare, f"p{number}", f"10.0.{number // 250}.{number % 250}")
+    location = await layout(bare)
+    async with bare.client.watch(SLICES, "default", label_selector=WEB_SELECTOR) as events:
         for _ in range(10):
-            await heard(events)
+            await next_event(events)
         for change in ("False", "True"):
-            await tell(alone, "p500", conditions=[{"type": "Ready", "status": change}])
-            await alone.wait(0)
-            event = await heard(events)
-            assert (event.type, event.object["metadata"]["name"]) == ("MODIFIED", where["p500"])
-        await stop(alone, "p7")
-        await alone.wait(0)
-        assert (await heard(events)).object["metadata"]["name"] == where["p7"]
-        await start(alone, "last", "10.1.0.0")
-        await alone.wait(0)
-        assert (await heard(events)).object["metadata"]["name"] == where["p7"]  # the only one with room
+            await patch_pod_status(bare, "p500", conditions=[{"type": "Ready", "status": change}])
+            await bare.wait(0)
+            event = await next_event(events)
+            assert (event.type, event.object["metadata"]["name"]) == ("MODIFIED", location["p500"])
+        await stop_pod(bare, "p7")
+        await bare.wait(0)
+        assert (await next_event(events)).object["metadata"]["name"] == location["p7"]
+        await start_pod(bare, "last", "10.1.0.0")
+        await bare.wait(0)
+        assert (await next_event(events)).object["metadata"]["name"] == location[
+            "p7"
+        ]  # the only slice that is not full

@@ -1,4 +1,4 @@
-"""Node lifecycle, rules N1 to N10: stage by stage, to the second, and back."""
+"""Test the timing of node failure detection, taints and recovery (rules N1 to N10)."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.integration.rules.nodes import (
     evicted,
     last_renewal,
     node_of,
-    unplugged,
+    unplug_node,
     wait_until,
 )
 from tests.integration.rules.world import (
@@ -32,7 +32,7 @@ from tests.support.objects import ENDPOINTS, pod, pod_spec, service
 
 
 @pytest.mark.rule("N1")
-async def test_n1_a_board_renews_its_lease_every_5_seconds(world: World) -> None:
+async def test_n1_kubelet_renews_lease_every_5_seconds(world: World) -> None:
     lease = await world.client.get(LEASES, "kube-node-lease", "esp32-0")
     assert (lease["spec"]["leaseDurationSeconds"], lease["spec"]["holderIdentity"]) == (15, "esp32-0")
     renewals = []
@@ -40,21 +40,21 @@ async def test_n1_a_board_renews_its_lease_every_5_seconds(world: World) -> None
         await world.wait(2.5)
         renewals.append(await last_renewal(world, "esp32-0"))
     distinct = sorted(set(renewals))
-    intervals = [round(later - sooner, 3) for sooner, later in pairwise(distinct[1:])]
+    intervals = [round(later - earlier, 3) for earlier, later in pairwise(distinct[1:])]
     assert set(intervals) == {5.0}
-    assert len(intervals) in (8, 9), "the board's first renewal is at a moment of its own"
+    assert len(intervals) in (8, 9), "the first renewal is jittered"
 
 
 @pytest.mark.rule("N2")
 @pytest.mark.parametrize("interval", [0.5, 0.7, 4.0])
-async def test_n2_leases_are_looked_at_at_the_interval(make_world: MakeWorld, interval: float) -> None:
-    """Each stage comes with the first look at or after its moment, whatever the interval is."""
+async def test_n2_leases_are_checked_at_configured_interval(make_world: MakeWorld, interval: float) -> None:
+    """Each taint is added at the first check at or after its deadline."""
     world = await make_world(lease_check_interval=interval)
-    node, renewed = await unplugged(world)
+    node, renewed = await unplug_node(world)
 
     async def stage() -> int:
-        found = await node_of(world, node)
-        return len(taints(found)) if condition(found, "Ready")["status"] == "Unknown" else 0
+        current = await node_of(world, node)
+        return len(taints(current)) if condition(current, "Ready")["status"] == "Unknown" else 0
 
     for number, due in ((1, renewed + 15), (2, renewed + 30)):
 
@@ -63,14 +63,14 @@ async def test_n2_leases_are_looked_at_at_the_interval(make_world: MakeWorld, in
 
         await world.until(reached, f"stage {number}", 30)
         now = await world.now()
-        looks = (now - EPOCH) / interval
-        assert looks == pytest.approx(round(looks))
+        checks = (now - EPOCH) / interval
+        assert checks == pytest.approx(round(checks))
         assert due <= now < due + interval + 0.001
 
 
 @pytest.mark.rule("N3", "N4", "N5")
-async def test_n3_15_seconds_after_the_last_renewal_a_node_is_unknown(world: World) -> None:
-    node, renewed = await unplugged(world)
+async def test_n3_node_is_unknown_15_seconds_after_last_renewal(world: World) -> None:
+    node, renewed = await unplug_node(world)
     await wait_until(world, renewed + 14.9)
     healthy = await node_of(world, node)
     assert is_ready(healthy)
@@ -78,7 +78,9 @@ async def test_n3_15_seconds_after_the_last_renewal_a_node_is_unknown(world: Wor
     assert await events_of(world, node, "NodeNotReady") == []
     await wait_until(world, renewed + 15.5)
     lost = await node_of(world, node)
-    assert [(one["type"], one["status"], one["reason"], one["message"]) for one in lost["status"]["conditions"]] == [
+    assert [
+        (entry["type"], entry["status"], entry["reason"], entry["message"]) for entry in lost["status"]["conditions"]
+    ] == [
         (kind, "Unknown", "NodeStatusUnknown", "Kubelet stopped posting node status.")
         for kind in ("MemoryPressure", "DiskPressure", "PIDPressure", "Ready")
     ]
@@ -92,8 +94,8 @@ async def test_n3_15_seconds_after_the_last_renewal_a_node_is_unknown(world: Wor
 
 
 @pytest.mark.rule("N6")
-async def test_n6_15_seconds_later_no_execute_with_time_added(world: World) -> None:
-    node, renewed = await unplugged(world)
+async def test_n6_no_execute_taint_is_added_after_30_seconds(world: World) -> None:
+    node, renewed = await unplug_node(world)
     await wait_until(world, renewed + 29.9)
     assert (await node_of(world, node))["spec"]["taints"] == [NO_SCHEDULE]
     await wait_until(world, renewed + 30.5)
@@ -105,19 +107,18 @@ async def test_n6_15_seconds_later_no_execute_with_time_added(world: World) -> N
 
 
 @pytest.mark.rule("N7")
-async def test_n7_pods_leave_330_seconds_after_the_last_renewal(world: World) -> None:
+async def test_n7_pods_are_evicted_330_seconds_after_last_renewal(world: World) -> None:
     await world.client.create(PODS, "default", pod("p"))
-    node, renewed = await unplugged(world)
+    node, renewed = await unplug_node(world)
     await wait_until(world, renewed + 329.9)
-    stays = await world.client.get(PODS, "default", "p")
-    assert (stays["spec"]["nodeName"], stays["status"]["phase"]) == (node, "Running")
+    still_bound = await world.client.get(PODS, "default", "p")
+    assert (still_bound["spec"]["nodeName"], still_bound["status"]["phase"]) == (node, "Running")
     await wait_until(world, renewed + 330.5)
     assert await evicted(world, "p", node)
 
 
 @pytest.mark.rule("N7")
-async def test_n7_it_does_not_matter_in_how_many_steps_time_goes(make_world: MakeWorld) -> None:
-    """A big jump comes to what many small ones come to, object by object."""
+async def test_n7_outcome_does_not_depend_on_clock_step_size(make_world: MakeWorld) -> None:
     outcomes = []
     for steps in (1, 500):
         world = await make_world(nodes=3)
@@ -132,26 +133,26 @@ async def test_n7_it_does_not_matter_in_how_many_steps_time_goes(make_world: Mak
 
 @pytest.mark.rule("N8")
 @pytest.mark.parametrize("not_ready", [4.0, 40.0])
-async def test_n8_the_timeouts_are_options(make_world: MakeWorld, not_ready: float) -> None:
+async def test_n8_timeouts_are_configurable(make_world: MakeWorld, not_ready: float) -> None:
     world = await make_world(not_ready_timeout=not_ready, eviction_timeout=3.0)
     await world.wait(20 if not_ready > 5 else 0.0)
     await world.unplug("esp32-0")
     renewed = await last_renewal(world, "esp32-0")
-    for moment, effects in (
+    for offset, effects in (
         (not_ready - 0.1, []),
         (not_ready + 0.5, ["NoSchedule"]),
         (not_ready + 2.9, ["NoSchedule"]),
         (not_ready + 3.5, ["NoSchedule", "NoExecute"]),
     ):
-        await wait_until(world, renewed + moment)
+        await wait_until(world, renewed + offset)
         assert list(taints(await node_of(world, "esp32-0"))) == effects
 
 
 @pytest.mark.rule("N8")
-async def test_n8_no_execute_may_come_at_once(make_world: MakeWorld) -> None:
+async def test_n8_zero_timeouts_evict_as_soon_as_node_is_unknown(make_world: MakeWorld) -> None:
     world = await make_world(eviction_timeout=0.0, default_toleration_seconds=0)
     await world.client.create(PODS, "default", pod("p"))
-    node, renewed = await unplugged(world)
+    node, renewed = await unplug_node(world)
     await wait_until(world, renewed + 14.9)
     assert not await evicted(world, "p", node)
     await wait_until(world, renewed + 15.5)
@@ -160,57 +161,57 @@ async def test_n8_no_execute_may_come_at_once(make_world: MakeWorld) -> None:
 
 
 @pytest.mark.rule("N9", "N10")
-@pytest.mark.parametrize("silence", [16.0, 31.0, 329.0])
-async def test_n9_a_node_that_comes_back_in_time_is_as_it_was(world: World, silence: float) -> None:
+@pytest.mark.parametrize("outage", [16.0, 31.0, 329.0])
+async def test_n9_node_that_recovers_before_eviction_keeps_its_pods(world: World, outage: float) -> None:
     await world.client.create(PODS, "default", pod("p"))
     await world.wait(20)
-    before, ran = await node_of(world, "esp32-0"), await world.client.get(PODS, "default", "p")
-    node, renewed = await unplugged(world)
-    await wait_until(world, renewed + silence)
+    before, pod_before = await node_of(world, "esp32-0"), await world.client.get(PODS, "default", "p")
+    node, renewed = await unplug_node(world)
+    await wait_until(world, renewed + outage)
     assert await events_of(world, node, "NodeReady") == []
     await world.plug_in(node)
-    back = await world.now()
+    reconnected_at = await world.now()
     await world.wait(0.5)
     after = await node_of(world, node)
     assert is_ready(after)
     assert "taints" not in after["spec"]
-    assert rfc3339(back) <= condition(after, "Ready")["lastTransitionTime"] <= rfc3339(back + 0.5)
+    assert rfc3339(reconnected_at) <= condition(after, "Ready")["lastTransitionTime"] <= rfc3339(reconnected_at + 0.5)
     (event,) = await events_of(world, node, "NodeReady")
     assert (event["type"], event["message"]) == ("Normal", f"Node {node} status is now: NodeReady")
     await world.wait(20)
     steady = await node_of(world, node)
     changing = ("lastHeartbeatTime", "lastTransitionTime")
-    shown = [
-        [{key: value for key, value in one.items() if key not in changing} for one in each["status"]["conditions"]]
-        for each in (before, steady)
+    stable_conditions = [
+        [{key: value for key, value in entry.items() if key not in changing} for entry in item["status"]["conditions"]]
+        for item in (before, steady)
     ]
-    assert shown[0] == shown[1]
-    runs = await world.client.get(PODS, "default", "p")
-    assert runs["metadata"]["uid"] == ran["metadata"]["uid"]
-    assert runs["spec"] == ran["spec"]
-    assert runs["status"]["containerStatuses"] == ran["status"]["containerStatuses"]
+    assert stable_conditions[0] == stable_conditions[1]
+    pod_after = await world.client.get(PODS, "default", "p")
+    assert pod_after["metadata"]["uid"] == pod_before["metadata"]["uid"]
+    assert pod_after["spec"] == pod_before["spec"]
+    assert pod_after["status"]["containerStatuses"] == pod_before["status"]["containerStatuses"]
     assert len(await events_of(world, node, "NodeNotReady")) == len(await events_of(world, node, "NodeReady")) == 1
 
 
 @pytest.mark.rule("N9")
-async def test_n9_who_has_left_does_not_come_back_and_who_has_not_stays(world: World) -> None:
+async def test_n9_recovery_cancels_pending_evictions_only(world: World) -> None:
     for name, seconds in (("short", 10), ("long", 300)):
         toleration = {"key": UNREACHABLE, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds}
         spec = {"tolerations": [toleration], "nodeName": "esp32-0"}
         await world.client.create(PODS, "default", pod(name, spec=spec))
-    node, renewed = await unplugged(world)
+    node, renewed = await unplug_node(world)
     await wait_until(world, renewed + 60)
     await world.plug_in(node)
     await world.wait(400)
-    placed = {each["metadata"]["name"]: each["spec"]["nodeName"] for each in await pods_of(world)}
+    placed = {item["metadata"]["name"]: item["spec"]["nodeName"] for item in await pods_of(world)}
     assert placed == {"short": "esp32-1", "long": "esp32-0"}
     assert all(map(is_ready, await pods_of(world)))
 
 
 @pytest.mark.rule("N9")
-async def test_n9_a_node_that_is_lost_twice_goes_through_all_of_it_again(world: World) -> None:
+async def test_n9_second_failure_repeats_all_stages(world: World) -> None:
     for times in (1, 2):
-        node, renewed = await unplugged(world)
+        node, renewed = await unplug_node(world)
         await wait_until(world, renewed + 14.9)
         assert taints(await node_of(world, node)) == {}
         await wait_until(world, renewed + 30.5)
@@ -218,16 +219,15 @@ async def test_n9_a_node_that_is_lost_twice_goes_through_all_of_it_again(world: 
         await world.plug_in(node)
         await world.wait(0.5)
         assert taints(await node_of(world, node)) == {}
-        told = [(await events_of(world, node, reason))[0]["count"] for reason in ("NodeNotReady", "NodeReady")]
-        assert told == [times, times]
+        counts = [(await events_of(world, node, reason))[0]["count"] for reason in ("NodeNotReady", "NodeReady")]
+        assert counts == [times, times]
 
 
 @pytest.mark.rule("N10")
-async def test_n10_pods_of_a_lost_node_are_not_ready_until_it_is_back(world: World) -> None:
-    """As upstream: their containers may well run on, but nobody knows."""
+async def test_n10_pods_on_lost_node_are_not_ready_until_recovery(world: World) -> None:
     await world.client.create(PODS, "default", pod("p", labels={"app": "p"}))
     await world.client.create(SERVICES, "default", service("s", {"app": "p"}))
-    node, renewed = await unplugged(world)
+    node, renewed = await unplug_node(world)
     before = await world.client.get(PODS, "default", "p")
     await wait_until(world, renewed + 14.9)
     assert await world.client.get(PODS, "default", "p") == before
@@ -235,34 +235,34 @@ async def test_n10_pods_of_a_lost_node_are_not_ready_until_it_is_back(world: Wor
     lost = await world.client.get(PODS, "default", "p")
     assert (lost["status"]["phase"], lost["spec"]["nodeName"]) == ("Running", node)
     assert lost["status"]["containerStatuses"] == before["status"]["containerStatuses"]
-    statuses = {one["type"]: one["status"] for one in lost["status"]["conditions"]}
-    assert statuses == {one["type"]: "True" for one in before["status"]["conditions"]} | {"Ready": "False"}
+    statuses = {entry["type"]: entry["status"] for entry in lost["status"]["conditions"]}
+    assert statuses == {entry["type"]: "True" for entry in before["status"]["conditions"]} | {"Ready": "False"}
     assert parse_time(condition(lost, "Ready")["lastTransitionTime"]) == pytest.approx(renewed + 15, abs=1.0)
     assert condition(lost, "Ready").keys() == condition(before, "Ready").keys()
     (event,) = await events_of(world, "p", "NodeNotReady")
     assert (event["type"], event["message"]) == ("Warning", "Node is not ready")
     (subset,) = (await world.client.get(ENDPOINTS, "default", "s"))["subsets"]
-    assert [each["ip"] for each in subset["notReadyAddresses"]] == [lost["status"]["podIP"]]
+    assert [item["ip"] for item in subset["notReadyAddresses"]] == [lost["status"]["podIP"]]
     await world.plug_in(node)
     await world.wait(0.5)
-    again = await world.client.get(PODS, "default", "p")
-    assert [(one["type"], one["status"]) for one in again["status"]["conditions"]] == [
-        (one["type"], "True") for one in before["status"]["conditions"]
+    recovered = await world.client.get(PODS, "default", "p")
+    assert [(entry["type"], entry["status"]) for entry in recovered["status"]["conditions"]] == [
+        (entry["type"], "True") for entry in before["status"]["conditions"]
     ]
     (subset,) = (await world.client.get(ENDPOINTS, "default", "s"))["subsets"]
-    assert [each["ip"] for each in subset["addresses"]] == [before["status"]["podIP"]]
+    assert [item["ip"] for item in subset["addresses"]] == [before["status"]["podIP"]]
 
 
 @pytest.mark.rule("N10")
-async def test_n10_a_deployment_tells_how_many_are_available(world: World) -> None:
+async def test_n10_available_replicas_track_node_failure_and_recovery(world: World) -> None:
     spec = {
         "replicas": 2,
         "selector": {"matchLabels": {"app": "w"}},
         "template": {"metadata": {"labels": {"app": "w"}}, "spec": pod_spec()},
     }
     await world.client.create(DEPLOYMENTS, "default", {"metadata": {"name": "w"}, "spec": spec})
-    node, renewed = await unplugged(world)
-    placed = [each["metadata"]["name"] for each in await pods_of(world)]
+    node, renewed = await unplug_node(world)
+    placed = [item["metadata"]["name"] for item in await pods_of(world)]
 
     async def available() -> int:
         status = (await world.client.get(DEPLOYMENTS, "default", "w"))["status"]
@@ -276,18 +276,18 @@ async def test_n10_a_deployment_tells_how_many_are_available(world: World) -> No
     await world.plug_in(node)
     await world.wait(2)
     assert await available() == 2
-    assert [each["metadata"]["name"] for each in await pods_of(world)] == placed
+    assert [item["metadata"]["name"] for item in await pods_of(world)] == placed
 
 
 @pytest.mark.everywhere
 @pytest.mark.rule("N3", "N4", "N6", "N7", "N9", "N20")
-async def test_n3_to_n9_the_whole_story_of_a_board_that_is_lost_and_found(world: World) -> None:
+async def test_n3_to_n9_node_failure_eviction_and_recovery(world: World) -> None:
     node, timings = world.nodes[0], world.timings
     await world.client.create(PODS, world.namespace, pod("p", spec={"nodeName": node}))
 
     async def ready_on() -> str:
-        found = await world.client.get(PODS, world.namespace, "p")
-        return str(found["spec"].get("nodeName", "")) if is_ready(found) else ""
+        current = await world.client.get(PODS, world.namespace, "p")
+        return str(current["spec"].get("nodeName", "")) if is_ready(current) else ""
 
     async def runs_here() -> bool:
         return await ready_on() == node
@@ -297,21 +297,21 @@ async def test_n3_to_n9_the_whole_story_of_a_board_that_is_lost_and_found(world:
     since = await world.now()
     await world.unplug(node)
 
-    def marks(found: JsonObject) -> tuple[list[str], str]:
-        return list(taints(found)), condition(found, "Ready")["status"]
+    def node_state(current: JsonObject) -> tuple[list[str], str]:
+        return list(taints(current)), condition(current, "Ready")["status"]
 
-    async def marked(effects: list[str], status: str) -> bool:
-        return marks(await node_of(world, node)) == (effects, status)
+    async def has_state(effects: list[str], status: str) -> bool:
+        return node_state(await node_of(world, node)) == (effects, status)
 
     async def was_unknown() -> bool:
-        return any(marks(state[node]) == (["NoSchedule"], "Unknown") for state in await nodes())
+        return any(node_state(state[node]) == (["NoSchedule"], "Unknown") for state in await nodes())
 
-    async def runs_nowhere() -> bool:
+    async def was_not_ready() -> bool:
         return any(not is_ready(state["p"]) for state in await pods())
 
     await world.until(was_unknown, "the node is Unknown", timings.lease + 1)
-    await world.until(runs_nowhere, "the pod is not Ready", 1)
-    await world.until(lambda: marked(["NoSchedule", "NoExecute"], "Unknown"), "NoExecute", timings.eviction + 1)
+    await world.until(was_not_ready, "the pod is not Ready", 1)
+    await world.until(lambda: has_state(["NoSchedule", "NoExecute"], "Unknown"), "NoExecute", timings.eviction + 1)
 
     async def runs_elsewhere() -> bool:
         return await ready_on() not in ("", node)
@@ -320,5 +320,5 @@ async def test_n3_to_n9_the_whole_story_of_a_board_that_is_lost_and_found(world:
     assert await world.now() - since >= timings.eviction + timings.toleration - 1
     assert [event["type"] for event in await events_of(world, "p", "Evicted")] == ["Warning"]
     await world.plug_in(node)
-    await world.until(lambda: marked([], "True"), "the node is back", 5)
+    await world.until(lambda: has_state([], "True"), "the node is back", 5)
     assert await ready_on() not in ("", node)

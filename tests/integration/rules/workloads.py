@@ -1,4 +1,4 @@
-"""DaemonSets and Jobs as the tests of the rules need them."""
+"""Build and inspect DaemonSets and Jobs for the rule tests."""
 
 from __future__ import annotations
 
@@ -24,18 +24,21 @@ def template(image: str = "i:1", *, annotations: Mapping[str, str] | None = None
 def daemonset(
     name: str = "agent", *, image: str = "i:1", pod: Mapping[str, Any] | None = None, **spec: Any
 ) -> JsonObject:
-    """pod: fields of the template's spec, and `annotations`."""
-    made = template(image, **(pod or {}))
-    return {"metadata": {"name": name}, "spec": {"selector": {"matchLabels": {"app": "it"}}, "template": made, **spec}}
+    """Build a DaemonSet. `pod` holds pod spec fields and optional `annotations`."""
+    pod_template = template(image, **(pod or {}))
+    return {
+        "metadata": {"name": name},
+        "spec": {"selector": {"matchLabels": {"app": "it"}}, "template": pod_template, **spec},
+    }
 
 
 def job(
     name: str = "sum", *, seconds: float = 5, code: int = 0, pod: Mapping[str, Any] | None = None, **spec: Any
 ) -> JsonObject:
-    """A Job whose containers end after so many seconds, with that code."""
-    steering = {RUN_SECONDS: f"{seconds:g}", EXIT_CODE: str(code)}
-    made = template(annotations=steering, **{"restartPolicy": "Never", **(pod or {})})
-    return objects.job(name, made, **spec)
+    """Build a Job whose containers exit with `code` after `seconds`."""
+    annotations = {RUN_SECONDS: f"{seconds:g}", EXIT_CODE: str(code)}
+    pod_template = template(annotations=annotations, **{"restartPolicy": "Never", **(pod or {})})
+    return objects.job(name, pod_template, **spec)
 
 
 async def get_daemonset(world: World, name: str = "agent") -> JsonObject:
@@ -46,22 +49,22 @@ async def get_job(world: World, name: str = "sum") -> JsonObject:
     return await world.client.get(JOBS, world.namespace, name)
 
 
-async def of_owner(world: World, owner: JsonObject) -> list[JsonObject]:
-    """The pods that name it as their controller, by name."""
+async def owned_pods(world: World, owner: JsonObject) -> list[JsonObject]:
+    """Return the pods that have an owner reference to `owner`."""
     uid = owner["metadata"]["uid"]
     return [
         pod
         for pod in await pods_of(world)
-        if any(one["uid"] == uid for one in pod["metadata"].get("ownerReferences") or ())
+        if any(ref["uid"] == uid for ref in pod["metadata"].get("ownerReferences") or ())
     ]
 
 
 async def by_node(world: World, owner: JsonObject) -> dict[str, JsonObject]:
-    """Its bound pods by their nodes: at most one each."""
-    pods = [pod for pod in await of_owner(world, owner) if pod["spec"].get("nodeName")]
-    found = {pod["spec"]["nodeName"]: pod for pod in pods}
-    assert len(found) == len(pods), [(pod["metadata"]["name"], pod["spec"]["nodeName"]) for pod in pods]
-    return found
+    """Map each node to the owner's pod on it, asserting that there is at most one."""
+    pods = [pod for pod in await owned_pods(world, owner) if pod["spec"].get("nodeName")]
+    pods_by_node = {pod["spec"]["nodeName"]: pod for pod in pods}
+    assert len(pods_by_node) == len(pods), [(pod["metadata"]["name"], pod["spec"]["nodeName"]) for pod in pods]
+    return pods_by_node
 
 
 def names(pods: Iterable[JsonObject]) -> list[str]:

@@ -1,6 +1,6 @@
-"""A simulator as the tests of the rules see it: on the virtual clock, or as processes on the real one.
+"""The test environment for the rule tests, either in-process on a virtual clock or as real processes.
 
-A test written against `World` runs in both (mark it `everywhere`), each with timings that suit it.
+A test that uses only the `World` interface can be marked `everywhere` to run in both.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Protocol, TypeVar
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import EVENTS, NODES, PODS, Client, Resource
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import WAIT_TIMEOUT
 
 T = TypeVar("T")
 
@@ -22,7 +22,7 @@ FAULT = "sim.kube32.io/fault"
 
 @dataclass(frozen=True)
 class Timings:
-    """Seconds.  lease: duration of the boards' Leases.  eviction: from Unknown until the NoExecute taint."""
+    """Cluster timings in seconds. `eviction` is the delay from Ready=Unknown to the NoExecute taint."""
 
     lease: float = 15.0
     eviction: float = 15.0
@@ -32,9 +32,9 @@ class Timings:
 
 
 class World(Protocol):
-    """nodes: names of its boards.  client: an administrator's.  namespace: for the objects of the test.
+    """Interface to a test cluster, with an administrator's client.
 
-    A test that runs everywhere shares its server with others: it keeps to these nodes and this namespace.
+    Tests marked `everywhere` share a server, so they must use only the given `nodes` and `namespace`.
     """
 
     @property
@@ -45,21 +45,23 @@ class World(Protocol):
     timings: Timings
 
     async def now(self) -> float:
-        """Seconds since 1970, by the world's clock."""
+        """Return the cluster time in Unix seconds."""
 
     async def wait(self, seconds: float) -> None:
-        """Let time pass, and everything due by then happen."""
+        """Let `seconds` pass and run all work that becomes due."""
 
-    async def until(self, condition: Callable[[], Awaitable[T]], what: str, within: float) -> T:
-        """Let time pass until the answer is true, and answer it.  within: seconds of the world's clock."""
+    async def until(self, condition: Callable[[], Awaitable[T]], description: str, within: float) -> T:
+        """Wait up to `within` cluster seconds for `condition` to return a true value, and return it."""
 
     async def unplug(self, node: str) -> None:
-        """The board loses its network: it goes on, but nothing it sends arrives."""
+        """Partition a node from the API server while it keeps running."""
 
     async def plug_in(self, node: str) -> None: ...
 
 
 class VirtualWorld:
+    """A `World` backed by an in-process cluster on a virtual clock."""
+
     namespace = "default"
 
     def __init__(self, cluster: Cluster, timings: Timings) -> None:
@@ -74,8 +76,8 @@ class VirtualWorld:
     async def wait(self, seconds: float) -> None:
         await self.cluster.advance(seconds)
 
-    async def until(self, condition: Callable[[], Awaitable[T]], what: str, within: float) -> T:
-        return await self.cluster.run_until(condition, within, what)
+    async def until(self, condition: Callable[[], Awaitable[T]], description: str, within: float) -> T:
+        return await self.cluster.run_until(condition, within, description)
 
     async def unplug(self, node: str) -> None:
         await self._fault(node, "partitioned")
@@ -86,9 +88,6 @@ class VirtualWorld:
     async def _fault(self, node: str, fault: str | None) -> None:
         await self.client.patch(NODES, "", node, {"metadata": {"annotations": {FAULT: fault}}})
         await self.cluster.settle()
-
-
-# asking
 
 
 async def pods_of(world: World, namespace: str = "") -> list[JsonObject]:
@@ -111,7 +110,7 @@ async def record(world: World, resource: Resource) -> Callable[[], Awaitable[lis
     async def history() -> list[dict[str, JsonObject]]:
         states, current = [by_name(start.items)], versions((await world.client.list(resource)).items)
         watch = world.client.watch(resource, resource_version=start.resource_version)
-        async with asyncio.timeout(PATIENCE), watch as events:
+        async with asyncio.timeout(WAIT_TIMEOUT), watch as events:
             while versions(states[-1].values()) != current:
                 event = await anext(events)
                 states.append(states[-1] | by_name([event.object]))
@@ -128,16 +127,16 @@ def count_available(pods: dict[str, JsonObject]) -> int:
 
 
 async def events_of(world: World, name: str, reason: str = "") -> list[JsonObject]:
-    """Events about the object of that name, oldest first."""
-    found = (await world.client.list(EVENTS, field_selector=f"involvedObject.name={name}")).items
-    found.sort(key=lambda event: int(event["metadata"]["resourceVersion"]))
-    return [event for event in found if not reason or event["reason"] == reason]
+    """Return the events about the named object, oldest first."""
+    items = (await world.client.list(EVENTS, field_selector=f"involvedObject.name={name}")).items
+    items.sort(key=lambda event: int(event["metadata"]["resourceVersion"]))
+    return [event for event in items if not reason or event["reason"] == reason]
 
 
 def condition(obj: JsonObject, kind: str) -> JsonObject:
-    """The condition of that type, or an empty one."""
+    """Return the condition of the given type, or {}."""
     conditions = (obj.get("status") or {}).get("conditions") or ()
-    return next((one for one in conditions if one["type"] == kind), {})
+    return next((item for item in conditions if item["type"] == kind), {})
 
 
 def is_ready(obj: JsonObject) -> bool:
@@ -145,9 +144,9 @@ def is_ready(obj: JsonObject) -> bool:
 
 
 def taints(node: JsonObject) -> dict[str, JsonObject]:
-    """The unreachable taints of a node by effect."""
-    found = node["spec"].get("taints") or ()
-    return {taint["effect"]: taint for taint in found if taint["key"] == "node.kubernetes.io/unreachable"}
+    """Return a node's unreachable taints by effect."""
+    items = node["spec"].get("taints") or ()
+    return {taint["effect"]: taint for taint in items if taint["key"] == "node.kubernetes.io/unreachable"}
 
 
 MakeWorld = Callable[..., Awaitable[World]]

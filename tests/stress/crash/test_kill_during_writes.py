@@ -1,7 +1,6 @@
-"""A server is killed with -9 while many write: nothing acknowledged is lost, nothing else is half there.
+"""Test that SIGKILL during concurrent writes loses no acknowledged write and leaves no partial one.
 
-Round after round on the same file; in each, the moment is another one by chance (seeded): after so many writes, or
-while the server is starting.
+Each round reuses the same store and kills the server at a seeded random point, sometimes during startup.
 """
 
 from __future__ import annotations
@@ -19,9 +18,9 @@ import pytest
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.sqlite.store import SqliteStore
-from tests.support.crash_clients import Truth, Writer, everything, read, watch
-from tests.support.servers import doomed_server, put_away, running_server, start_command
-from tests.support.waiting import PATIENCE
+from tests.support.crash_clients import DurabilityModel, Writer, list_objects, read, watch
+from tests.support.servers import clean_up_process, killable_server, running_server, start_command
+from tests.support.waiting import WAIT_TIMEOUT
 
 pytestmark = pytest.mark.slow
 
@@ -29,76 +28,76 @@ BARE = ("--controllers", "none", "--nodes", "0")
 WRITERS = 8
 
 
-async def look(url: str, truth: Truth, since: int) -> int:
-    """What is there is as it should be, and so is all that happened after a revision; answers the newest one."""
-    revision, found = await everything(url)
-    assert revision >= truth.newest, f"revisions went back from {truth.newest} to {revision}"
-    truth.check(found)
-    newest = max((state.revision for state in found.values()), default=0)
+async def verify_state(url: str, model: DurabilityModel, since: int) -> int:
+    """Check the stored state and the history after `since` against the model. Return the latest revision."""
+    revision, stored = await list_objects(url)
+    assert revision >= model.newest, f"revisions went back from {model.newest} to {revision}"
+    model.check(stored)
+    newest = max((state.revision for state in stored.values()), default=0)
     if newest > since:
-        replayed = Truth()
-        async with asyncio.timeout(PATIENCE):
+        replayed = DurabilityModel()
+        async with asyncio.timeout(WAIT_TIMEOUT):
             await watch(url, since, replayed, until=newest)
-        for number, happened in replayed.history.items():
-            truth.learn(number, happened)
-        told = {number for number in truth.history if since < number <= newest}
-        assert told <= replayed.history.keys(), "something that was told of is not in the history any more"
-    truth.check_reads()
+        for number, change in replayed.history.items():
+            model.record_change(number, change)
+        observed = {number for number in model.history if since < number <= newest}
+        assert observed <= replayed.history.keys(), "an observed event is missing from the history"
+    model.check_reads()
     return revision
 
 
-async def write_until_killed(url: str, pid: int, truth: Truth, seed: str, since: int) -> None:
+async def write_until_killed(url: str, pid: int, model: DurabilityModel, seed: str, since: int) -> None:
     wrote = asyncio.Event()
-    moment = random.Random(seed)
-    tasks = [asyncio.create_task(watch(url, since, truth)), asyncio.create_task(read(url, truth))]
-    tasks += [asyncio.create_task(Writer(number, seed, truth).write(url, wrote)) for number in range(WRITERS)]
-    wanted = truth.acknowledged + moment.randrange(5, 400)
-    while truth.acknowledged < wanted and not any(task.done() for task in tasks):
+    rng = random.Random(seed)
+    tasks = [asyncio.create_task(watch(url, since, model)), asyncio.create_task(read(url, model))]
+    tasks += [asyncio.create_task(Writer(number, seed, model).write(url, wrote)) for number in range(WRITERS)]
+    target = model.acknowledged + rng.randrange(5, 400)
+    while model.acknowledged < target and not any(task.done() for task in tasks):
         wrote.clear()
         with suppress(TimeoutError):
-            await asyncio.wait_for(wrote.wait(), PATIENCE)
-    for _ in range(moment.randrange(50)):
+            await asyncio.wait_for(wrote.wait(), WAIT_TIMEOUT)
+    for _ in range(rng.randrange(50)):
         await asyncio.sleep(0)
     os.kill(pid, signal.SIGKILL)
     await asyncio.gather(*tasks)
-    assert truth.acknowledged >= wanted
+    assert model.acknowledged >= target
 
 
-def killed_while_starting(directory: Path, options: tuple[str, ...], seconds: float) -> None:
+def kill_during_startup(directory: Path, options: tuple[str, ...], seconds: float) -> None:
     command = ["serve", "--port", "0", "--kubeconfig", str(directory / "kubeconfig"), *options]
     process = start_command(command, directory / "server.log")
     try:
         with suppress(subprocess.TimeoutExpired):
             process.wait(seconds)
     finally:
-        put_away(process)
+        clean_up_process(process)
 
 
-async def crash_again_and_again(directory: Path, rounds: int) -> Truth:
-    truth, since = Truth(), 1
+async def crash_repeatedly(directory: Path, rounds: int) -> DurabilityModel:
+    model, since = DurabilityModel(), 1
     options = (*BARE, "--store", f"sqlite:{directory / 'store'}")
     for number in range(rounds):
         seed = f"round {number}"
         if number % 4 == 3:
             seconds = random.Random(seed).uniform(0.1, 1.2)
-            await asyncio.to_thread(killed_while_starting, directory, options, seconds)
-        with doomed_server(directory, *options) as server:
-            since = await look(server.url, truth, since)
-            await write_until_killed(server.url, server.pid, truth, seed, since)
+            await asyncio.to_thread(kill_during_startup, directory, options, seconds)
+        with killable_server(directory, *options) as server:
+            since = await verify_state(server.url, model, since)
+            await write_until_killed(server.url, server.pid, model, seed, since)
     with running_server(directory, *options) as server:
-        await look(server.url, truth, since)
+        await verify_state(server.url, model, since)
     store = SqliteStore(directory / "store", builtin_table(), RealClock())
     store.check()
     await store.close()
-    return truth
+    return model
 
 
-async def test_nothing_acknowledged_is_lost(tmp_path: Path) -> None:
-    truth = await crash_again_and_again(tmp_path, 5)
-    assert truth.acknowledged > 200
+async def test_acknowledged_writes_survive_crashes(tmp_path: Path) -> None:
+    model = await crash_repeatedly(tmp_path, 5)
+    assert model.acknowledged > 200
 
 
-async def test_nothing_acknowledged_is_lost_in_fifty_rounds(tmp_path: Path) -> None:
-    truth = await crash_again_and_again(tmp_path, 50)
-    assert truth.acknowledged > 5000
-    assert truth.unanswered > 50
+async def test_acknowledged_writes_survive_fifty_crashes(tmp_path: Path) -> None:
+    model = await crash_repeatedly(tmp_path, 50)
+    assert model.acknowledged > 5000
+    assert model.unanswered > 50

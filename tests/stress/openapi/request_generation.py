@@ -1,8 +1,7 @@
-"""Requests that schemathesis makes of the OpenAPI documents that a server publishes, and what is wrong in the answers.
+"""Generate valid and invalid requests from the server's OpenAPI documents, and check the responses.
 
-Every operation of every document is asked for: with what the document allows, and with what it does not.  Names and
-namespaces are mostly those of objects that are there (`Seeds`), for most of what a server does lies behind them.
-What the documents do not say, as upstream's do not, is which refusals there are: these are held to be a Status.
+Most requests target existing objects (`Seeds`), so that they get past the lookup. Like upstream's, the documents do not
+list error responses, so errors only have to be Status objects.
 """
 
 from __future__ import annotations
@@ -30,13 +29,12 @@ from schemathesis.generation import GenerationMode
 from kube32_sim.apimachinery.types import JsonObject
 from tests.conformance.normalization import substitute
 from tests.conformance.player import load_cases
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import WAIT_TIMEOUT
 
-FINE = {501: re.compile("is not supported"), 504: re.compile("Too large resource version")}
-"""What may be answered with more than 500: what is refused by name, and a revision that is still to come."""
+ALLOWED_SERVER_ERRORS = {501: re.compile("is not supported"), 504: re.compile("Too large resource version")}
+"""The only acceptable 5xx responses: unsupported features and future resource versions."""
 
-ENDLESS = ("watch", "follow")
-"""Parameters that make an answer go on."""
+STREAMING_PARAMETERS = ("watch", "follow")  # query parameters that keep a response open
 
 PATCHES = (
     "application/merge-patch+json",
@@ -45,52 +43,51 @@ PATCHES = (
     "application/json-patch+json",
 )
 TIMES = tuple(f"io.k8s.apimachinery.pkg.apis.meta.v1.{name}" for name in ("Time", "MicroTime"))
-http.client._MAXHEADERS = 1000  # type: ignore[attr-defined]  # there may be a hundred warnings
-MOST_FIELDS = 4
-EXAMPLES, WITH_BODIES = 10, 2
-"""Of an operation in one turn, of each mode of making data; bodies take long to be made."""
+http.client._MAXHEADERS = 1000  # type: ignore[attr-defined]  # a response can have 100 Warning headers
+MAX_FIELDS = 4
+EXAMPLES, BODY_EXAMPLES = 10, 2  # examples per operation, mode and round; bodies are slow to generate
 
 NAMESPACE = "default"
 
 
 @dataclass
 class Report:
-    """What came of all requests.  asked: by operation."""
+    """The results of a run. `failures` and `request_counts` are keyed by operation."""
 
-    faults: dict[str, str] = field(default_factory=dict)
-    asked: Counter[str] = field(default_factory=Counter)
+    failures: dict[str, str] = field(default_factory=dict)
+    request_counts: Counter[str] = field(default_factory=Counter)
     statuses: Counter[int] = field(default_factory=Counter)
 
     def __str__(self) -> str:
-        total = sum(self.asked.values())
-        lines = [f"{total} requests of {len(self.asked)} operations; answers: {dict(sorted(self.statuses.items()))}"]
-        return "\n".join([*lines, *(f"{name}: {fault}" for name, fault in self.faults.items())])
+        total = sum(self.request_counts.values())
+        lines = [f"{total} requests, {len(self.request_counts)} operations: {dict(sorted(self.statuses.items()))}"]
+        return "\n".join([*lines, *(f"{name}: {problem}" for name, problem in self.failures.items())])
 
 
 class Seeds:
-    """An object of each type, of the recorded requests that were granted, so that there is something to ask for."""
+    """One valid object per collection, taken from successful POSTs in the conformance cases."""
 
     def __init__(self) -> None:
         self._bodies: dict[str, JsonObject] = {}
         for case in load_cases().values():
             for step in case["steps"]:
-                self._take(step.get("request") or {}, step.get("expect") or {})
+                self._collect(step.get("request") or {}, step.get("expect") or {})
 
-    def _take(self, request: Mapping[str, Any], expected: Mapping[str, Any]) -> None:
+    def _collect(self, request: Mapping[str, Any], expected: Mapping[str, Any]) -> None:
         body, path = request.get("body"), request.get("path", "")
-        granted = request.get("method") == "POST" and expected.get("status") == 201 and "?" not in path
-        if granted and isinstance(body, dict) and (body.get("metadata") or {}).get("name"):
-            known = {"ns": NAMESPACE, "sfx": "seed"}
-            path = substitute(path, known)
+        succeeded = request.get("method") == "POST" and expected.get("status") == 201 and "?" not in path
+        if succeeded and isinstance(body, dict) and (body.get("metadata") or {}).get("name"):
+            variables = {"ns": NAMESPACE, "sfx": "seed"}
+            path = substitute(path, variables)
             self._bodies.setdefault(re.sub(f"/namespaces/{NAMESPACE}/", "/namespaces/{namespace}/", path), body)
 
     def body(self, collection: str) -> JsonObject | None:
-        found = self._bodies.get(collection)
-        return substitute(found, {"ns": NAMESPACE, "sfx": "seed"}) if found is not None else None
+        seed = self._bodies.get(collection)
+        return substitute(seed, {"ns": NAMESPACE, "sfx": "seed"}) if seed is not None else None
 
 
-class Asker:
-    """Asks a server for operations in every way that data can be made for them."""
+class OpenAPIFuzzer:
+    """Client that sends generated requests for each operation in every generation mode."""
 
     def __init__(self, url: str) -> None:
         self.report = Report()
@@ -100,68 +97,68 @@ class Asker:
         self._number = itertools.count()
 
     def documents(self) -> list[str]:
-        """The addresses of the OpenAPI v3 documents."""
-        index = self._session.get(f"{self._url}/openapi/v3", timeout=PATIENCE).json()
+        """Return the URLs of the OpenAPI v3 documents."""
+        index = self._session.get(f"{self._url}/openapi/v3", timeout=WAIT_TIMEOUT).json()
         return [entry["serverRelativeURL"] for entry in index["paths"].values()]
 
-    def ask_document(self, path: str, turn: int = 0) -> None:
-        """turn: another one lets other fields of large types be made."""
-        document = amended(self._session.get(self._url + path, timeout=PATIENCE).json())
-        whole = {(each.path, each.method): each for each in operations(document, self._url)}
-        drawn = {(each.path, each.method): each for each in operations(pruned(document, turn), self._url)}
-        for (path, method), operation in drawn.items():
+    def fuzz_document(self, path: str, round_number: int = 0) -> None:
+        """Fuzz every operation of a document. `round_number` selects which fields of large types to generate."""
+        document = allow_null_times(self._session.get(self._url + path, timeout=WAIT_TIMEOUT).json())
+        full = {(op.path, op.method): op for op in operations(document, self._url)}
+        reduced = {(op.path, op.method): op for op in operations(prune_schemas(document, round_number), self._url)}
+        for (path, method), operation in reduced.items():
             if "/watch/" not in path:
-                bodies_of = drawn.get((path, "put")) if method == "patch" else None
-                self._ask_operation(operation, bodies_of, whole[path, method])
+                body_source = reduced.get((path, "put")) if method == "patch" else None
+                self._fuzz_operation(operation, body_source, full[path, method])
 
-    def _ask_operation(self, operation: Any, bodies_of: Any, whole: Any) -> None:
+    def _fuzz_operation(self, operation: Any, body_source: Any, full: Any) -> None:
         name = f"{operation.method.upper()} {operation.path}"
         for mode in GenerationMode:
             strategy = operation.as_strategy(generation_mode=mode)
-            bodies = bodies_of.as_strategy(generation_mode=mode) if bodies_of is not None else st.none()
+            bodies = body_source.as_strategy(generation_mode=mode) if body_source is not None else st.none()
 
             @settings(
-                max_examples=WITH_BODIES if operation.body else EXAMPLES,
+                max_examples=BODY_EXAMPLES if operation.body else EXAMPLES,
                 phases=[Phase.generate],
                 suppress_health_check=list(HealthCheck),
             )
             @given(case=strategy, other=bodies)
-            def ask(case: Any, other: Any) -> None:
-                self._ask(name, case, other, whole)
+            def send(case: Any, other: Any) -> None:
+                self._send(name, case, other, full)
 
-            with suppress(Unsatisfiable):  # there may be nothing that the document forbids
-                ask()
+            with suppress(Unsatisfiable):  # some operations have no invalid input
+                send()
 
-    def _ask(self, name: str, case: Any, other: Any, whole: Any) -> None:
+    def _send(self, name: str, case: Any, other: Any, full: Any) -> None:
         number = next(self._number)
         collection, _, _ = case.path.partition("/{name}")
         seed = self._seeds.body(collection)
-        self._aim(case, seed, number)
+        self._retarget(case, seed, number)
         body = other.body if other is not None else case.body
         if seed is not None and number % 4:
             if case.method != "POST":
-                self._session.post(self._url + collection.format(namespace=NAMESPACE), json=seed, timeout=PATIENCE)
+                self._session.post(self._url + collection.format(namespace=NAMESPACE), json=seed, timeout=WAIT_TIMEOUT)
             if isinstance(body, dict):
                 blend(body, seed, f"made-{number}" if case.method == "POST" else seed["metadata"]["name"], number)
-        sent = case.as_transport_kwargs(base_url=self._url)
+        kwargs = case.as_transport_kwargs(base_url=self._url)
         if other is not None:
-            sent["headers"] = {**(sent.get("headers") or {}), "Content-Type": PATCHES[number % len(PATCHES)]}
-            sent.pop("json", None)
-            sent["data"] = patch_text(body, number)
-            sent["params"] = {"fieldManager": "schemathesis", **(sent.get("params") or {})}
-        self.report.asked[name] += 1
+            kwargs["headers"] = {**(kwargs.get("headers") or {}), "Content-Type": PATCHES[number % len(PATCHES)]}
+            kwargs.pop("json", None)
+            kwargs["data"] = patch_text(body, number)
+            kwargs["params"] = {"fieldManager": "schemathesis", **(kwargs.get("params") or {})}
+        self.report.request_counts[name] += 1
         try:
-            answer = self._session.request(**sent, timeout=PATIENCE)
+            response = self._session.request(**kwargs, timeout=WAIT_TIMEOUT)
         except requests.RequestException as error:
-            self.report.faults.setdefault(name, f"{sent}: {error}")
+            self.report.failures.setdefault(name, f"{kwargs}: {error}")
             return
-        self.report.statuses[answer.status_code] += 1
-        for fault in faults(whole, answer):
-            self.report.faults.setdefault(name, f"{sent}: {answer.status_code} {answer.text[:300]}: {fault}")
+        self.report.statuses[response.status_code] += 1
+        for problem in check_response(full, response):
+            self.report.failures.setdefault(name, f"{kwargs}: {response.status_code} {response.text[:300]}: {problem}")
 
-    def _aim(self, case: Any, seed: JsonObject | None, number: int) -> None:
-        """At what is there, three times of four; never at what has no end."""
-        case.query = {name: value for name, value in (case.query or {}).items() if name not in ENDLESS}
+    def _retarget(self, case: Any, seed: JsonObject | None, number: int) -> None:
+        """Point three out of four requests at an existing object, and remove streaming parameters."""
+        case.query = {name: value for name, value in (case.query or {}).items() if name not in STREAMING_PARAMETERS}
         parameters = case.path_parameters or {}
         if "namespace" in parameters and number % 4:
             parameters["namespace"] = NAMESPACE
@@ -169,8 +166,8 @@ class Asker:
             parameters["name"] = seed["metadata"]["name"]
 
 
-def amended(document: JsonObject) -> JsonObject:
-    """With what upstream's documents do not say either: Go writes null for a time that nobody gave."""
+def allow_null_times(document: JsonObject) -> JsonObject:
+    """Mark timestamps as nullable. Go writes null for an unset time, although upstream does not document it."""
     for name, schema in document.get("components", {}).get("schemas", {}).items():
         if name in TIMES:
             schema["nullable"] = True
@@ -178,43 +175,43 @@ def amended(document: JsonObject) -> JsonObject:
 
 
 def blend(body: JsonObject, seed: JsonObject, name: str, number: int) -> None:
-    """Make of a generated object one of the right kind and name; of each second, the seed with one thing changed."""
+    """Give a generated body the seed's kind and `name`. Every second body is a slightly mutated seed."""
     metadata = body.get("metadata")
     body |= {key: seed[key] for key in ("apiVersion", "kind") if key in seed}
     if number % 2:
-        for part, whole in copy.deepcopy(seed).items():
+        for part, value in copy.deepcopy(seed).items():
             other = body.get(part)
-            if isinstance(whole, dict) and isinstance(other, dict) and other and part != "metadata":
+            if isinstance(value, dict) and isinstance(other, dict) and other and part != "metadata":
                 changed = sorted(other)[number % len(other)]
-                whole[changed] = other[changed]
-            body[part] = whole
+                value[changed] = other[changed]
+            body[part] = value
     elif isinstance(metadata, dict):
         body["metadata"] = metadata
     if isinstance(body.get("metadata"), dict):
         body["metadata"]["name"] = name
 
 
-def pruned(document: JsonObject, turn: int) -> JsonObject:
-    """With a few fields of each large type, in every turn others: all of a pod's take for ever to be made."""
-    chance = random.Random(turn)
-    made: JsonObject = copy.deepcopy(document)
-    for schema in made.get("components", {}).get("schemas", {}).values():
+def prune_schemas(document: JsonObject, round_number: int) -> JsonObject:
+    """Return a copy with a random subset of each large type's fields, because full pods are slow to generate."""
+    rng = random.Random(round_number)
+    result: JsonObject = copy.deepcopy(document)
+    for schema in result.get("components", {}).get("schemas", {}).values():
         fields = schema.get("properties", {})
-        if len(fields) > MOST_FIELDS:
-            kept = {*schema.get("required", ()), "metadata", "spec", *chance.sample(sorted(fields), MOST_FIELDS)}
-            schema["properties"] = {name: field for name, field in fields.items() if name in kept}
-    return made
+        if len(fields) > MAX_FIELDS:
+            selected = {*schema.get("required", ()), "metadata", "spec", *rng.sample(sorted(fields), MAX_FIELDS)}
+            schema["properties"] = {name: field for name, field in fields.items() if name in selected}
+    return result
 
 
 def operations(document: JsonObject, url: str) -> Iterator[Any]:
     schema = schemathesis.openapi.from_dict(document)
     schema.config.update(base_url=url)
-    for found in schema.get_all_operations():
-        yield found.ok()
+    for result in schema.get_all_operations():
+        yield result.ok()
 
 
 def patch_text(body: Any, number: int) -> bytes:
-    """A patch of a generated object: itself, or as a JSON Patch."""
+    """Encode a generated object as a patch, converting it to JSON Patch operations if needed."""
     if PATCHES[number % len(PATCHES)] != "application/json-patch+json" or not isinstance(body, dict):
         return json.dumps(body if isinstance(body, dict | list) else {}).encode()
     operations = itertools.cycle(("add", "replace", "test", "remove"))
@@ -223,48 +220,48 @@ def patch_text(body: Any, number: int) -> bytes:
     ).encode()
 
 
-def faults(operation: Any, answer: requests.Response) -> Iterator[str]:
-    """What is wrong with an answer."""
-    if answer.status_code < 400:
-        yield from differences(operation, answer)
+def check_response(operation: Any, response: requests.Response) -> Iterator[str]:
+    """Yield the problems with a response."""
+    if response.status_code < 400:
+        yield from differences(operation, response)
         return
-    if answer.headers.get("content-type") == "application/json" and answer.request.method != "HEAD":
-        status = answer.json()
-        if (status["kind"], status["code"], status["status"]) != ("Status", answer.status_code, "Failure"):
-            yield "a refusal that is no Status"
-    allowed = FINE.get(answer.status_code)
-    if answer.status_code >= 500 and not (allowed and allowed.search(answer.text)):
-        yield "an error of the server"
+    if response.headers.get("content-type") == "application/json" and response.request.method != "HEAD":
+        status = response.json()
+        if (status["kind"], status["code"], status["status"]) != ("Status", response.status_code, "Failure"):
+            yield "the error is not a Status"
+    allowed = ALLOWED_SERVER_ERRORS.get(response.status_code)
+    if response.status_code >= 500 and not (allowed and allowed.search(response.text)):
+        yield "unexpected server error"
 
 
-def differences(operation: Any, answer: requests.Response) -> Iterator[str]:
-    """Between a granted request's answer and what the document says of it."""
-    if answer.status_code == 204 and operation.path.endswith("/log"):
-        return  # of a pod that has no node: upstream's document does not say so either
-    described = operation.definition.raw["responses"].get(str(answer.status_code))
+def differences(operation: Any, response: requests.Response) -> Iterator[str]:
+    """Yield the ways in which a successful response violates the OpenAPI document."""
+    if response.status_code == 204 and operation.path.endswith("/log"):
+        return  # an unscheduled pod's log; undocumented upstream too
+    described = operation.definition.raw["responses"].get(str(response.status_code))
     if described is None:
         yield "an undocumented status"
         return
-    kind = answer.headers.get("content-type", "")
+    kind = response.headers.get("content-type", "")
     if described.get("content") and kind.partition(";")[0] not in described["content"]:
         yield f"an undocumented content type: {kind}"
-    if operation.method == "delete" and kind == "application/json" and answer.json().get("kind") != "Status":
-        return  # what has finalizers stays and is shown, which upstream's documents do not say either
+    if operation.method == "delete" and kind == "application/json" and response.json().get("kind") != "Status":
+        return  # an object with finalizers is returned; undocumented upstream too
     try:
-        operation.validate_response(answer)
+        operation.validate_response(response)
     except FailureGroup as group:
-        yield "; ".join(f"{one.title}: {one.message}"[:600] for one in group.exceptions)
+        yield "; ".join(f"{error.title}: {error.message}"[:600] for error in group.exceptions)
     except Failure as failure:
         yield f"{failure.title}: {failure.message}"[:600]
 
 
-def ask_everything(url: str, count: int, wanted: Callable[[int, str], bool]) -> Report:
-    """Ask for all operations of the wanted documents, by number and address, until there were so many requests."""
-    asker = Asker(url)
-    addresses = [address for number, address in enumerate(asker.documents()) if wanted(number, address)]
-    for turn in itertools.count():
+def fuzz_server(url: str, count: int, select: Callable[[int, str], bool]) -> Report:
+    """Fuzz the documents that `select(index, url)` accepts until at least `count` requests are sent."""
+    fuzzer = OpenAPIFuzzer(url)
+    addresses = [address for number, address in enumerate(fuzzer.documents()) if select(number, address)]
+    for round_number in itertools.count():
         for address in addresses:
-            asker.ask_document(address, turn)
-            if sum(asker.report.asked.values()) >= count:
-                return asker.report
+            fuzzer.fuzz_document(address, round_number)
+            if sum(fuzzer.report.request_counts.values()) >= count:
+                return fuzzer.report
     raise AssertionError("unreachable")

@@ -1,4 +1,4 @@
-"""Pure readers of text and bytes, with anything: an answer or their own refusal, and never anything else."""
+"""Property tests that decoders raise only their documented errors on arbitrary input."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.decoders import DECODERS, SEEDS, tried
-from tests.support.properties import trying
+from tests.support.decoders import DECODERS, SEEDS, check_decoder
+from tests.support.properties import property_settings
 
 PIECES = [
     *(
@@ -74,22 +74,22 @@ PIECES = [
 
 
 @pytest.mark.parametrize("name", sorted(DECODERS))
-@trying(25)
+@property_settings(25)
 @given(data=st.data())
-def test_answers_or_refuses(name: str, data: st.DataObject) -> None:
+def test_random_input_causes_no_unexpected_exception(name: str, data: st.DataObject) -> None:
     pieces = st.one_of(st.sampled_from(PIECES), st.sampled_from(SEEDS[name]), st.binary(max_size=12))
     text = b"".join(data.draw(st.lists(pieces, max_size=8)))
-    tried(name, text)
+    check_decoder(name, text)
 
 
 @pytest.mark.parametrize("name", sorted(DECODERS))
-@trying(25)
+@property_settings(25)
 @given(data=st.data())
-def test_what_is_spoiled_in_one_place_is_answered_or_refused(name: str, data: st.DataObject) -> None:
+def test_corrupted_valid_input_causes_no_unexpected_exception(name: str, data: st.DataObject) -> None:
     seed = bytearray(data.draw(st.sampled_from(SEEDS[name])))
     for _ in range(data.draw(st.integers(1, 4))):
-        at = data.draw(st.integers(0, len(seed)))
-        seed[at : at + data.draw(st.integers(0, 3))] = data.draw(
+        offset = data.draw(st.integers(0, len(seed)))
+        seed[offset : offset + data.draw(st.integers(0, 3))] = data.draw(
             st.one_of(st.sampled_from(PIECES), st.binary(max_size=3))
         )
-    tried(name, bytes(seed))
+    check_decoder(name, bytes(seed))

@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.decoders import DECODERS
 from tests.support.servers import command_environment
-from tests.support.waiting import PATIENCE, WORKLOAD_TIMEOUT
+from tests.support.waiting import WAIT_TIMEOUT, WORKLOAD_TIMEOUT
 
 RUNS = int(os.environ.get("FUZZ_RUNS", "10000"))
 
@@ -20,12 +20,19 @@ RUNS = int(os.environ.get("FUZZ_RUNS", "10000"))
 @pytest.mark.slow
 @pytest.mark.skipif(importlib.util.find_spec("atheris") is None, reason="needs the package atheris")
 @pytest.mark.parametrize("name", sorted(DECODERS))
-def test_nothing_else_happens(name: str, tmp_path: Path) -> None:
+def test_guided_fuzzing_finds_no_unexpected_exception(name: str, tmp_path: Path) -> None:
     corpus = tmp_path / "corpus"
     corpus.mkdir()
-    bounds = [f"-runs={RUNS}", "-seed=1", f"-timeout={PATIENCE}", "-rss_limit_mb=2048", "-max_len=4096", "-verbosity=0"]
-    command = [sys.executable, "-m", "tests.support.guided", name, str(corpus), *bounds]
-    done = subprocess.run(
+    flags = [
+        f"-runs={RUNS}",
+        "-seed=1",
+        f"-timeout={WAIT_TIMEOUT}",
+        "-rss_limit_mb=2048",
+        "-max_len=4096",
+        "-verbosity=0",
+    ]
+    command = [sys.executable, "-m", "tests.support.guided", name, str(corpus), *flags]
+    result = subprocess.run(
         [*command, f"-artifact_prefix={tmp_path}/"],
         cwd=tmp_path,
         env=command_environment(),
@@ -34,4 +41,4 @@ def test_nothing_else_happens(name: str, tmp_path: Path) -> None:
         timeout=WORKLOAD_TIMEOUT,
         check=False,
     )
-    assert done.returncode == 0, done.stderr[-4000:]
+    assert result.returncode == 0, result.stderr[-4000:]

@@ -1,7 +1,4 @@
-"""Who manages which field after any history of applies and updates: what a model of a few lines says.
-
-The model knows values and who owns each; the server is asked over HTTP, as appliers ask it.
-"""
+"""Property tests that compare field ownership over HTTP with a small reference model."""
 
 from __future__ import annotations
 
@@ -15,7 +12,7 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.http import Http
-from tests.support.properties import trying
+from tests.support.properties import property_settings
 from tests.support.servers import Server
 
 Values = dict[str, str]
@@ -44,28 +41,28 @@ steps = st.one_of(st.builds(Apply, managers, configs, st.booleans()), st.builds(
 
 
 class Model:
-    """values: what is there.  owners: field -> who owns it, as (manager, operation)."""
+    """Reference model of a ConfigMap's data and the (manager, operation) owners of each key."""
 
     def __init__(self) -> None:
         self.values: Values = {}
         self.owners: dict[str, set[tuple[str, str]]] = {}
 
     def conflicts(self, step: Apply) -> set[str]:
-        mine = (step.manager, "Apply")
+        applier = (step.manager, "Apply")
         changed = {name for name, value in step.config.items() if self.values.get(name) != value}
-        return {name for name in changed if self.owners.get(name, set()) - {mine}}
+        return {name for name in changed if self.owners.get(name, set()) - {applier}}
 
     def apply(self, step: Apply) -> None:
-        mine = (step.manager, "Apply")
-        for name in [name for name, owners in self.owners.items() if mine in owners and name not in step.config]:
-            self.owners[name].discard(mine)
+        applier = (step.manager, "Apply")
+        for name in [name for name, owners in self.owners.items() if applier in owners and name not in step.config]:
+            self.owners[name].discard(applier)
             if not self.owners[name]:
                 self._remove(name)
         for name, value in step.config.items():
             if self.values.get(name) != value:
                 self.owners[name] = set()
             self.values[name] = value
-            self.owners.setdefault(name, set()).add(mine)
+            self.owners.setdefault(name, set()).add(applier)
 
     def update(self, step: Update) -> None:
         for name, value in step.changes.items():
@@ -80,21 +77,21 @@ class Model:
         self.owners.pop(name, None)
 
     def owned(self) -> dict[tuple[str, str], set[str]]:
-        found: dict[tuple[str, str], set[str]] = {}
+        by_owner: dict[tuple[str, str], set[str]] = {}
         for name, owners in self.owners.items():
             for owner in owners:
-                found.setdefault(owner, set()).add(name)
-        return found
+                by_owner.setdefault(owner, set()).add(name)
+        return by_owner
 
 
 def owned(obj: JsonObject) -> dict[tuple[str, str], set[str]]:
-    """manager, operation -> the data that they own."""
-    found = {}
+    """Return the data keys owned by each (manager, operation)."""
+    by_owner = {}
     for entry in obj["metadata"].get("managedFields", ()):
         fields = {name.removeprefix("f:") for name in entry["fieldsV1"].get("f:data", {}) if name != "."}
         if fields:
-            found[entry["manager"], entry["operation"]] = fields
-    return found
+            by_owner[entry["manager"], entry["operation"]] = fields
+    return by_owner
 
 
 @pytest.fixture(scope="module")
@@ -113,88 +110,86 @@ def apply(api: Http, name: str, step: Apply) -> tuple[int, Any]:
     return api.request("PATCH", f"{MAPS}/{name}?{query}", config(name, step.config), APPLY)
 
 
-def new(api: Http) -> str:
-    """A ConfigMap of which a label is managed: of what is not managed at all, updates are not told of."""
+def create_config_map(api: Http) -> str:
+    """Create a ConfigMap with a managed label, since updates are not tracked without managedFields."""
     name = f"managed-{next(numbers)}"
     api.post(f"{MAPS}?fieldManager=maker", {"metadata": {"name": name, "labels": {"made": "so"}}})
     return name
 
 
-@trying(60)
+@property_settings(60)
 @given(history=st.lists(steps, min_size=3, max_size=10))
-def test_fields_are_owned_as_the_model_says(api: Http, history: list[Apply | Update]) -> None:
-    name, model = new(api), Model()
+def test_field_ownership_matches_model(api: Http, history: list[Apply | Update]) -> None:
+    name, model = create_config_map(api), Model()
     for step in history:
         if isinstance(step, Update):
-            answer = api("PATCH", f"{MAPS}/{name}?fieldManager={step.manager}", {"data": step.changes})
+            response = api("PATCH", f"{MAPS}/{name}?fieldManager={step.manager}", {"data": step.changes})
             model.update(step)
         else:
-            status, answer = apply(api, name, step)
+            status, response = apply(api, name, step)
             conflicts = model.conflicts(step)
-            assert status == (409 if conflicts and not step.force else 200), (step, answer)
+            assert status == (409 if conflicts and not step.force else 200), (step, response)
             if status == 409:
-                told = {cause["field"].removeprefix(".data.") for cause in answer["details"]["causes"]}
-                assert told == conflicts
-                answer = api.get(f"{MAPS}/{name}")
+                reported = {cause["field"].removeprefix(".data.") for cause in response["details"]["causes"]}
+                assert reported == conflicts
+                response = api.get(f"{MAPS}/{name}")
             else:
                 model.apply(step)
-        assert answer.get("data", {}) == model.values, step
-        assert owned(answer) == model.owned(), step
+        assert response.get("data", {}) == model.values, step
+        assert owned(response) == model.owned(), step
 
 
-@trying(40)
+@property_settings(40)
 @given(history=st.lists(steps, min_size=1, max_size=5), step=st.builds(Apply, managers, configs, st.just(True)))
-def test_the_same_again_changes_nothing(api: Http, history: list[Apply | Update], step: Apply) -> None:
-    name = new(api)
-    for each in history:
-        if isinstance(each, Update):
-            api("PATCH", f"{MAPS}/{name}?fieldManager={each.manager}", {"data": each.changes})
+def test_apply_is_idempotent(api: Http, history: list[Apply | Update], step: Apply) -> None:
+    name = create_config_map(api)
+    for earlier in history:
+        if isinstance(earlier, Update):
+            api("PATCH", f"{MAPS}/{name}?fieldManager={earlier.manager}", {"data": earlier.changes})
         else:
-            apply(api, name, each)
+            apply(api, name, earlier)
     status, once = apply(api, name, step)
     assert (status, step.config.items() <= once["data"].items()) == (200, True)
     assert apply(api, name, step._replace(force=False)) == (200, once)
 
 
-@trying(40)
+@property_settings(40)
 @given(first=configs, second=configs)
-def test_applies_that_agree_commute(api: Http, first: Values, second: Values) -> None:
+def test_compatible_applies_commute(api: Http, first: Values, second: Values) -> None:
     agreeing = {name: first.get(name, value) for name, value in second.items()}
     both = [Apply("one", first, False), Apply("two", agreeing, False)]
-    made = []
+    results = []
     for order in (both, both[::-1]):
-        name = new(api)
-        answers = [apply(api, name, step) for step in order]
-        assert [status for status, _ in answers] == [200, 200]
-        made.append((answers[-1][1]["data"], owned(answers[-1][1])))
-    assert made[0] == made[1] == (first | agreeing, {("one", "Apply"): {*first}, ("two", "Apply"): {*agreeing}})
+        name = create_config_map(api)
+        responses = [apply(api, name, step) for step in order]
+        assert [status for status, _ in responses] == [200, 200]
+        results.append((responses[-1][1]["data"], owned(responses[-1][1])))
+    assert results[0] == results[1] == (first | agreeing, {("one", "Apply"): {*first}, ("two", "Apply"): {*agreeing}})
 
 
 items = st.lists(st.sampled_from(["a", "b", "c"]), unique=True, min_size=1, max_size=3)
 
 
-@trying(40)
+@property_settings(40)
 @given(first=items, second=items, third=items)
-def test_items_of_a_list_are_owned_by_their_keys(
-    api: Http, first: list[str], second: list[str], third: list[str]
-) -> None:
-    """Two managers of the containers of a Deployment, one of whom changes his mind."""
+def test_list_items_are_owned_by_key(api: Http, first: list[str], second: list[str], third: list[str]) -> None:
+    """Two managers apply containers to a Deployment, and then one changes its list."""
     name = f"managed-{next(numbers)}"
     deployments = "/apis/apps/v1/namespaces/default/deployments"
     labels = {"app": name}
 
-    def applied(manager: str, names: list[str]) -> list[str]:
-        containers = [{"name": one, "image": "i"} for one in names]
+    def apply_containers(manager: str, names: list[str]) -> list[str]:
+        containers = [{"name": item, "image": "i"} for item in names]
         template = {"metadata": {"labels": labels}, "spec": {"containers": containers}}
         spec = {"selector": {"matchLabels": labels}, "template": template}
         body = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec}
         path = f"{deployments}/{name}?fieldManager={manager}&force=false"
-        status, answer = api.request("PATCH", path, body, APPLY)
-        assert status in (200, 201), answer
-        return [container["name"] for container in answer["spec"]["template"]["spec"]["containers"]]
+        status, response = api.request("PATCH", path, body, APPLY)
+        assert status in (200, 201), response
+        return [container["name"] for container in response["spec"]["template"]["spec"]["containers"]]
 
-    assert applied("one", first) == first
-    assert set(applied("two", second)) == {*first, *second}
-    made = applied("one", third)
-    assert set(made) == {*second, *third}
-    assert [one for one in made if one in third] == third
+    assert apply_containers("one", first) == first
+    assert set(apply_containers("two", second)) == {*first, *second}
+    results = apply_containers("one", third)
+    assert set(results) == {*second, *third}
+    assert [item for item in results if item in third] == third

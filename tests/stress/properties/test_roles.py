@@ -1,4 +1,4 @@
-"""What the index of roles and bindings answers, a plain reading of them answers too, whatever has changed before."""
+"""Property test that compares the indexed RBAC authorizer with a reference implementation."""
 
 from __future__ import annotations
 
@@ -10,26 +10,26 @@ from hypothesis import strategies as st
 from kube32_sim.apimachinery.authorization import Attributes
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
-from tests.support.rbac import PlainPolicy, binding
+from tests.support.rbac import ReferenceAuthorizer, binding
 
 VERBS, GROUPS, NAMES = ("get", "list", "*"), ("", "apps", "*"), ("a", "b", "")
 RESOURCES = ("pods", "pods/log", "deployments", "*", "*/log", "*/scale")
 PATHS = ("/api", "/api/*", "/apis/x", "*", "/healthz")
-PLACES = ("", "n1", "n2")
+NAMESPACES = ("", "n1", "n2")
 USERS = ("ann", "bob", "system:serviceaccount:n1:sa", "system:serviceaccount:n2:sa")
 
 
-def some(values: tuple[str, ...], least: int = 1) -> st.SearchStrategy[list[str]]:
-    return st.lists(st.sampled_from(values), min_size=least, max_size=3, unique=True)
+def subsets(values: tuple[str, ...], min_size: int = 1) -> st.SearchStrategy[list[str]]:
+    return st.lists(st.sampled_from(values), min_size=min_size, max_size=3, unique=True)
 
 
 resource_rules = st.fixed_dictionaries(
-    {"verbs": some(VERBS), "apiGroups": some(GROUPS), "resources": some(RESOURCES)},
-    optional={"resourceNames": some(NAMES[:2])},
+    {"verbs": subsets(VERBS), "apiGroups": subsets(GROUPS), "resources": subsets(RESOURCES)},
+    optional={"resourceNames": subsets(NAMES[:2])},
 )
-path_rules = st.fixed_dictionaries({"verbs": some(VERBS), "nonResourceURLs": some(PATHS)})
+path_rules = st.fixed_dictionaries({"verbs": subsets(VERBS), "nonResourceURLs": subsets(PATHS)})
 role_names = st.sampled_from(("r1", "r2", "r3"))
-keys = st.tuples(st.sampled_from(PLACES), role_names)
+keys = st.tuples(st.sampled_from(NAMESPACES), role_names)
 subjects = st.sampled_from(
     ("User:ann", "User:bob", "Group:devs", "Group:ops", "ServiceAccount:sa", "ServiceAccount:n1/sa", "User:" + USERS[3])
 )
@@ -42,10 +42,10 @@ bindings = st.builds(
 )
 changes = st.one_of(
     st.tuples(st.just("role"), keys, st.lists(resource_rules | path_rules, max_size=3)),
-    st.tuples(st.just("binding"), st.tuples(st.sampled_from(PLACES), role_names), bindings),
+    st.tuples(st.just("binding"), st.tuples(st.sampled_from(NAMESPACES), role_names), bindings),
     st.tuples(st.sampled_from(("no role", "no binding")), keys, st.none()),
 )
-questions = st.one_of(
+request_attributes = st.one_of(
     st.builds(
         Attributes,
         st.sampled_from(("get", "list", "delete")),
@@ -53,40 +53,40 @@ questions = st.one_of(
         st.just("v1"),
         st.sampled_from(("pods", "deployments")),
         st.sampled_from(("", "log", "scale")),
-        st.sampled_from(PLACES),
+        st.sampled_from(NAMESPACES),
         st.sampled_from(NAMES),
     ),
     st.builds(lambda verb, path: Attributes(verb, path=path), st.sampled_from(("get", "head")), st.sampled_from(
         ("/api", "/api/v1", "/apis/x", "/healthz", "/other"))),
 )  # fmt: skip
 users = st.builds(
-    lambda name, groups: User(name, "", tuple(groups)), st.sampled_from(USERS), some(("devs", "ops", "no"), 0)
+    lambda name, groups: User(name, "", tuple(groups)), st.sampled_from(USERS), subsets(("devs", "ops", "no"), 0)
 )
 
 
 @settings(max_examples=150)
-@given(st.lists(changes, max_size=14), st.lists(st.tuples(users, questions), min_size=1, max_size=8))
-def test_the_index_decides_as_a_plain_reading_does(
-    made: list[tuple[str, tuple[str, str], Any]], asked: list[tuple[User, Attributes]]
+@given(st.lists(changes, max_size=14), st.lists(st.tuples(users, request_attributes), min_size=1, max_size=8))
+def test_indexed_authorizer_matches_reference(
+    history: list[tuple[str, tuple[str, str], Any]], requests: list[tuple[User, Attributes]]
 ) -> None:
-    policy = RbacAuthorizer()
+    authorizer = RbacAuthorizer()
     roles: dict[tuple[str, str], Any] = {}
     stored: dict[tuple[str, str], Any] = {}
-    plain = PlainPolicy(roles, stored)
-    for what, key, obj in made:
-        if what == "role":
+    reference = ReferenceAuthorizer(roles, stored)
+    for kind, key, obj in history:
+        if kind == "role":
             roles[key] = obj
-            policy.put_role(*key, obj)
-        elif what == "binding":
+            authorizer.put_role(*key, obj)
+        elif kind == "binding":
             stored[key] = obj
-            policy.put_binding(*key, obj)
-        elif what == "no role":
+            authorizer.put_binding(*key, obj)
+        elif kind == "no role":
             roles.pop(key, None)
-            policy.drop_role(*key)
+            authorizer.drop_role(*key)
         else:
             stored.pop(key, None)
-            policy.drop_binding(*key)
-        user, question = asked[0]
-        assert policy.decide(user, question) == plain.decide(user, question)
-    for user, question in asked:
-        assert policy.decide(user, question) == plain.decide(user, question)
+            authorizer.drop_binding(*key)
+        user, attributes = requests[0]
+        assert authorizer.decide(user, attributes) == reference.decide(user, attributes)
+    for user, attributes in requests:
+        assert authorizer.decide(user, attributes) == reference.decide(user, attributes)

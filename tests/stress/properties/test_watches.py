@@ -1,4 +1,4 @@
-"""Whoever lists and then watches knows what is there: at the end, what he has made of the events is the list."""
+"""Property tests that a list followed by a watch reproduces the final list."""
 
 from __future__ import annotations
 
@@ -17,15 +17,14 @@ from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.objects import MAPS
-from tests.support.properties import trying
-from tests.support.waiting import PATIENCE
+from tests.support.properties import property_settings
+from tests.support.waiting import WAIT_TIMEOUT
 
-END = "end"
-"""Annotation of the object by which a follower knows that he has seen everything."""
+END = "end"  # annotation that marks a reflector's last event
 
 
-class Chosen(NamedTuple):
-    """What is followed: a type, by labels and fields; and what an object needs to be among it."""
+class WatchTarget(NamedTuple):
+    """A resource with label and field selectors, and the fields that make an object match them."""
 
     resource: Resource
     labels: str
@@ -33,15 +32,15 @@ class Chosen(NamedTuple):
     matching: JsonObject
 
 
-CHOICES = (
-    Chosen(MAPS, "", "", {}),
-    Chosen(MAPS, "app=a", "", {"labels": {"app": "a"}}),
-    Chosen(MAPS, "app!=a", "", {}),
-    Chosen(MAPS, "app in (a, b)", "", {"labels": {"app": "b"}}),
-    Chosen(MAPS, "!app", "", {}),
-    Chosen(MAPS, "app=a", "metadata.name!=two", {"labels": {"app": "a"}}),
-    Chosen(NODES, "", "spec.unschedulable=true", {"unschedulable": True}),
-    Chosen(NODES, "app", "spec.unschedulable=false", {"labels": {"app": "a"}}),
+TARGETS = (
+    WatchTarget(MAPS, "", "", {}),
+    WatchTarget(MAPS, "app=a", "", {"labels": {"app": "a"}}),
+    WatchTarget(MAPS, "app!=a", "", {}),
+    WatchTarget(MAPS, "app in (a, b)", "", {"labels": {"app": "b"}}),
+    WatchTarget(MAPS, "!app", "", {}),
+    WatchTarget(MAPS, "app=a", "metadata.name!=two", {"labels": {"app": "a"}}),
+    WatchTarget(NODES, "", "spec.unschedulable=true", {"unschedulable": True}),
+    WatchTarget(NODES, "app", "spec.unschedulable=false", {"labels": {"app": "a"}}),
 )
 
 
@@ -53,20 +52,20 @@ class Write(NamedTuple):
     unschedulable: bool
 
 
-class Follow(NamedTuple):
-    """Start to watch, at the revision so many writes ago."""
+class StartWatch(NamedTuple):
+    """A step that starts a watch from the revision `ago` writes earlier."""
 
-    chosen: Chosen
+    target: WatchTarget
     ago: int
 
 
 class Compact(NamedTuple):
-    """Forget all events but the last few."""
+    """A step that compacts all but the last `kept` revisions."""
 
     kept: int
 
 
-Step = Write | Follow | Compact
+Step = Write | StartWatch | Compact
 
 writes = st.builds(
     Write,
@@ -76,79 +75,82 @@ writes = st.builds(
     st.sampled_from([{}, {"app": "a"}, {"app": "b"}, {"other": "c"}]),
     st.booleans(),
 )
-follows = st.builds(Follow, st.sampled_from(CHOICES), st.integers(0, 6))
-few = st.one_of(follows, follows, st.builds(Compact, st.integers(0, 4)))
-histories = st.lists(st.lists(writes, min_size=1, max_size=6).flatmap(lambda made: few.map(lambda one: [one, *made])),
-                     min_size=3, max_size=6).map(lambda parts: [step for part in parts for step in part])  # fmt: skip
+watch_starts = st.builds(StartWatch, st.sampled_from(TARGETS), st.integers(0, 6))
+control_steps = st.one_of(watch_starts, watch_starts, st.builds(Compact, st.integers(0, 4)))
+histories = st.lists(
+    st.lists(writes, min_size=1, max_size=6).flatmap(lambda made: control_steps.map(lambda one: [one, *made])),
+    min_size=3,
+    max_size=6,
+).map(lambda parts: [step for part in parts for step in part])
 
 
-class Follower:
-    """Lists, then watches; `known` is what he makes of it."""
+class Reflector:
+    """A client that lists and then watches, keeping the objects in `cache`."""
 
-    def __init__(self, client: Client, chosen: Chosen, number: int) -> None:
-        self.known: dict[str, JsonObject] = {}
+    def __init__(self, client: Client, target: WatchTarget, number: int) -> None:
+        self.cache: dict[str, JsonObject] = {}
         self.revision = 0
-        self.chosen = chosen
+        self.target = target
         self.number = number
         self._client = client
 
-    async def listed(self, at: str = "") -> dict[str, JsonObject]:
-        """What is there; in place of a revision that is forgotten, as of now."""
-        chosen = self.chosen
+    async def list_objects(self, at: str = "") -> dict[str, JsonObject]:
+        """List at a revision, or at the latest one if that has been compacted."""
+        target = self.target
         try:
-            found = await self._client.list(
-                chosen.resource, "", label_selector=chosen.labels, field_selector=chosen.fields, at=at
+            result = await self._client.list(
+                target.resource, "", label_selector=target.labels, field_selector=target.fields, at=at
             )
         except ApiError as error:
             if not at or error.reason != "Expired":
                 raise
-            return await self.listed()
-        self.revision = int(found.resource_version)
-        return {item["metadata"]["name"]: plain(item) for item in found.items}
+            return await self.list_objects()
+        self.revision = int(result.resource_version)
+        return {item["metadata"]["name"]: without_type_meta(item) for item in result.items}
 
     async def start(self, at: int, stack: AsyncExitStack) -> asyncio.Task[None]:
-        self.known = await self.listed(str(at))
-        chosen = self.chosen
+        self.cache = await self.list_objects(str(at))
+        target = self.target
         watch = self._client.watch(
-            chosen.resource,
+            target.resource,
             resource_version=str(self.revision),
-            label_selector=chosen.labels,
-            field_selector=chosen.fields,
+            label_selector=target.labels,
+            field_selector=target.fields,
         )
         events = await stack.enter_async_context(watch)
 
-        async def follow() -> None:
+        async def consume() -> None:
             async for event in events:
-                if event.type != "BOOKMARK" and self._learn(event):
+                if event.type != "BOOKMARK" and self._handle_event(event):
                     return
 
-        return asyncio.create_task(follow())
+        return asyncio.create_task(consume())
 
-    def _learn(self, event: WatchEvent) -> bool:
-        """Whether it was the last event."""
+    def _handle_event(self, event: WatchEvent) -> bool:
+        """Apply an event to the cache, and return whether it was the last one."""
         obj = event.object
         name, revision = obj["metadata"]["name"], int(obj["metadata"]["resourceVersion"])
         assert revision > self.revision
-        assert (event.type == "ADDED") == (name not in self.known), event
+        assert (event.type == "ADDED") == (name not in self.cache), event
         self.revision = revision
         if event.type == "DELETED":
-            del self.known[name]
+            del self.cache[name]
         else:
-            self.known[name] = plain(obj)
+            self.cache[name] = without_type_meta(obj)
         return bool((obj["metadata"].get("annotations") or {}).get(END) == str(self.number))
 
 
-def plain(obj: JsonObject) -> JsonObject:
+def without_type_meta(obj: JsonObject) -> JsonObject:
     return {name: value for name, value in obj.items() if name not in ("kind", "apiVersion")}
 
 
 def body(resource: Resource, name: str, labels: JsonObject, unschedulable: bool) -> JsonObject:
-    made: JsonObject = {"metadata": {"name": name, "labels": labels}}
-    return made | ({"spec": {"unschedulable": unschedulable}} if resource == NODES else {})
+    obj: JsonObject = {"metadata": {"name": name, "labels": labels}}
+    return obj | ({"spec": {"unschedulable": unschedulable}} if resource == NODES else {})
 
 
 async def write(client: Client, step: Write) -> None:
-    """What is not there is made."""
+    """Perform a write, or create the object if it does not exist."""
     namespace = "default" if step.resource == MAPS else ""
     obj = body(step.resource, step.name, step.labels, step.unschedulable)
     try:
@@ -165,11 +167,11 @@ async def write(client: Client, step: Write) -> None:
         await client.create(step.resource, namespace, obj)
 
 
-async def play(history: Sequence[Step], over_http: bool) -> None:
+async def run_history(history: Sequence[Step], over_http: bool) -> None:
     options = ServeOptions(port=0, nodes=0, controllers="none", clock="virtual")
     async with Cluster(options) as cluster, AsyncExitStack() as stack:
         client: Client = await stack.enter_async_context(HttpClient(cluster.access)) if over_http else cluster.client
-        followers: list[tuple[Follower, asyncio.Task[None]]] = []
+        reflectors: list[tuple[Reflector, asyncio.Task[None]]] = []
         first = cluster.store.revision
         for step in history:
             if isinstance(step, Write):
@@ -177,33 +179,33 @@ async def play(history: Sequence[Step], over_http: bool) -> None:
             elif isinstance(step, Compact):
                 cluster.store.compact(max(cluster.store.revision - step.kept, first))
             else:
-                follower = Follower(client, step.chosen, len(followers))
-                task = await follower.start(max(cluster.store.revision - step.ago, first), stack)
-                followers.append((follower, task))
-        for follower, task in followers:
-            await finish(client, follower, task)
+                reflector = Reflector(client, step.target, len(reflectors))
+                task = await reflector.start(max(cluster.store.revision - step.ago, first), stack)
+                reflectors.append((reflector, task))
+        for reflector, task in reflectors:
+            await finish(client, reflector, task)
         cluster.store.check()
 
 
-async def finish(client: Client, follower: Follower, task: asyncio.Task[None]) -> None:
-    """The last event of a follower; then he must know what is there."""
-    chosen, number = follower.chosen, str(follower.number)
-    obj = body(chosen.resource, f"last-{number}", {}, chosen.matching.get("unschedulable", False))
-    obj["metadata"] |= {"labels": chosen.matching.get("labels", {}), "annotations": {END: number}}
-    await client.create(chosen.resource, "default" if chosen.resource == MAPS else "", obj)
-    async with asyncio.timeout(PATIENCE):
+async def finish(client: Client, reflector: Reflector, task: asyncio.Task[None]) -> None:
+    """Send a reflector its last event, and check that its cache equals a fresh list."""
+    target, number = reflector.target, str(reflector.number)
+    obj = body(target.resource, f"last-{number}", {}, target.matching.get("unschedulable", False))
+    obj["metadata"] |= {"labels": target.matching.get("labels", {}), "annotations": {END: number}}
+    await client.create(target.resource, "default" if target.resource == MAPS else "", obj)
+    async with asyncio.timeout(WAIT_TIMEOUT):
         await task
-    assert follower.known == await follower.listed(str(follower.revision))
-    assert follower.known == await follower.listed()
+    assert reflector.cache == await reflector.list_objects(str(reflector.revision))
+    assert reflector.cache == await reflector.list_objects()
 
 
-@trying(40)
+@property_settings(40)
 @given(histories)
-def test_events_add_up_to_the_list_in_process(history: list[Step]) -> None:
-    asyncio.run(play(history, over_http=False))
+def test_watch_events_reproduce_list_in_process(history: list[Step]) -> None:
+    asyncio.run(run_history(history, over_http=False))
 
 
-@trying(15)
+@property_settings(15)
 @given(histories)
-def test_events_add_up_to_the_list_over_http(history: list[Step]) -> None:
-    asyncio.run(play(history, over_http=True))
+def test_watch_events_reproduce_list_over_http(history: list[Step]) -> None:
+    asyncio.run(run_history(history, over_http=True))

@@ -1,4 +1,4 @@
-"""Whatever comes and goes, what is kept is what there is: memory, tasks, connections, and every table of every part.
+"""Soak tests that churn does not leak memory, tasks, connections or internal state.
 
 The virtual clock runs a week in minutes. `tests/support/churn.py` drives the cluster and `memory_usage.py` measures it.
 """
@@ -17,23 +17,22 @@ import pytest
 
 from kube32_sim.cli.process import _loop_factory
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.churn import Round
-from tests.support.memory_usage import Census, census, grown, in_use, resident
+from tests.support.churn import ChurnRound
+from tests.support.memory_usage import Census, census, changed_counts, in_use, resident_bytes
 from tests.support.servers import CLONE, command_environment
 from tests.support.waiting import WORKLOAD_TIMEOUT
 
 pytestmark = pytest.mark.slow
 
 WEEK = 7 * 24 * 3600.0
-WARM_UP = 10
-"""Rounds after which the process has all that it is going to have."""
+WARM_UP = 10  # rounds until memory usage is stable
 PAUSE = "6h"
 STORES = ("memory", "sqlite")
 
 
 @pytest.fixture
-def refrozen() -> Iterator[None]:
-    """A census looks at everything; what collecting the tests made is spared again afterwards (see tests/conftest)."""
+def refreeze_gc() -> Iterator[None]:
+    """Freeze the heap again after a census has unfrozen it (see tests/conftest.py)."""
     yield
     gc.collect()
     gc.freeze()
@@ -45,12 +44,12 @@ def cluster(store: str, folder: Path) -> Cluster:
 
 async def churn(cluster: Cluster, numbers: range, pause: str) -> None:
     for number in numbers:
-        await Round(cluster, number).run()
+        await ChurnRound(cluster, number).run()
         await cluster.advance(pause)
 
 
-async def at_rest(cluster: Cluster) -> Census:
-    """The census when events have expired, the history and the journal have been forgotten, and all is written."""
+async def take_idle_census(cluster: Cluster) -> Census:
+    """Take a census after expiring events, clearing the history and journal, and flushing the store."""
     await cluster.advance("2h")
     cluster.store.compact(cluster.store.revision)
     cluster.journal.clear()
@@ -58,34 +57,34 @@ async def at_rest(cluster: Cluster) -> Census:
     return census()
 
 
-@pytest.mark.usefixtures("refrozen")
+@pytest.mark.usefixtures("refreeze_gc")
 @pytest.mark.parametrize("store", STORES)
 async def test_churn_leaves_nothing_behind(store: str, tmp_path: Path) -> None:
-    async with cluster(store, tmp_path) as one:
-        await churn(one, range(1000, 1001), "1m")
-        before = await at_rest(one)
-        await churn(one, range(2000, 2002), "5h")
-        after = await at_rest(one)
-    assert not grown(before, after), "these hold more than what there is"
+    async with cluster(store, tmp_path) as sim:
+        await churn(sim, range(1000, 1001), "1m")
+        before = await take_idle_census(sim)
+        await churn(sim, range(2000, 2002), "5h")
+        after = await take_idle_census(sim)
+    assert not changed_counts(before, after), "internal state leaked"
 
 
-async def week(store: str, folder: Path) -> None:
-    """Print what has grown in a week, and what memory was in use and resident before and after."""
-    async with cluster(store, folder) as one:
-        await churn(one, range(1000, 1000 + WARM_UP), PAUSE)
-        before, memory = await at_rest(one), [*in_use(), resident()]
-        start, number = one.clock.now(), 2000
-        while one.clock.now() < start + WEEK:
-            await churn(one, range(number, number + 1), PAUSE)
+async def run_week(store: str, folder: Path) -> None:
+    """Churn for a virtual week, and print the changed counts and the memory usage before and after."""
+    async with cluster(store, folder) as sim:
+        await churn(sim, range(1000, 1000 + WARM_UP), PAUSE)
+        before, memory = await take_idle_census(sim), [*in_use(), resident_bytes()]
+        start, number = sim.clock.now(), 2000
+        while sim.clock.now() < start + WEEK:
+            await churn(sim, range(number, number + 1), PAUSE)
             number += 1
-        print(json.dumps([grown(before, await at_rest(one)), memory, [*in_use(), resident()]]))
+        print(json.dumps([changed_counts(before, await take_idle_census(sim)), memory, [*in_use(), resident_bytes()]]))
 
 
 @pytest.mark.parametrize("store", STORES)
-def test_a_week_of_churn_ends_with_the_memory_it_began_with(store: str, tmp_path: Path) -> None:
-    """In a process that does nothing else, on the event loop of `serve`."""
+def test_week_of_churn_keeps_memory_stable(store: str, tmp_path: Path) -> None:
+    """Runs in a dedicated process, on the same event loop implementation as `serve`."""
     command = [sys.executable, "-m", "tests.stress.soak.test_churn", store, str(tmp_path)]
-    done = subprocess.run(
+    result = subprocess.run(
         command,
         cwd=CLONE,
         env=command_environment(),
@@ -94,13 +93,13 @@ def test_a_week_of_churn_ends_with_the_memory_it_began_with(store: str, tmp_path
         text=True,
         check=False,
     )
-    assert done.returncode == 0, done.stderr
-    more, before, after = json.loads(done.stdout)
-    assert not more, "these hold more than what there is"
-    grew = [later / earlier - 1 for earlier, later in zip(before, after, strict=True)]
-    assert max(map(abs, grew)) <= 0.05, f"memory: {before} has become {after}"
+    assert result.returncode == 0, result.stderr
+    leaked, before, after = json.loads(result.stdout)
+    assert not leaked, "internal state leaked"
+    growth = [later / earlier - 1 for earlier, later in zip(before, after, strict=True)]
+    assert max(map(abs, growth)) <= 0.05, f"memory changed from {before} to {after}"
 
 
 if __name__ == "__main__":
     with asyncio.Runner(loop_factory=_loop_factory()) as runner:
-        runner.run(week(sys.argv[1], Path(sys.argv[2])))
+        runner.run(run_week(sys.argv[1], Path(sys.argv[2])))

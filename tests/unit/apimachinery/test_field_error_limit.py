@@ -1,4 +1,4 @@
-"""Validation stops where there are more failures than anybody reads."""
+"""Test the limits on the number and size of field errors."""
 
 from __future__ import annotations
 
@@ -12,30 +12,32 @@ from kube32_sim.apimachinery.errors import (
 )
 
 
-def test_failures_are_all_told_where_they_are_few() -> None:
+def test_all_errors_below_limit_are_returned() -> None:
     few = [required(f"spec.x[{index}]") for index in range(MAX_FIELD_ERRORS - 1)]
-    assert collect_field_errors(lambda: [required(each.field) for each in few]) == few
+    assert collect_field_errors(lambda: [required(error.field) for error in few]) == few
 
 
-def test_validation_stops_at_so_many() -> None:
-    looked_at = 0
+def test_validation_stops_at_error_count_limit() -> None:
+    checked = 0
 
     def validate() -> list[FieldError]:
-        nonlocal looked_at
-        found = []
+        nonlocal checked
+        errors = []
         for index in range(10 * MAX_FIELD_ERRORS):
-            looked_at += 1
-            found.append(required(f"spec.x[{index}]"))
-        return found
+            checked += 1
+            errors.append(required(f"spec.x[{index}]"))
+        return errors
 
-    found = collect_field_errors(validate)
-    assert looked_at == MAX_FIELD_ERRORS
-    assert len(found) == MAX_FIELD_ERRORS + 1
-    assert found[-1].message == "Too many failures: the rest was not looked at"
+    errors = collect_field_errors(validate)
+    assert checked == MAX_FIELD_ERRORS
+    assert len(errors) == MAX_FIELD_ERRORS + 1
+    assert errors[-1].message == "Too many errors: validation stopped early"
     assert collect_field_errors(lambda: [required("x")]) == [required("x")]
 
 
-def test_validation_stops_where_failures_show_too_much() -> None:
-    shown = ["x" * 100] * 100
-    found = collect_field_errors(lambda: [invalid_value("spec.x", shown, "no") for _ in range(MAX_FIELD_ERRORS - 1)])
-    assert sum(len(each.message) for each in found) < MAX_ERROR_TEXT_LENGTH + 20_000
+def test_validation_stops_at_error_text_limit() -> None:
+    large_value = ["x" * 100] * 100
+    errors = collect_field_errors(
+        lambda: [invalid_value("spec.x", large_value, "no") for _ in range(MAX_FIELD_ERRORS - 1)]
+    )
+    assert sum(len(error.message) for error in errors) < MAX_ERROR_TEXT_LENGTH + 20_000

@@ -1,4 +1,4 @@
-"""Times: RFC 3339 in, UTC out, Go's messages for what is neither."""
+"""Test RFC 3339 canonicalization and Go-compatible parse errors."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.gotime import TimeError
         ("0001-01-01T00:00:00Z", None),
     ],
 )
-def test_time_is_written_in_utc_with_seconds(text: str, written: str | None) -> None:
+def test_time_is_canonicalized_to_utc_seconds(text: str, written: str | None) -> None:
     assert gotime.canonicalize(text) == written
 
 
@@ -39,13 +39,13 @@ def test_time_is_written_in_utc_with_seconds(text: str, written: str | None) -> 
         ("2024-01-01T00:00:00Zx", 'parsing time "2024-01-01T00:00:00Zx": extra text: "x"'),
     ],
 )
-def test_what_is_no_time(text: str, message: str) -> None:
+def test_invalid_time_errors_match_go(text: str, message: str) -> None:
     with pytest.raises(TimeError) as raised:
         gotime.canonicalize(text)
     assert str(raised.value) == message
 
 
-def test_micro_times_have_six_decimals() -> None:
+def test_micro_time_requires_six_decimals() -> None:
     assert gotime.canonicalize_micro("2024-01-01T00:00:00.123456Z") == "2024-01-01T00:00:00.123456Z"
     assert gotime.canonicalize_micro("2024-01-01T01:00:00.000001+01:00") == "2024-01-01T00:00:00.000001Z"
     with pytest.raises(TimeError) as raised:

@@ -1,4 +1,4 @@
-"""Options of requests: what they mean and how bad ones are refused."""
+"""Test the parsing and validation of request options."""
 
 from __future__ import annotations
 
@@ -16,55 +16,57 @@ from kube32_sim.apimachinery.paths import Query, parse_query
 from kube32_sim.apis.builtin import builtin_table
 
 TABLE = builtin_table()
-ROW = TABLE.by_path("", "v1", "configmaps")
-assert ROW is not None
+CONFIG_MAP_TYPE = TABLE.by_path("", "v1", "configmaps")
+assert CONFIG_MAP_TYPE is not None
 PODS = TABLE.by_path("", "v1", "pods")
 assert PODS is not None
 
 
-def listing(text: str, *, watch: bool = False) -> options.ListOptions:
-    assert ROW is not None
-    return options.parse_list_options(parse_query(text), ROW, watch=watch)
+def parse_list(text: str, *, watch: bool = False) -> options.ListOptions:
+    assert CONFIG_MAP_TYPE is not None
+    return options.parse_list_options(parse_query(text), CONFIG_MAP_TYPE, watch=watch)
 
 
-def refusal(call: Callable[[], Any]) -> tuple[int, str]:
+def error_of(call: Callable[[], Any]) -> tuple[int, str]:
     with pytest.raises(ApiError) as caught:
         call()
     return caught.value.code, caught.value.message
 
 
-def test_list_options() -> None:
-    plain = listing("")
+def test_list_options_are_parsed() -> None:
+    plain = parse_list("")
     assert (plain.limit, plain.resource_version, plain.watch, plain.labels.matches_all) == (0, None, False, True)
-    full = listing(
+    full = parse_list(
         "limit=5&continue=t&timeoutSeconds=7&labelSelector=a&labelSelector=b&fieldSelector=metadata.name%3Dx"
     )
     assert (full.limit, full.continue_, full.timeout_seconds) == (5, "t", 7)
     assert full.labels.text == "a"
     assert full.fields.exact("metadata.name") == "x"
-    assert listing("limit=-1").limit == 0
-    assert listing("resourceVersion=0").resource_version == 0
-    assert listing("resourceVersion=").resource_version is None
-    assert listing("resourceVersion=17&resourceVersionMatch=Exact").match == "Exact"
-    assert listing("allowWatchBookmarks=x").allow_bookmarks
+    assert parse_list("limit=-1").limit == 0
+    assert parse_list("resourceVersion=0").resource_version == 0
+    assert parse_list("resourceVersion=").resource_version is None
+    assert parse_list("resourceVersion=17&resourceVersionMatch=Exact").match == "Exact"
+    assert parse_list("allowWatchBookmarks=x").allow_bookmarks
 
 
-def test_watch_options() -> None:
+def test_watch_options_are_parsed() -> None:
     query = "sendInitialEvents=true&allowWatchBookmarks=1&resourceVersionMatch=NotOlderThan"
-    wanted = listing(query, watch=True)
-    assert (wanted.watch, wanted.send_initial_events, wanted.allow_bookmarks) == (True, True, True)
-    assert listing("sendInitialEvents=false&resourceVersionMatch=NotOlderThan", watch=True).send_initial_events is False
-    assert ROW is not None
-    one = options.parse_list_options({}, ROW, watch=True, name="two")
-    assert one.fields.exact("metadata.name") == "two"
-    same = options.parse_list_options({"fieldSelector": ["metadata.name=two"]}, ROW, watch=True, name="two")
-    assert same.fields.text == one.fields.text
+    parsed = parse_list(query, watch=True)
+    assert (parsed.watch, parsed.send_initial_events, parsed.allow_bookmarks) == (True, True, True)
+    assert (
+        parse_list("sendInitialEvents=false&resourceVersionMatch=NotOlderThan", watch=True).send_initial_events is False
+    )
+    assert CONFIG_MAP_TYPE is not None
+    by_name = options.parse_list_options({}, CONFIG_MAP_TYPE, watch=True, name="two")
+    assert by_name.fields.exact("metadata.name") == "two"
+    same = options.parse_list_options({"fieldSelector": ["metadata.name=two"]}, CONFIG_MAP_TYPE, watch=True, name="two")
+    assert same.fields.text == by_name.fields.text
 
 
 @pytest.mark.parametrize("text", ["metadata.name=three", "metadata.name!=two", "metadata.namespace=d"])
-def test_a_path_of_one_object_and_a_selector_of_another_do_not_go_together(text: str) -> None:
+def test_field_selector_must_match_name_in_path(text: str) -> None:
     with pytest.raises(ApiError) as caught:
-        options.parse_list_options({"fieldSelector": [text]}, ROW, watch=True, name="two")
+        options.parse_list_options({"fieldSelector": [text]}, CONFIG_MAP_TYPE, watch=True, name="two")
     assert (caught.value.code, caught.value.message) == (
         400,
         "fieldSelector metadata.name doesn't match requested name",
@@ -110,8 +112,8 @@ def test_a_path_of_one_object_and_a_selector_of_another_do_not_go_together(text:
         ),
     ],
 )
-def test_invalid_list_options(text: str, watch: bool, message: str) -> None:
-    assert refusal(lambda: listing(text, watch=watch)) == (422, f'ListOptions.meta.k8s.io "" is invalid: {message}')
+def test_invalid_list_options_return_422(text: str, watch: bool, message: str) -> None:
+    assert error_of(lambda: parse_list(text, watch=watch)) == (422, f'ListOptions.meta.k8s.io "" is invalid: {message}')
 
 
 @pytest.mark.parametrize(
@@ -134,14 +136,14 @@ def test_invalid_list_options(text: str, watch: bool, message: str) -> None:
         ("continue=x&resourceVersion=5", "specifying resource version is not allowed when using continue"),
     ],
 )
-def test_bad_list_parameters(text: str, message: str) -> None:
-    assert refusal(lambda: listing(text)) == (400, message)
+def test_malformed_list_parameters_return_400(text: str, message: str) -> None:
+    assert error_of(lambda: parse_list(text)) == (400, message)
 
 
-def test_write_options() -> None:
+def test_write_options_are_parsed() -> None:
     assert options.parse_create_options({}) == options.WriteOptions()
-    asked = parse_query("dryRun=All&dryRun=All&fieldManager=me&fieldValidation=Strict")
-    assert options.parse_update_options(asked) == options.WriteOptions(True, "me", "Strict")
+    query = parse_query("dryRun=All&dryRun=All&fieldManager=me&fieldValidation=Strict")
+    assert options.parse_update_options(query) == options.WriteOptions(True, "me", "Strict")
     forced = parse_query("fieldManager=me&force=true")
     assert options.parse_patch_options(forced, apply=True) == options.WriteOptions(field_manager="me", force=True)
 
@@ -182,11 +184,11 @@ def test_write_options() -> None:
         ),
     ],
 )
-def test_invalid_write_options(read: Callable[[Query], Any], text: str, message: str) -> None:
-    assert refusal(lambda: read(parse_query(text))) == (422, message)
+def test_invalid_write_options_return_422(read: Callable[[Query], Any], text: str, message: str) -> None:
+    assert error_of(lambda: read(parse_query(text))) == (422, message)
 
 
-def test_delete_options() -> None:
+def test_delete_options_are_parsed_from_query_or_body() -> None:
     query = parse_query("gracePeriodSeconds=0&propagationPolicy=Foreground&dryRun=All")
     assert options.parse_delete_options(query) == options.DeleteOptions(True, 0, "Foreground")
     body = {
@@ -195,8 +197,8 @@ def test_delete_options() -> None:
         "preconditions": {"uid": "u", "resourceVersion": "5"},
         "gracePeriodSeconds": -5,
     }
-    wanted = options.DeleteOptions(grace=-5, uid="u", resource_version="5")
-    assert options.parse_delete_options(query, body) == wanted, "a body takes the place of the parameters"
+    expected = options.DeleteOptions(grace=-5, uid="u", resource_version="5")
+    assert options.parse_delete_options(query, body) == expected, "the body overrides query parameters"
     assert options.parse_delete_options({}, {"orphanDependents": True}).propagation == "Orphan"
     assert options.parse_delete_options({}, {"orphanDependents": False}).propagation == "Background"
     assert options.parse_delete_options({}, {}) == options.DeleteOptions()
@@ -234,8 +236,8 @@ def test_delete_options() -> None:
         ),
     ],
 )
-def test_bad_delete_options(body: dict[str, Any], code: int, message: str) -> None:
-    assert refusal(lambda: options.parse_delete_options({}, body)) == (code, message)
+def test_invalid_delete_options_are_rejected(body: dict[str, Any], code: int, message: str) -> None:
+    assert error_of(lambda: options.parse_delete_options({}, body)) == (code, message)
 
 
 JSON_VALUES = st.recursive(
@@ -249,14 +251,14 @@ FIELDS = st.sampled_from(
 
 
 @given(st.dictionaries(FIELDS, JSON_VALUES | st.fixed_dictionaries({"uid": JSON_VALUES})))
-def test_any_body_is_understood_or_refused(body: dict[str, Any]) -> None:
+def test_arbitrary_delete_body_raises_only_api_error(body: dict[str, Any]) -> None:
     with contextlib.suppress(ApiError):
         options.parse_delete_options({}, body)
 
 
 @given(st.dictionaries(st.sampled_from(["limit", "resourceVersion", "dryRun", "force", "watch"]), st.lists(st.text())))
-def test_any_parameters_are_understood_or_refused(query: dict[str, list[str]]) -> None:
-    assert ROW is not None
+def test_arbitrary_query_raises_only_api_error(query: dict[str, list[str]]) -> None:
+    assert CONFIG_MAP_TYPE is not None
     for read in (
         options.parse_create_options,
         options.parse_patch_options,
@@ -266,19 +268,19 @@ def test_any_parameters_are_understood_or_refused(query: dict[str, list[str]]) -
         with contextlib.suppress(ApiError):
             read(query)
     with contextlib.suppress(ApiError):
-        options.parse_list_options(query, ROW)
+        options.parse_list_options(query, CONFIG_MAP_TYPE)
 
 
-def logs(text: str) -> options.LogOptions:
+def parse_log(text: str) -> options.LogOptions:
     return options.parse_log_options(parse_query(text), "p")
 
 
-def test_log_options() -> None:
-    assert logs("") == logs("sinceTime=&container=&previous=false&follow=0") == options.LogOptions()
-    assert logs("container=c&previous=true&follow=1&timestamps=true&tailLines=0&limitBytes=1&sinceSeconds=1") == (
+def test_log_options_are_parsed() -> None:
+    assert parse_log("") == parse_log("sinceTime=&container=&previous=false&follow=0") == options.LogOptions()
+    assert parse_log("container=c&previous=true&follow=1&timestamps=true&tailLines=0&limitBytes=1&sinceSeconds=1") == (
         options.LogOptions("c", True, True, True, 0, 1, 1)
     )
-    assert logs("sinceTime=1970-01-01T01:00:10.5%2B01:00").since_time == 10.0
+    assert parse_log("sinceTime=1970-01-01T01:00:10.5%2B01:00").since_time == 10.0
 
 
 @pytest.mark.parametrize(
@@ -294,25 +296,25 @@ def test_log_options() -> None:
         ("sinceTime=noon", 400, 'parsing time "noon" as "2006-01-02T15:04:05Z07:00": cannot parse "noon" as "2006"'),
     ],
 )
-def test_log_options_that_are_refused(query: str, code: int, message: str) -> None:
-    found = refusal(lambda: logs(query))
-    assert found[0] == code
-    assert message in found[1]
+def test_invalid_log_options_are_rejected(query: str, code: int, message: str) -> None:
+    error = error_of(lambda: parse_log(query))
+    assert error[0] == code
+    assert message in error[1]
 
 
 @pytest.mark.parametrize(
-    ("manager", "whys"),
+    ("manager", "messages"),
     [
         ("a\tb", ["invalid character U+0009 (at position 1)"]),
         ("é\n\x7f", ["invalid character U+000A (at position 2)", "invalid character U+007F (at position 3)"]),
         ("plain é ✓", []),
     ],
 )
-def test_names_of_managers_are_printable(manager: str, whys: list[str]) -> None:
-    if not whys:
+def test_field_manager_must_be_printable(manager: str, messages: list[str]) -> None:
+    if not messages:
         assert options.parse_update_options({"fieldManager": [manager]}).field_manager == manager
         return
     with pytest.raises(ApiError) as caught:
         options.parse_update_options({"fieldManager": [manager]})
     causes = (caught.value.details or {})["causes"]
-    assert [cause["message"].rpartition(": ")[2] for cause in causes] == whys
+    assert [cause["message"].rpartition(": ")[2] for cause in causes] == messages

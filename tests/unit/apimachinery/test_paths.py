@@ -1,4 +1,4 @@
-"""Request paths: what they are about, and that `build_path` is the way back."""
+"""Test the parsing, resolution and construction of request paths."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def resource(path: str, method: str = "GET", query: str = "") -> tuple[str, ...]
 
 
 @pytest.mark.parametrize(
-    ("path", "wanted"),
+    ("path", "expected"),
     [
         ("/api/v1/pods", ("list", "", "v1", "", "pods", "", "")),
         ("/api/v1/namespaces/d/pods/", ("list", "", "v1", "d", "pods", "", "")),
@@ -41,8 +41,8 @@ def resource(path: str, method: str = "GET", query: str = "") -> tuple[str, ...]
         ("/api/v1/namespaces/d/pods//log", ("get", "", "v1", "d", "pods", "", "log")),
     ],
 )
-def test_resource_paths(path: str, wanted: tuple[str, ...]) -> None:
-    assert resource(path) == wanted
+def test_resource_path_is_split_into_parts(path: str, expected: tuple[str, ...]) -> None:
+    assert resource(path) == expected
 
 
 @pytest.mark.parametrize(
@@ -62,7 +62,7 @@ def test_resource_paths(path: str, wanted: tuple[str, ...]) -> None:
         ("OPTIONS", "/api/v1/namespaces/d/pods", "", "options"),
     ],
 )
-def test_verbs(method: str, path: str, query: str, verb: str) -> None:
+def test_verb_is_derived_from_method_path_and_query(method: str, path: str, query: str, verb: str) -> None:
     assert resource(path, method, query)[0] == verb
 
 
@@ -85,12 +85,12 @@ def test_verbs(method: str, path: str, query: str, verb: str) -> None:
         ("", "other", ""),
     ],
 )
-def test_other_paths(path: str, kind: str, rest: str) -> None:
+def test_non_resource_paths_are_classified(path: str, kind: str, rest: str) -> None:
     info = parse("GET", path)
     assert (info.kind, info.rest) == (kind, rest)
 
 
-def refused(method: str, path: str) -> int:
+def error_code(method: str, path: str) -> int:
     with pytest.raises(ApiError) as caught:
         resolve(TABLE, parse(method, path))
     return caught.value.code
@@ -120,8 +120,8 @@ def refused(method: str, path: str) -> int:
         ("GET", "/apis/apps//v1/deployments"),
     ],
 )
-def test_unknown_paths(method: str, path: str) -> None:
-    assert refused(method, path) == 404
+def test_unknown_path_returns_404(method: str, path: str) -> None:
+    assert error_code(method, path) == 404
 
 
 @pytest.mark.parametrize(
@@ -144,11 +144,11 @@ def test_unknown_paths(method: str, path: str) -> None:
         ("POST", "/api/v1/watch/configmaps"),
     ],
 )
-def test_methods_not_allowed(method: str, path: str) -> None:
-    assert refused(method, path) == 405
+def test_unsupported_method_returns_405(method: str, path: str) -> None:
+    assert error_code(method, path) == 405
 
 
-def test_resolve_finds_row_and_subresource() -> None:
+def test_resolve_returns_type_and_subresource() -> None:
     target = resolve(TABLE, parse("POST", "/api/v1/namespaces/d/pods/x/eviction"))
     assert target.resource_type.kind == "Pod"
     assert target.subresource is not None
@@ -167,11 +167,11 @@ def test_resolve_finds_row_and_subresource() -> None:
         ("/apis/apps/v1/deployments", False),
     ],
 )
-def test_which_unknown_paths_are_answered_in_plain_text(path: str, plain: bool) -> None:
+def test_not_found_is_plain_text_outside_served_groups(path: str, plain: bool) -> None:
     assert not_found_is_plain(TABLE, parse("GET", path)) is plain
 
 
-def test_query_parameters() -> None:
+def test_query_parameters_are_decoded() -> None:
     assert parse_query("labelSelector=a%3Db+c&limit=5&watch&limit=6&&x=") == {
         "labelSelector": ["a=b c"],
         "limit": ["5", "6"],
@@ -181,18 +181,18 @@ def test_query_parameters() -> None:
     assert parse_query("") == {}
 
 
-@pytest.mark.parametrize("row", list(TABLE), ids=lambda row: f"{row.plural}.{row.version}.{row.group}")
-def test_path_of_is_the_inverse_of_parse(row: ResourceType) -> None:
-    namespace = "ns" if row.namespaced else ""
-    info = parse("GET", build_path(row, namespace, "x", "status"))
+@pytest.mark.parametrize("resource_type", list(TABLE), ids=lambda row: f"{row.plural}.{row.version}.{row.group}")
+def test_build_path_is_inverse_of_parse(resource_type: ResourceType) -> None:
+    namespace = "ns" if resource_type.namespaced else ""
+    info = parse("GET", build_path(resource_type, namespace, "x", "status"))
     assert info == RequestInfo(
         "resource",
         "get",
         info.path,
-        "apis" if row.group else "api",
-        row.group,
-        row.version,
-        row.plural,
+        "apis" if resource_type.group else "api",
+        resource_type.group,
+        resource_type.version,
+        resource_type.plural,
         namespace,
         "x",
         "status",
@@ -200,7 +200,7 @@ def test_path_of_is_the_inverse_of_parse(row: ResourceType) -> None:
 
 
 @given(st.text(), st.text())
-def test_no_path_or_query_is_too_odd(path: str, query: str) -> None:
+def test_parse_accepts_arbitrary_input(path: str, query: str) -> None:
     info = parse("GET", f"/{path}", parse_query(query))
     assert info.kind
 
@@ -215,7 +215,7 @@ def test_no_path_or_query_is_too_odd(path: str, query: str) -> None:
         ("/api/v1/namespaces//pods/p", "Namespace parameter required."),
     ],
 )
-def test_names_that_none_can_have(path: str, message: str) -> None:
+def test_invalid_name_in_path_returns_400(path: str, message: str) -> None:
     with pytest.raises(ApiError) as caught:
         resolve(TABLE, parse("GET", path))
     assert (caught.value.code, caught.value.message) == (400, message)
@@ -223,9 +223,9 @@ def test_names_that_none_can_have(path: str, message: str) -> None:
 
 @pytest.mark.parametrize("path", ["/api/v1/namespaces/d/configmaps/a", "/api/v1/namespaces/d/configmaps"])
 @pytest.mark.parametrize("method", ["DELETE", "POST", "PUT", "PATCH"])
-def test_old_watch_paths_only_watch(method: str, path: str) -> None:
-    assert refused(method, path.replace("/v1/", "/v1/watch/")) == 405
+def test_legacy_watch_paths_reject_writes(method: str, path: str) -> None:
+    assert error_code(method, path.replace("/v1/", "/v1/watch/")) == 405
 
 
-def test_what_is_wrong_in_a_query_is_left_out() -> None:
+def test_malformed_query_parameters_are_dropped() -> None:
     assert parse_query("a=1;b=2&c=%zz&d=%2&%=1&e=%3B&f=+") == {"e": [";"], "f": [" "]}

@@ -1,4 +1,4 @@
-"""Quantities: what their texts mean and how Go writes them."""
+"""Test quantity parsing, arithmetic and Go-compatible formatting."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ from kube32_sim.apimachinery.quantity import INVALID_FORMAT_MSG, INVALID_NUMBER_
         ("5.", "5.", 5),
     ],
 )
-def test_text_value_and_canonical_form(text: str, canonical: str, value: int) -> None:
+def test_quantity_has_expected_value_and_canonical_form(text: str, canonical: str, value: int) -> None:
     assert quantity.canonicalize(text) == canonical
     assert quantity.value(text) == value
 
@@ -52,11 +52,11 @@ def test_text_value_and_canonical_form(text: str, canonical: str, value: int) ->
     [("100m", 10**8), ("12e-3", 12 * 10**6), ("-1500m", -15 * 10**8), ("100u", 10**5), ("1n", 1), ("0.1n", 1),
      (".5", 5 * 10**8), ("1.500", 15 * 10**8), ("007", 7 * 10**9), ("0.0005Ki", 512 * 10**6)],
 )  # fmt: skip
-def test_parts_of_a_unit(text: str, nanos: int) -> None:
+def test_fractions_are_parsed_to_nanos(text: str, nanos: int) -> None:
     assert quantity.parse(text).nanos == nanos
 
 
-def test_amounts_by_resource_are_sorted() -> None:
+def test_resource_list_is_sorted_by_name() -> None:
     assert quantity.parse_resource_list(None) == {}
     assert list(quantity.parse_resource_list({"memory": "1Ki", "cpu": "1"})) == ["cpu", "memory"]
 
@@ -80,22 +80,22 @@ def test_amounts_by_resource_are_sorted() -> None:
         ("9" * 5000, INVALID_NUMBER_MSG),
     ],
 )
-def test_what_is_no_quantity(text: str, message: str) -> None:
+def test_invalid_quantity_is_rejected(text: str, message: str) -> None:
     with pytest.raises(QuantityError) as raised:
         quantity.parse(text)
     assert str(raised.value) == message
 
 
 @given(st.integers(-(2**60), 2**60), st.sampled_from(["n", "u", "m", "", "k", "M", "G", "Ki", "Mi", "Gi", "e2"]))
-def test_the_canonical_text_means_the_same(number: int, suffix: str) -> None:
+def test_canonical_form_preserves_value(number: int, suffix: str) -> None:
     first = quantity.parse(f"{number}{suffix}")
-    again = quantity.parse(first.text)
-    assert again.nanos == first.nanos
+    reparsed = quantity.parse(first.text)
+    assert reparsed.nanos == first.nanos
     assert quantity.canonicalize(first.text) == first.text
 
 
 @given(st.text(alphabet="0123456789.eEinumkKMGTP+-", max_size=12))
-def test_any_text_is_a_quantity_or_a_quantity_error(text: str) -> None:
+def test_arbitrary_text_parses_or_raises_quantity_error(text: str) -> None:
     try:
         parsed = quantity.parse(text)
     except QuantityError:
@@ -103,7 +103,7 @@ def test_any_text_is_a_quantity_or_a_quantity_error(text: str) -> None:
     assert quantity.parse(parsed.text).nanos == parsed.nanos
 
 
-def test_sums_keep_the_form_of_the_first_that_is_not_zero() -> None:
+def test_arithmetic_keeps_format_of_first_nonzero_operand() -> None:
     assert quantity.add(quantity.parse("1Gi"), quantity.parse("500M")).text == "1573741824"
     assert quantity.add(quantity.parse("0"), quantity.parse("512Mi")).text == "512Mi"
     assert quantity.sub(quantity.parse("1Gi"), quantity.parse("512Mi")).text == "512Mi"

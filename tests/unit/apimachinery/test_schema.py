@@ -1,4 +1,4 @@
-"""The OpenAPI definitions and what they say about fields."""
+"""Tests for OpenAPI definition lookups."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ def test_definitions_are_read_without_importing_the_package() -> None:
         (("apps", "v1", "Pod"), None),
     ],
 )
-def test_kinds_have_a_definition(gvk: tuple[str, str, str], key: str | None) -> None:
+def test_key_for_maps_kind_to_definition(gvk: tuple[str, str, str], key: str | None) -> None:
     assert schema.key_for(*gvk) == key
     assert schema.is_registered(*gvk) is (key is not None)
 
 
-def test_what_a_list_says() -> None:
+def test_map_list_exposes_keys_and_patch_strategy() -> None:
     containers = schema.properties(POD_SPEC)["containers"]
     assert schema.json_type(containers) == "array"
     assert schema.list_type(containers) == "map"
@@ -44,7 +44,7 @@ def test_what_a_list_says() -> None:
     assert schema.patch_strategies(volumes) == {"merge", "retainKeys"}
 
 
-def test_what_a_plain_list_says() -> None:
+def test_atomic_list_has_no_keys_or_patch_strategy() -> None:
     args = schema.properties("io.k8s.api.core.v1.Container")["args"]
     assert schema.list_type(args) == "atomic"
     assert schema.list_map_keys(args) == ()
@@ -60,6 +60,6 @@ def test_references_resolve() -> None:
     assert schema.go_type_name("io.k8s.api.core.v1.Affinity") == "v1.Affinity"
 
 
-def test_an_unknown_definition_is_a_key_error() -> None:
+def test_unknown_definition_raises_key_error() -> None:
     with pytest.raises(KeyError):
         schema.definition("io.k8s.nothing")

@@ -1,4 +1,4 @@
-"""Label and field selectors: grammar, errors, matching."""
+"""Tests for parsing and matching label and field selectors."""
 
 from __future__ import annotations
 
@@ -55,14 +55,14 @@ OBJECTS = {
         ("in", ""),
     ],
 )
-def test_label_selectors(text: str, names: str) -> None:
+def test_label_selector_matches_expected_objects(text: str, names: str) -> None:
     selector = parse_label_selector(text)
     assert "".join(name for name, labels in OBJECTS.items() if selector.matches(labels)) == names
     assert selector.matches_all is (text == "")
 
 
 @pytest.mark.parametrize(("text", "names"), [("n>3", "a"), ("n<5", "bc"), ("n>3,n<5", ""), ("n > 1", "ab")])
-def test_numeric_operators(text: str, names: str) -> None:
+def test_numeric_operators_compare_integer_labels(text: str, names: str) -> None:
     objects = {"a": {"n": "5"}, "b": {"n": "3"}, "c": {"n": "-7"}, "d": {"n": "many"}, "e": {}}
     selector = parse_label_selector(text)
     assert "".join(name for name, labels in objects.items() if selector.matches(labels)) == names
@@ -102,7 +102,7 @@ KEY_RULE = (
         ("a in (=)", "unable to parse requirement: found '=', expected: ',', ')' or identifier"),
     ],
 )
-def test_label_selector_errors(text: str, message: str) -> None:
+def test_invalid_label_selector_returns_upstream_error(text: str, message: str) -> None:
     with pytest.raises(ApiError) as caught:
         parse_label_selector(text)
     assert (caught.value.code, caught.value.reason, caught.value.message) == (400, "BadRequest", message)
@@ -123,12 +123,12 @@ def test_label_value_errors_name_the_key() -> None:
         ("n>1", "n>1"),
     ],
 )
-def test_canonical_text(text: str, canonical: str) -> None:
+def test_label_selector_text_is_canonical(text: str, canonical: str) -> None:
     assert parse_label_selector(text).text == canonical
     assert parse_label_selector(canonical).text == canonical
 
 
-def test_object_form() -> None:
+def test_label_selector_converts_api_object_form() -> None:
     expressions = [
         {"key": "env", "operator": "In", "values": ["prod", "dev"]},
         {"key": "x", "operator": "DoesNotExist"},
@@ -145,7 +145,7 @@ def test_object_form() -> None:
     assert selector_from_set({"a": "b"}).text == "a=b"
 
 
-def test_field_selectors() -> None:
+def test_field_selector_parses_and_matches_requirements() -> None:
     selector = parse_field_selector("spec.nodeName=n1,status.phase!=Running,metadata.name==x")
     assert selector.requirements == (
         ("metadata.name", "=", "x"),
@@ -186,7 +186,7 @@ def test_field_values_may_be_escaped(text: str, requirement: tuple[str, str, str
         (r"a=b\,c,d", r"invalid selector: 'a=b\,c,d'; can't understand 'd'"),
     ],
 )
-def test_field_values_with_special_characters(text: str, message: str) -> None:
+def test_field_selector_rejects_invalid_escaping(text: str, message: str) -> None:
     with pytest.raises(ApiError) as caught:
         parse_field_selector(text)
     assert (caught.value.code, caught.value.message) == (400, message)
@@ -211,15 +211,15 @@ def test_field_values_with_special_characters(text: str, message: str) -> None:
         ("nodes", "metadata.namespace=x", "field label not supported: metadata.namespace"),
     ],
 )
-def test_field_selector_errors(plural: str, text: str, message: str) -> None:
-    row = TABLE.by_path("", "v1", plural)
-    assert row is not None
+def test_field_selector_rejects_unsupported_fields_and_syntax(plural: str, text: str, message: str) -> None:
+    resource_type = TABLE.by_path("", "v1", plural)
+    assert resource_type is not None
     with pytest.raises(ApiError) as caught:
-        field_selector_for(text, row)
+        field_selector_for(text, resource_type)
     assert (caught.value.code, caught.value.message) == (400, message)
 
 
-def test_field_labels_of_a_view_are_those_of_the_stored_form() -> None:
+def test_field_selector_aliases_map_to_stored_fields() -> None:
     events = TABLE.by_path("events.k8s.io", "v1", "events")
     pods = TABLE.by_path("", "v1", "pods")
     assert events is not None
@@ -232,7 +232,7 @@ def test_field_labels_of_a_view_are_those_of_the_stored_form() -> None:
 
 
 @given(st.text(alphabet="ab=!(),<> in\tnot@-."))
-def test_any_text_selects_or_is_refused(text: str) -> None:
+def test_parsers_raise_only_api_errors_on_arbitrary_text(text: str) -> None:
     for parse in (parse_label_selector, parse_field_selector):
         with contextlib.suppress(ApiError):
             parse(text).matches({})

@@ -1,4 +1,4 @@
-"""The form of Tables: ages, templates, rows and lists, metadata-only answers."""
+"""Tests for rendering Table and PartialObjectMetadata responses."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ DAY = 86400
         (8 * 365 * DAY + 100 * DAY, "8y"),
     ],
 )
-def test_human_duration(seconds: float, text: str) -> None:
+def test_human_duration_formats_like_kubectl(seconds: float, text: str) -> None:
     assert human_duration(seconds) == text
 
 
@@ -69,13 +69,13 @@ def rendered(columns: Columns, obj: dict[str, object], now: float = NOW) -> list
     return cells
 
 
-def test_ages_are_of_the_moment_of_the_answer() -> None:
+def test_age_is_computed_at_render_time() -> None:
     template = row_template(columns_of("a", Age("2025-12-31T23:59:00Z"), 3), {})
     assert orjson.loads(render(template, NOW) + b"1}") == {"cells": ["a", "60s", 3], "object": 1}
     assert orjson.loads(render(template, NOW + 3600) + b"1}") == {"cells": ["a", "61m", 3], "object": 1}
 
 
-def test_cells_of_all_kinds() -> None:
+def test_row_renders_all_cell_types() -> None:
     cells = (
         "",
         'quo"te\nü',
@@ -89,11 +89,11 @@ def test_cells_of_all_kinds() -> None:
 
 
 @pytest.mark.parametrize("since", ["", "never", "0001-01-01T00:00:00Z", "2026-13-01T00:00:00Z"])
-def test_no_time_is_an_unknown_age(since: str) -> None:
+def test_missing_or_invalid_timestamp_renders_as_unknown(since: str) -> None:
     assert rendered(columns_of(Age(since), Age(since, "1 (", ")")), {}) == ["<unknown>", "1 (<unknown>)"]
 
 
-def test_a_time_to_come_is_an_invalid_age() -> None:
+def test_future_timestamp_renders_as_invalid() -> None:
     assert rendered(columns_of(Age("2026-01-01T00:00:30Z")), {}) == ["<invalid>"]
 
 
@@ -103,14 +103,14 @@ def rows(count: int) -> list[tuple[tuple[object, ...], bytes]]:
     return [(row_template(columns, obj), orjson.dumps(obj["metadata"])) for obj in objects]
 
 
-def test_list_with_metadata() -> None:
+def test_table_list_includes_pagination_and_object_metadata() -> None:
     columns = columns_for("", "ConfigMap")
-    answer = orjson.loads(table_list(rows(2), columns, "17", "Metadata", NOW, continue_="next", remaining=4))
-    assert answer["kind"] == "Table"
-    assert answer["apiVersion"] == "meta.k8s.io/v1"
-    assert answer["metadata"] == {"resourceVersion": "17", "continue": "next", "remainingItemCount": 4}
-    assert [column["name"] for column in answer["columnDefinitions"]] == ["Name", "Data", "Age"]
-    assert answer["rows"][1] == {
+    table = orjson.loads(table_list(rows(2), columns, "17", "Metadata", NOW, continue_="next", remaining=4))
+    assert table["kind"] == "Table"
+    assert table["apiVersion"] == "meta.k8s.io/v1"
+    assert table["metadata"] == {"resourceVersion": "17", "continue": "next", "remainingItemCount": 4}
+    assert [column["name"] for column in table["columnDefinitions"]] == ["Name", "Data", "Age"]
+    assert table["rows"][1] == {
         "cells": ["c1", 0, "60m"],
         "object": {
             "kind": "PartialObjectMetadata",
@@ -118,25 +118,25 @@ def test_list_with_metadata() -> None:
             "metadata": {"name": "c1", "creationTimestamp": "2025-12-31T23:00:00Z"},
         },
     }
-    assert len(answer["rows"]) == 2
+    assert len(table["rows"]) == 2
 
 
-def test_list_without_rows() -> None:
-    answer = orjson.loads(table_list([], columns_for("", "Pod"), "1", "Metadata", NOW))
-    assert answer["rows"] == []
-    assert answer["metadata"] == {"resourceVersion": "1"}
+def test_empty_table_list_has_no_rows() -> None:
+    table = orjson.loads(table_list([], columns_for("", "Pod"), "1", "Metadata", NOW))
+    assert table["rows"] == []
+    assert table["metadata"] == {"resourceVersion": "1"}
 
 
-def test_list_without_objects_and_with_whole_objects() -> None:
+def test_table_rows_can_omit_or_embed_objects() -> None:
     columns = columns_for("", "ConfigMap")
     none = orjson.loads(table_list(rows(2), columns, "1", "None", NOW))
     assert [row["object"] for row in none["rows"]] == [None, None]
     template = rows(1)[0][0]
-    whole = orjson.loads(table_list([(template, b'{"kind":"ConfigMap"}')] * 2, columns, "1", "Object", NOW))
-    assert [row["object"] for row in whole["rows"]] == [{"kind": "ConfigMap"}] * 2
+    embedded = orjson.loads(table_list([(template, b'{"kind":"ConfigMap"}')] * 2, columns, "1", "Object", NOW))
+    assert [row["object"] for row in embedded["rows"]] == [{"kind": "ConfigMap"}] * 2
 
 
-def test_the_table_of_one_object() -> None:
+def test_table_object_has_one_row_and_optional_columns() -> None:
     template, metadata = rows(1)[0]
     columns = columns_for("", "ConfigMap")
     first = orjson.loads(table_object(template, metadata, columns, "9", "Metadata", NOW))
@@ -149,38 +149,38 @@ def test_the_table_of_one_object() -> None:
     assert later["rows"] == [{"cells": ["c0", 0, "60m"], "object": None}]
 
 
-def test_the_old_version_of_the_form() -> None:
+def test_table_supports_v1beta1() -> None:
     template, metadata = rows(1)[0]
-    answer = orjson.loads(
+    table = orjson.loads(
         table_list([(template, metadata)], columns_for("", "ConfigMap"), "1", "Metadata", NOW, version="v1beta1")
     )
-    assert answer["apiVersion"] == "meta.k8s.io/v1beta1"
-    assert answer["rows"][0]["object"]["apiVersion"] == "meta.k8s.io/v1beta1"
+    assert table["apiVersion"] == "meta.k8s.io/v1beta1"
+    assert table["rows"][0]["object"]["apiVersion"] == "meta.k8s.io/v1beta1"
 
 
-def test_metadata_only_answers() -> None:
-    one = {"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": {"name": "a"}}
-    assert orjson.loads(partial_object(b'{"name":"a"}')) == one
+def test_partial_object_and_list_wrap_metadata() -> None:
+    expected = {"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": {"name": "a"}}
+    assert orjson.loads(partial_object(b'{"name":"a"}')) == expected
     assert orjson.loads(partial_list([b'{"name":"a"}'] * 2, "5", "c", 1)) == {
         "kind": "PartialObjectMetadataList",
         "apiVersion": "meta.k8s.io/v1",
         "metadata": {"resourceVersion": "5", "continue": "c", "remainingItemCount": 1},
-        "items": [one, one],
+        "items": [expected, expected],
     }
     assert orjson.loads(partial_list([], "5"))["items"] == []
 
 
-def test_include_object() -> None:
+def test_parse_include_accepts_only_known_values() -> None:
     assert [parse_include(value) for value in ("", "Metadata", "None", "Object")] == [
         "Metadata",
         "Metadata",
         "None",
         "Object",
     ]
-    with pytest.raises(ApiError) as refusal:
+    with pytest.raises(ApiError) as raised:
         parse_include("Bogus")
-    assert refusal.value.code == 400
-    assert refusal.value.message == (
+    assert raised.value.code == 400
+    assert raised.value.message == (
         'Unable to convert to Table as requested: includeObject: Invalid value: "Bogus": '
         "must be 'Metadata', 'Object', 'None', or empty"
     )

@@ -1,4 +1,4 @@
-"""The built-in rows: complete, consistent with the schema definitions, and as a 1.36 server has them."""
+"""Check the built-in resource table against the Kubernetes 1.36 schemas."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ from kube32_sim.apis.builtin import builtin_table, deprecation_warning, pluraliz
 TABLE = builtin_table()
 
 
-def row(group: str, plural: str, version: str = "v1") -> ResourceType:
-    found = TABLE.by_path(group, version, plural)
-    assert found is not None
-    return found
+def get_type(group: str, plural: str, version: str = "v1") -> ResourceType:
+    resource_type = TABLE.by_path(group, version, plural)
+    assert resource_type is not None
+    return resource_type
 
 
 NOT_SERVED = {"APIGroup", "APIVersions", "Status", "Scale", "TokenRequest", "Eviction"}
-"""Stable kinds that are answers or subresources, not types with a path of their own."""
+"""Stable kinds that are only responses or subresources."""
 
 
-def test_every_stable_kind_of_the_definitions_is_served() -> None:
+def test_every_stable_kind_is_served() -> None:
     stable = {
         kind
         for kind, key in kinds().items()
@@ -39,7 +39,7 @@ def test_every_stable_kind_of_the_definitions_is_served() -> None:
     assert stable == {(r.group, r.version, r.kind) for r in TABLE if r.group != sim.GROUP}
 
 
-def test_every_row_has_its_definition() -> None:
+def test_every_resource_type_has_schema() -> None:
     for r in TABLE:
         assert r.schema == key_for(r.group, r.version, r.kind)
         if "list" in r.verbs:
@@ -48,16 +48,19 @@ def test_every_row_has_its_definition() -> None:
             assert "status" in all_definitions()[r.schema]["properties"]
 
 
-def test_two_views_share_one_storage() -> None:
-    assert TABLE.by_group_resource(("", "events")) is row("", "events")
-    assert row("events.k8s.io", "events").group_resource == ("", "events")
+def test_aliased_types_share_group_resource() -> None:
+    assert TABLE.by_group_resource(("", "events")) is get_type("", "events")
+    assert get_type("events.k8s.io", "events").group_resource == ("", "events")
     assert TABLE.by_group_resource(("autoscaling", "horizontalpodautoscalers")).version == "v2"
-    assert row("autoscaling", "horizontalpodautoscalers").group_resource == ("autoscaling", "horizontalpodautoscalers")
-    assert not row("authorization.k8s.io", "subjectaccessreviews").stored
+    assert get_type("autoscaling", "horizontalpodautoscalers").group_resource == (
+        "autoscaling",
+        "horizontalpodautoscalers",
+    )
+    assert not get_type("authorization.k8s.io", "subjectaccessreviews").stored
 
 
-def test_pods() -> None:
-    pods = row("", "pods")
+def test_pods_have_node_index_and_eviction_subresource() -> None:
+    pods = get_type("", "pods")
     assert pods.indexed == ("spec.nodeName",)
     assert set(pods.indexed) <= set(pods.fields)
     assert pods.generation
@@ -77,49 +80,49 @@ def test_pods() -> None:
         ("IPAddress", "ipaddresses"),
     ],
 )
-def test_plurals(kind: str, plural: str) -> None:
+def test_kind_is_pluralized(kind: str, plural: str) -> None:
     assert pluralize_kind(kind) == plural
 
 
-def test_deprecated_types_say_so() -> None:
+def test_deprecated_type_has_warning() -> None:
     text = "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice"
-    assert deprecation_warning(row("", "endpoints")) == text
-    assert deprecation_warning(row("", "pods")) is None
+    assert deprecation_warning(get_type("", "endpoints")) == text
+    assert deprecation_warning(get_type("", "pods")) is None
 
 
 def test_tables_are_independent() -> None:
-    one, other = builtin_table(), builtin_table()
-    pods = one.by_path("", "v1", "pods")
+    first, other = builtin_table(), builtin_table()
+    pods = first.by_path("", "v1", "pods")
     assert pods is not None
-    one.remove(pods)
+    first.remove(pods)
     assert other.by_path("", "v1", "pods") is not None
 
 
-def field_values(row: ResourceType, obj: Any) -> dict[str, str]:
-    return dict(zip(row.fields, field_reader(row)(obj), strict=True))
+def field_values(resource_type: ResourceType, obj: Any) -> dict[str, str]:
+    return dict(zip(resource_type.fields, field_reader(resource_type)(obj), strict=True))
 
 
-def test_field_values() -> None:
-    node = field_values(row("", "nodes"), {"spec": {}})
+def test_field_reader_extracts_selectable_fields() -> None:
+    node = field_values(get_type("", "nodes"), {"spec": {}})
     assert node == {"spec.unschedulable": "false"}
-    assert field_values(row("", "nodes"), {"spec": {"unschedulable": True}}) == {"spec.unschedulable": "true"}
-    assert field_values(row("", "secrets"), {"type": "Opaque"}) == {"type": "Opaque"}
-    assert field_values(row("batch", "jobs"), {"status": {"succeeded": 3}}) == {"status.successful": "3"}
-    assert field_values(row("", "configmaps"), {"data": {}}) == {}
+    assert field_values(get_type("", "nodes"), {"spec": {"unschedulable": True}}) == {"spec.unschedulable": "true"}
+    assert field_values(get_type("", "secrets"), {"type": "Opaque"}) == {"type": "Opaque"}
+    assert field_values(get_type("batch", "jobs"), {"status": {"succeeded": 3}}) == {"status.successful": "3"}
+    assert field_values(get_type("", "configmaps"), {"data": {}}) == {}
     pod = {"spec": {"nodeName": "n", "hostNetwork": True}, "status": {"podIPs": [{"ip": "10.0.0.1"}]}}
-    values = field_values(row("", "pods"), pod)
+    values = field_values(get_type("", "pods"), pod)
     assert (values["spec.nodeName"], values["spec.hostNetwork"], values["status.phase"]) == ("n", "true", "")
     assert values["status.podIPs"] == ""
     for event, source in (
         ({"source": {"component": "kubelet"}, "reportingComponent": "c"}, "kubelet"),
         ({"source": {}, "reportingComponent": "c"}, "c"),
     ):
-        assert field_values(row("", "events"), event)["source"] == source
+        assert field_values(get_type("", "events"), event)["source"] == source
 
 
-def test_small_helpers() -> None:
-    assert object_key(row("", "pods"), "ns", "p") == "ns/p"
-    assert object_key(row("", "nodes"), "", "n") == "n"
+def test_key_and_field_helpers_format_values() -> None:
+    assert object_key(get_type("", "pods"), "ns", "p") == "ns/p"
+    assert object_key(get_type("", "nodes"), "", "n") == "n"
     assert get_nested({"a": {"b": 1}}, "a.b") == 1
     assert get_nested({"a": []}, "a.b") is None
     assert [format_field_value(v) for v in ("x", True, 5, None, [])] == ["x", "true", "5", "", ""]

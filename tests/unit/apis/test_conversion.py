@@ -1,4 +1,4 @@
-"""Views of one stored object in two versions."""
+"""Conversion of Events and HorizontalPodAutoscalers between API versions."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ TABLE = builtin_table()
 PREFIX = "autoscaling.alpha.kubernetes.io/"
 
 
-def row(group: str, version: str, plural: str) -> ResourceType:
-    found = TABLE.by_path(group, version, plural)
-    assert found is not None
-    return found
+def lookup_type(group: str, version: str, plural: str) -> ResourceType:
+    resource_type = TABLE.by_path(group, version, plural)
+    assert resource_type is not None
+    return resource_type
 
 
-NEW_EVENTS = row("events.k8s.io", "v1", "events")
-OLD_HPA = row("autoscaling", "v1", "horizontalpodautoscalers")
+NEW_EVENTS = lookup_type("events.k8s.io", "v1", "events")
+OLD_HPA = lookup_type("autoscaling", "v1", "horizontalpodautoscalers")
 
 CORE_EVENT: dict[str, Any] = {
     "metadata": {"name": "e1", "namespace": "ns"},
@@ -53,7 +53,7 @@ NEW_EVENT: dict[str, Any] = {
 }
 
 
-def test_events() -> None:
+def test_event_converts_between_core_and_events_groups() -> None:
     before = copy.deepcopy(CORE_EVENT)
     assert from_storage_version(NEW_EVENTS, CORE_EVENT) == NEW_EVENT
     assert to_storage_version(NEW_EVENTS, NEW_EVENT) == CORE_EVENT
@@ -67,8 +67,8 @@ def test_events() -> None:
     }
 
 
-def test_the_stored_form_is_its_own_view() -> None:
-    core = row("", "v1", "events")
+def test_storage_version_conversion_returns_same_object() -> None:
+    core = lookup_type("", "v1", "events")
     assert from_storage_version(core, CORE_EVENT) is CORE_EVENT
     assert to_storage_version(core, CORE_EVENT) is CORE_EVENT
 
@@ -107,7 +107,7 @@ HPA: dict[str, Any] = {
 }
 
 
-def test_autoscalers_in_version_1() -> None:
+def test_hpa_v1_stores_v2_fields_in_annotations() -> None:
     before = copy.deepcopy(HPA)
     old = from_storage_version(OLD_HPA, HPA)
     assert before == HPA
@@ -132,7 +132,7 @@ def test_autoscalers_in_version_1() -> None:
     )
 
 
-def test_nothing_is_lost_on_the_way_through_version_1() -> None:
+def test_hpa_round_trip_through_v1_is_lossless() -> None:
     assert to_storage_version(OLD_HPA, from_storage_version(OLD_HPA, HPA)) == HPA
 
 
@@ -148,7 +148,7 @@ def test_nothing_is_lost_on_the_way_through_version_1() -> None:
         '[{"type":["x"]}]',
     ],
 )
-def test_annotations_that_are_no_metrics_are_dropped(text: str) -> None:
+def test_malformed_hpa_annotations_are_dropped(text: str) -> None:
     names = ("metrics", "current-metrics", "conditions", "behavior")
     old = {
         "metadata": {"name": "h", "annotations": {f"{PREFIX}{name}": text for name in names}},
@@ -173,7 +173,7 @@ JSON_TEXT = st.recursive(
 
 
 @given(st.sampled_from(["metrics", "current-metrics", "conditions", "behavior"]), JSON_TEXT)
-def test_any_annotation_is_survived(name: str, text: str) -> None:
+def test_hpa_conversion_handles_arbitrary_annotations(name: str, text: str) -> None:
     old = {
         "metadata": {"name": "h", "annotations": {f"{PREFIX}{name}": text}},
         "spec": {"maxReplicas": 1},

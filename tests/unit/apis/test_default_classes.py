@@ -1,4 +1,4 @@
-"""The class that a volume or a claim names, by its field or the annotation of old."""
+"""Storage class names and default-class annotations."""
 
 from __future__ import annotations
 
@@ -24,12 +24,14 @@ from kube32_sim.apis.default_classes import (
         ({BETA_STORAGE_CLASS_ANNOTATION: ""}, {"storageClassName": "fast"}, ""),
     ],
 )
-def test_the_annotation_comes_first(annotations: dict[str, str] | None, spec: dict[str, Any], name: str) -> None:
+def test_beta_annotation_overrides_storage_class_name(
+    annotations: dict[str, str] | None, spec: dict[str, Any], name: str
+) -> None:
     assert get_storage_class({"metadata": {"annotations": annotations}, "spec": spec}) == name
 
 
-def test_a_default_says_true() -> None:
-    marked = [{"metadata": {"annotations": {DEFAULT_STORAGE_CLASS_KEYS[1]: said}}} for said in ("true", "True", "")]
+def test_default_class_annotation_must_be_exactly_true() -> None:
+    marked = [{"metadata": {"annotations": {DEFAULT_STORAGE_CLASS_KEYS[1]: value}}} for value in ("true", "True", "")]
     assert [is_default(obj, DEFAULT_STORAGE_CLASS_KEYS) for obj in [*marked, {"metadata": {}}]] == [
         True,
         False,

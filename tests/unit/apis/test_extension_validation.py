@@ -1,4 +1,4 @@
-"""Webhooks, admission policies, certificate requests, aggregated APIs: what upstream refuses."""
+"""Validation of webhooks, admission policies, CertificateSigningRequests and APIServices."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import NOW, changed, created, texts
+from tests.support.strategies import NOW, error_texts, run_create, run_update
 
 ADMISSION = "admissionregistration.k8s.io/v1"
 RULE = {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"]}
@@ -21,12 +21,12 @@ WEBHOOK: JsonObject = {
 }
 
 
-def of(api_version: str, kind: str, **fields: Any) -> JsonObject:
+def build_object(api_version: str, kind: str, **fields: Any) -> JsonObject:
     return {"apiVersion": api_version, "kind": kind, "metadata": {"name": "o"}} | fields
 
 
-def refusals(body: JsonObject) -> list[str]:
-    return texts(created(body)[1])
+def create_errors(body: JsonObject) -> list[str]:
+    return error_texts(run_create(body)[1])
 
 
 @pytest.mark.parametrize(
@@ -98,15 +98,15 @@ def refusals(body: JsonObject) -> list[str]:
         ),
     ],
 )
-def test_webhooks_are_refused(fields: JsonObject, expected: list[str]) -> None:
-    found = refusals(of(ADMISSION, "ValidatingWebhookConfiguration", webhooks=[WEBHOOK | fields]))
-    assert len(found) == len(expected), found
-    assert all(text.startswith(f"webhooks[0]{start}") for text, start in zip(found, expected, strict=True)), found
+def test_invalid_webhook_is_rejected(fields: JsonObject, expected: list[str]) -> None:
+    errors = create_errors(build_object(ADMISSION, "ValidatingWebhookConfiguration", webhooks=[WEBHOOK | fields]))
+    assert len(errors) == len(expected), errors
+    assert all(text.startswith(f"webhooks[0]{start}") for text, start in zip(errors, expected, strict=True)), errors
 
 
 def policy(**spec: Any) -> JsonObject:
-    whole = {"matchConstraints": {"resourceRules": [RULE]}, "validations": [{"expression": "true"}]}
-    return of(ADMISSION, "ValidatingAdmissionPolicy", spec=whole | spec)
+    defaults = {"matchConstraints": {"resourceRules": [RULE]}, "validations": [{"expression": "true"}]}
+    return build_object(ADMISSION, "ValidatingAdmissionPolicy", spec=defaults | spec)
 
 
 @pytest.mark.parametrize(
@@ -140,10 +140,10 @@ def policy(**spec: Any) -> JsonObject:
         ),
     ],
 )
-def test_admission_policies_are_refused(spec: JsonObject, expected: list[str]) -> None:
-    found = refusals(policy(**spec))
-    assert len(found) == len(expected), found
-    assert all(text.startswith(start) for text, start in zip(found, expected, strict=True)), found
+def test_invalid_admission_policy_is_rejected(spec: JsonObject, expected: list[str]) -> None:
+    errors = create_errors(policy(**spec))
+    assert len(errors) == len(expected), errors
+    assert all(text.startswith(start) for text, start in zip(errors, expected, strict=True)), errors
 
 
 @pytest.mark.parametrize(
@@ -165,10 +165,10 @@ def test_admission_policies_are_refused(spec: JsonObject, expected: list[str]) -
         ),
     ],
 )
-def test_bindings_of_admission_policies_are_refused(spec: JsonObject, expected: list[str]) -> None:
-    found = refusals(of(ADMISSION, "ValidatingAdmissionPolicyBinding", spec=spec))
-    assert len(found) == len(expected), found
-    assert all(text.startswith(start) for text, start in zip(found, expected, strict=True)), found
+def test_invalid_policy_binding_is_rejected(spec: JsonObject, expected: list[str]) -> None:
+    errors = create_errors(build_object(ADMISSION, "ValidatingAdmissionPolicyBinding", spec=spec))
+    assert len(errors) == len(expected), errors
+    assert all(text.startswith(start) for text, start in zip(errors, expected, strict=True)), errors
 
 
 def pem(kind: str) -> str:
@@ -176,8 +176,8 @@ def pem(kind: str) -> str:
 
 
 def request(**spec: Any) -> JsonObject:
-    whole = {"request": pem("CERTIFICATE REQUEST"), "signerName": "example.com/s", "usages": ["client auth"]}
-    return of("certificates.k8s.io/v1", "CertificateSigningRequest", spec=whole | spec)
+    defaults = {"request": pem("CERTIFICATE REQUEST"), "signerName": "example.com/s", "usages": ["client auth"]}
+    return build_object("certificates.k8s.io/v1", "CertificateSigningRequest", spec=defaults | spec)
 
 
 @pytest.mark.parametrize(
@@ -199,30 +199,30 @@ def request(**spec: Any) -> JsonObject:
         ({"expirationSeconds": 1}, ["spec.expirationSeconds: Invalid value: 1: may not specify a duration less than"]),
     ],
 )
-def test_certificate_requests_are_refused(spec: JsonObject, expected: list[str]) -> None:
-    found = refusals(request(**spec))
-    assert len(found) == len(expected), found
-    assert all(text.startswith(start) for text, start in zip(found, expected, strict=True)), found
+def test_invalid_csr_is_rejected(spec: JsonObject, expected: list[str]) -> None:
+    errors = create_errors(request(**spec))
+    assert len(errors) == len(expected), errors
+    assert all(text.startswith(start) for text, start in zip(errors, expected, strict=True)), errors
 
 
-def test_a_certificate_is_issued_once() -> None:
-    old = created(request())[0]
-    issued, failures = changed(old, request() | {"status": {"certificate": pem("CERTIFICATE")}}, "status")
-    assert failures == []
-    again = request() | {"status": {"certificate": base64.b64encode(b"other").decode()}}
-    assert texts(changed(issued, again, "status")[1]) == [
+def test_issued_certificate_is_immutable() -> None:
+    old = run_create(request())[0]
+    issued, errors = run_update(old, request() | {"status": {"certificate": pem("CERTIFICATE")}}, "status")
+    assert errors == []
+    reissue = request() | {"status": {"certificate": base64.b64encode(b"other").decode()}}
+    assert error_texts(run_update(issued, reissue, "status")[1]) == [
         'status.certificate: Invalid value: "<certificate data>": must contain at least one CERTIFICATE PEM block',
         "status.certificate: Forbidden: updates may not modify existing certificate content",
     ]
 
 
-def test_a_condition_that_stays_keeps_its_time() -> None:
+def test_unchanged_csr_condition_keeps_transition_time() -> None:
     failed = {"type": "Failed", "status": "True", "lastTransitionTime": "2025-01-01T00:00:00Z"}
-    old = created(request())[0] | {"status": {"conditions": [failed]}}
+    old = run_create(request())[0] | {"status": {"conditions": [failed]}}
     body = request() | {"status": {"conditions": [{"type": "Failed", "status": "True", "message": "m"}]}}
-    done, failures = changed(old, body, "status")
-    assert failures == []
-    assert done["status"]["conditions"][0]["lastTransitionTime"] == "2025-01-01T00:00:00Z"
+    updated, errors = run_update(old, body, "status")
+    assert errors == []
+    assert updated["status"]["conditions"][0]["lastTransitionTime"] == "2025-01-01T00:00:00Z"
 
 
 @pytest.mark.parametrize(
@@ -251,17 +251,17 @@ def test_a_condition_that_stays_keeps_its_time() -> None:
         ),
     ],
 )
-def test_aggregated_apis_are_refused(name: str, spec: JsonObject, expected: list[str]) -> None:
-    whole = {"group": "example.com", "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1}
-    body = of("apiregistration.k8s.io/v1", "APIService", spec=whole | spec) | {"metadata": {"name": name}}
-    found = refusals(body)
-    assert len(found) == len(expected), found
-    assert all(text.startswith(start) for text, start in zip(found, expected, strict=True)), found
+def test_invalid_apiservice_is_rejected(name: str, spec: JsonObject, expected: list[str]) -> None:
+    defaults = {"group": "example.com", "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1}
+    body = build_object("apiregistration.k8s.io/v1", "APIService", spec=defaults | spec) | {"metadata": {"name": name}}
+    errors = create_errors(body)
+    assert len(errors) == len(expected), errors
+    assert all(text.startswith(start) for text, start in zip(errors, expected, strict=True)), errors
 
 
-def test_an_api_is_available_where_no_service_serves_it() -> None:
+def test_only_local_apiservice_is_available() -> None:
     spec: JsonObject = {"group": "example.com", "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1}
-    local = created(of("apiregistration.k8s.io/v1", "APIService", spec=spec))[0]
+    local = run_create(build_object("apiregistration.k8s.io/v1", "APIService", spec=spec))[0]
     (condition,) = local["status"]["conditions"]
     assert condition == {
         "type": "Available",
@@ -270,23 +270,27 @@ def test_an_api_is_available_where_no_service_serves_it() -> None:
         "message": "Local APIServices are always available",
         "lastTransitionTime": NOW,
     }
-    elsewhere = spec | {"service": {"name": "s", "namespace": "n"}}
-    (condition,) = created(of("apiregistration.k8s.io/v1", "APIService", spec=elsewhere))[0]["status"]["conditions"]
+    remote = spec | {"service": {"name": "s", "namespace": "n"}}
+    (condition,) = run_create(build_object("apiregistration.k8s.io/v1", "APIService", spec=remote))[0]["status"][
+        "conditions"
+    ]
     assert (condition["status"], condition["reason"]) == ("False", "NotForwarded")
 
 
-def test_the_status_of_an_aggregated_api_leaves_its_metadata() -> None:
-    body = of("apiregistration.k8s.io/v1", "APIService", spec={"group": "example.com", "version": "v1"})
-    asked = body | {"metadata": {"name": "o", "labels": {"a": "b"}, "finalizers": ["a/b"]}}
-    metadata = changed(created(body)[0], asked, "status")[0]["metadata"]
+def test_apiservice_status_update_ignores_metadata() -> None:
+    body = build_object("apiregistration.k8s.io/v1", "APIService", spec={"group": "example.com", "version": "v1"})
+    update = body | {"metadata": {"name": "o", "labels": {"a": "b"}, "finalizers": ["a/b"]}}
+    metadata = run_update(run_create(body)[0], update, "status")[0]["metadata"]
     assert "labels" not in metadata
     assert "finalizers" not in metadata
 
 
-def test_cluster_roles_say_rules_before_aggregation() -> None:
-    wrong = {"clusterRoleSelectors": [{"matchLabels": {"bad key": "x"}}]}
-    found = created(of("rbac.authorization.k8s.io/v1", "ClusterRole", rules=[{}], aggregationRule=wrong))[1]
-    assert [error.field for error in found] == [
+def test_cluster_role_rule_errors_precede_aggregation_errors() -> None:
+    invalid = {"clusterRoleSelectors": [{"matchLabels": {"bad key": "x"}}]}
+    errors = run_create(
+        build_object("rbac.authorization.k8s.io/v1", "ClusterRole", rules=[{}], aggregationRule=invalid)
+    )[1]
+    assert [error.field for error in errors] == [
         "rules[0].verbs",
         "rules[0].apiGroups",
         "rules[0].resources",

@@ -1,4 +1,4 @@
-"""Whatever a client sends that fits the schema: a strategy answers with failures, never with a crash."""
+"""Strategies never crash on arbitrary objects that match the schema."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
 from tests.support.strategies import NOW, TABLE, UID, context_of
 
-ROWS = [row for row in TABLE if row.stored]
+STORED_TYPES = [row for row in TABLE if row.stored]
 TEXTS = (
     "",
     "a",
@@ -51,22 +51,22 @@ LEAVES: dict[str, tuple[Any, ...]] = {
 }
 
 
-class Maker:
-    """Objects that fit a definition, mostly nonsense; the same for the same seed."""
+class ObjectGenerator:
+    """Generates seeded random objects that match a schema but are mostly invalid."""
 
     def __init__(self, seed: int) -> None:
-        self.chance = random.Random(seed)
+        self.rng = random.Random(seed)
 
     def struct(self, key: str, depth: int = 0) -> Any:
         name = key.rpartition(".")[2]
         if name in LEAVES:
-            return self.chance.choice(LEAVES[name])
+            return self.rng.choice(LEAVES[name])
         share = 0.7 if depth < 4 else 0.25
         fields = properties(key)
         return {
             field: self.value(schema, depth + 1)
             for field, schema in fields.items()
-            if depth < 9 and self.chance.random() < share
+            if depth < 9 and self.rng.random() < share
         }
 
     def value(self, schema: JsonObject, depth: int) -> Any:
@@ -75,78 +75,82 @@ class Maker:
             return self.struct(key, depth)
         kind = json_type(schema)
         if kind == "array":
-            return [self.value(schema.get("items", {}), depth) for _ in range(self.chance.randrange(3))]
+            return [self.value(schema.get("items", {}), depth) for _ in range(self.rng.randrange(3))]
         if kind == "object":
             inner = schema.get("additionalProperties")
-            return {text: self.value(inner, depth) for text in self.chance.sample(TEXTS, 2)} if inner else {}
+            return {text: self.value(inner, depth) for text in self.rng.sample(TEXTS, 2)} if inner else {}
         if kind == "string":
             return self._text(schema)
         if kind in ("integer", "number"):
-            return self.chance.choice((0, 1, -1, 80, 30080, 70000, 2**31 - 1))
-        return self.chance.random() < 0.5
+            return self.rng.choice((0, 1, -1, 80, 30080, 70000, 2**31 - 1))
+        return self.rng.random() < 0.5
 
     def _text(self, schema: JsonObject) -> str:
         if schema.get("format") == "byte":
-            return self.chance.choice(("", "e30=", "AA=="))
+            return self.rng.choice(("", "e30=", "AA=="))
         if schema.get("format") == "date-time":
             return NOW
-        return self.chance.choice(TEXTS + WORDS)
+        return self.rng.choice(TEXTS + WORDS)
 
 
-def made(row: ResourceType, maker: Maker) -> JsonObject:
-    body = {"kind": row.kind, "apiVersion": row.api_version, **maker.struct(row.schema)}
-    body |= {"kind": row.kind, "apiVersion": row.api_version, "metadata": {"name": maker.chance.choice(TEXTS)}}
-    obj, _ = decode_value(body, row.schema)
+def random_object(resource: ResourceType, generator: ObjectGenerator) -> JsonObject:
+    body = {"kind": resource.kind, "apiVersion": resource.api_version, **generator.struct(resource.schema)}
+    body |= {
+        "kind": resource.kind,
+        "apiVersion": resource.api_version,
+        "metadata": {"name": generator.rng.choice(TEXTS)},
+    }
+    obj, _ = decode_value(body, resource.schema)
     return {key: value for key, value in obj.items() if key not in ("kind", "apiVersion")}
 
 
-def written(row: ResourceType, obj: JsonObject) -> JsonObject:
-    row.strategy.default(obj)
+def run_create_hooks(resource: ResourceType, obj: JsonObject) -> JsonObject:
+    resource.strategy.default(obj)
     obj["metadata"] |= {"namespace": "ns", "uid": UID}
-    context = context_of(row, obj)
-    row.strategy.prepare_create(obj, context)
-    row.strategy.validate(obj, context)
-    row.strategy.warnings(obj, None, context)
+    context = context_of(resource, obj)
+    resource.strategy.prepare_create(obj, context)
+    resource.strategy.validate(obj, context)
+    resource.strategy.warnings(obj, None, context)
     return obj
 
 
-@pytest.mark.parametrize("row", ROWS, ids=lambda row: f"{row.plural}.{row.version}.{row.group}")
-def test_any_object_is_answered(row: ResourceType) -> None:
-    maker = Maker(7)
+@pytest.mark.parametrize("resource", STORED_TYPES, ids=lambda row: f"{row.plural}.{row.version}.{row.group}")
+def test_strategy_handles_random_objects(resource: ResourceType) -> None:
+    generator = ObjectGenerator(7)
     for _ in range(12):
-        old = written(row, made(row, maker))
-        new = made(row, maker)
+        old = run_create_hooks(resource, random_object(resource, generator))
+        new = random_object(resource, generator)
         for subresource in ("", "status"):
             obj = copy.deepcopy(new)
-            row.strategy.default(obj)
-            context = context_of(row, obj, subresource)
+            resource.strategy.default(obj)
+            context = context_of(resource, obj, subresource)
             if subresource:
-                row.strategy.prepare_status_update(obj, old, context)
-                row.strategy.validate_status_update(obj, old, context)
+                resource.strategy.prepare_status_update(obj, old, context)
+                resource.strategy.validate_status_update(obj, old, context)
             else:
-                row.strategy.prepare_update(obj, old, context)
-                row.strategy.validate_update(obj, old, context)
-            row.strategy.warnings(obj, old, context)
+                resource.strategy.prepare_update(obj, old, context)
+                resource.strategy.validate_update(obj, old, context)
+            resource.strategy.warnings(obj, old, context)
 
 
-@pytest.mark.parametrize("row", ROWS, ids=lambda row: f"{row.plural}.{row.version}.{row.group}")
-def test_defaults_change_nothing_the_second_time(row: ResourceType) -> None:
-    maker = Maker(11)
+@pytest.mark.parametrize("resource", STORED_TYPES, ids=lambda row: f"{row.plural}.{row.version}.{row.group}")
+def test_defaulting_is_idempotent(resource: ResourceType) -> None:
+    generator = ObjectGenerator(11)
     for _ in range(5):
-        obj = made(row, maker)
-        row.strategy.default(obj)
+        obj = random_object(resource, generator)
+        resource.strategy.default(obj)
         once = copy.deepcopy(obj)
-        row.strategy.default(obj)
+        resource.strategy.default(obj)
         assert obj == once
 
 
-def test_any_service_is_allocated_or_refused() -> None:
-    row = next(row for row in ROWS if row.kind == "Service")
-    maker, allocators = Maker(3), ServiceAllocators()
+def test_random_service_is_allocated_or_rejected_with_422() -> None:
+    resource = next(resource for resource in STORED_TYPES if resource.kind == "Service")
+    generator, allocators = ObjectGenerator(3), ServiceAllocators()
     codes: list[int] = []
     for _ in range(60):
-        service = written(row, made(row, maker))
-        if row.strategy.validate(service, context_of(row, service)):
+        service = run_create_hooks(resource, random_object(resource, generator))
+        if resource.strategy.validate(service, context_of(resource, service)):
             continue
         try:
             allocate(service, None, allocators)

@@ -1,4 +1,4 @@
-"""Kubeconfigs: the one written can be read by us and by the official client, and nobody's own is overwritten."""
+"""Test reading kubeconfigs, and writing them without overwriting a user's own file."""
 
 import base64
 import os
@@ -20,7 +20,7 @@ from kube32_sim.client.kubeconfig import (
 from kube32_sim.options import OptionError
 
 
-def test_what_is_written_reads_back(tmp_path: Path) -> None:
+def test_written_kubeconfig_round_trips(tmp_path: Path) -> None:
     access = Access("https://127.0.0.1:6443", token="secret", ca=b"-----BEGIN CERTIFICATE-----\n")
     path = write_kubeconfig(tmp_path / "deep" / "config", access)
     assert read_access([path]) == access
@@ -28,7 +28,7 @@ def test_what_is_written_reads_back(tmp_path: Path) -> None:
     assert os.listdir(path.parent) == ["config"]
 
 
-def test_the_official_client_reads_it(tmp_path: Path) -> None:
+def test_official_client_reads_written_kubeconfig(tmp_path: Path) -> None:
     from kubernetes import config
 
     path = write_kubeconfig(tmp_path / "config", Access("http://127.0.0.1:1234", token="secret"))
@@ -36,34 +36,36 @@ def test_the_official_client_reads_it(tmp_path: Path) -> None:
     assert client.configuration.host == "http://127.0.0.1:1234"
 
 
-@pytest.mark.parametrize(("server", "told"), [("http://127.0.0.1:1", True), ("https://127.0.0.1:1", None)])
-def test_clients_are_told_that_there_is_no_tls(tmp_path: Path, server: str, told: bool | None) -> None:
-    """Node's client refuses a server without TLS otherwise."""
+@pytest.mark.parametrize(("server", "expected"), [("http://127.0.0.1:1", True), ("https://127.0.0.1:1", None)])
+def test_plain_http_sets_insecure_skip_tls_verify(tmp_path: Path, server: str, expected: bool | None) -> None:
+    """The Node.js client otherwise rejects a server without TLS."""
     document = yaml.safe_load(write_kubeconfig(tmp_path / "config", Access(server)).read_text())
-    assert document["clusters"][0]["cluster"].get("insecure-skip-tls-verify") is told
+    assert document["clusters"][0]["cluster"].get("insecure-skip-tls-verify") is expected
 
 
-def test_a_home_folder_is_expanded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_write_expands_home_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
     assert write_kubeconfig(Path("~/.kube/kube32-sim"), Access("http://x")) == tmp_path / ".kube" / "kube32-sim"
 
 
-def test_its_own_file_is_overwritten(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_write_replaces_generated_file_and_warns_on_server_change(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     write_kubeconfig(tmp_path / "config", Access("http://127.0.0.1:1"))
     write_kubeconfig(tmp_path / "config", Access("http://127.0.0.1:1", token="other"))
     assert caplog.messages == []
     write_kubeconfig(tmp_path / "config", Access("http://127.0.0.1:2"))
     assert read_access([tmp_path / "config"]).server == "http://127.0.0.1:2"
     (message,) = caplog.messages
-    assert message.startswith(f"{tmp_path / 'config'} pointed to http://127.0.0.1:1 before")
+    assert message.startswith(f"overwriting {tmp_path / 'config'}, which pointed to http://127.0.0.1:1;")
 
 
-def test_the_full_path_is_answered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_write_returns_absolute_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     assert write_kubeconfig(Path("./deep/config"), Access("http://x")) == tmp_path / "deep" / "config"
 
 
-def test_the_way_there_is_told_without_detours(tmp_path: Path) -> None:
+def test_path_is_normalized_without_resolving_final_symlink(tmp_path: Path) -> None:
     (tmp_path / "a").mkdir()
     (tmp_path / "link").symlink_to(tmp_path / "target")
     assert write_kubeconfig(tmp_path / "a" / ".." / "new", Access("http://x")) == tmp_path / "new"
@@ -79,7 +81,7 @@ def test_an_empty_file_is_overwritten(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "text", ["clusters: [{name: production, cluster: {server: 'https://prod'}}]", "- a list", "just: [broken"]
 )
-def test_anything_else_is_left_alone(tmp_path: Path, text: str) -> None:
+def test_write_does_not_replace_foreign_file(tmp_path: Path, text: str) -> None:
     path = tmp_path / "config"
     path.write_text(text)
     with pytest.raises(KubeconfigError, match=str(path)):
@@ -87,7 +89,7 @@ def test_anything_else_is_left_alone(tmp_path: Path, text: str) -> None:
     assert path.read_text() == text
 
 
-def test_where_it_cannot_be_written(tmp_path: Path) -> None:
+def test_unwritable_path_raises_error(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     with pytest.raises(KubeconfigError, match="cannot write the kubeconfig"):
         write_kubeconfig(tmp_path / "file" / "config", Access("http://127.0.0.1:2"))
@@ -107,7 +109,7 @@ def write(path: Path, document: object) -> Path:
     return path
 
 
-def test_the_order_in_which_a_server_is_looked_for(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_server_lookup_follows_precedence_order(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
     (tmp_path / ".kube").mkdir()
     write(tmp_path / ".kube" / "kube32-sim", config("http://default"))
@@ -128,7 +130,7 @@ def test_several_files_are_merged(tmp_path: Path) -> None:
     assert find_access("", "", environ) == Access("http://b", token="token-of-b")
 
 
-def test_files_named_in_it_belong_to_its_folder(tmp_path: Path) -> None:
+def test_relative_paths_resolve_against_kubeconfig_directory(tmp_path: Path) -> None:
     document = config("https://x")
     document["clusters"] = [{"name": "c", "cluster": {"server": "https://x", "certificate-authority": "ca.pem"}}]
     document["users"] = [
@@ -142,54 +144,54 @@ def test_files_named_in_it_belong_to_its_folder(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("change", "complaint"),
+    ("change", "message"),
     [
         ({"current-context": ""}, "has no current-context"),
         ({"current-context": "missing"}, "has no context 'missing'"),
         ({"clusters": []}, "has no cluster 'c'"),
-        ({"clusters": "many"}, "clusters is no list"),
+        ({"clusters": "many"}, "clusters must be a list"),
         ({"clusters": [{"name": "c", "cluster": {}}]}, "has no server"),
         (
             {"users": [{"name": "c", "user": {"exec": {"command": "login"}}}]},
             "exec.apiVersion must be a non-empty string",
         ),
         ({"users": [{"name": "c", "user": {"tokenFile": "missing"}}]}, "cannot read tokenFile"),
-        ({"users": [{"name": "c", "user": {"as": "somebody"}}]}, "uses as to act as somebody else"),
-        ({"users": [{"name": "c", "user": {"token": [1]}}]}, "token is no text"),
-        ({"users": [{"name": "c", "user": {"username": "a:b", "password": "x"}}]}, "username has a colon"),
+        ({"users": [{"name": "c", "user": {"as": "somebody"}}]}, "uses as for impersonation"),
+        ({"users": [{"name": "c", "user": {"token": [1]}}]}, "token must be a string"),
+        ({"users": [{"name": "c", "user": {"username": "a:b", "password": "x"}}]}, "username must not contain a colon"),
         ({"clusters": [{"name": "c", "cluster": {"server": "http://x", "proxy-url": "y"}}]}, "uses proxy-url"),
         (
             {"clusters": [{"name": "c", "cluster": {"server": "https://x", "insecure-skip-tls-verify": "false"}}]},
-            "insecure-skip-tls-verify is neither true nor false",
+            "insecure-skip-tls-verify must be true or false",
         ),
-        ({"contexts": [{"name": "c", "context": {"cluster": ["c"]}}]}, "is no name of a cluster"),
-        ({"contexts": [{"name": "c", "context": {"cluster": "c", "namespace": 7}}]}, "namespace is no text"),
+        ({"contexts": [{"name": "c", "context": {"cluster": ["c"]}}]}, "is not a valid cluster name"),
+        ({"contexts": [{"name": "c", "context": {"cluster": "c", "namespace": 7}}]}, "namespace must be a string"),
         (
             {"users": [{"name": "c", "user": {"client-key-data": "%"}}]},
             "client-key-data in the kubeconfig is not base64",
         ),
     ],
 )
-def test_what_is_wrong_is_named(tmp_path: Path, change: dict[str, object], complaint: str) -> None:
+def test_invalid_kubeconfig_error_names_the_problem(tmp_path: Path, change: dict[str, object], message: str) -> None:
     path = write(tmp_path / "config", config("http://x") | change)
-    with pytest.raises(KubeconfigError, match=complaint):
+    with pytest.raises(KubeconfigError, match=message):
         read_access([path])
 
 
-def test_a_missing_file_is_named(tmp_path: Path) -> None:
+def test_missing_file_error_includes_path(tmp_path: Path) -> None:
     with pytest.raises(KubeconfigError, match=f"cannot read the kubeconfig {tmp_path}/none: No such file"):
         find_access("", str(tmp_path / "none"))
 
 
-def test_several_servers_of_one_cluster(tmp_path: Path) -> None:
+def test_find_servers_combines_and_deduplicates_addresses(tmp_path: Path) -> None:
     one, other = (write(tmp_path / name, config(f"http://{name}")) for name in ("one", "other"))
 
-    def found(servers: list[str], kubeconfigs: list[str]) -> list[str]:
+    def urls(servers: list[str], kubeconfigs: list[str]) -> list[str]:
         return [access.server for access in find_servers(servers, kubeconfigs, {"KUBECONFIG": str(one)})]
 
-    assert found(["a:1,http://b", "c"], []) == ["http://a:1", "http://b", "http://c"]
-    assert found(["a,http://b/", "b, a"], []) == ["http://a", "http://b/"]
-    assert found([], [str(other), str(one)]) == ["http://other", "http://one"]
-    assert found([], []) == found([""], [""]) == ["http://one"]
+    assert urls(["a:1,http://b", "c"], []) == ["http://a:1", "http://b", "http://c"]
+    assert urls(["a,http://b/", "b, a"], []) == ["http://a", "http://b/"]
+    assert urls([], [str(other), str(one)]) == ["http://other", "http://one"]
+    assert urls([], []) == urls([""], [""]) == ["http://one"]
     with pytest.raises(OptionError, match=r"^--server: 'a,,b' has an empty address"):
-        found(["a,,b"], [])
+        urls(["a,,b"], [])

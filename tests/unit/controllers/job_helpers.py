@@ -26,17 +26,17 @@ def make_job(**spec):
     }
 
 
-def job_pod(job, phase="Running", *, index=None, held=True, **how):
-    pod = make_pod(job, "Job", phase=phase, nodeName="a", **how)
-    if held:
+def job_pod(job, phase="Running", *, index=None, tracked=True, **options):
+    pod = make_pod(job, "Job", phase=phase, nodeName="a", **options)
+    if tracked:
         pod["metadata"]["finalizers"] = [TRACKING_FINALIZER]
     if index is not None:
         pod["metadata"]["annotations"] = {INDEX_ANNOTATION: str(index)}
     return pod
 
 
-def of(plan, kind):
-    return [action for action in plan.actions if isinstance(action, kind)]
+def actions_of(result, kind):
+    return [action for action in result.actions if isinstance(action, kind)]
 
 
 def merge(target, patch):
@@ -50,18 +50,18 @@ def merge(target, patch):
 
 
 def step(job, pods, now=NOW):
-    """A pass whose effects on Job and pods are carried out; answers the plan.  Deleted pods start to terminate."""
-    plan = reconcile_job(job, pods, now)
+    """Reconcile once, apply the patches and deletions to the Job and its pods, and return the result."""
+    result = reconcile_job(job, pods, now)
     by_name = {pod["metadata"]["name"]: pod for pod in pods}
-    for action in plan.actions:
+    for action in result.actions:
         if isinstance(action, Patch) and action.resource == JOBS:
             merge(job, action.patch)
         elif isinstance(action, Patch):
             merge(by_name[action.name], action.patch)
         elif isinstance(action, Delete):
             by_name[action.name]["metadata"]["deletionTimestamp"] = rfc3339(now)
-    return plan
+    return result
 
 
 def conditions(job):
-    return {one["type"]: (one["status"], one["reason"]) for one in job["status"].get("conditions", [])}
+    return {item["type"]: (item["status"], item["reason"]) for item in job["status"].get("conditions", [])}

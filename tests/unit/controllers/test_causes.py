@@ -1,4 +1,4 @@
-"""Why loops act, as their plans say: the reason, the object on account of which, and the state of it that was seen."""
+"""Test the causes that controllers attach to their actions."""
 
 import pytest
 from kube32_controllers.daemonset import reconcile_daemonset
@@ -21,58 +21,58 @@ from tests.support.workload_objects import NOW, deployment_pod, make_deployment,
 WEB = ObjectRef("Deployment", "default", "web", "uid-web", 5)
 
 
-def causes(plan, kind):
-    return [action.cause for action in plan.actions if isinstance(action, kind)]
+def causes(result, kind):
+    return [action.cause for action in result.actions if isinstance(action, kind)]
 
 
-def reasons(plan, kind):
-    return [cause.reason for cause in causes(plan, kind)]
+def reasons(result, kind):
+    return [cause.reason for cause in causes(result, kind)]
 
 
-def test_a_cause_does_not_make_it_another_action():
-    one, other = (Delete(PODS, "default", "p", "u", cause=cause) for cause in (None, Cause("loop", "Why")))
-    assert one == other
+def test_cause_does_not_affect_action_equality():
+    plain, with_cause = (Delete(PODS, "default", "p", "u", cause=cause) for cause in (None, Cause("loop", "Why")))
+    assert plain == with_cause
 
 
 # Deployments
 
 
-def test_a_new_deployment_grows_and_says_on_account_of_which_state_of_it():
+def test_scale_up_cause_references_deployment_revision():
     first, *others = causes(reconcile_deployment(make_deployment(3), [], NOW), Create)
     assert (first.by, first.reason, first.about) == ("deployment-controller", "ScaledUp", WEB)
     assert first.message == "Deployment web wants 3 pods and has 0"
     assert others == [first, first]
 
 
-def test_a_pod_that_is_missing_is_no_growth():
+def test_replacement_pod_has_cause_missing():
     deployment = make_deployment(2, settled=True)
     deployment["status"]["replicas"] = 2
-    plan = reconcile_deployment(deployment, [deployment_pod(deployment, ready=True)], NOW)
-    assert reasons(plan, Create) == ["Missing"]
+    result = reconcile_deployment(deployment, [deployment_pod(deployment, ready=True)], NOW)
+    assert reasons(result, Create) == ["Missing"]
 
 
-def test_a_rollout_deletes_the_old_and_makes_the_new():
+def test_rollout_actions_have_rollout_causes():
     deployment = make_deployment(2, image="app:2", settled=True)
     old = [deployment_pod(deployment, "app:1", ready=True) for _ in range(2)]
     deployment["spec"]["strategy"]["rollingUpdate"] = {"maxUnavailable": 1}
-    plan = reconcile_deployment(deployment, old, NOW)
-    assert (reasons(plan, Delete), reasons(plan, Create)) == (["OldTemplate"], ["RolledOut"])
+    result = reconcile_deployment(deployment, old, NOW)
+    assert (reasons(result, Delete), reasons(result, Create)) == (["OldTemplate"], ["RolledOut"])
 
 
-def test_surplus_pods_are_scaled_down():
+def test_surplus_pod_deletion_has_cause_scaled_down():
     deployment = make_deployment(1, settled=True)
-    plan = reconcile_deployment(deployment, [deployment_pod(deployment, ready=True) for _ in range(3)], NOW)
-    assert reasons(plan, Delete) == ["ScaledDown"] * 2
-    assert causes(plan, Delete)[0].message == "Deployment web wants 1 pod and has 3"
+    result = reconcile_deployment(deployment, [deployment_pod(deployment, ready=True) for _ in range(3)], NOW)
+    assert reasons(result, Delete) == ["ScaledDown"] * 2
+    assert causes(result, Delete)[0].message == "Deployment web wants 1 pod and has 3"
 
 
-def test_ended_pods_of_older_templates_are_cleared():
+def test_old_finished_pod_deletion_has_cause_cleared():
     deployment = make_deployment(1, image="app:2", settled=True)
     pods = [deployment_pod(deployment, "app:2", ready=True), deployment_pod(deployment, "app:1", phase="Failed")]
     assert reasons(reconcile_deployment(deployment, pods, NOW), Delete) == ["Cleared"]
 
 
-def test_pods_of_a_deployment_that_is_gone_say_which_it_was():
+def test_orphan_deletion_cause_references_deleted_owner():
     class View:
         def owned(self, resource, uid):
             return [deployment_pod(make_deployment())]
@@ -85,27 +85,27 @@ def test_pods_of_a_deployment_that_is_gone_say_which_it_was():
 
 
 def daemonset():
-    made = make_deployment()
-    del made["spec"]["replicas"], made["spec"]["strategy"]
-    return made
+    obj = make_deployment()
+    del obj["spec"]["replicas"], obj["spec"]["strategy"]
+    return obj
 
 
-def test_a_daemon_pod_is_for_a_node():
+def test_daemon_pod_creation_cause_references_node():
     (cause,) = causes(reconcile_daemonset(daemonset(), [], [make_node("n0")], NOW), Create)
     assert (cause.reason, cause.also) == ("Missing", (ObjectRef("Node", "", "n0"),))
-    assert cause.message == "DaemonSet web wants a pod on node n0 and has none there"
+    assert cause.message == "DaemonSet web is missing a pod on node n0"
 
 
-def daemon_pod(owner, image, **how):
+def daemon_pod(owner, image, **options):
     from kube32_controllers.util.pod_control import template_hash
 
     from tests.support.workload_objects import template
 
     labels = {"controller-revision-hash": template_hash(template(image))}
-    return make_pod(owner, "DaemonSet", labels=labels, **how)
+    return make_pod(owner, "DaemonSet", labels=labels, **options)
 
 
-def test_daemon_pods_go_for_four_reasons():
+def test_daemon_pod_deletions_have_specific_causes():
     owner = daemonset()
     pods = [
         daemon_pod(owner, "app:0", ready=True, nodeName="n0"),
@@ -114,28 +114,28 @@ def test_daemon_pods_go_for_four_reasons():
         daemon_pod(owner, "app:1", ready=True, nodeName="gone"),
         daemon_pod(owner, "app:1", phase="Failed", age=500, nodeName="n2"),
     ]
-    plan = reconcile_daemonset(owner, pods, [make_node(f"n{number}") for number in range(3)], NOW)
-    found = {action.name: action.cause.reason for action in plan.actions if isinstance(action, Delete)}
+    result = reconcile_daemonset(owner, pods, [make_node(f"n{number}") for number in range(3)], NOW)
+    by_name = {action.name: action.cause.reason for action in result.actions if isinstance(action, Delete)}
     names = [pod["metadata"]["name"] for pod in pods]
-    assert found == {names[2]: "TooMany", names[3]: "NotWanted", names[4]: "Finished"} | (
-        {names[0]: "OldTemplate"} if names[0] in found else {}
+    assert by_name == {names[2]: "TooMany", names[3]: "NotWanted", names[4]: "Finished"} | (
+        {names[0]: "OldTemplate"} if names[0] in by_name else {}
     )
 
 
 def job(**spec):
-    made = make_deployment()
-    del made["spec"]["replicas"], made["spec"]["strategy"]
-    made["spec"] |= {"completions": 3, "parallelism": 2, "backoffLimit": 0, **spec}
-    return made
+    obj = make_deployment()
+    del obj["spec"]["replicas"], obj["spec"]["strategy"]
+    obj["spec"] |= {"completions": 3, "parallelism": 2, "backoffLimit": 0, **spec}
+    return obj
 
 
-def job_pod(owner, **how):
-    made = make_pod(owner, "Job", **how)
-    made["metadata"]["finalizers"] = ["batch.kubernetes.io/job-tracking"]
-    return made
+def job_pod(owner, **options):
+    obj = make_pod(owner, "Job", **options)
+    obj["metadata"]["finalizers"] = ["batch.kubernetes.io/job-tracking"]
+    return obj
 
 
-def test_job_pods_are_made_for_what_is_missing():
+def test_job_pod_creation_has_cause_missing():
     owner = job()
     first, second = causes(reconcile_job(owner, [], NOW), Create)
     assert first == second
@@ -151,63 +151,63 @@ def test_job_pods_are_made_for_what_is_missing():
         ({}, ["Failed", "Running"], "JobEnded"),
     ],
 )
-def test_job_pods_go_for_a_reason(spec, phases, reason):
+def test_job_pod_deletions_have_specific_causes(spec, phases, reason):
     owner = job(**spec)
-    plan = reconcile_job(owner, [job_pod(owner, phase=phase, ready=phase == "Running") for phase in phases], NOW)
-    assert reasons(plan, Delete) == [reason]
+    result = reconcile_job(owner, [job_pod(owner, phase=phase, ready=phase == "Running") for phase in phases], NOW)
+    assert reasons(result, Delete) == [reason]
 
 
-# nodes
+# Nodes and garbage collection
 
 
-def test_a_lost_node_says_when_its_lease_ran_out_and_then_is_tainted():
+def test_lost_node_causes_report_lease_expiry_and_taint():
     update, patch, _ = reconcile_node(NodeObservation(node("n"), NOW - 1, None), 15.0, NOW).actions
     assert (update.cause.reason, patch.cause.reason) == ("LeaseExpired", "Tainted")
-    assert update.cause.message == "the lease of node n ran out at 2025-12-31T23:59:59Z and was not renewed"
+    assert update.cause.message == "the lease of node n expired at 2025-12-31T23:59:59Z and was not renewed"
     assert update.cause.about.uid == "uid-n"
 
 
-def test_an_evicted_pod_names_its_node():
+def test_eviction_cause_references_node():
     update, _ = evict_actions(lone_pod("p", node_name="n"), "n", NOW)
     assert (update.cause.reason, update.cause.about) == ("Evicted", ObjectRef("Node", "", "n"))
 
 
-def test_pod_garbage_collection_says_what_was_wrong():
+def test_pod_gc_deletions_have_specific_causes():
     bound = lone_pod("p", node_name="n")
-    (gone,) = causes(gc_orphaned([bound], NOW - 50, NOW), Delete)
-    assert (gone.reason, gone.about.name) == ("NodeGone", "n")
-    going = lone_pod("q")
-    going["metadata"] |= {"deletionTimestamp": "2026-01-01T00:00:00Z", "deletionGracePeriodSeconds": 30}
-    assert reasons(gc_unscheduled_terminating(going), Delete) == ["NeverBound"]
+    (cause,) = causes(gc_orphaned([bound], NOW - 50, NOW), Delete)
+    assert (cause.reason, cause.about.name) == ("NodeGone", "n")
+    terminating = lone_pod("q")
+    terminating["metadata"] |= {"deletionTimestamp": "2026-01-01T00:00:00Z", "deletionGracePeriodSeconds": 30}
+    assert reasons(gc_unscheduled_terminating(terminating), Delete) == ["NeverBound"]
     assert reasons(gc_terminated([lone_pod("r", phase="Failed")], 0), Delete) == ["TooManyEnded"]
 
 
-def test_a_namespace_takes_its_content_along():
+def test_namespace_cleanup_cause_references_namespace():
     metadata = {"name": "shop", "uid": "uid-shop", "resourceVersion": "9", "deletionTimestamp": "2026-01-01T00:00:00Z"}
     namespace = {"metadata": metadata, "spec": {"finalizers": ["kubernetes"]}, "status": {}}
-    row = builtin_table().by_group_resource(("", "pods"))
-    (cause,) = causes(reconcile_namespace(namespace, [RemainingObjects(row, [lone_pod("p")])], NOW), Delete)
+    resource_type = builtin_table().by_group_resource(("", "pods"))
+    (cause,) = causes(reconcile_namespace(namespace, [RemainingObjects(resource_type, [lone_pod("p")])], NOW), Delete)
     assert (cause.reason, cause.about) == ("NamespaceDeleted", ObjectRef("Namespace", "", "shop", "uid-shop", 9))
 
 
-# the scheduler
+# Scheduler
 
 
-def test_a_binding_carries_what_spoke_for_the_node():
+def test_binding_cause_includes_placement_scores():
     placement = Placement("n0", 73, (71, "n1"))
     (bind,) = bind_actions(lone_pod("p"), "n0", placement)
     assert (bind.cause.reason, bind.cause.placement) == ("Scheduled", placement)
 
 
-def test_only_the_first_refusal_is_told_of():
+def test_only_first_scheduling_failure_has_a_cause():
     pod = lone_pod("p")
     update, _ = unschedulable_actions(pod, "0/1 nodes are available.", "2026-01-01T00:00:00Z")
     assert isinstance(update, Update)
     assert update.cause.placement == Placement("", message="0/1 nodes are available.")
-    again, _ = unschedulable_actions(update.obj, "0/2 nodes are available.", "2026-01-01T00:00:01Z")
-    assert again.cause is None
+    second, _ = unschedulable_actions(update.obj, "0/2 nodes are available.", "2026-01-01T00:00:01Z")
+    assert second.cause is None
 
 
-def test_what_only_reports_has_no_cause():
-    plan = reconcile_deployment(make_deployment(1), [], NOW)
-    assert causes(plan, Patch) == [None]
+def test_status_patch_has_no_cause():
+    result = reconcile_deployment(make_deployment(1), [], NOW)
+    assert causes(result, Patch) == [None]

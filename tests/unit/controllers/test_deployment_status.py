@@ -1,4 +1,4 @@
-"""Status and conditions of a Deployment: what `kubectl rollout status` and `kubectl wait` go by."""
+"""Test the Deployment status and conditions that `kubectl rollout status` and `kubectl wait` rely on."""
 
 import pytest
 from kube32_controllers.deployment.controller import reconcile_deployment
@@ -9,7 +9,7 @@ from tests.support.workload_objects import NOW, deployment_pod, make_deployment
 
 
 def step(deployment, pods, now=NOW):
-    """Apply what a pass writes to the Deployment itself; answers the status patch, None when it writes none."""
+    """Reconcile once and apply the Deployment's patch. Return the status patch, or None if there is none."""
     written = None
     for action in reconcile_deployment(deployment, pods, now).actions:
         if isinstance(action, Patch):
@@ -22,33 +22,33 @@ def step(deployment, pods, now=NOW):
 
 
 def conditions(deployment):
-    return {one["type"]: (one["status"], one["reason"]) for one in deployment["status"]["conditions"]}
+    return {item["type"]: (item["status"], item["reason"]) for item in deployment["status"]["conditions"]}
 
 
 def progressing(deployment):
-    return next(one for one in deployment["status"]["conditions"] if one["type"] == "Progressing")
+    return next(item for item in deployment["status"]["conditions"] if item["type"] == "Progressing")
 
 
 def test_a_new_deployment_reports_nothing_available_yet():
     deployment = make_deployment(3)
     step(deployment, [])
-    moment = rfc3339(NOW)
+    timestamp = rfc3339(NOW)
     assert deployment["status"] == {
         "observedGeneration": 1,
         "unavailableReplicas": 3,
         "terminatingReplicas": 0,
         "conditions": [
             {
-                "lastTransitionTime": moment,
-                "lastUpdateTime": moment,
+                "lastTransitionTime": timestamp,
+                "lastUpdateTime": timestamp,
                 "message": "Deployment does not have minimum availability.",
                 "reason": "MinimumReplicasUnavailable",
                 "status": "False",
                 "type": "Available",
             },
             {
-                "lastTransitionTime": moment,
-                "lastUpdateTime": moment,
+                "lastTransitionTime": timestamp,
+                "lastUpdateTime": timestamp,
                 "message": progressing(deployment)["message"],
                 "reason": "NewReplicaSetCreated",
                 "status": "True",
@@ -58,7 +58,7 @@ def test_a_new_deployment_reports_nothing_available_yet():
     }
 
 
-def test_a_rollout_goes_from_created_over_updated_to_available():
+def test_progressing_reason_follows_rollout_stages():
     deployment = make_deployment(2)
     step(deployment, [])
     pods = [deployment_pod(deployment), deployment_pod(deployment)]
@@ -83,7 +83,7 @@ def test_a_rollout_goes_from_created_over_updated_to_available():
     assert step(deployment, pods, NOW + 100) is None
 
 
-def test_a_new_template_starts_a_rollout_that_updated_replicas_show():
+def test_template_change_resets_updated_replicas():
     deployment = make_deployment(1)
     old = deployment_pod(deployment, ready=True)
     step(deployment, [old])
@@ -97,7 +97,7 @@ def test_a_new_template_starts_a_rollout_that_updated_replicas_show():
     assert progressing(deployment)["lastTransitionTime"] == rfc3339(NOW)
 
 
-def test_a_rollout_without_progress_times_out_and_says_when_to_look():
+def test_stalled_rollout_requeues_and_exceeds_deadline():
     deployment = make_deployment(1, progressDeadlineSeconds=60)
     step(deployment, [])
     pods = [deployment_pod(deployment)]
@@ -112,7 +112,7 @@ def test_a_rollout_without_progress_times_out_and_says_when_to_look():
     assert conditions(deployment)["Progressing"] == ("True", "NewReplicaSetAvailable")
 
 
-def test_a_pod_lost_after_the_rollout_is_no_rollout():
+def test_pod_loss_after_rollout_does_not_change_progressing():
     deployment = make_deployment(1)
     step(deployment, [deployment_pod(deployment, ready=True)])
     step(deployment, [deployment_pod(deployment)], NOW + 10_000)
@@ -136,9 +136,9 @@ def test_pause_and_resume_show_in_progressing():
     assert conditions(deployment)["Progressing"] == ("True", "NewReplicaSetAvailable")
 
 
-@pytest.mark.parametrize("none", [None, 2**31 - 1])
-def test_without_a_deadline_there_is_no_progressing(none):
-    deployment = make_deployment(1, progressDeadlineSeconds=none)
+@pytest.mark.parametrize("deadline", [None, 2**31 - 1])
+def test_progressing_is_omitted_without_deadline(deadline):
+    deployment = make_deployment(1, progressDeadlineSeconds=deadline)
     step(deployment, [])
     assert list(conditions(deployment)) == ["Available"]
 
@@ -156,7 +156,7 @@ def test_without_a_deadline_there_is_no_progressing(none):
         (0, 0, {}, "True"),
     ],
 )
-def test_available_needs_replicas_less_max_unavailable(replicas, ready, rolling, available):
+def test_available_requires_replicas_minus_max_unavailable(replicas, ready, rolling, available):
     deployment = make_deployment(replicas)
     deployment["spec"]["strategy"]["rollingUpdate"].update(rolling)
     pods = [deployment_pod(deployment, ready=number < ready) for number in range(replicas)]
@@ -170,14 +170,14 @@ def test_recreate_is_available_only_when_all_pods_are():
     assert conditions(deployment)["Available"][0] == "False"
 
 
-def test_terminating_pods_are_counted_apart():
+def test_terminating_pods_are_counted_separately():
     deployment = make_deployment(1)
     step(deployment, [deployment_pod(deployment, ready=True), deployment_pod(deployment, ready=True, deleting=True)])
     assert deployment["status"]["replicas"] == 1
     assert deployment["status"]["terminatingReplicas"] == 1
 
 
-def test_counts_that_fall_to_zero_are_taken_away():
+def test_zero_counts_are_removed_from_status():
     deployment = make_deployment(1)
     step(deployment, [deployment_pod(deployment, ready=True)])
     deployment["spec"]["replicas"] = 0
@@ -187,11 +187,14 @@ def test_counts_that_fall_to_zero_are_taken_away():
     assert conditions(deployment)["Available"][0] == "True"
 
 
-def test_a_refusal_is_told_as_a_condition_beside_the_rest():
+def test_failed_create_adds_replica_failure_condition():
     deployment = make_deployment(2)
-    patch = next(one for one in reconcile_deployment(deployment, [], NOW).actions if isinstance(one, Patch))
-    known, failure = patch.failure_patch["status"]["conditions"][:-1], patch.failure_patch["status"]["conditions"][-1]
-    assert known == patch.patch["status"]["conditions"]
+    patch = next(item for item in reconcile_deployment(deployment, [], NOW).actions if isinstance(item, Patch))
+    existing, failure = (
+        patch.failure_patch["status"]["conditions"][:-1],
+        patch.failure_patch["status"]["conditions"][-1],
+    )
+    assert existing == patch.patch["status"]["conditions"]
     assert failure == {
         "type": "ReplicaFailure",
         "status": "True",
@@ -202,6 +205,6 @@ def test_a_refusal_is_told_as_a_condition_beside_the_rest():
     }
     deployment["status"] = patch.failure_patch["status"]
     deployment["metadata"]["annotations"] = patch.failure_patch["metadata"]["annotations"]
-    again = next(one for one in reconcile_deployment(deployment, [], NOW + 5).actions if isinstance(one, Patch))
-    assert again.failure_patch == {}, "the same once more is no news"
-    assert again.patch == {"status": {"conditions": known}}
+    second = next(item for item in reconcile_deployment(deployment, [], NOW + 5).actions if isinstance(item, Patch))
+    assert second.failure_patch == {}, "an unchanged failure must not be written again"
+    assert second.patch == {"status": {"conditions": existing}}

@@ -1,4 +1,4 @@
-"""PodDisruptionBudgets: what their status says, and that evictions go by it."""
+"""Tests for the controller that maintains the status of PodDisruptionBudgets."""
 
 import pytest
 from kube32_controllers.disruption import BUDGETS, REPLICA_SETS, ControllerScale, DisruptionController, reconcile_budget
@@ -11,7 +11,7 @@ from kube32_sim.client.runtime.controller import Emit, Update
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.objects import deployment
-from tests.support.workload_objects import NOW, FakeView, make_deployment, make_pod
+from tests.support.workload_objects import NOW, FakeLister, make_deployment, make_pod
 
 OWNER = make_deployment(4)
 ZEROS = {"currentHealthy": 0, "desiredHealthy": 0, "expectedPods": 0, "disruptionsAllowed": 0}
@@ -23,19 +23,19 @@ def budget(status=None, **spec):
     return {"metadata": metadata, "spec": {"selector": selector, **spec}, "status": ZEROS if status is None else status}
 
 
-def pods(healthy, sick=0, owner=OWNER, kind="Deployment"):
-    return [make_pod(owner, kind, ready=number < healthy) for number in range(healthy + sick)]
+def pods(healthy, unhealthy=0, owner=OWNER, kind="Deployment"):
+    return [make_pod(owner, kind, ready=number < healthy) for number in range(healthy + unhealthy)]
 
 
 def scales(replicas):
     return {"uid-web": ControllerScale("uid-web", replicas)}
 
 
-def planned(pdb, selected, found=None, now=NOW):
-    plan = reconcile_budget(pdb, selected, scales(4) if found is None else found, now)
-    updates = [action for action in plan.actions if isinstance(action, Update)]
-    events = [(action.reason, action.message) for action in plan.actions if isinstance(action, Emit)]
-    return (updates[0].obj["status"] if updates else None), events, plan.requeue_at
+def reconcile(pdb, selected, known_scales=None, now=NOW):
+    result = reconcile_budget(pdb, selected, scales(4) if known_scales is None else known_scales, now)
+    updates = [action for action in result.actions if isinstance(action, Update)]
+    events = [(action.reason, action.message) for action in result.actions if isinstance(action, Emit)]
+    return (updates[0].obj["status"] if updates else None), events, result.requeue_at
 
 
 def counts(status):
@@ -43,7 +43,7 @@ def counts(status):
 
 
 @pytest.mark.parametrize(
-    ("spec", "healthy", "sick", "expected"),
+    ("spec", "healthy", "unhealthy", "expected"),
     [
         ({"minAvailable": 2}, 4, 0, (4, 4, 2, 2)),
         ({"minAvailable": 2}, 3, 2, (5, 3, 2, 1)),
@@ -60,10 +60,10 @@ def counts(status):
         ({}, 4, 0, (0, 4, 0, 0)),
     ],
 )
-def test_counts(spec, healthy, sick, expected):
-    status, events, again = planned(budget(**spec), pods(healthy, sick))
+def test_status_counts_follow_spec_and_pod_health(spec, healthy, unhealthy, expected):
+    status, events, requeue_at = reconcile(budget(**spec), pods(healthy, unhealthy))
     assert counts(status) == expected
-    assert (events, again) == ([], None)
+    assert (events, requeue_at) == ([], None)
     allowed = expected[3] > 0
     assert status["conditions"] == [
         {
@@ -78,134 +78,136 @@ def test_counts(spec, healthy, sick, expected):
     assert status["observedGeneration"] == 2
 
 
-def test_what_is_said_already_is_not_said_again_and_a_condition_keeps_its_time():
+def test_status_and_transition_time_change_only_when_needed():
     selected = pods(4)
-    first, _, _ = planned(budget(minAvailable=2), selected)
-    assert planned(budget(first, minAvailable=2), selected, now=NOW + 60)[0] is None
-    less, _, _ = planned(budget(first, minAvailable=3), selected, now=NOW + 60)
+    first, _, _ = reconcile(budget(minAvailable=2), selected)
+    assert reconcile(budget(first, minAvailable=2), selected, now=NOW + 60)[0] is None
+    less, _, _ = reconcile(budget(first, minAvailable=3), selected, now=NOW + 60)
     assert counts(less) == (4, 4, 3, 1)
     assert less["conditions"] == first["conditions"]
-    none, _, _ = planned(budget(less, minAvailable=4), selected, now=NOW + 90)
+    none, _, _ = reconcile(budget(less, minAvailable=4), selected, now=NOW + 90)
     assert none["conditions"][0]["lastTransitionTime"] == rfc3339(NOW + 90)
 
 
-def test_conditions_that_others_wrote_stay_and_one_without_a_time_gets_one():
+def test_other_conditions_are_kept_and_missing_time_is_set():
     foreign = {"type": "Mine", "status": "True", "reason": "Because", "message": ""}
     bare = {"type": "DisruptionAllowed", "status": "True", "reason": "SufficientPods", "message": ""}
-    status, _, _ = planned(budget({**ZEROS, "conditions": [bare, foreign]}, minAvailable=2), pods(4))
+    status, _, _ = reconcile(budget({**ZEROS, "conditions": [bare, foreign]}, minAvailable=2), pods(4))
     allowed, other = status["conditions"]
     assert (allowed["lastTransitionTime"], other) == (rfc3339(NOW), foreign)
 
 
-def test_a_status_of_another_revision_is_not_overwritten():
+def test_status_update_has_resource_version_precondition():
     (update,) = reconcile_budget(budget(minAvailable=2), pods(4), {}, NOW).actions
     assert (update.resource, update.namespace, update.subresource) == (BUDGETS, "default", "status")
     assert update.obj["metadata"]["resourceVersion"] == "9"
 
 
-def test_evicted_pods_do_not_count_until_they_have_been_there_for_two_minutes():
+def test_disrupted_pods_are_excluded_for_two_minutes():
     first, second, third = selected = pods(3)
     names = [pod["metadata"]["name"] for pod in selected]
     second["metadata"]["deletionTimestamp"] = rfc3339(NOW + 30)
-    noted = {names[0]: rfc3339(NOW - 20), names[1]: rfc3339(NOW - 20), "gone": rfc3339(NOW - 5)}
-    pdb = budget({**ZEROS, "disruptedPods": noted}, minAvailable=1)
-    status, _, again = planned(pdb, selected)
+    disrupted = {names[0]: rfc3339(NOW - 20), names[1]: rfc3339(NOW - 20), "gone": rfc3339(NOW - 5)}
+    pdb = budget({**ZEROS, "disruptedPods": disrupted}, minAvailable=1)
+    status, _, requeue_at = reconcile(pdb, selected)
     assert status["disruptedPods"] == {names[0]: rfc3339(NOW - 20)}
     assert counts(status) == (3, 1, 1, 0)
-    assert again == NOW + 100
-    later, _, again = planned(budget(status, minAvailable=1), [first, third], now=NOW + 100)
+    assert requeue_at == NOW + 100
+    later, _, requeue_at = reconcile(budget(status, minAvailable=1), [first, third], now=NOW + 100)
     assert "disruptedPods" not in later
     assert counts(later) == (2, 2, 1, 1)
-    assert again is None
+    assert requeue_at is None
 
 
-def test_the_scales_of_all_controllers_are_added_each_once():
+def test_each_controller_scale_is_counted_once():
     other = {"metadata": {"name": "db", "uid": "uid-db"}}
     selected = (
         pods(4) + pods(2, owner=other, kind="ReplicaSet") + pods(2, owner={"metadata": {"name": "x", "uid": "x"}})
     )
-    found = {**scales(4), "uid-db": ControllerScale("uid-db", 3), "x": ControllerScale("uid-db", 3)}
-    assert counts(planned(budget(maxUnavailable=1), selected, found)[0]) == (7, 8, 6, 2)
+    known_scales = {**scales(4), "uid-db": ControllerScale("uid-db", 3), "x": ControllerScale("uid-db", 3)}
+    assert counts(reconcile(budget(maxUnavailable=1), selected, known_scales)[0]) == (7, 8, 6, 2)
 
 
 @pytest.mark.parametrize(
-    ("found", "why"),
+    ("known_scales", "message"),
     [
         ({}, 'found no controllers for pod "it"'),
         ({"uid-web": "jobs.batch does not implement it"}, "jobs.batch does not implement it"),
     ],
 )
-def test_where_the_number_of_pods_cannot_be_told_none_may_go(found, why):
+def test_failed_scale_lookup_allows_no_disruptions(known_scales, message):
     selected = [make_pod(OWNER, "Deployment", ready=True, name="it")]
-    status, events, _ = planned(budget({**ZEROS, "disruptionsAllowed": 3}, maxUnavailable=1), selected, found)
+    status, events, _ = reconcile(budget({**ZEROS, "disruptionsAllowed": 3}, maxUnavailable=1), selected, known_scales)
     assert status["disruptionsAllowed"] == 0
-    assert "observedGeneration" not in status, "evictions are told that it is still being processed"
+    assert "observedGeneration" not in status, "evictions must see the status as out of date"
     condition = status["conditions"][0]
-    assert (condition["status"], condition["reason"], condition["message"]) == ("False", "SyncFailed", why)
-    assert events == [("CalculateExpectedPodCountFailed", f"Failed to calculate the number of expected pods: {why}")]
-    assert counts(planned(budget(minAvailable=0), selected, found)[0])[3] == 1, "a number needs no controller"
+    assert (condition["status"], condition["reason"], condition["message"]) == ("False", "SyncFailed", message)
+    assert events == [
+        ("CalculateExpectedPodCountFailed", f"Failed to calculate the number of expected pods: {message}")
+    ]
+    assert counts(reconcile(budget(minAvailable=0), selected, known_scales)[0])[3] == 1, "an integer needs no scale"
 
 
-def test_pods_without_a_controller_are_left_out_and_told_of():
-    alone = make_pod(OWNER, "Deployment", ready=True)
-    del alone["metadata"]["ownerReferences"]
-    status, events, _ = planned(budget(maxUnavailable=1), [*pods(4), alone])
+def test_unmanaged_pods_are_not_expected_and_emit_event():
+    unmanaged = make_pod(OWNER, "Deployment", ready=True)
+    del unmanaged["metadata"]["ownerReferences"]
+    status, events, _ = reconcile(budget(maxUnavailable=1), [*pods(4), unmanaged])
     assert counts(status) == (4, 5, 3, 2)
     assert [reason for reason, _ in events] == ["UnmanagedPods"]
     assert "(selector: app=web)" in events[0][1]
 
 
-def test_a_budget_that_selects_nothing_allows_nothing_and_says_so():
-    status, events, _ = planned(budget(minAvailable=0), [])
+def test_budget_without_pods_allows_nothing_and_emits_event():
+    status, events, _ = reconcile(budget(minAvailable=0), [])
     assert counts(status) == (0, 0, 0, 0)
     assert events == [("NoPods", "No matching pods found")]
 
 
-# the loop
-
-
-def scales_of(pod, objects):
-    view = FakeView({PODS: [pod], BUDGETS: [budget(maxUnavailable=1)], **objects})
-    (action, *_) = DisruptionController(builtin_table()).reconcile("default/web", view, NOW).actions
+def expected_pods_or_error(pod, objects):
+    lister = FakeLister({PODS: [pod], BUDGETS: [budget(maxUnavailable=1)], **objects})
+    (action, *_) = DisruptionController(builtin_table()).reconcile("default/web", lister, NOW).actions
     status = action.obj["status"]
     return status["conditions"][0]["message"] or status["expectedPods"]
 
 
-def test_whose_scale_counts():
+def test_scale_is_resolved_from_top_level_controller():
     web = make_deployment(4)
-    assert scales_of(make_pod(web, "Deployment"), {DEPLOYMENTS: [web]}) == 4
-    assert scales_of(make_pod(web, "Deployment"), {DEPLOYMENTS: [make_deployment(0)]}) == 0
+    assert expected_pods_or_error(make_pod(web, "Deployment"), {DEPLOYMENTS: [web]}) == 4
+    assert expected_pods_or_error(make_pod(web, "Deployment"), {DEPLOYMENTS: [make_deployment(0)]}) == 0
     copy = {"metadata": {**web["metadata"], "uid": "another"}, "spec": web["spec"]}
-    assert scales_of(make_pod(web, "Deployment", name="p"), {DEPLOYMENTS: [copy]}) == 'found no controllers for pod "p"'
+    assert (
+        expected_pods_or_error(make_pod(web, "Deployment", name="p"), {DEPLOYMENTS: [copy]})
+        == 'found no controllers for pod "p"'
+    )
     owned = make_pod(web, "ReplicaSet")["metadata"]["ownerReferences"]
     replicas = {"metadata": {"name": "rs", "namespace": "default", "uid": "rs"}, "spec": {"replicas": 3}}
     pod = make_pod(replicas, "ReplicaSet")
-    assert scales_of(pod, {REPLICA_SETS: [replicas], DEPLOYMENTS: [web]}) == 3
+    assert expected_pods_or_error(pod, {REPLICA_SETS: [replicas], DEPLOYMENTS: [web]}) == 3
     owned[0]["kind"] = "Deployment"
     replicas["metadata"]["ownerReferences"] = owned
-    assert scales_of(pod, {REPLICA_SETS: [replicas], DEPLOYMENTS: [web]}) == 4
+    assert expected_pods_or_error(pod, {REPLICA_SETS: [replicas], DEPLOYMENTS: [web]}) == 4
     job = {"metadata": {"name": "j", "namespace": "default", "uid": "j"}, "spec": {}}
-    assert scales_of(make_pod(job, "Job"), {JOBS: [job]}) == "jobs.batch does not implement the scale subresource"
+    assert (
+        expected_pods_or_error(make_pod(job, "Job"), {JOBS: [job]})
+        == "jobs.batch does not implement the scale subresource"
+    )
     pod = make_pod(job, "Tale")
-    assert scales_of(pod, {}) == 'no matches for kind "Tale" in version "apps/v1"'
+    assert expected_pods_or_error(pod, {}) == 'no matches for kind "Tale" in version "apps/v1"'
 
 
-def test_a_change_concerns_the_budgets_that_select_the_pods():
+def test_changes_enqueue_only_matching_budgets():
     other = budget(minAvailable=1)
     other["metadata"] = {**other["metadata"], "name": "other"}
     other["spec"] = {"selector": {"matchLabels": {"app": "other"}}}
-    view = FakeView({BUDGETS: [budget(), other]})
-    loop = DisruptionController(builtin_table())
-    assert loop.keys(PODS, pods(1)[0], view) == ["default/web"]
-    assert loop.keys(DEPLOYMENTS, make_deployment(1), view) == ["default/web"]
-    assert loop.keys(BUDGETS, other, view) == ("default/other",)
-    assert loop.keys(PODS, pods(1)[0], FakeView({})) == ()
+    lister = FakeLister({BUDGETS: [budget(), other]})
+    controller = DisruptionController(builtin_table())
+    assert controller.keys(PODS, pods(1)[0], lister) == ["default/web"]
+    assert controller.keys(DEPLOYMENTS, make_deployment(1), lister) == ["default/web"]
+    assert controller.keys(BUDGETS, other, lister) == ("default/other",)
+    assert controller.keys(PODS, pods(1)[0], FakeLister({})) == ()
 
 
-# together with the API
-
-
-def evictions(cluster):
+def create_evictor(cluster):
     async def evict(pod):
         name = pod["metadata"]["name"]
         body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
@@ -218,9 +220,9 @@ async def status_of(cluster):
     return (await cluster.client.get(BUDGETS, "default", "web"))["status"]
 
 
-async def test_evictions_spend_the_budget_and_new_pods_fill_it(virtual_cluster):
+async def test_eviction_consumes_budget_until_pod_is_replaced(virtual_cluster):
     client, clock = virtual_cluster.client, virtual_cluster.clock
-    evict = evictions(virtual_cluster)
+    evict = create_evictor(virtual_cluster)
     await client.create(DEPLOYMENTS, "default", deployment("web", 3))
     spec = {"maxUnavailable": 1, "selector": {"matchLabels": {"app": "web"}}}
     await client.create(BUDGETS, "default", {"metadata": {"name": "web"}, "spec": spec})
@@ -228,9 +230,9 @@ async def test_evictions_spend_the_budget_and_new_pods_fill_it(virtual_cluster):
     assert counts(await status_of(virtual_cluster)) == (3, 3, 2, 1)
     first, second, _ = (await client.list(PODS, "default")).items
     await evict(first)
-    with pytest.raises(ApiError) as refused:
+    with pytest.raises(ApiError) as caught:
         await evict(second)
-    assert refused.value.code == 429
+    assert caught.value.code == 429
     await clock.settle()
     assert counts(await status_of(virtual_cluster)) == (3, 2, 2, 0)
     await clock.advance(60)
@@ -238,7 +240,7 @@ async def test_evictions_spend_the_budget_and_new_pods_fill_it(virtual_cluster):
     await evict(second)
     await client.patch(DEPLOYMENTS, "default", "web", {"spec": {"replicas": 5}})
     await clock.settle()
-    assert counts(await status_of(virtual_cluster))[0] == 5, "at once"
+    assert counts(await status_of(virtual_cluster))[0] == 5, "scaling is reflected immediately"
     await clock.advance(60)
     before = (await client.get(BUDGETS, "default", "web"))["metadata"]["resourceVersion"]
     await clock.advance(600)
@@ -247,7 +249,7 @@ async def test_evictions_spend_the_budget_and_new_pods_fill_it(virtual_cluster):
 
 
 @pytest.mark.parametrize(("controllers", "filled"), [("none", False), ("namespace", True)])
-async def test_it_runs_where_any_loop_runs(controllers, filled):
+async def test_controller_runs_unless_all_controllers_are_disabled(controllers, filled):
     async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual", controllers=controllers)) as cluster:
         spec = {"minAvailable": 1, "selector": {"matchLabels": {"app": "web"}}}
         await cluster.client.create(BUDGETS, "default", {"metadata": {"name": "web"}, "spec": spec})

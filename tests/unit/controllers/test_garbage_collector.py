@@ -1,4 +1,4 @@
-"""The garbage collector's decisions, on a real store: background, foreground, orphan, dangling and misplaced owners."""
+"""Tests for the garbage collector's propagation policies and its handling of invalid owners."""
 
 import pytest
 from kube32_controllers.garbage_collector import PRUNE_THRESHOLD, GarbageCollector
@@ -16,8 +16,8 @@ MAPS = Resource("", "v1", "configmaps")
 CONFIG, NODES, WIDGETS = ("", "configmaps"), ("", "nodes"), ("example.com", "widgets")
 
 
-class Heap:
-    """A store with a collector on it, whose keys are gathered."""
+class CollectorHarness:
+    """A store with a garbage collector, which records the keys that the collector enqueues."""
 
     def __init__(self):
         self.table = builtin_table()
@@ -26,15 +26,15 @@ class Heap:
         self.keys = []
         self.store.subscribe(lambda event: self.keys.extend(self.collector.keys_for_event(event)))
 
-    async def add(self, name, *owners, storage=CONFIG, namespace="default", **metadata):
-        namespace = "" if storage == NODES else namespace
+    async def add(self, name, *owners, group_resource=CONFIG, namespace="default", **metadata):
+        namespace = "" if group_resource == NODES else namespace
         meta = {"name": name, "uid": f"uid-{name}", **metadata}
         if namespace:
             meta["namespace"] = namespace
         if owners:
             meta["ownerReferences"] = list(owners)
         key = f"{namespace}/{name}" if namespace else name
-        return (await self.store.create(storage, key, {"metadata": meta})).stored
+        return (await self.store.create(group_resource, key, {"metadata": meta})).stored
 
     async def change(self, stored, **metadata):
         def changed(current):
@@ -48,7 +48,7 @@ class Heap:
     async def remove(self, stored):
         await self.store.delete(stored.group_resource, stored.key, lambda _: None)
 
-    def take(self):
+    def pop_keys(self):
         keys, self.keys = self.keys, []
         return keys
 
@@ -57,8 +57,8 @@ class Heap:
 
 
 @pytest.fixture
-def heap():
-    return Heap()
+def harness():
+    return CollectorHarness()
 
 
 def owner(name, *, uid=None, kind="ConfigMap", block=False, api_version="v1"):
@@ -78,239 +78,242 @@ def delete(name, propagation="Background"):
 DELETING = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
 
 
-async def test_an_object_with_a_present_owner_is_not_even_looked_at(heap):
-    await heap.add("o")
-    stored = await heap.add("d", owner("o"))
-    await heap.change(stored, labels={"a": "b"})
-    assert heap.take() == []
-    assert heap.reconcile("uid-d") == ()
+async def test_object_with_existing_owner_is_not_enqueued(harness):
+    await harness.add("o")
+    stored = await harness.add("d", owner("o"))
+    await harness.change(stored, labels={"a": "b"})
+    assert harness.pop_keys() == []
+    assert harness.reconcile("uid-d") == ()
 
 
-async def test_dependents_of_an_object_that_is_gone_are_deleted(heap):
-    gone = await heap.add("o")
-    await heap.add("d", owner("o"))
-    await heap.remove(gone)
-    assert heap.take() == ["uid-d"]
-    assert heap.reconcile("uid-d") == (delete("d"),)
+async def test_dependents_of_deleted_owner_are_deleted(harness):
+    parent = await harness.add("o")
+    await harness.add("d", owner("o"))
+    await harness.remove(parent)
+    assert harness.pop_keys() == ["uid-d"]
+    assert harness.reconcile("uid-d") == (delete("d"),)
 
 
-async def test_an_object_created_with_an_absent_owner_is_deleted(heap):
-    await heap.add("d", owner("never"))
-    assert heap.take() == ["uid-d"]
-    assert heap.reconcile("uid-d") == (delete("d"),)
+async def test_an_object_created_with_an_absent_owner_is_deleted(harness):
+    await harness.add("d", owner("never"))
+    assert harness.pop_keys() == ["uid-d"]
+    assert harness.reconcile("uid-d") == (delete("d"),)
 
 
-async def test_an_owner_of_the_same_name_with_another_uid_is_not_the_owner(heap):
-    await heap.add("o")
-    await heap.add("d", owner("o", uid="uid-earlier"))
-    assert heap.reconcile(heap.take()[0]) == (delete("d"),)
+async def test_owner_with_different_uid_counts_as_absent(harness):
+    await harness.add("o")
+    await harness.add("d", owner("o", uid="uid-earlier"))
+    assert harness.reconcile(harness.pop_keys()[0]) == (delete("d"),)
 
 
-async def test_with_one_owner_left_only_the_other_reference_goes(heap):
-    await heap.add("o")
-    await heap.add("d", owner("o"), owner("gone"))
-    (patch,) = heap.reconcile(heap.take()[0])
+async def test_dangling_reference_is_removed_if_another_owner_exists(harness):
+    await harness.add("o")
+    await harness.add("d", owner("o"), owner("gone"))
+    (patch,) = harness.reconcile(harness.pop_keys()[0])
     assert isinstance(patch, Patch)
     assert patch.patch["metadata"]["ownerReferences"] == [owner("o")]
     assert patch.patch["metadata"]["uid"] == "uid-d"
 
 
-async def test_an_owner_of_a_kind_that_is_not_served_is_believed(heap):
-    await heap.add("d", owner("x", kind="Widget", api_version="example.com/v1"))
-    assert heap.reconcile(heap.take()[0]) == ()
+async def test_owner_of_unserved_kind_is_assumed_to_exist(harness):
+    await harness.add("d", owner("x", kind="Widget", api_version="example.com/v1"))
+    assert harness.reconcile(harness.pop_keys()[0]) == ()
 
 
 @pytest.mark.parametrize(
     ("uid", "name", "collected"), [("uid-x", "x", True), ("uid-y", "y", False), ("uid-x", "y", False)]
 )
-async def test_an_owner_that_was_seen_to_go_is_gone_though_its_kind_went_too(heap, uid, name, collected):
-    row = ResourceType(
+async def test_deleted_owner_stays_absent_after_its_kind_is_removed(harness, uid, name, collected):
+    resource_type = ResourceType(
         "example.com", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", group_resource=WIDGETS
     )
-    heap.table.add(row)
-    widget = await heap.add("x", storage=row.group_resource)
-    await heap.add("d", owner("x", kind="Widget", api_version="example.com/v1"))
-    await heap.add("e", owner(name, uid=uid, kind="Widget", api_version="example.com/v1"))
-    heap.take()
-    await heap.remove(widget)
-    heap.table.remove(row)
-    assert heap.take()[:1] == ["uid-d"]
-    assert (heap.reconcile("uid-d"), heap.reconcile("uid-e")) == ((delete("d"),), (delete("e"),) if collected else ())
+    harness.table.add(resource_type)
+    widget = await harness.add("x", group_resource=resource_type.group_resource)
+    await harness.add("d", owner("x", kind="Widget", api_version="example.com/v1"))
+    await harness.add("e", owner(name, uid=uid, kind="Widget", api_version="example.com/v1"))
+    harness.pop_keys()
+    await harness.remove(widget)
+    harness.table.remove(resource_type)
+    assert harness.pop_keys()[:1] == ["uid-d"]
+    assert (harness.reconcile("uid-d"), harness.reconcile("uid-e")) == (
+        (delete("d"),),
+        (delete("e"),) if collected else (),
+    )
 
 
-async def test_owners_that_went_are_forgotten_with_their_dependents_and_not_before(heap):
-    row = ResourceType(
+async def test_absent_owner_cache_keeps_entries_with_dependents(harness):
+    resource_type = ResourceType(
         "example.com", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", group_resource=WIDGETS
     )
-    heap.table.add(row)
-    widget = await heap.add("x", storage=row.group_resource)
-    await heap.add("left", owner("x", kind="Widget", api_version="example.com/v1"))
-    await heap.remove(widget)
-    heap.table.remove(row)
+    harness.table.add(resource_type)
+    widget = await harness.add("x", group_resource=resource_type.group_resource)
+    await harness.add("left", owner("x", kind="Widget", api_version="example.com/v1"))
+    await harness.remove(widget)
+    harness.table.remove(resource_type)
     for number in range(PRUNE_THRESHOLD + 100):
-        gone = await heap.add(f"o{number}")
-        dependent = await heap.add(f"d{number}", owner(f"o{number}"))
-        await heap.remove(gone)
-        await heap.remove(dependent)
-    assert len(heap.collector._gone) <= PRUNE_THRESHOLD
-    assert heap.reconcile("uid-left") == (delete("left"),)
+        parent = await harness.add(f"o{number}")
+        dependent = await harness.add(f"d{number}", owner(f"o{number}"))
+        await harness.remove(parent)
+        await harness.remove(dependent)
+    assert len(harness.collector._absent_owners) <= PRUNE_THRESHOLD
+    assert harness.reconcile("uid-left") == (delete("left"),)
 
 
-async def test_a_cluster_scoped_owner_holds_what_is_in_namespaces(heap):
-    node = await heap.add("n", storage=NODES)
-    await heap.add("d", owner("n", kind="Node"))
-    assert heap.take() == []
-    await heap.remove(node)
-    assert heap.reconcile(heap.take()[0]) == (delete("d"),)
+async def test_cluster_scoped_owner_can_own_namespaced_objects(harness):
+    node = await harness.add("n", group_resource=NODES)
+    await harness.add("d", owner("n", kind="Node"))
+    assert harness.pop_keys() == []
+    await harness.remove(node)
+    assert harness.reconcile(harness.pop_keys()[0]) == (delete("d"),)
 
 
-async def test_an_owner_in_another_namespace_counts_as_absent_and_is_told(heap):
-    await heap.add("o", namespace="other")
-    await heap.add("d", owner("o"))
-    event, deletion = heap.reconcile(heap.take()[0])
+async def test_cross_namespace_owner_counts_as_absent_and_emits_event(harness):
+    await harness.add("o", namespace="other")
+    await harness.add("d", owner("o"))
+    event, deletion = harness.reconcile(harness.pop_keys()[0])
     assert isinstance(event, Emit)
     assert event.reason == "OwnerRefInvalidNamespace"
     assert deletion == delete("d")
 
 
-async def test_a_cluster_scoped_object_with_a_namespaced_owner_stays(heap):
-    await heap.add("n", owner("gone"), storage=NODES)
-    (event,) = heap.reconcile(heap.take()[0])
+async def test_cluster_scoped_object_with_namespaced_owner_is_not_deleted(harness):
+    await harness.add("n", owner("gone"), group_resource=NODES)
+    (event,) = harness.reconcile(harness.pop_keys()[0])
     assert event.reason == "OwnerRefInvalidNamespace"
 
 
-async def test_foreground_deletes_dependents_first_and_waits_for_those_that_block(heap):
-    top = await heap.add("o")
-    blocking = await heap.add("b", owner("o", block=True))
-    await heap.add("n", owner("o"))
-    await heap.change(top, finalizers=["foregroundDeletion"], **DELETING)
-    assert heap.take() == ["uid-o"]
-    assert heap.reconcile("uid-o") == (delete("b"), delete("n"))
-    await heap.change(blocking, finalizers=["x.example/y"], **DELETING)
-    assert heap.reconcile("uid-o") == (delete("n"),)
-    heap.take()
-    await heap.remove(blocking)
-    assert heap.take() == ["uid-o"]
-    *_, last = heap.reconcile("uid-o")
+async def test_foreground_deletion_waits_for_blocking_dependents(harness):
+    top = await harness.add("o")
+    blocking = await harness.add("b", owner("o", block=True))
+    await harness.add("n", owner("o"))
+    await harness.change(top, finalizers=["foregroundDeletion"], **DELETING)
+    assert harness.pop_keys() == ["uid-o"]
+    assert harness.reconcile("uid-o") == (delete("b"), delete("n"))
+    await harness.change(blocking, finalizers=["x.example/y"], **DELETING)
+    assert harness.reconcile("uid-o") == (delete("n"),)
+    harness.pop_keys()
+    await harness.remove(blocking)
+    assert harness.pop_keys() == ["uid-o"]
+    *_, last = harness.reconcile("uid-o")
     assert isinstance(last, Patch)
     assert last.patch["metadata"]["finalizers"] is None
 
 
-async def test_foreground_keeps_other_finalizers(heap):
-    await heap.add("o", finalizers=["a.example/b", "foregroundDeletion"], **DELETING)
-    (patch,) = heap.reconcile("uid-o")
+async def test_foreground_keeps_other_finalizers(harness):
+    await harness.add("o", finalizers=["a.example/b", "foregroundDeletion"], **DELETING)
+    (patch,) = harness.reconcile("uid-o")
     assert patch.patch["metadata"]["finalizers"] == ["a.example/b"]
 
 
-async def test_foreground_goes_down_the_whole_tree(heap):
-    await heap.add("o", finalizers=["foregroundDeletion"], **DELETING)
-    await heap.add("m", owner("o", block=True))
-    await heap.add("leaf", owner("m"))
-    assert heap.reconcile("uid-o") == (delete("m", "Foreground"),)
+async def test_foreground_deletion_propagates_recursively(harness):
+    await harness.add("o", finalizers=["foregroundDeletion"], **DELETING)
+    await harness.add("m", owner("o", block=True))
+    await harness.add("leaf", owner("m"))
+    assert harness.reconcile("uid-o") == (delete("m", "Foreground"),)
 
 
-async def test_a_dependent_that_has_another_owner_only_loses_its_reference_to_one_that_waits(heap):
-    await heap.add("o", finalizers=["foregroundDeletion"], **DELETING)
-    await heap.add("p")
-    await heap.add("d", owner("o", block=True), owner("p"))
-    (patch,) = heap.reconcile("uid-o")
+async def test_foreground_deletion_spares_dependent_with_other_owner(harness):
+    await harness.add("o", finalizers=["foregroundDeletion"], **DELETING)
+    await harness.add("p")
+    await harness.add("d", owner("o", block=True), owner("p"))
+    (patch,) = harness.reconcile("uid-o")
     assert patch.name == "d"
     assert patch.patch["metadata"]["ownerReferences"] == [owner("p")]
 
 
-async def test_orphan_takes_the_references_away_then_lets_the_owner_go(heap):
-    await heap.add("o", finalizers=["orphan"], **DELETING)
-    stored = await heap.add("d", owner("o"))
-    (patch,) = heap.reconcile("uid-o")
+async def test_orphan_deletion_removes_references_before_finalizer(harness):
+    await harness.add("o", finalizers=["orphan"], **DELETING)
+    stored = await harness.add("d", owner("o"))
+    (patch,) = harness.reconcile("uid-o")
     assert (patch.name, patch.patch["metadata"]["ownerReferences"]) == ("d", None)
-    heap.take()
-    await heap.change(stored, ownerReferences=None)
-    assert heap.take() == ["uid-o"]
-    (patch,) = heap.reconcile("uid-o")
+    harness.pop_keys()
+    await harness.change(stored, ownerReferences=None)
+    assert harness.pop_keys() == ["uid-o"]
+    (patch,) = harness.reconcile("uid-o")
     assert (patch.name, patch.patch["metadata"]["finalizers"]) == ("o", None)
 
 
-async def test_patches_apply_only_to_what_was_seen(heap):
-    stored = await heap.add("o", finalizers=["orphan"], **DELETING)
-    (patch,) = heap.reconcile("uid-o")
+async def test_patches_have_resource_version_precondition(harness):
+    stored = await harness.add("o", finalizers=["orphan"], **DELETING)
+    (patch,) = harness.reconcile("uid-o")
     assert patch.patch["metadata"]["resourceVersion"] == str(stored.revision)
 
 
-async def test_objects_that_are_being_deleted_are_left_to_it(heap):
-    await heap.add("d", owner("gone"), finalizers=["x.example/y"], **DELETING)
-    assert heap.reconcile("uid-d") == ()
+async def test_terminating_objects_are_skipped(harness):
+    await harness.add("d", owner("gone"), finalizers=["x.example/y"], **DELETING)
+    assert harness.reconcile("uid-d") == ()
 
 
-async def test_computed_objects_are_left_alone(heap):
-    await heap.add("s", owner("gone", kind="Service"), storage=("discovery.k8s.io", "endpointslices"))
-    assert heap.take() == []
-    assert heap.reconcile("uid-s") == ()
+async def test_computed_objects_are_skipped(harness):
+    await harness.add("s", owner("gone", kind="Service"), group_resource=("discovery.k8s.io", "endpointslices"))
+    assert harness.pop_keys() == []
+    assert harness.reconcile("uid-s") == ()
 
 
-async def test_the_first_sweep_looks_at_what_was_stored_before(heap):
-    await heap.add("o")
-    await heap.add("fine", owner("o"))
-    await heap.add("dangling", owner("gone"))
-    fresh = GarbageCollector(heap.store, heap.table)
+async def test_first_sweep_finds_existing_dangling_objects(harness):
+    await harness.add("o")
+    await harness.add("fine", owner("o"))
+    await harness.add("dangling", owner("gone"))
+    fresh = GarbageCollector(harness.store, harness.table)
     assert [key for key in fresh.sweep(None, 0.0) if key] == ["uid-dangling"]
     assert list(fresh.sweep(None, 0.0)) == []
 
 
-async def test_only_events_that_concern_it_wake_the_runner(heap):
+async def test_only_relevant_events_wake_the_runner(harness):
     woken = []
-    stop = heap.collector.source.subscribe((), woken.append)
-    await heap.add("o")
+    stop = harness.collector.source.subscribe((), woken.append)
+    await harness.add("o")
     assert woken == []
-    await heap.add("d", owner("gone"))
+    await harness.add("d", owner("gone"))
     assert len(woken) == 1
-    assert "uid-d" in list(heap.collector.sweep(None, 0.0))
+    assert "uid-d" in list(harness.collector.sweep(None, 0.0))
     stop()
-    await heap.add("e", owner("gone"))
+    await harness.add("e", owner("gone"))
     assert len(woken) == 1
 
 
-async def _waiting(heap, name, *owners):
-    return await heap.add(name, *owners, finalizers=["foregroundDeletion"], **DELETING)
+async def _add_deleting(harness, name, *owners):
+    return await harness.add(name, *owners, finalizers=["foregroundDeletion"], **DELETING)
 
 
-async def test_in_a_circle_of_owners_that_wait_one_stops_to_block(heap):
-    await _waiting(heap, "a", owner("c", block=True), owner("other", block=True))
-    await _waiting(heap, "b", owner("a", block=True))
-    last = await heap.add("c", owner("b", block=True))
-    assert heap.reconcile("uid-a") == ()
-    await heap.change(last, finalizers=["foregroundDeletion"], **DELETING)
-    heap.take()
-    (patch,) = heap.reconcile("uid-a")
+async def test_foreground_ownership_cycle_is_unblocked(harness):
+    await _add_deleting(harness, "a", owner("c", block=True), owner("other", block=True))
+    await _add_deleting(harness, "b", owner("a", block=True))
+    last = await harness.add("c", owner("b", block=True))
+    assert harness.reconcile("uid-a") == ()
+    await harness.change(last, finalizers=["foregroundDeletion"], **DELETING)
+    harness.pop_keys()
+    (patch,) = harness.reconcile("uid-a")
     assert patch.patch["metadata"]["ownerReferences"] == [owner("c"), owner("other")]
-    await heap.change(heap.store.by_uid("uid-a"), ownerReferences=patch.patch["metadata"]["ownerReferences"])
-    assert "uid-c" in heap.take()
-    (patch,) = heap.reconcile("uid-c")
+    await harness.change(harness.store.by_uid("uid-a"), ownerReferences=patch.patch["metadata"]["ownerReferences"])
+    assert "uid-c" in harness.pop_keys()
+    (patch,) = harness.reconcile("uid-c")
     assert patch.patch["metadata"]["finalizers"] is None
-    assert heap.reconcile("uid-b") == ()
+    assert harness.reconcile("uid-b") == ()
 
 
-async def test_only_owners_in_the_circle_stop_to_block(heap):
-    await _waiting(heap, "top")
-    await _waiting(heap, "a", owner("b", block=True), owner("top", block=True))
-    await _waiting(heap, "b", owner("a", block=True))
-    await _waiting(heap, "leaf", owner("b", block=True))
-    await heap.add("pod", owner("leaf", block=True), **DELETING)
-    assert heap.reconcile("uid-top") == ()
-    assert heap.reconcile("uid-leaf") == ()
+async def test_objects_outside_cycle_keep_blocking(harness):
+    await _add_deleting(harness, "top")
+    await _add_deleting(harness, "a", owner("b", block=True), owner("top", block=True))
+    await _add_deleting(harness, "b", owner("a", block=True))
+    await _add_deleting(harness, "leaf", owner("b", block=True))
+    await harness.add("pod", owner("leaf", block=True), **DELETING)
+    assert harness.reconcile("uid-top") == ()
+    assert harness.reconcile("uid-leaf") == ()
 
 
-async def test_an_owner_of_very_many_is_dealt_with_in_bursts(heap):
-    await _waiting(heap, "o")
+async def test_many_dependents_are_deleted_in_batches(harness):
+    await _add_deleting(harness, "o")
     for number in range(BURST + 1):
-        await heap.add(f"d{number:03}", owner("o"))
-    plan = heap.collector.reconcile("uid-o", None, 5.0)
-    assert len(plan.actions) == BURST
-    assert plan.requeue_at == 6.0
+        await harness.add(f"d{number:03}", owner("o"))
+    result = harness.collector.reconcile("uid-o", None, 5.0)
+    assert len(result.actions) == BURST
+    assert result.requeue_at == 6.0
 
 
 @pytest.mark.parametrize("members", ["a", "ab", "abc"])
 @pytest.mark.parametrize("at_once", [False, True])
-async def test_a_circle_goes_whichever_way_it_is_deleted(members, at_once):
+async def test_ownership_cycle_is_fully_deleted(members, at_once):
     async with control_plane() as plane:
         collector = GarbageCollector(plane.store, builtin_table())
         plane.view = collector.source

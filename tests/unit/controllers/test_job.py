@@ -1,4 +1,4 @@
-"""Jobs: which pods are started, how they count, how it ends (seed: "Job"; conditions as Kubernetes 1.36 has them)."""
+"""Tests for the Job controller's pod creation, pod counting and conditions."""
 
 import pytest
 from kube32_controllers.job.controller import JobController, reconcile_job
@@ -8,18 +8,18 @@ from kube32_controllers.job.pods import INDEX_ANNOTATION, TRACKING_FINALIZER
 from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client import JOBS, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
-from tests.support.workload_objects import NOW, FakeView, template
-from tests.unit.controllers.job_helpers import conditions, job_pod, make_job, merge, of, step
+from tests.support.workload_objects import NOW, FakeLister, template
+from tests.unit.controllers.job_helpers import actions_of, conditions, job_pod, make_job, merge, step
 
 
-def events(plan):
-    return [event.reason for event in of(plan, Emit)]
+def events(result):
+    return [event.reason for event in actions_of(result, Emit)]
 
 
-def test_a_job_starts_its_pod_and_its_clock():
+def test_new_job_creates_pod_and_sets_start_time():
     job = make_job()
-    plan = step(job, [])
-    (create,) = of(plan, Create)
+    result = step(job, [])
+    (create,) = actions_of(result, Create)
     assert create.obj["metadata"]["generateName"] == "sum-"
     assert create.obj["metadata"]["finalizers"] == [TRACKING_FINALIZER]
     assert create.obj["metadata"]["ownerReferences"][0]["kind"] == "Job"
@@ -36,34 +36,34 @@ def test_a_job_starts_its_pod_and_its_clock():
     ("completions", "parallelism", "succeeded", "running", "started"),
     [(1, 1, 0, 0, 1), (5, 2, 0, 0, 2), (5, 2, 0, 1, 1), (5, 2, 4, 0, 1), (5, 9, 3, 1, 1), (5, 0, 0, 0, 0)],
 )
-def test_active_pods_are_at_most_parallelism_and_what_is_still_to_come(
+def test_active_pods_are_limited_by_parallelism_and_remaining_completions(
     completions, parallelism, succeeded, running, started
 ):
     job = make_job(completions=completions, parallelism=parallelism)
     job["status"]["succeeded"] = succeeded
-    assert len(of(reconcile_job(job, [job_pod(job) for _ in range(running)], NOW), Create)) == started
+    assert len(actions_of(reconcile_job(job, [job_pod(job) for _ in range(running)], NOW), Create)) == started
 
 
-def test_a_pod_that_succeeds_completes_the_job():
+def test_succeeded_pod_completes_job():
     job = make_job()
     step(job, [])
     pod = job_pod(job, "Succeeded")
-    plan = step(job, [pod], NOW + 9)
+    result = step(job, [pod], NOW + 9)
     assert conditions(job) == {
         "SuccessCriteriaMet": ("True", "CompletionsReached"),
         "Complete": ("True", "CompletionsReached"),
     }
     assert job["status"]["succeeded"] == 1
     assert job["status"]["completionTime"] == rfc3339(NOW + 9)
-    assert events(plan) == ["Completed"]
+    assert events(result) == ["Completed"]
     assert "finalizers" not in pod["metadata"]
     assert reconcile_job(job, [pod], NOW + 10).actions == ()
 
 
-def test_a_pod_is_noted_let_go_and_counted_in_this_order():
+def test_finished_pod_is_recorded_then_released_then_counted():
     job = make_job(completions=2)
     pod = job_pod(job, "Succeeded", name="p")
-    first, second, third = of(reconcile_job(job, [pod], NOW), Patch)
+    first, second, third = actions_of(reconcile_job(job, [pod], NOW), Patch)
     assert first.patch["status"]["uncountedTerminatedPods"] == {"succeeded": ["uid-p"]}
     assert second.resource == PODS
     assert second.patch["metadata"] == {"resourceVersion": "7", "finalizers": None}
@@ -72,10 +72,10 @@ def test_a_pod_is_noted_let_go_and_counted_in_this_order():
 
 
 @pytest.mark.parametrize("done", [0, 1, 2, 3])
-def test_a_pod_counts_once_wherever_a_pass_breaks_off(done):
+def test_pod_is_counted_once_if_reconcile_is_interrupted(done):
     job = make_job(completions=2)
     pod = job_pod(job, "Succeeded")
-    for action in of(reconcile_job(job, [pod], NOW), Patch)[:done]:
+    for action in actions_of(reconcile_job(job, [pod], NOW), Patch)[:done]:
         merge(pod if action.resource == PODS else job, action.patch)
     step(job, [pod])
     step(job, [])
@@ -83,28 +83,28 @@ def test_a_pod_counts_once_wherever_a_pass_breaks_off(done):
     assert job["status"]["uncountedTerminatedPods"] == {}
 
 
-def test_a_pod_that_succeeded_and_was_deleted_stays_counted():
+def test_deleted_succeeded_pod_stays_counted():
     job = make_job(completions=2)
     step(job, [job_pod(job, "Succeeded")])
-    assert len(of(step(job, []), Create)) == 1
+    assert len(actions_of(step(job, []), Create)) == 1
     assert job["status"]["succeeded"] == 1
 
 
 def test_failures_beyond_the_backoff_limit_fail_the_job():
     job = make_job(backoffLimit=1, parallelism=2, completions=2)
     failed = [job_pod(job, "Failed")]
-    assert len(of(step(job, failed), Create)) == 2
+    assert len(actions_of(step(job, failed), Create)) == 2
     assert conditions(job) == {}
     running = job_pod(job, name="still-running")
-    plan = step(job, [*failed, job_pod(job, "Failed"), running])
-    assert [action.name for action in of(plan, Delete)] == ["still-running"]
-    assert of(plan, Create) == []
+    result = step(job, [*failed, job_pod(job, "Failed"), running])
+    assert [action.name for action in actions_of(result, Delete)] == ["still-running"]
+    assert actions_of(result, Create) == []
     assert conditions(job) == {"FailureTarget": ("True", "BackoffLimitExceeded")}
     step(job, [running])
     assert "Failed" not in conditions(job)
-    plan = step(job, [])
+    result = step(job, [])
     assert conditions(job)["Failed"] == ("True", "BackoffLimitExceeded")
-    assert events(plan) == ["BackoffLimitExceeded"]
+    assert events(result) == ["BackoffLimitExceeded"]
     assert job["status"]["failed"] == 3
     assert "completionTime" not in job["status"]
 
@@ -119,7 +119,7 @@ def test_the_backoff_limit_is_six_by_default():
     assert conditions(job)["Failed"] == ("True", "BackoffLimitExceeded")
 
 
-def test_containers_restarted_in_place_are_no_failures():
+def test_container_restarts_do_not_count_as_failures():
     job = make_job(backoffLimit=0, template=template(restartPolicy="OnFailure"))
     pod = job_pod(job)
     pod["status"]["containerStatuses"] = [{"name": "app", "restartCount": 9}]
@@ -128,22 +128,22 @@ def test_containers_restarted_in_place_are_no_failures():
     assert "failed" not in job["status"]
 
 
-def test_a_pod_that_is_being_deleted_counts_as_failed_and_is_replaced():
+def test_terminating_pod_counts_as_failed_and_is_replaced():
     job = make_job()
-    plan = step(job, [job_pod(job, deleting=True)])
-    assert len(of(plan, Create)) == 1
+    result = step(job, [job_pod(job, deleting=True)])
+    assert len(actions_of(result, Create)) == 1
     assert job["status"]["failed"] == 1
     assert job["status"]["terminating"] == 1
 
 
-def test_with_replacement_policy_failed_it_is_replaced_when_it_has_ended():
+def test_replacement_policy_failed_waits_for_termination():
     job = make_job(podReplacementPolicy="Failed")
-    leaving = job_pod(job, deleting=True)
-    assert of(step(job, [leaving]), Create) == []
+    terminating = job_pod(job, deleting=True)
+    assert actions_of(step(job, [terminating]), Create) == []
     assert "failed" not in job["status"]
-    leaving["metadata"]["deletionGracePeriodSeconds"] = 0
-    step(job, [leaving])
-    assert len(of(step(job, []), Create)) == 1
+    terminating["metadata"]["deletionGracePeriodSeconds"] = 0
+    step(job, [terminating])
+    assert len(actions_of(step(job, []), Create)) == 1
     assert job["status"]["failed"] == 1
 
 
@@ -151,61 +151,61 @@ def test_the_active_deadline_fails_the_job():
     job = make_job(activeDeadlineSeconds=60)
     pod = job_pod(job)
     assert step(job, [pod]).requeue_at == NOW + 60
-    plan = step(job, [pod], NOW + 60)
-    assert len(of(plan, Delete)) == 1
+    result = step(job, [pod], NOW + 60)
+    assert len(actions_of(result, Delete)) == 1
     assert conditions(job) == {"FailureTarget": ("True", "DeadlineExceeded")}
     step(job, [], NOW + 61)
     assert conditions(job)["Failed"] == ("True", "DeadlineExceeded")
 
 
-def test_suspending_takes_the_pods_away_without_counting_them():
+def test_suspend_deletes_pods_without_counting_failures():
     job = make_job()
     pod = job_pod(job)
     step(job, [pod])
     job["spec"]["suspend"] = True
-    plan = step(job, [pod], NOW + 5)
-    assert len(of(plan, Delete)) == 1
-    assert "Suspended" in events(plan)
+    result = step(job, [pod], NOW + 5)
+    assert len(actions_of(result, Delete)) == 1
+    assert "Suspended" in events(result)
     assert conditions(job) == {"Suspended": ("True", "JobSuspended")}
     assert "startTime" not in job["status"]
     step(job, [pod], NOW + 6)
     assert "failed" not in job["status"]
     job["spec"]["suspend"] = False
-    plan = step(job, [], NOW + 50)
-    assert len(of(plan, Create)) == 1
-    assert events(plan) == ["Resumed"]
+    result = step(job, [], NOW + 50)
+    assert len(actions_of(result, Create)) == 1
+    assert events(result) == ["Resumed"]
     assert conditions(job) == {"Suspended": ("False", "JobResumed")}
     assert job["status"]["startTime"] == rfc3339(NOW + 50)
 
 
-def test_lowering_parallelism_withdraws_pods_without_counting_them():
+def test_lowering_parallelism_deletes_pods_without_counting_failures():
     job = make_job(parallelism=1, completions=5)
     pods = [job_pod(job, age=age) for age in (30, 20)]
-    plan = step(job, pods)
-    assert [action.name for action in of(plan, Delete)] == [pods[1]["metadata"]["name"]]
+    result = step(job, pods)
+    assert [action.name for action in actions_of(result, Delete)] == [pods[1]["metadata"]["name"]]
     step(job, pods)
     assert "failed" not in job["status"]
 
 
-def test_without_completions_one_is_enough():
+def test_job_without_completions_needs_one_success():
     job = make_job(parallelism=3)
     del job["spec"]["completions"]
-    assert len(of(step(job, []), Create)) == 1
-    assert of(step(job, [job_pod(job)]), Create) == []
+    assert len(actions_of(step(job, []), Create)) == 1
+    assert actions_of(step(job, [job_pod(job)]), Create) == []
     step(job, [job_pod(job, "Succeeded")])
     assert conditions(job)["Complete"] == ("True", "CompletionsReached")
 
 
-def test_time_to_live_deletes_the_finished_job():
+def test_ttl_deletes_finished_job():
     job = make_job(ttlSecondsAfterFinished=30)
     step(job, [job_pod(job, "Succeeded")])
-    plan = reconcile_job(job, [], NOW + 10)
-    assert (plan.actions, plan.requeue_at) == ((), NOW + 30)
+    result = reconcile_job(job, [], NOW + 10)
+    assert (result.actions, result.requeue_at) == ((), NOW + 30)
     (deletion,) = reconcile_job(job, [], NOW + 30).actions
     assert (deletion.resource, deletion.name, deletion.propagation) == (JOBS, "sum", "Foreground")
 
 
-def test_a_job_that_ended_nobody_knows_when_stays():
+def test_ttl_is_ignored_without_finish_time():
     job = make_job(ttlSecondsAfterFinished=30)
     step(job, [job_pod(job, "Succeeded")])
     for condition in job["status"]["conditions"]:
@@ -217,12 +217,9 @@ def test_a_job_managed_by_another_controller_is_left_alone():
     assert reconcile_job(make_job(managedBy="example.com/other"), [], NOW).actions == ()
 
 
-# Indexed
-
-
-def test_indexed_pods_are_named_and_told_their_index():
+def test_indexed_pods_get_index_in_name_metadata_and_env():
     job = make_job(completionMode="Indexed", completions=3, parallelism=2)
-    first, second = (create.obj for create in of(reconcile_job(job, [], NOW), Create))
+    first, second = (create.obj for create in actions_of(reconcile_job(job, [], NOW), Create))
     assert [first["metadata"]["generateName"], second["metadata"]["generateName"]] == ["sum-0-", "sum-1-"]
     assert first["metadata"]["annotations"][INDEX_ANNOTATION] == first["metadata"]["labels"][INDEX_ANNOTATION] == "0"
     assert second["spec"]["hostname"] == "sum-1"
@@ -234,10 +231,10 @@ def test_indexed_pods_are_named_and_told_their_index():
     ]
 
 
-def test_indexes_complete_one_by_one():
+def test_indexed_job_tracks_completed_indexes():
     job = make_job(completionMode="Indexed", completions=4, parallelism=2)
-    plan = step(job, [job_pod(job, "Succeeded", index=1), job_pod(job, "Failed", index=0), job_pod(job, index=2)])
-    assert [create.obj["metadata"]["labels"][INDEX_ANNOTATION] for create in of(plan, Create)] == ["0"]
+    result = step(job, [job_pod(job, "Succeeded", index=1), job_pod(job, "Failed", index=0), job_pod(job, index=2)])
+    assert [create.obj["metadata"]["labels"][INDEX_ANNOTATION] for create in actions_of(result, Create)] == ["0"]
     assert job["status"]["completedIndexes"] == "1"
     assert (job["status"]["succeeded"], job["status"]["failed"]) == (1, 1)
     step(job, [job_pod(job, "Succeeded", index=index) for index in (0, 2, 3)])
@@ -245,12 +242,12 @@ def test_indexes_complete_one_by_one():
     assert conditions(job)["Complete"] == ("True", "CompletionsReached")
 
 
-def test_a_second_pod_of_an_index_is_withdrawn():
+def test_duplicate_and_out_of_range_index_pods_are_deleted():
     job = make_job(completionMode="Indexed", completions=2, parallelism=2)
     pods = [job_pod(job, index=0, age=50), job_pod(job, index=0, age=20), job_pod(job, index=7)]
-    plan = reconcile_job(job, pods, NOW)
-    assert {action.name for action in of(plan, Delete)} == {pod["metadata"]["name"] for pod in pods[1:]}
-    assert [create.obj["metadata"]["labels"][INDEX_ANNOTATION] for create in of(plan, Create)] == ["1"]
+    result = reconcile_job(job, pods, NOW)
+    assert {action.name for action in actions_of(result, Delete)} == {pod["metadata"]["name"] for pod in pods[1:]}
+    assert [create.obj["metadata"]["labels"][INDEX_ANNOTATION] for create in actions_of(result, Create)] == ["1"]
 
 
 @pytest.mark.parametrize(
@@ -261,24 +258,21 @@ def test_indexes_are_written_as_ranges(indexes, text):
     assert parse_indexes(text) == to_index_set(indexes)
 
 
-# the loop around it
-
-
-def test_pods_of_a_deleted_job_are_let_go_and_deleted():
+def test_pods_of_deleted_job_are_released_and_deleted():
     job = make_job()
     pod = job_pod(job)
-    view, loop = FakeView({PODS: [pod]}), JobController()
-    (key,) = loop.keys(PODS, pod, view)
-    assert list(loop.keys(JOBS, job, view)) == [key]
-    release, deletion = loop.reconcile(key, view, NOW).actions
+    lister, controller = FakeLister({PODS: [pod]}), JobController()
+    (key,) = controller.keys(PODS, pod, lister)
+    assert list(controller.keys(JOBS, job, lister)) == [key]
+    release, deletion = controller.reconcile(key, lister, NOW).actions
     assert release.patch["metadata"]["finalizers"] is None
     assert deletion.name == pod["metadata"]["name"]
 
 
-def test_a_tracked_pod_whose_job_let_it_go_is_released():
+def test_orphaned_pod_loses_tracking_finalizer():
     pod = job_pod(make_job())
     del pod["metadata"]["ownerReferences"]
-    view, loop = FakeView({PODS: [pod]}), JobController()
-    (key,) = loop.keys(PODS, pod, view)
-    (release,) = loop.reconcile(key, view, NOW).actions
+    lister, controller = FakeLister({PODS: [pod]}), JobController()
+    (key,) = controller.keys(PODS, pod, lister)
+    (release,) = controller.reconcile(key, lister, NOW).actions
     assert release.patch["metadata"]["finalizers"] is None

@@ -1,4 +1,4 @@
-"""How long a Job waits before it replaces pods that fail again and again."""
+"""Tests for the backoff before a Job replaces failed pods."""
 
 import pytest
 from kube32_controllers.job.policies import IMMEDIATE_RETRIES, WHOLE_JOB, backoff_deadlines
@@ -6,11 +6,11 @@ from kube32_controllers.job.policies import IMMEDIATE_RETRIES, WHOLE_JOB, backof
 from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client.runtime.controller import Create
 from tests.support.workload_objects import NOW
-from tests.unit.controllers.job_helpers import job_pod, make_job, of, step
+from tests.unit.controllers.job_helpers import actions_of, job_pod, make_job, step
 
 
-def ended(job, phase, ago, **how):
-    pod = job_pod(job, phase, held=False, age=ago + 5, **how)
+def finished_pod(job, phase, ago, **options):
+    pod = job_pod(job, phase, tracked=False, age=ago + 5, **options)
     terminated = {"exitCode": int(phase == "Failed"), "finishedAt": rfc3339(NOW - ago)}
     pod["status"]["containerStatuses"] = [{"name": "app", "state": {"terminated": terminated}}]
     return pod
@@ -19,42 +19,51 @@ def ended(job, phase, ago, **how):
 @pytest.mark.parametrize(
     ("failures", "wait"), [(0, 0), (1, 0), (IMMEDIATE_RETRIES, 0), (7, 10), (8, 20), (12, 320), (13, 600), (500, 600)]
 )
-def test_the_wait_doubles_once_there_are_many_failures(failures, wait):
+def test_backoff_doubles_after_immediate_retries(failures, wait):
     job = make_job()
-    pods = [ended(job, "Failed", 0) for _ in range(failures)]
+    pods = [finished_pod(job, "Failed", 0) for _ in range(failures)]
     assert backoff_deadlines(job, pods, NOW) == ({WHOLE_JOB: NOW + wait} if wait else {})
 
 
-def test_it_counts_from_the_last_failure_and_ends():
+def test_backoff_counts_from_last_failure_and_expires():
     job = make_job()
-    pods = [ended(job, "Failed", ago) for ago in (30, 25, 20, 15, 12, 9, 4)]
+    pods = [finished_pod(job, "Failed", ago) for ago in (30, 25, 20, 15, 12, 9, 4)]
     assert backoff_deadlines(job, pods, NOW) == {WHOLE_JOB: NOW + 6}
     assert backoff_deadlines(job, pods, NOW + 6) == {}
 
 
-def test_a_success_makes_an_end_of_the_row():
+def test_success_resets_backoff():
     job = make_job()
-    pods = [*(ended(job, "Failed", 20) for _ in range(20)), ended(job, "Succeeded", 10), ended(job, "Failed", 0)]
+    pods = [
+        *(finished_pod(job, "Failed", 20) for _ in range(20)),
+        finished_pod(job, "Succeeded", 10),
+        finished_pod(job, "Failed", 0),
+    ]
     assert backoff_deadlines(job, pods, NOW) == {}
 
 
-def test_a_pod_that_never_ran_failed_when_it_was_created():
+def test_pod_that_never_ran_uses_creation_time():
     job = make_job()
     assert backoff_deadlines(job, [job_pod(job, "Failed", age=3) for _ in range(7)], NOW) == {WHOLE_JOB: NOW + 7}
 
 
-def test_indexes_with_a_limit_of_their_own_wait_alone():
+def test_per_index_limit_gives_per_index_backoff():
     job = make_job(completionMode="Indexed", completions=3, parallelism=3, backoffLimit=99, backoffLimitPerIndex=9)
-    pods = [ended(job, "Failed", 0, index=1) for _ in range(7)] + [ended(job, "Failed", 0, index=2) for _ in range(6)]
+    pods = [finished_pod(job, "Failed", 0, index=1) for _ in range(7)] + [
+        finished_pod(job, "Failed", 0, index=2) for _ in range(6)
+    ]
     assert backoff_deadlines(job, pods, NOW) == {1: NOW + 10}
-    plan = step(job, pods)
-    assert sorted(create.obj["metadata"]["generateName"] for create in of(plan, Create)) == ["sum-0-", "sum-2-"]
-    assert plan.requeue_at == NOW + 10
+    result = step(job, pods)
+    assert sorted(create.obj["metadata"]["generateName"] for create in actions_of(result, Create)) == [
+        "sum-0-",
+        "sum-2-",
+    ]
+    assert result.requeue_at == NOW + 10
 
 
-def test_the_job_comes_back_when_the_wait_is_over():
+def test_job_is_requeued_after_backoff():
     job = make_job(backoffLimit=99)
-    pods = [ended(job, "Failed", 0) for _ in range(7)]
-    plan = step(job, pods)
-    assert (of(plan, Create), plan.requeue_at) == ([], NOW + 10)
-    assert len(of(step(job, pods, NOW + 10), Create)) == 1
+    pods = [finished_pod(job, "Failed", 0) for _ in range(7)]
+    result = step(job, pods)
+    assert (actions_of(result, Create), result.requeue_at) == ([], NOW + 10)
+    assert len(actions_of(step(job, pods, NOW + 10), Create)) == 1

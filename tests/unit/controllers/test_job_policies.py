@@ -1,21 +1,21 @@
-"""podFailurePolicy, backoffLimitPerIndex and successPolicy of a Job."""
+"""Tests for a Job's podFailurePolicy, backoffLimitPerIndex and successPolicy."""
 
 import pytest
 from kube32_controllers.job.pods import INDEX_ANNOTATION
 from kube32_controllers.job.policies import FAILURE_COUNT_ANNOTATION, match_pod_failure_policy
 
 from kube32_sim.client.runtime.controller import Create, Delete
-from tests.unit.controllers.job_helpers import conditions, job_pod, make_job, of, step
+from tests.unit.controllers.job_helpers import actions_of, conditions, job_pod, make_job, step
 
 
-def failed(job, code=1, **how):
-    pod = job_pod(job, "Failed", **how)
+def failed_pod(job, code=1, **options):
+    pod = job_pod(job, "Failed", **options)
     pod["status"]["containerStatuses"] = [{"name": "app", "state": {"terminated": {"exitCode": code}}}]
     return pod
 
 
-def exit_rule(action, operator="In", values=(42,), **more):
-    return {"action": action, "onExitCodes": {"operator": operator, "values": list(values), **more}}
+def exit_rule(action, operator="In", values=(42,), **extra):
+    return {"action": action, "onExitCodes": {"operator": operator, "values": list(values), **extra}}
 
 
 def with_rules(*rules, **spec):
@@ -33,27 +33,27 @@ def with_rules(*rules, **spec):
         (exit_rule("Ignore", containerName="other"), 42, "Count"),
     ],
 )
-def test_rules_on_exit_codes(rule, code, action):
+def test_exit_code_rules_select_action(rule, code, action):
     job = with_rules(rule)
-    assert match_pod_failure_policy(job, failed(job, code))[0] == action
+    assert match_pod_failure_policy(job, failed_pod(job, code))[0] == action
 
 
-def test_a_policy_may_have_no_rules():
+def test_policy_without_rules_counts_failure():
     job = make_job(podFailurePolicy={"rules": None}, podReplacementPolicy="Failed")
-    assert match_pod_failure_policy(job, failed(job)) == ("Count", "")
+    assert match_pod_failure_policy(job, failed_pod(job)) == ("Count", "")
 
 
-def test_the_first_rule_that_matches_decides():
+def test_first_matching_rule_wins():
     job = with_rules(exit_rule("Count"), exit_rule("FailJob", values=(42, 43)))
-    assert match_pod_failure_policy(job, failed(job, 42))[0] == "Count"
-    assert match_pod_failure_policy(job, failed(job, 43))[0] == "FailJob"
+    assert match_pod_failure_policy(job, failed_pod(job, 42))[0] == "Count"
+    assert match_pod_failure_policy(job, failed_pod(job, 43))[0] == "FailJob"
 
 
-def test_fail_job_ends_it_at_once():
+def test_fail_job_action_fails_job_without_retries():
     job = with_rules(exit_rule("FailJob"), parallelism=2, completions=2)
     running = job_pod(job)
-    plan = step(job, [failed(job, 42, name="bad"), running])
-    assert [action.name for action in of(plan, Delete)] == [running["metadata"]["name"]]
+    result = step(job, [failed_pod(job, 42, name="bad"), running])
+    assert [action.name for action in actions_of(result, Delete)] == [running["metadata"]["name"]]
     (target,) = job["status"]["conditions"]
     assert (target["type"], target["reason"]) == ("FailureTarget", "PodFailurePolicy")
     expected = "Container app for pod default/bad failed with exit code 42 matching FailJob rule at index 0"
@@ -67,9 +67,9 @@ def test_fail_job_ends_it_at_once():
 def test_an_ignored_failure_is_replaced_and_not_counted():
     rule = {"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}
     job = with_rules(rule, backoffLimit=0)
-    pod = failed(job)
+    pod = failed_pod(job)
     pod["status"]["conditions"] = [{"type": "DisruptionTarget", "status": "True"}]
-    assert len(of(step(job, [pod]), Create)) == 1
+    assert len(actions_of(step(job, [pod]), Create)) == 1
     assert "finalizers" not in pod["metadata"]
     assert "failed" not in job["status"]
 
@@ -78,15 +78,15 @@ def indexed(**spec):
     return make_job(completionMode="Indexed", backoffLimit=2**31 - 1, **spec)
 
 
-def test_an_index_is_tried_again_up_to_its_own_limit():
+def test_index_is_retried_up_to_per_index_limit():
     job = indexed(completions=2, parallelism=2, backoffLimitPerIndex=1)
-    fine = job_pod(job, index=1)
-    (create,) = of(step(job, [failed(job, index=0), fine]), Create)
+    running = job_pod(job, index=1)
+    (create,) = actions_of(step(job, [failed_pod(job, index=0), running]), Create)
     annotations = create.obj["metadata"]["annotations"]
     assert (annotations[INDEX_ANNOTATION], annotations[FAILURE_COUNT_ANNOTATION]) == ("0", "1")
-    second = failed(job, index=0)
+    second = failed_pod(job, index=0)
     second["metadata"]["annotations"][FAILURE_COUNT_ANNOTATION] = "1"
-    assert of(step(job, [second, fine]), Create) == []
+    assert actions_of(step(job, [second, running]), Create) == []
     assert job["status"]["failedIndexes"] == "0"
     assert conditions(job) == {}
     step(job, [second, job_pod(job, "Succeeded", index=1)])
@@ -94,19 +94,19 @@ def test_an_index_is_tried_again_up_to_its_own_limit():
     assert job["status"]["completedIndexes"] == "1"
 
 
-def test_too_many_failed_indexes_end_the_job():
+def test_exceeding_max_failed_indexes_fails_job():
     job = indexed(completions=5, parallelism=2, backoffLimitPerIndex=0, maxFailedIndexes=1)
-    pods = [failed(job, index=0)]
+    pods = [failed_pod(job, index=0)]
     step(job, pods)
     assert conditions(job) == {}
-    step(job, [*pods, failed(job, index=1)])
+    step(job, [*pods, failed_pod(job, index=1)])
     assert conditions(job)["Failed"] == ("True", "MaxFailedIndexesExceeded")
 
 
-def test_fail_index_gives_an_index_up_at_once():
+def test_fail_index_action_skips_retries():
     rules = {"rules": [exit_rule("FailIndex")]}
     job = indexed(completions=2, parallelism=1, backoffLimitPerIndex=5, podFailurePolicy=rules)
-    (create,) = of(step(job, [failed(job, 42, index=0)]), Create)
+    (create,) = actions_of(step(job, [failed_pod(job, 42, index=0)]), Create)
     assert create.obj["metadata"]["annotations"][INDEX_ANNOTATION] == "1"
     assert job["status"]["failedIndexes"] == "0"
 
@@ -122,7 +122,7 @@ def test_fail_index_gives_an_index_up_at_once():
         ({"succeededIndexes": "0-2", "succeededCount": 1}, [3], False),
     ],
 )
-def test_a_success_policy_ends_the_job_early(rule, done, met):
+def test_success_policy_completes_job_early(rule, done, met):
     job = indexed(completions=4, parallelism=4, successPolicy={"rules": [rule]})
     step(job, [job_pod(job, "Succeeded", index=index) for index in done])
     assert (conditions(job).get("Complete") == ("True", "SuccessPolicy")) is met

@@ -1,4 +1,4 @@
-"""Namespaces that are being deleted, and the `default` ServiceAccount of those that are not."""
+"""Tests for namespace deletion and the creation of default ServiceAccounts."""
 
 from kube32_controllers import namespace as namespace_controller
 from kube32_controllers.namespace import RemainingObjects, reconcile_namespace
@@ -9,11 +9,11 @@ from kube32_sim.client import NAMESPACES, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Patch, Update
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import MAPS
-from tests.support.workload_objects import NOW, FakeView
+from tests.support.workload_objects import NOW, FakeLister
 
 TABLE = builtin_table()
-POD_ROW = TABLE.by_kind("", "v1", "Pod")
-DEPLOYMENT_ROW = TABLE.by_kind("apps", "v1", "Deployment")
+POD_TYPE = TABLE.by_kind("", "v1", "Pod")
+DEPLOYMENT_TYPE = TABLE.by_kind("apps", "v1", "Deployment")
 
 
 def make_namespace(*, deleting=True, finalizers=("kubernetes",)):
@@ -32,16 +32,16 @@ def item(name, *, deleting=False, finalizers=()):
     return {"metadata": metadata}
 
 
-def test_content_is_deleted():
+def test_terminating_namespace_content_is_deleted():
     content = [
-        RemainingObjects(POD_ROW, [item("p"), item("q", deleting=True)]),
-        RemainingObjects(DEPLOYMENT_ROW, [item("d")]),
+        RemainingObjects(POD_TYPE, [item("p"), item("q", deleting=True)]),
+        RemainingObjects(DEPLOYMENT_TYPE, [item("d")]),
     ]
     *deletes, patch = reconcile_namespace(make_namespace(), content, NOW).actions
     assert all(isinstance(action, Delete) and action.continue_on_error for action in deletes)
-    assert patch.patch == {}, "nothing is told where all of them are deleted"
-    told = {each["type"]: each for each in patch.failure_patch["status"]["conditions"]}
-    failure = told["NamespaceDeletionContentFailure"]
+    assert patch.patch == {}, "no conditions are set if all deletions succeed"
+    conditions = {condition["type"]: condition for condition in patch.failure_patch["status"]["conditions"]}
+    failure = conditions["NamespaceDeletionContentFailure"]
     assert (failure["status"], failure["reason"]) == ("True", "ContentDeletionFailed")
     assert failure["message"] == "Failed to delete all resource types, 2 remaining: {error}"
     assert [(action.resource.plural, action.namespace, action.name, action.uid) for action in deletes] == [
@@ -50,7 +50,7 @@ def test_content_is_deleted():
     ]
 
 
-def test_an_empty_namespace_is_finalized_of_its_own_finalizer_only():
+def test_empty_namespace_loses_only_kubernetes_finalizer():
     (update,) = reconcile_namespace(make_namespace(finalizers=["kubernetes", "example.com/x"]), [], NOW).actions
     assert isinstance(update, Update)
     assert update.subresource == "finalize"
@@ -58,65 +58,67 @@ def test_an_empty_namespace_is_finalized_of_its_own_finalizer_only():
     assert update.obj["metadata"]["resourceVersion"] == "9"
 
 
-def test_nothing_is_done_for_a_namespace_in_use_or_done_with():
+def test_active_or_finalized_namespace_is_skipped():
     assert reconcile_namespace(make_namespace(deleting=False), [], NOW).actions == ()
     assert reconcile_namespace(make_namespace(finalizers=[]), [], NOW).actions == ()
 
 
-def test_what_remains_is_told_in_conditions_once():
+def test_remaining_content_is_reported_in_conditions_once():
     namespace = make_namespace()
     content = [
-        RemainingObjects(POD_ROW, [item("p", deleting=True, finalizers=["x.example/y"]), item("q", deleting=True)]),
-        RemainingObjects(DEPLOYMENT_ROW, [item("d", deleting=True, finalizers=["x.example/y"])]),
+        RemainingObjects(POD_TYPE, [item("p", deleting=True, finalizers=["x.example/y"]), item("q", deleting=True)]),
+        RemainingObjects(DEPLOYMENT_TYPE, [item("d", deleting=True, finalizers=["x.example/y"])]),
     ]
     (patch,) = reconcile_namespace(namespace, content, NOW).actions
     assert isinstance(patch, Patch)
     conditions = patch.patch["status"]["conditions"]
-    found = {one["type"]: (one["status"], one["reason"], one["message"]) for one in conditions}
-    assert found["NamespaceContentRemaining"] == (
+    by_type = {
+        condition["type"]: (condition["status"], condition["reason"], condition["message"]) for condition in conditions
+    }
+    assert by_type["NamespaceContentRemaining"] == (
         "True",
         "SomeResourcesRemain",
         "Some resources are remaining: pods. has 2 resource instances, deployments.apps has 1 resource instances",
     )
-    assert found["NamespaceFinalizersRemaining"] == (
+    assert by_type["NamespaceFinalizersRemaining"] == (
         "True",
         "SomeFinalizersRemain",
         "Some content in the namespace has finalizers remaining: x.example/y in 2 resource instances",
     )
-    assert found["NamespaceDeletionContentFailure"][:2] == ("False", "ContentDeleted")
+    assert by_type["NamespaceDeletionContentFailure"][:2] == ("False", "ContentDeleted")
     namespace["status"]["conditions"] = conditions
     assert reconcile_namespace(namespace, content, NOW + 60).actions == ()
 
 
 def test_every_active_namespace_gets_a_default_service_account():
-    active, leaving = make_namespace(deleting=False), make_namespace()
-    loop = ServiceAccountController()
-    view = FakeView({NAMESPACES: [active]})
-    assert list(loop.keys(NAMESPACES, active, view)) == ["a"]
-    (create,) = loop.reconcile("a", view, NOW).actions
+    active, terminating = make_namespace(deleting=False), make_namespace()
+    controller = ServiceAccountController()
+    lister = FakeLister({NAMESPACES: [active]})
+    assert list(controller.keys(NAMESPACES, active, lister)) == ["a"]
+    (create,) = controller.reconcile("a", lister, NOW).actions
     assert isinstance(create, Create)
     assert create.obj["metadata"] == {"name": "default", "namespace": "a"}
-    assert loop.reconcile("a", FakeView({NAMESPACES: [leaving]}), NOW).actions == ()
+    assert controller.reconcile("a", FakeLister({NAMESPACES: [terminating]}), NOW).actions == ()
     account = item("default")
-    assert loop.reconcile("a", FakeView({NAMESPACES: [active], SERVICE_ACCOUNTS: [account]}), NOW).actions == ()
+    assert controller.reconcile("a", FakeLister({NAMESPACES: [active], SERVICE_ACCOUNTS: [account]}), NOW).actions == ()
 
 
-def test_a_deleted_default_service_account_is_looked_at_others_are_not():
-    loop, view = ServiceAccountController(), FakeView({})
-    assert list(loop.keys(SERVICE_ACCOUNTS, item("default"), view)) == ["a"]
-    assert list(loop.keys(SERVICE_ACCOUNTS, item("other"), view)) == []
-    assert PODS not in loop.watches
+def test_only_default_service_account_triggers_reconcile():
+    controller, lister = ServiceAccountController(), FakeLister({})
+    assert list(controller.keys(SERVICE_ACCOUNTS, item("default"), lister)) == ["a"]
+    assert list(controller.keys(SERVICE_ACCOUNTS, item("other"), lister)) == []
+    assert PODS not in controller.watches
 
 
-async def test_a_large_namespace_is_emptied_step_by_step(monkeypatch):
+async def test_large_namespace_is_emptied_in_batches(monkeypatch):
     monkeypatch.setattr(namespace_controller, "DELETE_BATCH_SIZE", 20)
-    told = []
+    batch_sizes = []
 
-    def noted(namespace, content, now):
-        told.append(sum(len(kind.objects) for kind in content))
+    def record_batch(namespace, content, now):
+        batch_sizes.append(sum(len(kind.objects) for kind in content))
         return reconcile_namespace(namespace, content, now)
 
-    monkeypatch.setattr(namespace_controller, "reconcile_namespace", noted)
+    monkeypatch.setattr(namespace_controller, "reconcile_namespace", record_batch)
     async with Cluster(nodes=0, clock="virtual") as cluster:
         await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "large"}})
         for number in range(110):
@@ -124,13 +126,13 @@ async def test_a_large_namespace_is_emptied_step_by_step(monkeypatch):
             await cluster.client.create(MAPS, "large", {"metadata": metadata})
         await cluster.client.delete(NAMESPACES, "", "large")
         await cluster.settle()
-        left = [stored.name for stored in cluster.store.list(("", "configmaps"), "large")]
-        assert left == [f"m{number:03}" for number in range(30)]
+        remaining = [stored.name for stored in cluster.store.list(("", "configmaps"), "large")]
+        assert remaining == [f"m{number:03}" for number in range(30)]
         conditions = (await cluster.client.get(NAMESPACES, "", "large"))["status"]["conditions"]
         assert "configmaps. has 30 resource instances" in str(conditions)
-        assert len(told) > 5
-        assert max(told) < 40, "never all of them at once"
-        for name in left:
+        assert len(batch_sizes) > 5
+        assert max(batch_sizes) < 40, "no batch may contain all objects"
+        for name in remaining:
             await cluster.client.patch(MAPS, "large", name, {"metadata": {"finalizers": None}})
         await cluster.settle()
         assert cluster.store.get(("", "namespaces"), "large") is None

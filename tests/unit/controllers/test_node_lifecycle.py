@@ -35,7 +35,7 @@ def tolerates(seconds=None, **fields):
     return toleration if seconds is None else {**toleration, "tolerationSeconds": seconds}
 
 
-def down(*taints, since=NOW, **args):
+def unreachable_node(*taints, since=NOW, **args):
     obj = node("n", **args)
     condition = {
         "type": "Ready",
@@ -48,21 +48,18 @@ def down(*taints, since=NOW, **args):
     return obj
 
 
-def told(plan):
-    return [action.reason for action in plan.actions if isinstance(action, Emit)]
+def event_reasons(result):
+    return [action.reason for action in result.actions if isinstance(action, Emit)]
 
 
-# one node
-
-
-def test_a_node_that_renews_is_left_alone_until_it_could_be_lost():
+def test_healthy_node_is_requeued_at_lease_expiry():
     assert reconcile_node(NodeObservation(node("n"), NOW + 7, None), 15.0, NOW) == ReconcileResult((), NOW + 7)
 
 
-def test_stage_1_unknown_no_schedule_and_node_not_ready():
+def test_expired_lease_marks_node_unknown_and_adds_no_schedule_taint():
     obj = node("n")
     obj["spec"]["taints"] = [{"key": "mine", "effect": "NoSchedule"}]
-    update, patch, event = (plan := reconcile_node(NodeObservation(obj, NOW, None), 15.0, NOW)).actions
+    update, patch, event = (result := reconcile_node(NodeObservation(obj, NOW, None), 15.0, NOW)).actions
     assert isinstance(update, Update)
     assert update.subresource == "status"
     assert update.obj["status"]["conditions"] == [
@@ -75,84 +72,87 @@ def test_stage_1_unknown_no_schedule_and_node_not_ready():
         }
     ]
     assert patch == Patch(NODES, "", "n", {"spec": {"taints": [{"key": "mine", "effect": "NoSchedule"}, NO_SCHEDULE]}})
-    about = {"kind": "Node", "apiVersion": "v1", "name": "n", "uid": "uid-n"}
-    assert event == Emit(about, "Normal", "NodeNotReady", "Node n status is now: NodeNotReady", "node-controller")
-    assert plan.requeue_at == NOW + 15
+    reference = {"kind": "Node", "apiVersion": "v1", "name": "n", "uid": "uid-n"}
+    assert event == Emit(reference, "Normal", "NodeNotReady", "Node n status is now: NodeNotReady", "node-controller")
+    assert result.requeue_at == NOW + 15
 
 
-def test_stage_1_of_a_node_that_never_said_anything():
+def test_node_that_never_posted_status_is_marked_unknown():
     obj = {"metadata": {"name": "n", "uid": "u"}, "spec": {}, "status": {}}
     update = reconcile_node(NodeObservation(obj, NOW, None), 15.0, NOW).actions[0]
     (condition,) = update.obj["status"]["conditions"]
     assert (condition["status"], condition["message"]) == ("Unknown", "Kubelet never posted node status.")
 
 
-def test_stage_2_no_execute_with_time_added():
-    obj = down(NO_SCHEDULE)
+def test_no_execute_taint_is_added_after_eviction_timeout():
+    obj = unreachable_node(NO_SCHEDULE)
     assert reconcile_node(NodeObservation(obj, NOW, NOW), 15.0, NOW + 14) == ReconcileResult((), NOW + 15)
-    plan = reconcile_node(NodeObservation(obj, NOW, NOW), 15.0, NOW + 15)
-    assert plan == ReconcileResult(
+    result = reconcile_node(NodeObservation(obj, NOW, NOW), 15.0, NOW + 15)
+    assert result == ReconcileResult(
         (Patch(NODES, "", "n", {"spec": {"taints": [NO_SCHEDULE, no_execute(NOW + 15)]}}),), None
     )
 
 
-def test_stage_2_may_come_with_stage_1():
-    plan = reconcile_node(NodeObservation(node("n"), NOW, None), 0.0, NOW)
-    assert plan.actions[1].patch == {"spec": {"taints": [NO_SCHEDULE, no_execute(NOW)]}}
+def test_zero_eviction_timeout_adds_both_taints_at_once():
+    result = reconcile_node(NodeObservation(node("n"), NOW, None), 0.0, NOW)
+    assert result.actions[1].patch == {"spec": {"taints": [NO_SCHEDULE, no_execute(NOW)]}}
 
 
-def test_stage_3_evicts_whose_toleration_has_expired_and_waits_for_the_next():
+def test_pods_are_evicted_as_their_tolerations_expire():
     pods = (
         pod("now", tolerations=[tolerates(300)], node_name="n", phase="Running"),
         pod("later", tolerations=[tolerates(400)], node_name="n", phase="Running"),
         pod("never", tolerations=[tolerates()], node_name="n", phase="Running"),
         pod("none", node_name="n", phase="Running"),
     )
-    obj = down(NO_SCHEDULE, no_execute(NOW))
-    plan = reconcile_node(NodeObservation(obj, NOW, NOW, pods), 15.0, NOW + 300)
-    assert [action.obj["metadata"]["name"] for action in plan.actions if isinstance(action, Update)] == ["none", "now"]
-    assert told(plan) == ["Evicted", "Evicted"]
-    assert plan.requeue_at == NOW + 400
+    obj = unreachable_node(NO_SCHEDULE, no_execute(NOW))
+    result = reconcile_node(NodeObservation(obj, NOW, NOW, pods), 15.0, NOW + 300)
+    assert [action.obj["metadata"]["name"] for action in result.actions if isinstance(action, Update)] == [
+        "none",
+        "now",
+    ]
+    assert event_reasons(result) == ["Evicted", "Evicted"]
+    assert result.requeue_at == NOW + 400
 
 
-def test_a_taint_in_place_is_never_put_on_again():
-    obj = down(no_execute(NOW - 50), NO_SCHEDULE)
+def test_existing_taints_are_not_added_again():
+    obj = unreachable_node(no_execute(NOW - 50), NO_SCHEDULE)
     assert reconcile_node(NodeObservation(obj, NOW, NOW), 15.0, NOW + 100) == ReconcileResult()
 
 
-def test_a_taint_without_time_gets_one():
-    obj = down(NO_SCHEDULE, {"key": UNREACHABLE, "effect": "NoExecute"})
+def test_missing_time_added_is_filled_in():
+    obj = unreachable_node(NO_SCHEDULE, {"key": UNREACHABLE, "effect": "NoExecute"})
     (patch,) = reconcile_node(NodeObservation(obj, NOW, NOW), 15.0, NOW + 20).actions
     assert patch.patch["spec"]["taints"] == [NO_SCHEDULE, no_execute(NOW + 20)]
 
 
-def test_time_added_tells_whole_seconds_only_and_what_was_due_is_more_exact():
+def test_eviction_time_keeps_subsecond_precision():
     pods = (pod("p", tolerations=[tolerates(300)], node_name="n", phase="Running"),)
-    obj = down(NO_SCHEDULE, no_execute(NOW + 15))
+    obj = unreachable_node(NO_SCHEDULE, no_execute(NOW + 15))
     assert reconcile_node(NodeObservation(obj, NOW, NOW + 0.7, pods), 15.0, NOW + 315.6) == ReconcileResult(
         (), NOW + 315.7
     )
-    assert told(reconcile_node(NodeObservation(obj, NOW, NOW + 0.7, pods), 15.0, NOW + 315.7)) == ["Evicted"]
-    assert told(reconcile_node(NodeObservation(obj, NOW, NOW - 20, pods), 15.0, NOW + 315)) == ["Evicted"]
+    assert event_reasons(reconcile_node(NodeObservation(obj, NOW, NOW + 0.7, pods), 15.0, NOW + 315.7)) == ["Evicted"]
+    assert event_reasons(reconcile_node(NodeObservation(obj, NOW, NOW - 20, pods), 15.0, NOW + 315)) == ["Evicted"]
 
 
-def test_a_taint_from_the_future_is_dated_anew():
-    """The clock was set back: pods are not to wait until it is there again."""
+def test_future_time_added_is_reset():
+    """Setting the clock back must not postpone evictions."""
     pods = (pod("p", tolerations=[tolerates(300)], node_name="n", phase="Running"),)
-    obj = down(NO_SCHEDULE, no_execute(NOW + 3600), since=NOW + 3500)
-    plan = reconcile_node(NodeObservation(obj, NOW, NOW + 3500, pods), 15.0, NOW)
-    (patch,) = plan.actions
+    obj = unreachable_node(NO_SCHEDULE, no_execute(NOW + 3600), since=NOW + 3500)
+    result = reconcile_node(NodeObservation(obj, NOW, NOW + 3500, pods), 15.0, NOW)
+    (patch,) = result.actions
     assert patch.patch == {"spec": {"taints": [NO_SCHEDULE, no_execute(NOW)]}}
-    assert plan.requeue_at == NOW + 300
+    assert result.requeue_at == NOW + 300
 
 
-def test_only_what_the_kubelet_alone_can_know_is_unknown():
+def test_only_kubelet_conditions_become_unknown():
     obj = node("n")
     obj["status"]["conditions"] = [
         {"type": kind, "status": "False"} for kind in ("DiskPressure", "NetworkUnavailable", "Mine")
     ]
     conditions = reconcile_node(NodeObservation(obj, NOW, None), 15.0, NOW).actions[0].obj["status"]["conditions"]
-    assert [(one["type"], one["status"]) for one in conditions] == [
+    assert [(condition["type"], condition["status"]) for condition in conditions] == [
         ("DiskPressure", "Unknown"),
         ("NetworkUnavailable", "False"),
         ("Mine", "False"),
@@ -160,26 +160,23 @@ def test_only_what_the_kubelet_alone_can_know_is_unknown():
     ]
 
 
-def test_recovery_clears_both_taints_and_says_node_ready():
-    obj = down(NO_SCHEDULE, {"key": "mine", "effect": "NoExecute"}, no_execute(NOW))
-    plan = reconcile_node(NodeObservation(obj, NOW + 50, NOW), 15.0, NOW + 40)
-    update, patch, event = plan.actions
+def test_recovery_clears_taints_and_emits_node_ready():
+    obj = unreachable_node(NO_SCHEDULE, {"key": "mine", "effect": "NoExecute"}, no_execute(NOW))
+    result = reconcile_node(NodeObservation(obj, NOW + 50, NOW), 15.0, NOW + 40)
+    update, patch, event = result.actions
     assert update.obj["status"]["conditions"][0]["status"] == "True"
     assert update.obj["status"]["conditions"][0]["lastTransitionTime"] == rfc3339(NOW + 40)
     assert patch.patch == {"spec": {"taints": [{"key": "mine", "effect": "NoExecute"}]}}
     assert event.reason == "NodeReady"
-    assert plan.requeue_at == NOW + 50
+    assert result.requeue_at == NOW + 50
 
 
-def test_recovery_leaves_the_condition_to_a_kubelet_that_has_reported():
+def test_recovery_keeps_condition_reported_by_kubelet():
     obj = node("n")
     obj["spec"]["taints"] = [NO_SCHEDULE]
     patch, event = reconcile_node(NodeObservation(obj, NOW + 50, None), 15.0, NOW).actions
     assert patch == Patch(NODES, "", "n", {"spec": {"taints": None}})
     assert event.reason == "NodeReady"
-
-
-# one pod
 
 
 @pytest.mark.parametrize(
@@ -202,7 +199,7 @@ def test_recovery_leaves_the_condition_to_a_kubelet_that_has_reported():
         ([tolerates(effect="NoSchedule"), tolerates(20)], 20),
     ],
 )
-def test_tolerations(tolerations, seconds):
+def test_first_matching_toleration_sets_tolerated_seconds(tolerations, seconds):
     assert tolerated_seconds(pod("p", tolerations=tolerations)) == seconds
 
 
@@ -213,7 +210,7 @@ def owned_by(kind, group="apps"):
     return obj
 
 
-def test_finished_and_daemonset_pods_stay():
+def test_finished_and_daemonset_pods_are_never_evicted():
     assert eviction_time(pod("p", phase="Succeeded"), NOW) == inf
     assert eviction_time(pod("p", phase="Failed"), NOW) == inf
     assert eviction_time(owned_by("DaemonSet"), NOW) == inf
@@ -221,11 +218,11 @@ def test_finished_and_daemonset_pods_stay():
     assert eviction_time(owned_by("DaemonSet", "example.com"), NOW) == NOW
 
 
-def test_what_an_evicted_pod_looks_like():
+def test_evicted_pod_is_unbound_and_reset_to_pending():
     conditions = [
         {"type": kind, "status": "True"} for kind in ("Initialized", "Ready", "ContainersReady", "PodScheduled", "Own")
     ]
-    life = {
+    running_status = {
         "conditions": conditions,
         "podIP": "10.0.0.1",
         "podIPs": [{"ip": "10.0.0.1"}],
@@ -233,7 +230,7 @@ def test_what_an_evicted_pod_looks_like():
         "containerStatuses": [{}],
         "qosClass": "Burstable",
     }
-    before = pod("p", node_name="n", phase="Running", status=life)
+    before = pod("p", node_name="n", phase="Running", status=running_status)
     after = build_evicted_pod(before, "why", rfc3339(NOW))
     assert "nodeName" not in after["spec"]
     assert after["status"] == {
@@ -258,16 +255,13 @@ def test_what_an_evicted_pod_looks_like():
 
 
 def test_terminating_pods_are_removed_when_their_toleration_expires():
-    leaving = pod("p", tolerations=[tolerates(300)], node_name="n", phase="Running")
-    leaving["metadata"]["deletionTimestamp"] = rfc3339(NOW)
-    seen = NodeObservation(down(NO_SCHEDULE, no_execute(NOW)), NOW, NOW, (leaving,))
-    assert reconcile_node(seen, 15.0, NOW + 299) == ReconcileResult((), NOW + 300)
-    assert reconcile_node(seen, 15.0, NOW + 300).actions == (
+    departing = pod("p", tolerations=[tolerates(300)], node_name="n", phase="Running")
+    departing["metadata"]["deletionTimestamp"] = rfc3339(NOW)
+    observation = NodeObservation(unreachable_node(NO_SCHEDULE, no_execute(NOW)), NOW, NOW, (departing,))
+    assert reconcile_node(observation, 15.0, NOW + 299) == ReconcileResult((), NOW + 300)
+    assert reconcile_node(observation, 15.0, NOW + 300).actions == (
         Delete(PODS, "default", "p", "uid-p", grace_period_seconds=0),
     )
-
-
-# readiness
 
 
 def ready_pod(name="p", since=NOW - 50, status="True", containers="True", **condition):
@@ -279,64 +273,65 @@ def ready_pod(name="p", since=NOW - 50, status="True", containers="True", **cond
     return pod(name, node_name="n", phase="Running", status={"conditions": conditions}, tolerations=[tolerates()])
 
 
-def marked(plan):
-    """Which pods the plan makes ready or not, and since when."""
-    updates = [action.obj for action in plan.actions if isinstance(action, Update) and "phase" in action.obj["status"]]
-    conditions = [(each["metadata"]["name"], each["status"]["conditions"][0]) for each in updates]
-    return [(name, one["status"], one["lastTransitionTime"]) for name, one in conditions]
+def readiness_updates(result):
+    """Return the pod name, status and transition time of each updated Ready condition."""
+    updates = [
+        action.obj for action in result.actions if isinstance(action, Update) and "phase" in action.obj["status"]
+    ]
+    conditions = [(item["metadata"]["name"], item["status"]["conditions"][0]) for item in updates]
+    return [(name, condition["status"], condition["lastTransitionTime"]) for name, condition in conditions]
 
 
-def test_pods_of_a_node_that_is_given_up_are_not_ready():
+def test_pods_on_unreachable_node_are_marked_not_ready():
     pods = (ready_pod(), ready_pod("not", status="False"), pod("pending", tolerations=[tolerates()]))
-    plan = reconcile_node(NodeObservation(node("n"), NOW, None, pods), 15.0, NOW)
-    assert marked(plan) == [("p", "False", rfc3339(NOW))]
-    assert told(plan) == ["NodeNotReady", "NodeNotReady"]
-    assert plan.actions[-1].about["kind"] == "Pod"
-    assert (plan.actions[-1].type, plan.actions[-1].message) == ("Warning", "Node is not ready")
+    result = reconcile_node(NodeObservation(node("n"), NOW, None, pods), 15.0, NOW)
+    assert readiness_updates(result) == [("p", "False", rfc3339(NOW))]
+    assert event_reasons(result) == ["NodeNotReady", "NodeNotReady"]
+    assert result.actions[-1].about["kind"] == "Pod"
+    assert (result.actions[-1].type, result.actions[-1].message) == ("Warning", "Node is not ready")
 
 
-def test_a_pod_that_is_missed_is_marked_later_and_one_that_became_ready_since_is_not():
+def test_only_pods_ready_before_outage_are_marked_later():
     pods = (ready_pod("missed"), ready_pod("since", since=NOW + 3))
-    plan = reconcile_node(NodeObservation(down(NO_SCHEDULE), NOW, NOW, pods), 15.0, NOW + 5)
-    assert marked(plan) == [("missed", "False", rfc3339(NOW + 5))]
+    result = reconcile_node(NodeObservation(unreachable_node(NO_SCHEDULE), NOW, NOW, pods), 15.0, NOW + 5)
+    assert readiness_updates(result) == [("missed", "False", rfc3339(NOW + 5))]
 
 
-def test_a_pod_that_leaves_at_once_is_not_marked_before():
-    leaving = ready_pod()
-    leaving["spec"]["tolerations"] = []
-    plan = reconcile_node(NodeObservation(node("n"), NOW, None, (leaving,)), 0.0, NOW)
-    assert told(plan) == ["NodeNotReady", "Evicted"]
+def test_immediately_evicted_pod_is_not_marked_not_ready():
+    departing = ready_pod()
+    departing["spec"]["tolerations"] = []
+    result = reconcile_node(NodeObservation(node("n"), NOW, None, (departing,)), 0.0, NOW)
+    assert event_reasons(result) == ["NodeNotReady", "Evicted"]
 
 
-def test_pods_of_a_node_that_is_back_are_ready_again_unless_their_kubelet_says_why_not():
+def test_recovery_restores_readiness_unless_kubelet_cleared_it():
     pods = (
         ready_pod("mine", status="False"),
         ready_pod("gate", status="False", reason="ReadinessGatesNotReady"),
         ready_pod("containers", status="False", containers="False"),
         ready_pod("ready"),
     )
-    plan = reconcile_node(NodeObservation(down(NO_SCHEDULE), NOW + 50, NOW, pods), 15.0, NOW + 20)
-    assert marked(plan) == [("mine", "True", rfc3339(NOW + 20))]
-    assert told(plan) == ["NodeReady"]
+    result = reconcile_node(NodeObservation(unreachable_node(NO_SCHEDULE), NOW + 50, NOW, pods), 15.0, NOW + 20)
+    assert readiness_updates(result) == [("mine", "True", rfc3339(NOW + 20))]
+    assert event_reasons(result) == ["NodeReady"]
 
 
-def test_a_pod_that_is_held_by_finalizers_is_not_removed_again():
+def test_pod_held_by_finalizers_is_not_deleted_again():
     held = pod("p", node_name="n", phase="Running")
     held["metadata"] |= {"deletionTimestamp": rfc3339(NOW), "deletionGracePeriodSeconds": 0}
     assert (
-        reconcile_node(NodeObservation(down(NO_SCHEDULE, no_execute(NOW)), NOW, NOW, (held,)), 15.0, NOW + 1)
+        reconcile_node(
+            NodeObservation(unreachable_node(NO_SCHEDULE, no_execute(NOW)), NOW, NOW, (held,)), 15.0, NOW + 1
+        )
         == ReconcileResult()
     )
-
-
-# the loop
 
 
 SPEC = {"containers": [{"name": "c", "image": "i", "resources": {"requests": {"memory": "0"}}}]}
 
 
-class Board:
-    """A node's lease and status, renewed by hand."""
+class FakeKubelet:
+    """A node whose Lease and status the test updates manually."""
 
     def __init__(self, plane, name="n"):
         self.plane, self.name = plane, name
@@ -347,14 +342,14 @@ class Board:
         del obj["metadata"]["uid"]
         created = await self.plane.client.create(NODES, "", obj)
         await self.plane.client.update(NODES, "", {**created, "status": status}, subresource="status")
-        spec = {"holderIdentity": self.name, "leaseDurationSeconds": 15, "renewTime": self.moment(), **spec}
+        spec = {"holderIdentity": self.name, "leaseDurationSeconds": 15, "renewTime": self.timestamp(), **spec}
         await self.plane.client.create(LEASES, "kube-node-lease", {"metadata": {"name": self.name}, "spec": spec})
 
-    def moment(self):
+    def timestamp(self):
         return rfc3339_micro(self.plane.clock.now())
 
     async def renew(self, **spec):
-        patch = {"spec": {"renewTime": self.moment(), **spec}}
+        patch = {"spec": {"renewTime": self.timestamp(), **spec}}
         await self.plane.client.patch(LEASES, "kube-node-lease", self.name, patch)
 
     async def renew_for(self, seconds):
@@ -373,39 +368,39 @@ class Board:
         return [taint["effect"] for taint in (await self.node())["spec"].get("taints", ())]
 
 
-def lifecycle(plane, **timeouts):
+def start_controller(plane, **timeouts):
     return plane.run(NodeLifecycleController(plane.clock.now, NodeTimeouts(**timeouts)), 0.5)
 
 
-async def test_a_shorter_duration_counts_from_the_next_look():
+async def test_shortened_lease_duration_takes_effect():
     async with control_plane() as plane:
-        board = Board(plane)
-        lifecycle(plane)
-        await board.register(leaseDurationSeconds=3600)
+        kubelet = FakeKubelet(plane)
+        start_controller(plane)
+        await kubelet.register(leaseDurationSeconds=3600)
         await plane.clock.advance(10.0)
-        await board.renew(leaseDurationSeconds=2)
+        await kubelet.renew(leaseDurationSeconds=2)
         await plane.clock.advance(2.5)
-        assert await board.ready() == "Unknown"
+        assert await kubelet.ready() == "Unknown"
 
 
-async def test_a_machine_that_slept_blames_no_node():
+async def test_host_suspend_does_not_mark_nodes_unknown():
     async with control_plane() as plane:
-        board = Board(plane)
-        lifecycle(plane)
-        await board.register()
+        kubelet = FakeKubelet(plane)
+        start_controller(plane)
+        await kubelet.register()
         await plane.clock.advance(5.0)
         plane.clock._now += 3600.0
         await plane.clock.advance(1.0)
-        assert await board.ready() == "True"
+        assert await kubelet.ready() == "True"
         await plane.clock.advance(14.0)
-        assert await board.ready() == "Unknown"
+        assert await kubelet.ready() == "Unknown"
 
 
-async def test_a_clock_set_back_neither_saves_nor_loses_a_node():
+async def test_clock_set_back_does_not_change_node_health():
     async with control_plane() as plane:
-        lost, alive = Board(plane, "lost"), Board(plane, "alive")
+        lost, alive = FakeKubelet(plane, "lost"), FakeKubelet(plane, "alive")
         await plane.clock.advance(7200.0)
-        lifecycle(plane)
+        start_controller(plane)
         await lost.register()
         await plane.clock.advance(20.0)
         await alive.register()
@@ -418,16 +413,16 @@ async def test_a_clock_set_back_neither_saves_nor_loses_a_node():
         assert (await lost.ready(), await alive.ready()) == ("Unknown", "Unknown")
 
 
-async def test_a_clock_that_is_set_back_postpones_no_stage():
+async def test_clock_set_back_does_not_delay_taints_or_eviction():
     async with control_plane() as plane:
-        board = Board(plane)
+        kubelet = FakeKubelet(plane)
         await plane.clock.advance(7200.0)
-        lifecycle(plane)
-        await board.register()
+        start_controller(plane)
+        await kubelet.register()
         await plane.client.create(PODS, "default", {"metadata": {"name": "p"}, "spec": {"nodeName": "n", **SPEC}})
         for seconds, effects in ((16.0, ["NoSchedule"]), (15.0, ["NoSchedule", "NoExecute"])):
             await plane.clock.advance(seconds)
-            assert await board.taints() == effects
+            assert await kubelet.taints() == effects
             plane.clock._now -= 1800.0
             await plane.client.patch(NODES, "", "n", {"metadata": {"labels": {"wake": effects[-1]}}})
             await plane.clock.advance(1.0)
@@ -437,39 +432,39 @@ async def test_a_clock_that_is_set_back_postpones_no_stage():
         assert "nodeName" not in (await plane.client.get(PODS, "default", "p"))["spec"]
 
 
-async def test_a_healthy_node_is_planned_once_a_lease_duration(monkeypatch):
-    planned = []
-    plan = NodeLifecycleController.reconcile
+async def test_healthy_node_is_not_reconciled_on_every_renewal(monkeypatch):
+    calls = []
+    original = NodeLifecycleController.reconcile
     monkeypatch.setattr(
         NodeLifecycleController,
         "reconcile",
-        lambda self, key, view, now: planned.append(now) or plan(self, key, view, now),
+        lambda self, key, view, now: calls.append(now) or original(self, key, view, now),
     )
     async with control_plane() as plane:
-        board = Board(plane)
-        lifecycle(plane)
-        await board.register()
-        await board.renew_for(600)
-        assert await board.ready() == "True"
-        assert len(planned) < 65
+        kubelet = FakeKubelet(plane)
+        start_controller(plane)
+        await kubelet.register()
+        await kubelet.renew_for(600)
+        assert await kubelet.ready() == "True"
+        assert len(calls) < 65
 
 
-async def test_a_pod_that_vanishes_meanwhile_keeps_no_other_from_leaving():
+async def test_concurrent_pod_deletion_does_not_block_other_evictions():
     names = [f"p{number:02}" for number in range(20)]
     async with control_plane() as plane:
-        lifecycle(plane, eviction=0.0)
-        await Board(plane).register()
+        start_controller(plane, eviction=0.0)
+        await FakeKubelet(plane).register()
         for name in names:
             spec = {"nodeName": "n", "tolerations": [tolerates(0)], **SPEC}
             await plane.client.create(PODS, "default", {"metadata": {"name": name}, "spec": spec})
 
         def evicted_first(event):
             if event.stored.name == "p00" and "nodeName" not in event.stored.object()["spec"]:
-                gone = plane.client.delete(PODS, "default", "p10", options={"gracePeriodSeconds": 0})
-                plane.clock.spawn(gone, "somebody who deletes p10")
+                deletion = plane.client.delete(PODS, "default", "p10", options={"gracePeriodSeconds": 0})
+                plane.clock.spawn(deletion, "delete p10")
 
         plane.store.subscribe(evicted_first, [("", "pods")])
         await plane.clock.advance(17.0)
-        left = (await plane.client.list(PODS, "default")).items
-        assert [each["metadata"]["name"] for each in left] == [name for name in names if name != "p10"]
-        assert all("nodeName" not in each["spec"] for each in left)
+        remaining = (await plane.client.list(PODS, "default")).items
+        assert [item["metadata"]["name"] for item in remaining] == [name for name in names if name != "p10"]
+        assert all("nodeName" not in item["spec"] for item in remaining)

@@ -1,4 +1,4 @@
-"""The status of ResourceQuotas: what is allowed and what is used."""
+"""Tests for the controller that maintains the status of ResourceQuotas."""
 
 from types import SimpleNamespace
 
@@ -27,17 +27,17 @@ def pod(cpu="100m", memory="1Mi", phase="Running", **status):
     return objects.pod("p", spec=spec, status={"phase": phase, **status})
 
 
-def used(hard, objects, **spec):
+def compute_usage(hard, objects, **spec):
     (update,) = reconcile_quota(quota(hard=hard, **spec), objects).actions
     assert (update.resource, update.namespace, update.subresource) == (QUOTAS, "ns", "status")
     assert update.obj["status"]["hard"] == hard
     return update.obj["status"].get("used", {})
 
 
-def test_what_is_used_is_the_sum_of_what_counts():
+def test_usage_sums_unfinished_pods():
     pods = {("", "pods"): [pod(), pod("1", "2Mi"), pod("7", phase="Succeeded")]}
     hard = dict.fromkeys(("pods", "count/pods", "cpu", "requests.cpu", "memory", "limits.cpu", "limits.memory"), "9")
-    assert used(hard, pods) == {
+    assert compute_usage(hard, pods) == {
         "pods": "2",
         "count/pods": "3",
         "cpu": "1100m",
@@ -48,7 +48,7 @@ def test_what_is_used_is_the_sum_of_what_counts():
     }
 
 
-def test_objects_of_any_type_are_counted_those_of_services_and_claims_in_more_ways():
+def test_usage_counts_services_claims_and_generic_objects():
     services = [
         {"metadata": {"name": "a"}, "spec": {"type": "LoadBalancer", "ports": [{}, {}]}},
         {"metadata": {"name": "b"}, "spec": {"type": "ClusterIP", "ports": [{}]}},
@@ -71,61 +71,58 @@ def test_objects_of_any_type_are_counted_those_of_services_and_claims_in_more_wa
         f"{fast}requests.storage": "3Gi",
         "count/deployments.apps": "1",
     }
-    assert used(dict.fromkeys(expected, "9"), objects) == expected
+    assert compute_usage(dict.fromkeys(expected, "9"), objects) == expected
 
 
-def test_scopes_hold_and_what_nobody_serves_is_not_counted():
+def test_usage_respects_scopes_and_skips_unknown_resources():
     pods = {("", "pods"): [pod(qosClass="BestEffort"), pod(qosClass="Burstable")]}
-    assert used({"pods": "9"}, pods, scopes=["BestEffort"]) == {"pods": "1"}
-    assert used({"count/tales.example.com": "9", "wishes": "3"}, {}) == {}
+    assert compute_usage({"pods": "9"}, pods, scopes=["BestEffort"]) == {"pods": "1"}
+    assert compute_usage({"count/tales.example.com": "9", "wishes": "3"}, {}) == {}
 
 
-def test_what_is_said_already_is_not_said_again():
+def test_unchanged_status_is_not_written():
     done = {"hard": {"pods": "4"}, "used": {"pods": "0"}}
     assert reconcile_quota(quota(done), {("", "pods"): []}) == ReconcileResult()
     assert reconcile_quota(quota(done, {"pods": "5"}), {("", "pods"): []}) != ReconcileResult()
 
 
-def test_only_changes_that_make_a_difference_are_looked_at():
-    loop = ResourceQuotaController(MemoryStore(builtin_table(), None), builtin_table())
+def test_only_usage_changes_enqueue_quota():
+    controller = ResourceQuotaController(MemoryStore(builtin_table(), None), builtin_table())
 
-    def stored(obj, namespace="ns", storage=("", "pods")):
+    def stored(obj, namespace="ns", group_resource=("", "pods")):
         name = obj["metadata"]["name"]
-        return SimpleNamespace(group_resource=storage, namespace=namespace, name=name, object=lambda: obj)
+        return SimpleNamespace(group_resource=group_resource, namespace=namespace, name=name, object=lambda: obj)
 
     def keys(kind, now, before=None):
-        return list(loop.keys_for_event(SimpleNamespace(type=kind, stored=now, previous=before)))
+        return list(controller.keys_for_event(SimpleNamespace(type=kind, stored=now, previous=before)))
 
     assert keys("ADDED", stored(pod())) == []
-    assert keys("ADDED", stored(quota(), storage=("", "resourcequotas"))) == ["ns/q"]
+    assert keys("ADDED", stored(quota(), group_resource=("", "resourcequotas"))) == ["ns/q"]
     assert keys("ADDED", stored(pod())) == ["ns/q"]
     assert keys("ADDED", stored(pod(), "other")) == []
     assert keys("MODIFIED", stored(pod("2", phase="Pending")), stored(pod("1"))) == []
     assert keys("MODIFIED", stored(pod(phase="Failed")), stored(pod())) == ["ns/q"]
     assert keys("DELETED", stored(pod()), stored(pod())) == ["ns/q"]
     assert keys("DELETED", stored(pod(phase="Failed")), stored(pod(phase="Failed"))) == []
-    assert keys("ADDED", stored({"metadata": {"name": "s"}}, storage=("", "services"))) == []
-    assert keys("DELETED", stored(quota(), storage=("", "resourcequotas"))) == []
+    assert keys("ADDED", stored({"metadata": {"name": "s"}}, group_resource=("", "services"))) == []
+    assert keys("DELETED", stored(quota(), group_resource=("", "resourcequotas"))) == []
     assert keys("ADDED", stored(pod())) == []
 
 
-# together with the API
-
-
-def made(hard):
+def quota_manifest(hard):
     return {"metadata": {"name": "q"}, "spec": {"hard": hard}}
 
 
-async def test_the_status_follows_what_is_there(virtual_cluster):
+async def test_status_tracks_created_and_deleted_objects(virtual_cluster):
     client, clock = virtual_cluster.client, virtual_cluster.clock
 
-    async def counted():
+    async def get_status():
         await clock.settle()
         return (await client.get(QUOTAS, "default", "q"))["status"]
 
     hard = {"pods": "4", "services": "5", "count/deployments.apps": "1", "limits.cpu": "2"}
-    await client.create(QUOTAS, "default", made(hard))
-    assert await counted() == {
+    await client.create(QUOTAS, "default", quota_manifest(hard))
+    assert await get_status() == {
         "hard": hard,
         "used": {"pods": "0", "services": "1", "count/deployments.apps": "0", "limits.cpu": "0"},
     }
@@ -135,27 +132,27 @@ async def test_the_status_follows_what_is_there(virtual_cluster):
     await client.create(DEPLOYMENTS, "default", {"metadata": {"name": "web"}, "spec": spec})
     await clock.advance(30)
     expected = {"pods": "3", "services": "1", "count/deployments.apps": "1", "limits.cpu": "750m"}
-    assert (await counted())["used"] == expected
+    assert (await get_status())["used"] == expected
     await client.delete(SERVICES, "default", "kubernetes")
-    assert (await counted())["used"] == expected | {"services": "0"}
+    assert (await get_status())["used"] == expected | {"services": "0"}
     await client.delete(DEPLOYMENTS, "default", "web")
     await clock.advance(60)
     assert (await client.list(PODS, "default")).items == []
-    assert (await counted())["used"] == dict.fromkeys(expected, "0")
+    assert (await get_status())["used"] == dict.fromkeys(expected, "0")
     await client.patch(QUOTAS, "default", "q", {"spec": {"hard": {"pods": "9", "services": None}}})
-    assert (await counted())["hard"] == {"pods": "9", "count/deployments.apps": "1", "limits.cpu": "2"}
+    assert (await get_status())["hard"] == {"pods": "9", "count/deployments.apps": "1", "limits.cpu": "2"}
     before = (await client.get(QUOTAS, "default", "q"))["metadata"]["resourceVersion"]
     await clock.advance(600)
     assert (await client.get(QUOTAS, "default", "q"))["metadata"]["resourceVersion"] == before
 
 
 @pytest.mark.parametrize(("controllers", "filled"), [("none", False), ("namespace", True)])
-async def test_it_runs_where_any_loop_runs(controllers, filled):
+async def test_controller_runs_unless_all_controllers_are_disabled(controllers, filled):
     async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual", controllers=controllers)) as cluster:
         for name in ("q", "empty"):
-            obj = made({"pods": "1"} if name == "q" else {}) | {"metadata": {"name": name}}
+            obj = quota_manifest({"pods": "1"} if name == "q" else {}) | {"metadata": {"name": name}}
             await cluster.client.create(QUOTAS, "default", obj)
         await cluster.clock.advance(60)
-        found = await cluster.client.get(QUOTAS, "default", "q")
-        assert bool(found.get("status")) is filled
+        stored_quota = await cluster.client.get(QUOTAS, "default", "q")
+        assert bool(stored_quota.get("status")) is filled
         assert not (await cluster.client.get(Resource("", "v1", "resourcequotas"), "default", "empty")).get("status")

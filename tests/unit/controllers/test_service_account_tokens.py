@@ -1,4 +1,4 @@
-"""Secrets that keep tokens of ServiceAccounts: filled once, gone with the account, good as long as they last."""
+"""Test the controller that populates and deletes service account token Secrets."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from kube32_sim.apis.core.service_account_tokens import verify_token
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.client.runtime.controller import Delete, Patch, ReconcileResult
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.workload_objects import NOW, FakeView
+from tests.support.workload_objects import NOW, FakeLister
 
 ACCOUNT = {"metadata": {"name": "sa", "namespace": "ns", "uid": "u1"}}
 
@@ -33,16 +33,16 @@ def secret(uid: str = "", kind: str = TOKEN_SECRET_TYPE, **data: str) -> JsonObj
     }
 
 
-def plain(text: str) -> str:
+def decode(text: str) -> str:
     return base64.b64decode(text).decode()
 
 
-def test_a_secret_is_filled() -> None:
+def test_token_secret_is_populated() -> None:
     (patch,) = reconcile_token(secret(), ACCOUNT, "PEM").actions
     assert isinstance(patch, Patch)
     assert (patch.namespace, patch.name) == ("ns", "s")
     assert patch.patch["metadata"] == {"annotations": {UID_ANNOTATION: "u1"}}
-    data = {key: plain(value) for key, value in patch.patch["data"].items()}
+    data = {key: decode(value) for key, value in patch.patch["data"].items()}
     assert (data["namespace"], data["ca.crt"]) == ("ns", "PEM")
     claims = verify_token(data["token"]) or {}
     assert claims["sub"] == "system:serviceaccount:ns:sa"
@@ -50,7 +50,7 @@ def test_a_secret_is_filled() -> None:
     assert "exp" not in claims
 
 
-def test_a_secret_that_has_all_is_left_alone() -> None:
+def test_only_missing_token_secret_fields_are_patched() -> None:
     full = secret("u1", token="dG9rZW4=", namespace="bnM=")
     assert reconcile_token(full, ACCOUNT, "") == ReconcileResult()
     assert reconcile_token(secret(kind="Opaque"), ACCOUNT, "") == ReconcileResult()
@@ -60,41 +60,41 @@ def test_a_secret_that_has_all_is_left_alone() -> None:
     assert patch.patch["data"] == {"ca.crt": "UEVN"}
 
 
-def test_a_secret_goes_with_its_account() -> None:
-    gone = (Delete(SECRETS, "ns", "s", "s1"),)
-    assert reconcile_token(secret(), None, "").actions == gone
-    assert reconcile_token(secret("u0"), ACCOUNT, "").actions == gone
+def test_token_secret_is_deleted_without_matching_account() -> None:
+    deletion = (Delete(SECRETS, "ns", "s", "s1"),)
+    assert reconcile_token(secret(), None, "").actions == deletion
+    assert reconcile_token(secret("u0"), ACCOUNT, "").actions == deletion
 
 
-def test_an_account_concerns_the_secrets_that_name_it() -> None:
-    view = FakeView({SECRETS: [secret(), {"metadata": {"name": "other", "namespace": "ns"}, "type": "Opaque"}]})
-    loop = ServiceAccountTokenController()
-    assert list(loop.keys(SERVICE_ACCOUNTS, ACCOUNT, view)) == ["ns/s"]
-    assert list(loop.keys(SECRETS, secret(), view)) == ["ns/s"]
-    assert loop.reconcile("ns/s", view, NOW).actions == (Delete(SECRETS, "ns", "s", "s1"),)
+def test_account_event_enqueues_its_token_secrets() -> None:
+    lister = FakeLister({SECRETS: [secret(), {"metadata": {"name": "other", "namespace": "ns"}, "type": "Opaque"}]})
+    controller = ServiceAccountTokenController()
+    assert list(controller.keys(SERVICE_ACCOUNTS, ACCOUNT, lister)) == ["ns/s"]
+    assert list(controller.keys(SECRETS, secret(), lister)) == ["ns/s"]
+    assert controller.reconcile("ns/s", lister, NOW).actions == (Delete(SECRETS, "ns", "s", "s1"),)
 
 
-async def test_the_token_of_a_secret_is_good_until_it_is_deleted(virtual_cluster: Cluster) -> None:
+async def test_token_authenticates_only_while_stored_in_secret(virtual_cluster: Cluster) -> None:
     client = virtual_cluster.client
     await client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}})
     metadata = {"name": "kept", "annotations": {NAME_ANNOTATION: "robot"}}
     await client.create(SECRETS, "default", {"metadata": metadata, "type": TOKEN_SECRET_TYPE})
     await virtual_cluster.settle()
     data = (await client.get(SECRETS, "default", "kept"))["data"]
-    token = plain(data["token"])
+    token = decode(data["token"])
     tokens = BearerTokenAuthenticator(None, virtual_cluster.clock.now, virtual_cluster.registry.lookup)
-    known = tokens.known(token)
-    assert known is not None
-    assert known.user is not None
-    assert known.user.name == "system:serviceaccount:default:robot"
+    result = tokens.authenticate_token(token)
+    assert result is not None
+    assert result.user is not None
+    assert result.user.name == "system:serviceaccount:default:robot"
     await client.patch(SECRETS, "default", "kept", {"data": {"token": "b3RoZXI="}})
-    assert (tokens.known(token) or [known])[0] is None
+    assert (tokens.authenticate_token(token) or [result])[0] is None
     await client.patch(SECRETS, "default", "kept", {"data": {"token": data["token"]}})
-    assert (tokens.known(token) or [None])[0] == known.user
+    assert (tokens.authenticate_token(token) or [None])[0] == result.user
     await client.delete(SERVICE_ACCOUNTS, "default", "robot")
     await virtual_cluster.settle()
-    assert not await has(virtual_cluster, "kept")
+    assert not await secret_exists(virtual_cluster, "kept")
 
 
-async def has(cluster: Cluster, name: str) -> bool:
+async def secret_exists(cluster: Cluster, name: str) -> bool:
     return name in {item["metadata"]["name"] for item in (await cluster.client.list(SECRETS, "default")).items}

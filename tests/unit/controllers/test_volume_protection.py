@@ -1,11 +1,11 @@
-"""Claims, volumes and classes are kept while they are used, and go afterwards."""
+"""Test the protection finalizers of claims, volumes and VolumeAttributesClasses."""
 
 import pytest
 from kube32_controllers.volume_protection import CLAIMS, CLASSES, VOLUMES, VolumeProtectionController
 
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Patch
-from tests.support.workload_objects import NOW, FakeView
+from tests.support.workload_objects import NOW, FakeLister
 
 DELETED = "2026-01-01T00:00:00Z"
 
@@ -31,20 +31,22 @@ def pod(volumes, node="a"):
 MOUNTED = [{"name": "v", "persistentVolumeClaim": {"claimName": "disk"}}]
 
 
-def released(resource, obj, namespace=""):
-    told = {"uid": obj["metadata"]["uid"], "resourceVersion": "5", "finalizers": ["mine/too"]}
-    return (Patch(resource, namespace, obj["metadata"]["name"], {"metadata": told}),)
+def release_actions(resource, obj, namespace=""):
+    metadata = {"uid": obj["metadata"]["uid"], "resourceVersion": "5", "finalizers": ["mine/too"]}
+    return (Patch(resource, namespace, obj["metadata"]["name"], {"metadata": metadata}),)
 
 
-def test_a_claim_that_no_pod_uses_goes():
-    view = FakeView({CLAIMS: [claim()]})
-    loop = VolumeProtectionController()
-    assert list(loop.keys(CLAIMS, claim(), view)) == ["claim/default/disk"]
-    assert loop.reconcile("claim/default/disk", view, NOW).actions == released(CLAIMS, claim(), "default")
+def test_unused_claim_is_released():
+    lister = FakeLister({CLAIMS: [claim()]})
+    controller = VolumeProtectionController()
+    assert list(controller.keys(CLAIMS, claim(), lister)) == ["claim/default/disk"]
+    assert controller.reconcile("claim/default/disk", lister, NOW).actions == release_actions(
+        CLAIMS, claim(), "default"
+    )
 
 
 @pytest.mark.parametrize(
-    ("volumes", "node", "goes"),
+    ("volumes", "node", "is_released"),
     [
         (MOUNTED, "a", False),
         (MOUNTED, "", True),
@@ -52,38 +54,42 @@ def test_a_claim_that_no_pod_uses_goes():
         ([{"name": "v", "emptyDir": {}}], "a", True),
     ],
 )
-def test_a_pod_that_has_a_node_keeps_its_claims(volumes, node, goes):
-    view = FakeView({CLAIMS: [claim()], PODS: [pod(volumes, node)]})
-    assert bool(VolumeProtectionController().reconcile("claim/default/disk", view, NOW).actions) is goes
+def test_claim_is_protected_only_by_scheduled_pod_that_mounts_it(volumes, node, is_released):
+    lister = FakeLister({CLAIMS: [claim()], PODS: [pod(volumes, node)]})
+    assert bool(VolumeProtectionController().reconcile("claim/default/disk", lister, NOW).actions) is is_released
 
 
-def test_a_claim_is_looked_at_when_its_pod_has_gone():
-    loop = VolumeProtectionController()
-    assert list(loop.keys(PODS, pod(MOUNTED), FakeView({PODS: [pod(MOUNTED)]}))) == []
+def test_pod_deletion_enqueues_its_claims():
+    controller = VolumeProtectionController()
+    assert list(controller.keys(PODS, pod(MOUNTED), FakeLister({PODS: [pod(MOUNTED)]}))) == []
     ephemeral = [{"name": "cache", "ephemeral": {}}]
-    assert list(loop.keys(PODS, pod(MOUNTED + ephemeral), FakeView({}))) == [
+    assert list(controller.keys(PODS, pod(MOUNTED + ephemeral), FakeLister({}))) == [
         "claim/default/disk",
         "claim/default/web-cache",
     ]
 
 
-def test_what_is_not_being_deleted_keeps_its_finalizer():
-    view = FakeView({CLAIMS: [claim(deleting=False)]})
-    assert VolumeProtectionController().reconcile("claim/default/disk", view, NOW).actions == ()
-    assert VolumeProtectionController().reconcile("claim/default/none", view, NOW).actions == ()
+def test_non_terminating_claim_keeps_finalizer():
+    lister = FakeLister({CLAIMS: [claim(deleting=False)]})
+    assert VolumeProtectionController().reconcile("claim/default/disk", lister, NOW).actions == ()
+    assert VolumeProtectionController().reconcile("claim/default/none", lister, NOW).actions == ()
 
 
-@pytest.mark.parametrize(("phase", "goes"), [("Bound", False), ("Released", True), ("", True)])
-def test_a_bound_volume_stays(phase, goes):
+@pytest.mark.parametrize(("phase", "is_released"), [("Bound", False), ("Released", True), ("", True)])
+def test_bound_volume_keeps_finalizer(phase, is_released):
     volume = protected("v", "kubernetes.io/pv-protection") | {"status": {"phase": phase}}
-    actions = VolumeProtectionController().reconcile("volume/v", FakeView({VOLUMES: [volume]}), NOW).actions
-    assert actions == (released(VOLUMES, volume) if goes else ())
+    actions = VolumeProtectionController().reconcile("volume/v", FakeLister({VOLUMES: [volume]}), NOW).actions
+    assert actions == (release_actions(VOLUMES, volume) if is_released else ())
 
 
-def test_a_class_stays_while_it_is_named():
-    found = protected("fast", "kubernetes.io/vac-protection")
+def test_attributes_class_keeps_finalizer_while_referenced():
+    attributes_class = protected("fast", "kubernetes.io/vac-protection")
     user = claim(deleting=False, volumeAttributesClassName="fast")
-    loop = VolumeProtectionController()
-    assert list(loop.keys(CLAIMS, user, FakeView({}))) == ["claim/default/disk", "class/fast"]
-    assert loop.reconcile("class/fast", FakeView({CLASSES: [found], CLAIMS: [user]}), NOW).actions == ()
-    assert loop.reconcile("class/fast", FakeView({CLASSES: [found]}), NOW).actions == released(CLASSES, found)
+    controller = VolumeProtectionController()
+    assert list(controller.keys(CLAIMS, user, FakeLister({}))) == ["claim/default/disk", "class/fast"]
+    assert (
+        controller.reconcile("class/fast", FakeLister({CLASSES: [attributes_class], CLAIMS: [user]}), NOW).actions == ()
+    )
+    assert controller.reconcile(
+        "class/fast", FakeLister({CLASSES: [attributes_class]}), NOW
+    ).actions == release_actions(CLASSES, attributes_class)

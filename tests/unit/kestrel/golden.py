@@ -1,7 +1,4 @@
-"""Sequences of operations whose results are known, and how results are compared: as JSON text with sorted keys.
-
-`golden/cases` are small, `golden/bulk` replay large clusters.  A file holds `ops`, `expected` and an `id`.
-"""
+"""Load and compare golden operation sequences: small ones in `golden/cases`, large ones in `golden/bulk`."""
 
 from __future__ import annotations
 
@@ -32,14 +29,14 @@ def load(kind: str, name: str) -> Case:
 
 
 def as_text(result: Any) -> str:
-    """True and 1 differ, 1 and 1.0 too; a tuple is a list; the order of keys does not matter."""
+    """Serialize a result for comparison, distinguishing True, 1 and 1.0 but ignoring key order."""
     return json.dumps(result, sort_keys=True)
 
 
 def first_difference(operations: list[Any], results: list[Any], expected: list[Any]) -> str:
-    """What to tell of the first operation whose result is not the expected one; nothing if there is none."""
+    """Describe the first unexpected result, or return "" if all results match."""
     for number, operation in enumerate(operations):
-        got, wanted = (as_text(some[number]) if number < len(some) else "nothing" for some in (results, expected))
-        if got != wanted:
-            return f"operation {number}, {json.dumps(operation)}:\n  answered {got}\n  expected {wanted}"
+        got, want = (as_text(values[number]) if number < len(values) else "nothing" for values in (results, expected))
+        if got != want:
+            return f"operation {number}, {json.dumps(operation)}:\n  returned {got}\n  expected {want}"
     return "" if len(results) == len(expected) else f"{len(results)} results instead of {len(expected)}"

@@ -1,4 +1,4 @@
-"""The reference, counting how often a sequence of operations gets to what is interesting."""
+"""Count which scheduling situations an operation sequence exercises in the reference implementation."""
 
 from __future__ import annotations
 
@@ -10,25 +10,25 @@ from tests.unit.kestrel.reference import Cluster, perform
 from tests.unit.kestrel.reference_specs import Node, Pod, Term
 
 
-class Watched(Cluster):
-    """`seen` counts pods; where it speaks of nodes or of exceptions, answers about one node."""
+class InstrumentedCluster(Cluster):
+    """A reference cluster that counts affinity and preemption outcomes in `seen`."""
 
     def __init__(self) -> None:
         super().__init__()
         self.seen: Counter[str] = Counter()
 
-    def affinity_ok(self, pod: Pod, node: Node, gone: Iterable[Pod]) -> bool:
-        ok = super().affinity_ok(pod, node, gone)
-        self.seen["nodes refused by affinity"] += not ok
+    def affinity_ok(self, pod: Pod, node: Node, excluded: Iterable[Pod]) -> bool:
+        ok = super().affinity_ok(pod, node, excluded)
+        self.seen["nodes rejected by affinity"] += not ok
         return ok
 
-    def repelled(self, pod: Pod, node: Node, gone: Iterable[Pod]) -> bool:
-        repelled = super().repelled(pod, node, gone)
+    def repelled(self, pod: Pod, node: Node, excluded: Iterable[Pod]) -> bool:
+        repelled = super().repelled(pod, node, excluded)
         self.seen["nodes that repel"] += repelled
         return repelled
 
-    def starts_alone(self, pod: Pod, term: Term, gone: Iterable[Pod]) -> bool:
-        alone = super().starts_alone(pod, term, gone)
+    def starts_alone(self, pod: Pod, term: Term, excluded: Iterable[Pod]) -> bool:
+        alone = super().starts_alone(pod, term, excluded)
         self.seen["exceptions"] += alone
         return alone
 
@@ -46,8 +46,8 @@ class Watched(Cluster):
         super().evict(victims, node, preemptor)
 
 
-def watch(operations: list[Any]) -> Counter[str]:
-    cluster = Watched()
+def count_situations(operations: list[Any]) -> Counter[str]:
+    cluster = InstrumentedCluster()
     results = [perform(cluster, operation) for operation in operations]
     seen = cluster.seen
     seen["evicted"] = sum(event.startswith("evict ") for event in cluster.log)

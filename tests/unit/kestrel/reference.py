@@ -1,8 +1,6 @@
-"""Kestrel as its rules read: slow, plain, and written without a look at `kube32_sim.kestrel`.
+"""A naive implementation of the Kestrel contract, written independently of `kube32_sim.kestrel`.
 
-What the fast one is compared with and timed against.  Nothing is remembered that can be derived: usage is a sum over
-the pods of a node, affinity a scan of bound pods, preemption a try of each node.  Specs are read and checked in
-`reference_specs.py`.
+It is the oracle and timing baseline for the optimized scheduler, and recomputes everything instead of caching.
 """
 
 from __future__ import annotations
@@ -27,11 +25,11 @@ from tests.unit.kestrel.reference_specs import (
 
 INVALID_ARGUMENTS = "error: invalid arguments"
 UNSCHEDULABLE = "error: unschedulable"
-NOBODY: frozenset[Pod] = frozenset()
+NO_PODS: frozenset[Pod] = frozenset()
 
 
 def run(operations: list[Any]) -> list[Any]:
-    """One result for each operation, executed in order on an empty cluster."""
+    """Run operations in order on an empty cluster and return their results."""
     cluster = Cluster()
     return [perform(cluster, operation) for operation in operations]
 
@@ -42,8 +40,8 @@ def perform(cluster: Cluster, operation: Any) -> Any:
     name, *arguments = operation
     if name not in OPERATIONS:
         return "error: unknown operation"
-    wanted, method = OPERATIONS[name]
-    if len(arguments) != wanted:
+    arity, method = OPERATIONS[name]
+    if len(arguments) != arity:
         return INVALID_ARGUMENTS
     try:
         return method(cluster, *arguments)
@@ -64,17 +62,17 @@ def selector_matches(selector: dict[str, str], labels: dict[str, str]) -> bool:
 
 
 def static_ok(pod: Pod, node: Node) -> bool:
-    """Selector and taints: what evicting cannot change."""
+    """Check the node selector and taints, which eviction cannot change."""
     tolerated = all(any(covers(toleration, taint) for toleration in pod.tolerations) for taint in node.taints)
     return tolerated and selector_matches(pod.selector, node.labels)
 
 
-def same_domain(term: Term, one: Node, other: Node) -> bool:
-    return one.name == other.name if term.topology == "node" else one.zone == other.zone
+def same_domain(term: Term, node: Node, other: Node) -> bool:
+    return node.name == other.name if term.topology == "node" else node.zone == other.zone
 
 
 def score(pod: Pod, node: Node) -> int:
-    """Before the pod is bound."""
+    """Score a node for a pod that is not yet bound to it."""
     cpu_used, mem_used = usage(node.pods)
     cpu_pct = (node.cpu - cpu_used - pod.cpu) * 100 // node.cpu
     mem_pct = (node.mem - mem_used - pod.mem) * 100 // node.mem
@@ -86,8 +84,8 @@ def usage(pods: Iterable[Pod]) -> tuple[int, int]:
     return sum(pod.cpu for pod in pods), sum(pod.mem for pod in pods)
 
 
-def cheapest_first(pods: Iterable[Pod]) -> list[Pod]:
-    """As candidates are removed; of equal priority the newest goes first."""
+def lowest_priority_first(pods: Iterable[Pod]) -> list[Pod]:
+    """Sort pods in the order in which victims are chosen: lowest priority first, then newest."""
     return sorted(pods, key=lambda pod: (pod.priority, -pod.seq))
 
 
@@ -95,13 +93,13 @@ def eviction_order(pods: Iterable[Pod]) -> list[Pod]:
     return sorted(pods, key=lambda pod: (pod.priority, pod.seq))
 
 
-def dearest_first(pods: Iterable[Pod]) -> list[Pod]:
-    """As pods are given back, re-placed, listed as pending and retried; of equal priority the oldest goes first."""
+def highest_priority_first(pods: Iterable[Pod]) -> list[Pod]:
+    """Sort pods in the order in which they are reprieved or retried: highest priority first, then oldest."""
     return sorted(pods, key=lambda pod: (-pod.priority, pod.seq))
 
 
 class Generator:
-    """Of bulk workloads."""
+    """The pseudorandom number generator for bulk workloads."""
 
     def __init__(self, seed: int) -> None:
         self.state = (seed * 2862933555777941757 + 3037000493) % 2**64
@@ -112,19 +110,19 @@ class Generator:
 
 
 def generated_specs(params: dict[str, Any]) -> Iterator[tuple[str, dict[str, Any]]]:
-    """(name, spec) of each pod of a bulk_submit."""
+    """Yield the (name, spec) of each pod of a bulk_submit."""
     generator = Generator(params["seed"])
     for i in range(params["count"]):
         group = generator.draw(params["groups"])
         cpu = 1 + generator.draw(params["cpu"])
         mem = 1 + generator.draw(params["mem"])
         priority = params["priorities"][generator.draw(len(params["priorities"]))]
-        own = {"app": f"{params['prefix']}-g{group}"}
+        labels = {"app": f"{params['prefix']}-g{group}"}
         affinity: list[dict[str, Any]] = [
             {},
-            {"pod_anti_affinity": [{"match": own, "topology": "zone"}]},
-            {"pod_anti_affinity": [{"match": own, "topology": "node"}]},
-            {"pod_affinity": [{"match": own, "topology": "zone"}]},
+            {"pod_anti_affinity": [{"match": labels, "topology": "zone"}]},
+            {"pod_anti_affinity": [{"match": labels, "topology": "node"}]},
+            {"pod_affinity": [{"match": labels, "topology": "zone"}]},
         ]
         requests = {"cpu": cpu, "mem": mem}
         yield (
@@ -133,7 +131,7 @@ def generated_specs(params: dict[str, Any]) -> Iterator[tuple[str, dict[str, Any
                 "requests": requests,
                 "limits": requests,
                 "priority": priority,
-                "labels": own,
+                "labels": labels,
                 "affinity": affinity[group % 4],
             },
         )
@@ -145,7 +143,7 @@ def fingerprint(values: dict[str, str]) -> str:
 
 
 class Cluster:
-    """`nodes` by name, each with the `pods` bound to it; `pods` by name, bound (`pod.node`) or pending (None)."""
+    """Nodes and pods by name. A pending pod has `node` set to None."""
 
     def __init__(self) -> None:
         self.nodes: dict[str, Node] = {}
@@ -189,7 +187,7 @@ class Cluster:
         return {"cpu_used": cpu_used, "mem_used": mem_used, "pods": sorted(pod.name for pod in pods)}
 
     def events(self, n: Any) -> list[str]:
-        if not is_int(n, least=0):
+        if not is_int(n, minimum=0):
             raise InvalidSpecError(INVALID_ARGUMENTS)
         return self.log[max(0, len(self.log) - n) :]
 
@@ -234,7 +232,7 @@ class Cluster:
         return self.pods[name]
 
     def pending_pods(self) -> list[Pod]:
-        return dearest_first(pod for pod in self.pods.values() if pod.node is None)
+        return highest_priority_first(pod for pod in self.pods.values() if pod.node is None)
 
     def bind(self, pod: Pod, node: Node) -> None:
         if not pod.seq:
@@ -248,7 +246,7 @@ class Cluster:
     # Filter and score
 
     def place(self, pod: Pod) -> Node | None:
-        """The normal path; the node the pod is bound to now."""
+        """Bind a pod to the best feasible node without preemption, and return that node, if any."""
         feasible = [node for node in self.nodes.values() if static_ok(pod, node) and self.feasible(pod, node)]
         if not feasible:
             return None
@@ -256,44 +254,44 @@ class Cluster:
         self.bind(pod, best)
         return best
 
-    def feasible(self, pod: Pod, node: Node, gone: Iterable[Pod] = NOBODY) -> bool:
-        """Whether resources and affinity allow the pod on the node, as if the pods in `gone` were not there."""
-        cpu_used, mem_used = usage(other for other in node.pods if other not in gone)
+    def feasible(self, pod: Pod, node: Node, excluded: Iterable[Pod] = NO_PODS) -> bool:
+        """Return whether resources and affinity allow the pod on the node, ignoring the `excluded` pods."""
+        cpu_used, mem_used = usage(other for other in node.pods if other not in excluded)
         fits = cpu_used + pod.cpu <= node.cpu and mem_used + pod.mem <= node.mem
-        return fits and self.affinity_ok(pod, node, gone)
+        return fits and self.affinity_ok(pod, node, excluded)
 
-    def affinity_ok(self, pod: Pod, node: Node, gone: Iterable[Pod]) -> bool:
+    def affinity_ok(self, pod: Pod, node: Node, excluded: Iterable[Pod]) -> bool:
         return (
-            not any(self.matched_in_domain(term, node, gone) for term in pod.anti_terms)
-            and not self.repelled(pod, node, gone)
+            not any(self.matched_in_domain(term, node, excluded) for term in pod.anti_terms)
+            and not self.repelled(pod, node, excluded)
             and all(
-                self.matched_in_domain(term, node, gone) or self.starts_alone(pod, term, gone)
+                self.matched_in_domain(term, node, excluded) or self.starts_alone(pod, term, excluded)
                 for term in pod.affinity_terms
             )
         )
 
-    def matched_in_domain(self, term: Term, node: Node, gone: Iterable[Pod]) -> bool:
+    def matched_in_domain(self, term: Term, node: Node, excluded: Iterable[Pod]) -> bool:
         domain = [other for other in self.nodes.values() if same_domain(term, node, other)]
-        return matched_in(domain, term, gone)
+        return matched_in(domain, term, excluded)
 
-    def repelled(self, pod: Pod, node: Node, gone: Iterable[Pod]) -> bool:
-        """Whether a bound pod's anti-affinity keeps the pod off the node."""
+    def repelled(self, pod: Pod, node: Node, excluded: Iterable[Pod]) -> bool:
+        """Return whether a bound pod's anti-affinity keeps the pod off the node."""
         return any(
             selector_matches(term.match, pod.labels) and same_domain(term, other.node, node)
-            for home in self.nodes.values()
-            for other in home.pods
+            for host in self.nodes.values()
+            for other in host.pods
             for term in other.anti_terms
-            if other not in gone
+            if other not in excluded
         )
 
-    def starts_alone(self, pod: Pod, term: Term, gone: Iterable[Pod]) -> bool:
-        """The exception that lets a first replica start."""
-        return selector_matches(term.match, pod.labels) and not matched_in(self.nodes.values(), term, gone)
+    def starts_alone(self, pod: Pod, term: Term, excluded: Iterable[Pod]) -> bool:
+        """Return whether the pod is the first to match its own affinity term, which exempts it from the term."""
+        return selector_matches(term.match, pod.labels) and not matched_in(self.nodes.values(), term, excluded)
 
     # Preemption
 
     def preempt_for(self, pod: Pod) -> Node | None:
-        """The node that the pod is bound to now, after others were evicted from it."""
+        """Evict lower-priority pods to bind a pod, and return its node, if any."""
         if pod.preemption == "Never":
             return None
         victims = {node: self.victims(pod, node) for node in self.nodes.values() if static_ok(pod, node)}
@@ -303,24 +301,24 @@ class Cluster:
         best = min(viable, key=lambda node: (max(v.priority for v in victims[node]), len(victims[node]), node.name))
         self.evict(victims[best], best, pod)
         self.bind(pod, best)
-        for victim in dearest_first(victims[best]):
+        for victim in highest_priority_first(victims[best]):
             if self.place(victim) is None:
                 self.log.append(f"pending {victim.name}")
         return best
 
     def victims(self, pod: Pod, node: Node) -> set[Pod]:
-        """What has to leave the node for the pod; nothing if the node is not viable."""
-        gone: set[Pod] = set()
-        for candidate in cheapest_first(other for other in node.pods if other.priority < pod.priority):
-            gone.add(candidate)
-            if self.feasible(pod, node, gone):
+        """Return the pods to evict from a node, or an empty set if preemption cannot help there."""
+        excluded: set[Pod] = set()
+        for candidate in lowest_priority_first(other for other in node.pods if other.priority < pod.priority):
+            excluded.add(candidate)
+            if self.feasible(pod, node, excluded):
                 break
         else:
             return set()
-        for removed in dearest_first(gone):
-            if self.feasible(pod, node, gone - {removed}):
-                gone.remove(removed)
-        return gone
+        for removed in highest_priority_first(excluded):
+            if self.feasible(pod, node, excluded - {removed}):
+                excluded.remove(removed)
+        return excluded
 
     def evict(self, victims: set[Pod], node: Node, preemptor: Pod) -> None:
         for victim in eviction_order(victims):
@@ -329,8 +327,8 @@ class Cluster:
             self.log.append(f"evict {victim.name} {node.name} for {preemptor.name}")
 
 
-def matched_in(nodes: Iterable[Node], term: Term, gone: Iterable[Pod]) -> bool:
-    return any(selector_matches(term.match, pod.labels) and pod not in gone for node in nodes for pod in node.pods)
+def matched_in(nodes: Iterable[Node], term: Term, excluded: Iterable[Pod]) -> bool:
+    return any(selector_matches(term.match, pod.labels) and pod not in excluded for node in nodes for pod in node.pods)
 
 
 OPERATIONS = {

@@ -1,4 +1,4 @@
-"""What the reference knows of nodes and pods, and how their specs are read: strict, each rule written out."""
+"""Node and pod types of the reference implementation, with strict spec validation."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 
 class InvalidSpecError(Exception):
-    """Its text is the result of the operation."""
+    """An invalid operation. The message is the operation's result."""
 
 
 @dataclass(frozen=True)
@@ -34,7 +34,7 @@ class Term:
 
 @dataclass(eq=False)
 class Node:
-    """`pods` are those bound to it."""
+    """A node and the pods bound to it."""
 
     name: str
     cpu: int
@@ -47,7 +47,7 @@ class Node:
 
 @dataclass(eq=False)
 class Pod:
-    """`cpu` and `mem` are requests; limits only have to be valid.  `seq` is 0 until the first bind."""
+    """A pod with its `cpu` and `mem` requests. `seq` is 0 until the pod is first bound."""
 
     name: str
     cpu: int
@@ -66,8 +66,8 @@ class Pod:
 Check = Callable[[Any], bool]
 
 
-def is_int(value: Any, least: int | None = None) -> bool:
-    return type(value) is int and (least is None or value >= least)
+def is_int(value: Any, minimum: int | None = None) -> bool:
+    return type(value) is int and (minimum is None or value >= minimum)
 
 
 def is_str(value: Any) -> bool:
@@ -82,8 +82,8 @@ def is_labels(value: Any) -> bool:
     return isinstance(value, dict) and all(is_str(item) for item in value.values())
 
 
-def at_least(least: int) -> Check:
-    return lambda value: is_int(value, least)
+def at_least(minimum: int) -> Check:
+    return lambda value: is_int(value, minimum)
 
 
 def one_of(*values: str) -> Check:
@@ -95,7 +95,7 @@ def list_of(check: Check) -> Check:
 
 
 def has_keys(value: Any, required: dict[str, Check], optional: dict[str, Check] | None = None) -> bool:
-    """A dict of all required, perhaps some optional and no other keys, whose values pass their checks."""
+    """Check that a dict has all required keys and no unknown ones, and that its values are valid."""
     checks = {**required, **(optional or {})}
     return (
         isinstance(value, dict)
@@ -138,7 +138,7 @@ def is_node_spec(value: Any) -> bool:
 
 def is_pod_spec(value: Any) -> bool:
     optional = {
-        "limits": lambda limits: isinstance(limits, dict),  # judged by the requests beside them, below
+        "limits": lambda limits: isinstance(limits, dict),  # checked against the requests below
         "priority": is_int,
         "selector": is_labels,
         "labels": is_labels,
@@ -197,13 +197,13 @@ def read_term(spec: dict[str, Any]) -> Term:
 
 
 def check_bulk_nodes(params: Any) -> None:
-    wanted = {"prefix": is_name, "count": at_least(0), "zones": at_least(1), "cpu": at_least(1), "mem": at_least(1)}
-    if not has_keys(params, wanted):
+    checks = {"prefix": is_name, "count": at_least(0), "zones": at_least(1), "cpu": at_least(1), "mem": at_least(1)}
+    if not has_keys(params, checks):
         raise InvalidSpecError("error: invalid arguments")
 
 
 def check_bulk_submit(params: Any) -> None:
-    wanted = {
+    checks = {
         "prefix": is_name,
         "count": at_least(0),
         "seed": at_least(0),
@@ -212,5 +212,5 @@ def check_bulk_submit(params: Any) -> None:
         "mem": at_least(1),
         "priorities": lambda value: list_of(is_int)(value) and value != [],
     }
-    if not has_keys(params, wanted):
+    if not has_keys(params, checks):
         raise InvalidSpecError("error: invalid arguments")

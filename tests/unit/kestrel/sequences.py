@@ -1,7 +1,6 @@
-"""Random operation sequences, by seed and flavour: small tight clusters where everything interacts.
+"""Generate reproducible random operation sequences from a flavour and a seed.
 
-Most are so tight that pods are evicted, given back, re-placed, left pending and retried all the time; `rows` of many
-nodes are there for what works on whole arrays.  A seed and a flavour always make the same sequence.
+Most flavours use small, crowded clusters to force preemption. The `rows` flavours exercise the vectorized code.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ from typing import Any
 
 Operations = list[Any]
 
-USUAL = {
+DEFAULT_WEIGHTS = {
     "submit": 60,
     "delete_pod": 14,
     "retry_pending": 8,
@@ -29,24 +28,22 @@ USUAL = {
 PRIORITIES = (0, 0, 0, 1, 2, 5, -1)
 HUGE_PRIORITIES = (0, 2**53, 2**53 + 1, 2**63 - 1, 2**63, 2**63 + 1, -(2**63), -(2**63) - 1, 10**30, -(10**30))
 SCALES = (2**31, 2**46, 2**53, 2**56, 2**57, 2**60, 2**62, 2**63, 10**30)
-"""What amounts are multiplied by where they are huge: around what floats and machine words hold, also times 100."""
+"""Multipliers that bring amounts, or 100 times their value, near the limits of floats and machine integers."""
 
 ODD_STEMS = ("p", "P", "n-", "p-0", "", "é", "\uffff", "\U0001f600", "\ud83d", "p\0", "p ", "p\n", "-", "pending")
 ODD_VALUES = (None, True, False, 0, 1, -1, 1.0, 0.5, "", "x", [], {}, [[]], [{}], {"key": 1}, 10**30, "Exists", "zone")
 EVERYTHING = 10**6
-MOST_BULK = 80
-"""What a spoiled count may be."""
+MAX_BULK_COUNT = 80  # upper limit for a mutated `count`
 
 
 @dataclass(frozen=True)
 class Flavour:
-    """Ranges are inclusive; `affinity`, `anti`, `static`, `never`, `zero` and `odd` are chances."""
+    """Generator settings. Ranges are inclusive, and float fields are probabilities."""
 
     name: str
     operations: tuple[int, int] = (25, 60)
     nodes: tuple[int, int] = (1, 6)
-    row: tuple[int, int] = (0, 0)
-    """How many nodes there are besides, half of the time all alike."""
+    row: tuple[int, int] = (0, 0)  # additional nodes, which are identical half of the time
     zones: tuple[int, int] = (1, 3)
     capacity: tuple[int, int] = (3, 10)
     request: tuple[int, int] = (1, 5)
@@ -59,11 +56,9 @@ class Flavour:
     odd: float = 0.03
     odd_names: float = 0.0
     huge: bool = False
-    templates: int = 0
-    """How many different pods there are; 0: no two need be equal."""
-    bulk: int = 6
-    """Most that one bulk operation makes."""
-    weights: dict[str, int] = field(default_factory=lambda: USUAL)
+    templates: int = 0  # number of distinct pod specs, or 0 for no limit
+    bulk: int = 6  # maximum count of a bulk operation
+    weights: dict[str, int] = field(default_factory=lambda: DEFAULT_WEIGHTS)
 
 
 ALL_FLAVOURS = (
@@ -90,7 +85,7 @@ ALL_FLAVOURS = (
         anti=0.2,
         never=0.0,
         odd=0.0,
-        weights={**USUAL, "delete_pod": 35, "retry_pending": 12, "bulk_submit": 0},
+        weights={**DEFAULT_WEIGHTS, "delete_pod": 35, "retry_pending": 12, "bulk_submit": 0},
     ),
     Flavour(
         "rows",
@@ -101,7 +96,7 @@ ALL_FLAVOURS = (
         capacity=(2, 5),
         odd=0.0,
         bulk=60,
-        weights={**USUAL, "bulk_submit": 12, "bulk_nodes": 0},
+        weights={**DEFAULT_WEIGHTS, "bulk_submit": 12, "bulk_nodes": 0},
     ),
     Flavour(
         "wide-rows",
@@ -117,19 +112,19 @@ ALL_FLAVOURS = (
         odd=0.0,
         huge=True,
         priorities=HUGE_PRIORITIES,
-        weights={**USUAL, "bulk_nodes": 0},
+        weights={**DEFAULT_WEIGHTS, "bulk_nodes": 0},
     ),
 )
 FLAVOURS = {flavour.name: flavour for flavour in ALL_FLAVOURS}
 
 
 def sequence(flavour: str, seed: int) -> Operations:
-    """Ends by asking for everything there is to see."""
-    return Writer(FLAVOURS[flavour], random.Random(f"{flavour}:{seed}")).sequence()
+    """Generate a sequence that ends by querying the entire cluster state."""
+    return SequenceGenerator(FLAVOURS[flavour], random.Random(f"{flavour}:{seed}")).sequence()
 
 
-class Writer:
-    """Writes one sequence; knows the names it has used, not what became of them."""
+class SequenceGenerator:
+    """Generator of one sequence. It tracks the names that it has used, but not the results."""
 
     def __init__(self, flavour: Flavour, rng: random.Random) -> None:
         self.flavour = flavour
@@ -149,10 +144,10 @@ class Writer:
             list(weights), list(weights.values()), k=self.rng.randint(*self.flavour.operations)
         ):
             operation = getattr(self, kind)()
-            operations.append(self.spoiled(operation) if self.chance(self.flavour.odd) else operation)
-        return [*operations, *self.last_questions()]
+            operations.append(self.mutate_operation(operation) if self.chance(self.flavour.odd) else operation)
+        return [*operations, *self.final_queries()]
 
-    def last_questions(self) -> Operations:
+    def final_queries(self) -> Operations:
         status = [["node_status", name] for name in dict.fromkeys(self.nodes)]
         return [["pending"], ["retry_pending"], ["pending"], *status, ["events", EVERYTHING]]
 
@@ -187,8 +182,8 @@ class Writer:
         return ["retry_pending"]
 
     def row(self, count: int) -> Operations:
-        alike = self.chance(0.5)
-        return [self.bulk_nodes(count)] if alike else [self.add_node() for _ in range(count)]
+        identical = self.chance(0.5)
+        return [self.bulk_nodes(count)] if identical else [self.add_node() for _ in range(count)]
 
     def bulk_nodes(self, count: int | None = None) -> list[Any]:
         prefix = f"n{self.rng.choice(('', '-a', '-b'))}"
@@ -196,8 +191,8 @@ class Writer:
             "prefix": prefix,
             "count": self.rng.randint(0, self.flavour.bulk) if count is None else count,
             "zones": self.rng.randint(*self.flavour.zones),
-            "cpu": self.amount(self.flavour.capacity, least=1),
-            "mem": self.amount(self.flavour.capacity, least=1),
+            "cpu": self.amount(self.flavour.capacity, minimum=1),
+            "mem": self.amount(self.flavour.capacity, minimum=1),
         }
         self.nodes += [f"{prefix}-{i}" for i in range(params["count"])]
         return ["bulk_nodes", params]
@@ -209,8 +204,8 @@ class Writer:
             "count": self.rng.randint(0, self.flavour.bulk),
             "seed": self.rng.choice((0, self.rng.randrange(1000), self.rng.randrange(2**70))),
             "groups": self.rng.choice((1, 2, 3, 4, 8, 8, 2**70)),
-            "cpu": self.amount(self.flavour.request, least=1),
-            "mem": self.amount(self.flavour.request, least=1),
+            "cpu": self.amount(self.flavour.request, minimum=1),
+            "mem": self.amount(self.flavour.request, minimum=1),
             "priorities": [self.rng.choice(self.flavour.priorities) for _ in range(self.rng.randint(1, 3))],
         }
         self.pods += [f"{prefix}-{i}" for i in range(params["count"])]
@@ -220,8 +215,8 @@ class Writer:
 
     def node_spec(self) -> dict[str, Any]:
         spec: dict[str, Any] = {
-            "cpu": self.amount(self.flavour.capacity, least=1),
-            "mem": self.amount(self.flavour.capacity, least=1),
+            "cpu": self.amount(self.flavour.capacity, minimum=1),
+            "mem": self.amount(self.flavour.capacity, minimum=1),
             "zone": self.rng.choice(self.zones),
         }
         if self.chance(self.flavour.static):
@@ -294,20 +289,20 @@ class Writer:
 
     # Values
 
-    def chance(self, chance: float) -> bool:
-        return self.rng.random() < chance
+    def chance(self, probability: float) -> bool:
+        return self.rng.random() < probability
 
     def request(self) -> int:
-        return 0 if self.chance(self.flavour.zero) else self.amount(self.flavour.request, least=0)
+        return 0 if self.chance(self.flavour.zero) else self.amount(self.flavour.request, minimum=0)
 
-    def amount(self, limits: tuple[int, int], least: int) -> int:
-        """To scale; where that is huge, now and then one more or less: some fits are exact and some just fail."""
+    def amount(self, limits: tuple[int, int], minimum: int) -> int:
+        """Return a scaled random amount. Huge amounts are sometimes off by one, to test exact and near fits."""
         scale = self.rng.choice(SCALES) if self.growing and self.chance(0.05) else self.scale
         amount = self.rng.randint(*limits) * scale
-        return max(least, amount + self.rng.choice((0, 0, 0, 1, -1)) if scale > 1 else amount)
+        return max(minimum, amount + self.rng.choice((0, 0, 0, 1, -1)) if scale > 1 else amount)
 
     def name(self, stem: str, number: int) -> str:
-        """Numbers without leading zeros: p10 comes before p9."""
+        """Return a name without zero padding, so that p10 sorts before p9."""
         if self.chance(self.flavour.odd_names):
             stem = self.rng.choice(ODD_STEMS)
             return self.rng.choice((f"{stem}{number}", f"{number}{stem}", stem or f"{number}"))
@@ -316,29 +311,29 @@ class Writer:
     def some_pod(self) -> str:
         return self.rng.choice(self.pods) if self.pods else "p0"
 
-    # Oddities
+    # Mutations
 
-    def spoiled(self, operation: list[Any]) -> Any:
-        """With one thing about it wrong, or odd and still right."""
-        spoiled = self.spoil(operation)
-        if isinstance(spoiled, list) and str(spoiled[:1]).startswith("['bulk"):
-            for params in spoiled[1:]:
+    def mutate_operation(self, operation: list[Any]) -> Any:
+        """Mutate an operation so that it is invalid or unusual, keeping bulk counts small."""
+        mutated = self.mutate(operation)
+        if isinstance(mutated, list) and str(mutated[:1]).startswith("['bulk"):
+            for params in mutated[1:]:
                 if isinstance(params, dict) and isinstance(params.get("count"), int):
-                    params["count"] = min(params["count"], MOST_BULK)
-        return spoiled
+                    params["count"] = min(params["count"], MAX_BULK_COUNT)
+        return mutated
 
-    def spoil(self, value: Any) -> Any:
-        """A copy with one place replaced, removed or added."""
+    def mutate(self, value: Any) -> Any:
+        """Return a copy with one element replaced, removed or added."""
         if not isinstance(value, dict | list) or not value or self.chance(0.1):
             return self.odd_value()
         copy = json.loads(json.dumps(value))
-        place = self.rng.choice(list(copy) if isinstance(copy, dict) else range(len(copy)))
+        key = self.rng.choice(list(copy) if isinstance(copy, dict) else range(len(copy)))
         if self.chance(0.15):
-            del copy[place]
+            del copy[key]
         elif self.chance(0.15):
             self.add_to(copy)
         else:
-            copy[place] = self.spoil(copy[place])
+            copy[key] = self.mutate(copy[key])
         return copy
 
     def add_to(self, value: dict[str, Any] | list[Any]) -> None:
@@ -351,8 +346,8 @@ class Writer:
         return json.loads(json.dumps(self.rng.choice(ODD_VALUES)))
 
 
-def shrunk(operations: Operations, fails: Callable[[Operations], bool]) -> Operations:
-    """As few of the operations, in their order, as still fail."""
+def shrink(operations: Operations, fails: Callable[[Operations], bool]) -> Operations:
+    """Remove as many operations as possible while the sequence still fails."""
     size = len(operations) // 2
     while size:
         start = 0

@@ -1,4 +1,4 @@
-"""Short ways to write operations in tests."""
+"""Helpers for building and running Kestrel operations in tests."""
 
 from __future__ import annotations
 
@@ -10,19 +10,19 @@ LONG = 10**6
 UNSCHEDULABLE = "error: unschedulable"
 
 
-def node(name: str, cpu: int = 10, mem: int = 10, zone: str = "a", **more: Any) -> list[Any]:
-    return ["add_node", name, {"cpu": cpu, "mem": mem, "zone": zone, **more}]
+def node(name: str, cpu: int = 10, mem: int = 10, zone: str = "a", **fields: Any) -> list[Any]:
+    return ["add_node", name, {"cpu": cpu, "mem": mem, "zone": zone, **fields}]
 
 
-def pod(name: str, cpu: int = 1, mem: int = 0, **more: Any) -> list[Any]:
-    """More: fields of the spec; besides, `app` is short for a label, `near` and `apart` for lists of terms."""
-    affinity = {"pod_affinity": more.pop("near", []), "pod_anti_affinity": more.pop("apart", [])}
+def pod(name: str, cpu: int = 1, mem: int = 0, **fields: Any) -> list[Any]:
+    """Build a submit operation. `app` sets a label; `near` and `apart` set affinity and anti-affinity terms."""
+    affinity = {"pod_affinity": fields.pop("near", []), "pod_anti_affinity": fields.pop("apart", [])}
     spec: dict[str, Any] = {"requests": {"cpu": cpu, "mem": mem}}
-    if "app" in more:
-        spec["labels"] = {"app": more.pop("app")}
+    if "app" in fields:
+        spec["labels"] = {"app": fields.pop("app")}
     if any(affinity.values()):
         spec["affinity"] = affinity
-    return ["submit", name, {**spec, **more}]
+    return ["submit", name, {**spec, **fields}]
 
 
 def term(topology: str, **match: str) -> dict[str, Any]:
@@ -30,16 +30,16 @@ def term(topology: str, **match: str) -> dict[str, Any]:
 
 
 def last(*operations: Any) -> Any:
-    """The result of the last of them."""
+    """Run operations and return the last result."""
     return run(list(operations))[-1]
 
 
 def placed(*operations: Any) -> list[Any]:
-    """Results of the submits among them."""
+    """Run operations and return the results of the submits."""
     results = run(list(operations))
     return [result for operation, result in zip(operations, results, strict=True) if operation[0] == "submit"]
 
 
 def log(*operations: Any) -> list[str]:
-    """The events that the operations cause."""
+    """Run operations and return the event log."""
     return last(*operations, ["events", LONG])

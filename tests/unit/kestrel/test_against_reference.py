@@ -1,4 +1,4 @@
-"""Kestrel and the reference answer the same, operation by operation, to random sequences of every flavour."""
+"""Compare Kestrel with the reference implementation on random operation sequences."""
 
 import json
 
@@ -10,13 +10,12 @@ from kube32_sim.kestrel import run
 from tests.support.seeds import seeds
 from tests.unit.kestrel import reference
 from tests.unit.kestrel.golden import first_difference
-from tests.unit.kestrel.instrumented import watch
-from tests.unit.kestrel.sequences import FLAVOURS, sequence, shrunk
+from tests.unit.kestrel.instrumented import count_situations
+from tests.unit.kestrel.sequences import FLAVOURS, sequence, shrink
 
 SLICE = dict.fromkeys(FLAVOURS, 130) | {"rows": 25, "wide-rows": 50}
 SOAK = dict.fromkeys(FLAVOURS, 1750) | {"rows": 300, "wide-rows": 500}
-SOAK_FROM = 10_000
-"""Seeds of the long run, so that it is no repetition."""
+SOAK_FROM = 10_000  # first seed of the soak test, so that it does not repeat the short test
 
 
 def difference(operations) -> str:
@@ -27,33 +26,33 @@ def difference(operations) -> str:
     return first_difference(operations, results, reference.run(operations))
 
 
-def judge(flavour: str, seed: int) -> None:
+def assert_matches_reference(flavour: str, seed: int) -> None:
     operations = sequence(flavour, seed)
-    if found := difference(operations):
-        short = shrunk(operations, lambda some: bool(difference(some)))
-        lines = "\n".join(json.dumps(operation) for operation in short)
-        pytest.fail(f"flavour {flavour!r}, seed {seed}, {found}\nin short:\n{lines}\n{difference(short)}")
+    if mismatch := difference(operations):
+        minimal = shrink(operations, lambda subset: bool(difference(subset)))
+        lines = "\n".join(json.dumps(operation) for operation in minimal)
+        pytest.fail(f"flavour {flavour!r}, seed {seed}, {mismatch}\nminimized:\n{lines}\n{difference(minimal)}")
 
 
 @pytest.mark.parametrize("flavour", FLAVOURS)
 @pytest.mark.parametrize("offset", seeds(range(5)))
-def test_sequences(flavour, offset):
+def test_random_sequences_match_reference(flavour, offset):
     for seed in range(offset, SLICE[flavour], 5):
-        judge(flavour, seed)
+        assert_matches_reference(flavour, seed)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("flavour", FLAVOURS)
-def test_many_sequences(flavour):
+def test_soak_sequences_match_reference(flavour):
     for seed in range(SOAK_FROM, SOAK_FROM + SOAK[flavour]):
-        judge(flavour, seed)
+        assert_matches_reference(flavour, seed)
 
 
-# Most sequences of these flavours get there; what is rarer is met in many flavours.
+# The situations that each flavour is designed to exercise.
 REACHED = {
-    "mixed": {"evicted", "left pending", "nodes refused by affinity", "unschedulable"},
+    "mixed": {"evicted", "left pending", "nodes rejected by affinity", "unschedulable"},
     "preemption": {"evicted", "left pending"},
-    "affinity": {"nodes refused by affinity", "nodes that repel", "evicted"},
+    "affinity": {"nodes rejected by affinity", "nodes that repel", "evicted"},
     "repelled": {"nodes that repel", "nodes not viable"},
     "stacks": {"evicted together", "given back", "retried"},
     "lonely": {"exceptions", "evicted", "left pending"},
@@ -69,17 +68,17 @@ REACHED = {
 
 @pytest.mark.parametrize("flavour", FLAVOURS)
 @pytest.mark.slow
-def test_sequences_get_to_what_they_are_for(flavour):
-    """In at least two of five: measured shares are about half or more."""
-    seen = [watch(sequence(flavour, seed)).keys() for seed in range(20)]
-    shares = {what: sum(what in one for one in seen) for what in REACHED[flavour]}
+def test_flavours_exercise_their_target_situations(flavour):
+    """Require 40% of sequences. The measured rates are about 50% or more."""
+    seen = [count_situations(sequence(flavour, seed)).keys() for seed in range(20)]
+    shares = {situation: sum(situation in item for item in seen) for situation in REACHED[flavour]}
     assert min(shares.values()) >= 8, shares
 
 
-def test_a_failing_sequence_is_made_short():
+def test_shrink_keeps_only_required_operations():
     operations = sequence("mixed", 1)
     needed = [operations[3], operations[-1]]
-    assert shrunk(operations, lambda some: all(one in some for one in needed)) == needed
+    assert shrink(operations, lambda subset: all(item in subset for item in needed)) == needed
 
 
 LABELS = st.sampled_from([{"app": "x"}, {"app": "y"}, {}])
@@ -122,20 +121,20 @@ BULK = st.fixed_dictionaries(
     }
 )
 SUBMITS = st.builds(lambda name, spec: ["submit", name, spec], PODS, POD_SPECS)
-QUESTIONS = st.sampled_from([["pending"], ["events", 3], ["node_status", "n0"]])
+QUERIES = st.sampled_from([["pending"], ["events", 3], ["node_status", "n0"]])
 CHANGES = st.one_of(
     SUBMITS,
     PODS.map(lambda name: ["delete_pod", name]),
     st.just(["retry_pending"]),
     NODES,
     PODS.map(lambda name: ["where", name]),
-    QUESTIONS,
+    QUERIES,
     BULK.map(lambda params: ["bulk_submit", params]),
 )
-EVERYTHING = [["pending"], ["events", 1000], *(["node_status", f"n{number}"] for number in range(12))]
+FINAL_QUERIES = [["pending"], ["events", 1000], *(["node_status", f"n{number}"] for number in range(12))]
 
 
 @settings(max_examples=300)
 @given(st.lists(NODES, min_size=1, max_size=3), st.lists(SUBMITS, max_size=12), st.lists(CHANGES, max_size=12))
-def test_any_sequence(nodes, submits, changes):
-    assert not (found := difference([*nodes, *submits, *changes, *EVERYTHING])), found
+def test_hypothesis_sequences_match_reference(nodes, submits, changes):
+    assert not (mismatch := difference([*nodes, *submits, *changes, *FINAL_QUERIES])), mismatch

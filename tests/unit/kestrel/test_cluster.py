@@ -1,4 +1,4 @@
-"""The state of a replay from inside: what it may cost, what its profile switches off, what a submit answers."""
+"""Test the invariants, policy switches and preemption cost of Kestrel's cluster state."""
 
 import random
 from dataclasses import replace
@@ -13,63 +13,63 @@ from kube32_sim.kestrel.policies import KESTREL
 from tests.support.seeds import seeds
 from tests.unit.kestrel.reference import run as plain
 
-OWN = (("app", "web"),)
+WEB_LABELS = (("app", "web"),)
 
 
-def cluster_of(count, *, profile=KESTREL, cpu=10, zones=3):
-    made = Cluster(profile)
+def cluster_of(count, *, policy=KESTREL, cpu=10, zones=3):
+    cluster = Cluster(policy)
     for node in generate_nodes(
         parse_node_params({"prefix": "n", "count": count, "zones": zones, "cpu": cpu, "mem": cpu})
     ):
-        made.add_node(node)
-    return made
+        cluster.add_node(node)
+    return cluster
 
 
-def spec(cpu, priority=0, **more):
-    return PodSpec(build_request((cpu, cpu)), priority, **more)
+def spec(cpu, priority=0, **fields):
+    return PodSpec(build_request((cpu, cpu)), priority, **fields)
 
 
-def check(cluster):
-    """Everything that is kept true, derived anew from the pods."""
+def assert_consistent(cluster):
+    """Recompute the incrementally maintained state from the pods, and assert that it matches."""
     used = {name: [0, 0] for name in cluster.table.nodes}
     for pod in cluster.pods.values():
         if pod.node is None:
             assert pod in cluster.pending()
             continue
         assert cluster.pods_on(pod.node.name)[pod.name] is pod
-        for place, amount in enumerate(pod.spec.request.amounts):
-            used[pod.node.name][place] += amount
+        for index, amount in enumerate(pod.spec.request.amounts):
+            used[pod.node.name][index] += amount
     for name, node in cluster.table.nodes.items():
         assert node.free == tuple(have - taken for have, taken in zip(node.capacity, used[name], strict=True))
-        on_it = cluster.pods_on(name).values()
-        assert sorted(on_it, key=lambda pod: (pod.spec.priority, -pod.seq)) == cluster._bindings.lowest_priority_first(
-            name
-        )
+        bound_pods = cluster.pods_on(name).values()
+        assert sorted(
+            bound_pods, key=lambda pod: (pod.spec.priority, -pod.seq)
+        ) == cluster._bindings.lowest_priority_first(name)
     hosts = {}
     for pod in cluster.pods.values():
         if pod.node is not None:
-            places = hosts.setdefault(pod.spec.labels, {}).setdefault(pod.node.zone, {})
-            places[pod.node.name] = places.get(pod.node.name, 0) + 1
+            counts = hosts.setdefault(pod.spec.labels, {}).setdefault(pod.node.zone, {})
+            counts[pod.node.name] = counts.get(pod.node.name, 0) + 1
     for labels, label_set in cluster.affinity._label_sets.items():
         assert label_set.counts.zones == hosts.get(labels, {})
-        assert label_set.counts.total == sum(n for places in hosts.get(labels, {}).values() for n in places.values())
+        assert label_set.counts.total == sum(n for counts in hosts.get(labels, {}).values() for n in counts.values())
 
 
 @pytest.mark.parametrize("seed", seeds(range(6)))
-def test_what_is_kept_is_true_after_every_pod(seed):
+def test_incremental_state_matches_recomputation(seed):
     rng = random.Random(seed)
     cluster = cluster_of(rng.choice((5, 20)), cpu=2500)
     params = {"prefix": "p", "count": 150, "seed": seed, "groups": 6, "cpu": 900, "mem": 900, "priorities": [0, 1, 2]}
-    for name, wanted in generate_pods(parse_pod_params(params)):
-        cluster.submit(name, wanted)
+    for name, pod_spec in generate_pods(parse_pod_params(params)):
+        cluster.submit(name, pod_spec)
         if rng.random() < 0.2:
             cluster.delete(cluster.pods[rng.choice(list(cluster.pods))])
         if rng.random() < 0.05:
             cluster.retry_pending()
-        check(cluster)
+        assert_consistent(cluster)
 
 
-def test_a_submit_answers_what_became_of_its_victims():
+def test_submit_returns_victims():
     cluster = cluster_of(2)
     assert cluster.submit("low", spec(6)).victims == ()
     cluster.submit("mid", spec(10, 1))
@@ -79,41 +79,35 @@ def test_a_submit_answers_what_became_of_its_victims():
     assert "none" not in cluster.pods
 
 
-def test_pods_that_are_there_already_count_from_the_start():
+def test_prebound_pods_use_resources_and_can_be_preempted():
     cluster = cluster_of(1)
-    cluster.enter("old", spec(6), cluster.table.nodes["n-0"])
-    check(cluster)
+    cluster.add_bound_pod("old", spec(6), cluster.table.nodes["n-0"])
+    assert_consistent(cluster)
     assert cluster.submit("new", spec(5)) is None
     assert [victim.name for victim in cluster.submit("high", spec(5, 1)).victims] == ["old"]
     assert cluster.log == ["bind old n-0", "evict old n-0 for high", "bind high n-0", "pending old"]
 
 
-# profiles
-
-
-def test_a_profile_may_do_without_preemption():
-    cluster = cluster_of(1, profile=replace(KESTREL, preemption=False))
+def test_policy_can_disable_preemption():
+    cluster = cluster_of(1, policy=replace(KESTREL, preemption=False))
     cluster.submit("low", spec(10))
     assert cluster.submit("high", spec(10, 5)) is None
 
 
-def test_a_profile_may_do_without_affinity():
-    apart = {"labels": OWN, "anti_terms": (Term(OWN, "zone"),)}
+def test_policy_can_disable_affinity():
+    apart = {"labels": WEB_LABELS, "anti_terms": (Term(WEB_LABELS, "zone"),)}
     assert cluster_of(1).submit("a", spec(1, **apart)) is not None
-    cluster = cluster_of(1, profile=replace(KESTREL, affinity=False))
+    cluster = cluster_of(1, policy=replace(KESTREL, affinity=False))
     assert [cluster.submit(name, spec(1, **apart)) is not None for name in "ab"] == [True, True]
     strict = cluster_of(1)
     assert [strict.submit(name, spec(1, **apart)) is not None for name in "ab"] == [True, False]
 
 
-# what it may cost
-
-
 @pytest.fixture
-def judged(monkeypatch):
-    """Names of the nodes that preemption judges exactly."""
+def evaluated_nodes(monkeypatch):
+    """The names of the nodes that preemption evaluates exactly."""
     names = []
-    by_size, among = (
+    by_size, by_affinity = (
         preemption.PreemptionEvaluator._victims_by_requests,
         preemption.PreemptionEvaluator._victims_with_affinity,
     )
@@ -126,46 +120,43 @@ def judged(monkeypatch):
     monkeypatch.setattr(
         preemption.PreemptionEvaluator,
         "_victims_with_affinity",
-        lambda self, pod, name: names.append(name) or among(self, pod, name),
+        lambda self, pod, name: names.append(name) or by_affinity(self, pod, name),
     )
     return names
 
 
-def full(count, cpu=10, **more):
+def full_cluster(count, cpu=10, **fields):
     cluster = cluster_of(count, cpu=cpu)
     for number in range(count):
-        assert cluster.submit(f"low-{number}", spec(cpu, **more)) is not None
+        assert cluster.submit(f"low-{number}", spec(cpu, **fields)) is not None
     return cluster
 
 
-def test_preemption_judges_no_more_nodes_than_it_has_to(judged):
-    cluster = full(40)
+def test_preemption_evaluates_only_best_node(evaluated_nodes):
+    cluster = full_cluster(40)
     assert cluster.submit("high", spec(10, 1)).node.name == "n-0"
-    assert judged == ["n-0"]
+    assert evaluated_nodes == ["n-0"]
 
 
-def test_nor_where_affinity_is_in_play(judged):
-    apart = {"labels": OWN, "anti_terms": (Term(OWN, "node"),)}
-    cluster = full(40, **apart)
+def test_preemption_with_affinity_evaluates_only_best_node(evaluated_nodes):
+    apart = {"labels": WEB_LABELS, "anti_terms": (Term(WEB_LABELS, "node"),)}
+    cluster = full_cluster(40, **apart)
     assert cluster.submit("high", spec(10, 1, **apart)).node.name == "n-0"
-    assert judged == ["n-0"]
+    assert evaluated_nodes == ["n-0"]
 
 
-def test_nor_where_one_node_has_very_many_pods(judged, monkeypatch):
+def test_preemption_prunes_nodes_despite_truncated_row(evaluated_nodes, monkeypatch):
     monkeypatch.setattr(candidates, "MAX_CELLS", 200)
-    cluster = full(40)
+    cluster = full_cluster(40)
     cluster.add_node(Node("crowded", "zone-0", {}, (), (300, 300), (300, 300)))
     for number in range(300):
         cluster.submit(f"tiny-{number}", spec(1))
     assert cluster.submit("high", spec(10, 1)).node.name == "n-0"
-    assert len(judged) <= 2
-
-
-# the bounds, made so small that they are reached
+    assert len(evaluated_nodes) <= 2
 
 
 @pytest.mark.parametrize("seed", seeds(range(40)))
-def test_bounds_that_are_reached_change_nothing(seed, monkeypatch):
+def test_small_cache_limits_do_not_change_results(seed, monkeypatch):
     rng = random.Random(seed)
     for module, name, values in (
         (candidates, "MAX_CELLS", (20, 60, 2**22)),
@@ -193,7 +184,7 @@ def test_bounds_that_are_reached_change_nothing(seed, monkeypatch):
 
 
 @pytest.mark.parametrize("seed", seeds(range(25)))
-def test_nodes_may_come_at_any_time(seed, monkeypatch):
+def test_interleaved_node_additions_match_reference(seed, monkeypatch):
     rng = random.Random(seed)
     monkeypatch.setattr(selection, "MAX_SCAN_NODES", 0)
     monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", 0)
@@ -210,28 +201,28 @@ def test_nodes_may_come_at_any_time(seed, monkeypatch):
             operations.append(["add_node", name, node])
         for number in range(rng.randrange(4)):
             app = {"app": rng.choice("xy")}
-            wanted = {"requests": {"cpu": rng.randrange(6), "mem": rng.randrange(6)}, "labels": app}
-            wanted["priority"] = rng.randrange(3)
+            pod_spec = {"requests": {"cpu": rng.randrange(6), "mem": rng.randrange(6)}, "labels": app}
+            pod_spec["priority"] = rng.randrange(3)
             if rng.random() < 0.4:
-                wanted["selector"] = {"disk": "ssd"}
+                pod_spec["selector"] = {"disk": "ssd"}
             if rng.random() < 0.4:
-                wanted["tolerations"] = [{"operator": "Exists"}]
+                pod_spec["tolerations"] = [{"operator": "Exists"}]
             if rng.random() < 0.5:
                 kind = rng.choice(("pod_affinity", "pod_anti_affinity"))
-                wanted["affinity"] = {kind: [{"match": app, "topology": rng.choice(("node", "zone"))}]}
-            operations.append(["submit", f"p{step}-{number}", wanted])
+                pod_spec["affinity"] = {kind: [{"match": app, "topology": rng.choice(("node", "zone"))}]}
+            operations.append(["submit", f"p{step}-{number}", pod_spec])
         if rng.random() < 0.2:
             operations.append(["retry_pending"])
     operations.append(["events", 10**6])
     assert run(operations) == plain(operations)
 
 
-def test_a_node_more_makes_nothing_anew(monkeypatch):
+def test_adding_node_does_not_rebuild_indexes(monkeypatch):
     monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", 0)
-    cluster = full(40)
+    cluster = full_cluster(40)
     assert cluster.submit("high", spec(10, 1)) is not None
-    for kept in (columns.NodeColumns, candidates.CandidateIndex):
-        monkeypatch.setattr(kept, "_build", lambda *_: pytest.fail("all rows are made anew"))
+    for index_class in (columns.NodeColumns, candidates.CandidateIndex):
+        monkeypatch.setattr(index_class, "_build", lambda *_: pytest.fail("the index was rebuilt"))
     for number in range(5):
         cluster.add_node(Node(f"m-{number}", "zone-9", {}, (), (10, 10), (10, 10)))
         assert cluster.submit(f"into-{number}", spec(10)).node.name == f"m-{number}"

@@ -1,4 +1,4 @@
-"""Affinity and anti-affinity, rule by rule."""
+"""Test each affinity and anti-affinity rule of the Kestrel contract."""
 
 import pytest
 
@@ -6,10 +6,9 @@ from kube32_sim.kestrel import run
 from tests.unit.kestrel.shorthand import UNSCHEDULABLE, last, node, placed, pod, term
 
 ZONES = [node("a1"), node("a2"), node("b1", zone="b")]
-"""Two zones, the first with two nodes."""
 
 
-def test_the_worked_example():
+def test_contract_affinity_example_matches():
     database = {"app": "db", "apart": [term("zone", app="db")]}
     operations = [
         *ZONES,
@@ -22,22 +21,22 @@ def test_the_worked_example():
     assert placed(*operations) == ["a1", "b1", UNSCHEDULABLE, "a2", "a1"]
 
 
-def test_apart_by_node():
+def test_node_anti_affinity_spreads_pods():
     spread = {"app": "x", "apart": [term("node", app="x")]}
     assert placed(*ZONES, *(pod(f"p{i}", **spread) for i in range(4))) == ["a1", "a2", "b1", UNSCHEDULABLE]
 
 
 @pytest.mark.parametrize(("topology", "expected"), [("node", "a2"), ("zone", "b1")])
-def test_what_repels_need_not_have_terms_itself(topology, expected):
+def test_anti_affinity_avoids_pods_without_terms(topology, expected):
     assert placed(*ZONES, pod("p", app="x"), pod("q", apart=[term(topology, app="x")])) == ["a1", expected]
 
 
 @pytest.mark.parametrize(("topology", "expected"), [("node", "a2"), ("zone", "b1")])
-def test_who_is_bound_repels_newcomers(topology, expected):
+def test_bound_pod_anti_affinity_blocks_new_pods(topology, expected):
     assert placed(*ZONES, pod("p", apart=[term(topology, app="x")]), pod("q", app="x")) == ["a1", expected]
 
 
-def test_who_is_bound_repels_only_whom_its_term_matches():
+def test_bound_pod_anti_affinity_ignores_non_matching_pods():
     assert placed(node("n"), pod("p", apart=[term("zone", app="x")]), pod("q", app="y"), pod("r")) == ["n"] * 3
 
 
@@ -46,63 +45,63 @@ def test_affinity_is_not_symmetric():
     assert placed(*ZONES, pod("x", app="x"), pod("p", near=near), pod("y", app="x")) == ["a1", "a1", "a2"]
 
 
-def test_every_term_has_to_hold():
-    there = [*ZONES, pod("x", app="x"), pod("y", app="y"), pod("z", app="z")]
-    assert placed(*there) == ["a1", "a2", "b1"]
+def test_all_terms_must_be_satisfied():
+    setup = [*ZONES, pod("x", app="x"), pod("y", app="y"), pod("z", app="z")]
+    assert placed(*setup) == ["a1", "a2", "b1"]
     zone_x, zone_z, node_y = term("zone", app="x"), term("zone", app="z"), term("node", app="y")
-    assert placed(*there, pod("p", near=[zone_x, node_y]))[-1] == "a2"
-    assert placed(*there, pod("p", near=[zone_x, zone_z]))[-1] == UNSCHEDULABLE
-    assert placed(*there, pod("p", apart=[zone_z, node_y]))[-1] == "a1"
-    assert placed(*there, pod("p", near=[zone_x], apart=[node_y]))[-1] == "a1"
+    assert placed(*setup, pod("p", near=[zone_x, node_y]))[-1] == "a2"
+    assert placed(*setup, pod("p", near=[zone_x, zone_z]))[-1] == UNSCHEDULABLE
+    assert placed(*setup, pod("p", apart=[zone_z, node_y]))[-1] == "a1"
+    assert placed(*setup, pod("p", near=[zone_x], apart=[node_y]))[-1] == "a1"
 
 
-def test_a_match_needs_every_label():
+def test_term_requires_all_labels_to_match():
     two = {"app": "x", "tier": "back"}
     assert placed(node("n"), pod("p", labels=two), pod("q", apart=[term("node", **two)])) == ["n", UNSCHEDULABLE]
     assert placed(node("n"), pod("p", app="x"), pod("q", apart=[term("node", **two)])) == ["n", "n"]
     assert placed(node("n"), pod("p", app="x"), pod("q", apart=[term("node", tier="")])) == ["n", "n"]
 
 
-def test_an_empty_match_matches_every_pod():
+def test_empty_selector_matches_every_pod():
     alone = {"apart": [term("node")]}
     assert placed(node("n"), pod("p", **alone), pod("q")) == ["n", UNSCHEDULABLE]
     assert placed(node("n"), pod("p"), pod("q", **alone)) == ["n", UNSCHEDULABLE]
     assert placed(*ZONES, pod("p", near=[term("zone")]), pod("q", near=[term("node")])) == ["a1", "a1"]
 
 
-def test_a_pod_does_not_count_against_itself():
+def test_pod_does_not_conflict_with_itself():
     assert placed(node("n"), pod("p", app="x", apart=[term("zone", app="x"), term("node")])) == ["n"]
 
 
-def test_the_first_replica_starts_where_it_likes_and_the_next_go_there():
+def test_first_replica_determines_zone_for_later_replicas():
     near = {"app": "x", "near": [term("zone", app="x")]}
     nodes = [node("a1", 4), node("b1", 5, zone="b")]
     assert placed(*nodes, pod("p", 2, **near), pod("q", 3, **near), pod("r", 1, **near)) == ["b1", "b1", UNSCHEDULABLE]
 
 
-def test_the_exception_is_for_who_matches_its_own_term():
+def test_first_replica_exception_requires_self_match():
     assert placed(node("n"), pod("p", app="y", near=[term("zone", app="x")])) == [UNSCHEDULABLE]
     assert placed(node("n"), pod("p", near=[term("zone", app="x")])) == [UNSCHEDULABLE]
 
 
-def test_the_exception_is_decided_for_each_term_alone():
+def test_first_replica_exception_applies_per_term():
     both = {"labels": {"app": "x", "tier": "t"}, "near": [term("zone", app="x"), term("zone", tier="t")]}
-    there = [*ZONES, pod("x", app="x")]
-    assert placed(*there, pod("p", **both)) == ["a1", "a2"]  # nobody of the tier yet, but an x in zone a
+    setup = [*ZONES, pod("x", app="x")]
+    assert placed(*setup, pod("p", **both)) == ["a1", "a2"]  # Only the app term has a match, in zone a.
     mixed = {"app": "y", "near": [term("zone", app="y"), term("zone", app="z")]}
-    assert placed(*there, pod("p", **mixed))[-1] == UNSCHEDULABLE
+    assert placed(*setup, pod("p", **mixed))[-1] == UNSCHEDULABLE
 
 
-def test_the_exception_looks_at_the_whole_cluster():
+def test_first_replica_exception_considers_whole_cluster():
     full = [node("a1", 2), node("b1", 5, zone="b")]
     near = {"app": "x", "near": [term("node", app="x")]}
     operations = [*full, pod("x", 1, app="x"), pod("fill", 4), pod("p", 2, **near)]
-    # x sits on b1, where nothing is free; a1 would be, but without an x.
+    # x is on b1, which is full. a1 has room but no matching pod.
     assert placed(*operations) == ["b1", "b1", UNSCHEDULABLE]
     assert last(*operations[:-1], ["delete_pod", "x"], operations[-1]) == "a1"
 
 
-def test_deleting_ends_every_effect_at_once():
+def test_deleted_pod_has_no_affinity_effect():
     apart = [term("zone", app="x")]
     assert placed(node("n"), pod("p", app="x"), ["delete_pod", "p"], pod("q", apart=apart)) == ["n", "n"]
     assert placed(node("n"), pod("p", apart=apart), ["delete_pod", "p"], pod("q", app="x")) == ["n", "n"]
@@ -110,32 +109,32 @@ def test_deleting_ends_every_effect_at_once():
     assert placed(node("n"), pod("p", app="x"), ["delete_pod", "p"], near) == ["n", UNSCHEDULABLE]
 
 
-def test_pending_pods_are_nowhere():
-    boss = pod("boss", 10, priority=1)
-    evicted = [node("n"), pod("x", app="x", apart=[term("zone", app="y")]), boss, ["delete_pod", "boss"]]
+def test_pending_pod_has_no_affinity_effect():
+    preemptor = pod("boss", 10, priority=1)
+    evicted = [node("n"), pod("x", app="x", apart=[term("zone", app="y")]), preemptor, ["delete_pod", "boss"]]
     assert last(*evicted, ["pending"]) == ["x"]
     assert last(*evicted, pod("p", app="y", apart=[term("zone", app="x")])) == "n"
     assert last(*evicted, pod("p", near=[term("zone", app="x")])) == UNSCHEDULABLE
 
 
-def test_a_refused_pod_has_no_effect():
+def test_rejected_pod_has_no_affinity_effect():
     assert placed(node("n"), pod("big", 11, app="x", apart=[term("zone")]), pod("p", app="x")) == [UNSCHEDULABLE, "n"]
 
 
-def test_scores_and_names_decide_among_what_passes():
-    there = [*ZONES, pod("x", 3, app="x", apart=[term("node", app="y")])]
-    assert placed(*there, pod("y", app="y")) == ["a1", "a2"]
-    assert placed(*there, pod("f", 2), pod("y", app="y")) == ["a1", "a2", "b1"]
-    assert placed(*there, pod("f", 1), pod("g", 4), pod("y", app="y")) == ["a1", "a2", "b1", "a2"]
+def test_score_selects_among_nodes_that_pass_affinity():
+    setup = [*ZONES, pod("x", 3, app="x", apart=[term("node", app="y")])]
+    assert placed(*setup, pod("y", app="y")) == ["a1", "a2"]
+    assert placed(*setup, pod("f", 2), pod("y", app="y")) == ["a1", "a2", "b1"]
+    assert placed(*setup, pod("f", 1), pod("g", 4), pod("y", app="y")) == ["a1", "a2", "b1", "a2"]
 
 
-def test_zones_are_told_by_their_value_and_nodes_by_name():
+def test_zone_and_node_names_are_not_confused():
     crossed = [node("b", zone="a"), node("a", zone="b")]
     assert placed(*crossed, pod("p", app="x"), pod("q", apart=[term("zone", app="x")])) == ["a", "b"]
     assert placed(*crossed, pod("p", app="x"), pod("q", near=[term("node", app="x")])) == ["a", "a"]
 
 
-def test_a_node_added_later_joins_its_zone():
+def test_new_node_inherits_zone_anti_affinity():
     repelling = pod("p", 10, apart=[term("zone", app="x")])
     operations = [node("a1"), repelling, node("a2"), pod("x", app="x"), node("b1", zone="b"), pod("x", app="x")]
     assert run(operations)[3::2] == [UNSCHEDULABLE, "b1"]

@@ -1,15 +1,14 @@
-"""Preemption, pending pods and retries, rule by rule."""
+"""Test each preemption, requeue and retry rule of the Kestrel contract."""
 
 import pytest
 
 from kube32_sim.kestrel import run
 from tests.unit.kestrel.shorthand import UNSCHEDULABLE, last, log, node, placed, pod, term
 
-EVICTED = [node("n"), pod("old", 10), pod("boss", 10, priority=1)]
-"""Leaves `old` pending and `n` full."""
+EVICTED = [node("n"), pod("old", 10), pod("boss", 10, priority=1)]  # leaves `old` pending and `n` full
 
 
-def test_the_worked_example():
+def test_contract_preemption_example_matches():
     operations = [
         node("n1", 4000, 8192),
         pod("old", 2500, 512),
@@ -31,168 +30,169 @@ def test_the_worked_example():
     ]
 
 
-# Who, and whom
+# Eligibility
 
 
 @pytest.mark.parametrize(
-    ("theirs", "ours", "evicts"), [(0, 1, True), (0, 0, False), (1, 0, False), (-2, -1, True), (2**63, 2**63 + 1, True)]
+    ("victim_priority", "preemptor_priority", "evicts"),
+    [(0, 1, True), (0, 0, False), (1, 0, False), (-2, -1, True), (2**63, 2**63 + 1, True)],
 )
-def test_only_strictly_lower_priorities_are_evicted(theirs, ours, evicts):
-    operations = [node("n"), pod("p", 10, priority=theirs), pod("q", 10, priority=ours)]
+def test_only_strictly_lower_priorities_are_evicted(victim_priority, preemptor_priority, evicts):
+    operations = [node("n"), pod("p", 10, priority=victim_priority), pod("q", 10, priority=preemptor_priority)]
     assert placed(*operations) == ["n", "n" if evicts else UNSCHEDULABLE]
 
 
-def test_a_priority_left_out_is_0():
+def test_priority_defaults_to_zero():
     assert placed(node("n"), pod("p", 10, priority=-1), pod("q", 10)) == ["n", "n"]
     assert placed(node("n"), pod("p", 10), pod("q", 10, priority=0)) == ["n", UNSCHEDULABLE]
 
 
-def test_who_never_preempts_is_refused():
+def test_never_policy_prevents_preemption():
     assert placed(node("n"), pod("p", 10), pod("q", 10, priority=9, preemption="Never")) == ["n", UNSCHEDULABLE]
 
 
-def test_who_never_preempts_can_be_evicted():
+def test_pod_with_never_policy_can_be_evicted():
     assert placed(node("n"), pod("p", 10, preemption="Never"), pod("q", 10, priority=1)) == ["n", "n"]
 
 
-def test_nobody_is_evicted_while_a_node_is_feasible():
+def test_no_preemption_if_a_node_is_feasible():
     operations = [node("a"), node("b", 4), pod("p", 9, 9), pod("q", 4, 9, priority=9)]
     assert log(*operations) == ["bind p a", "bind q b"]
 
 
-def test_a_refusal_leaves_no_trace():
-    refused = [node("n"), pod("p", 10, priority=5), pod("low", 10), pod("big", 11, priority=9)]
-    assert log(*refused) == ["bind p n"]
-    assert run([*refused, ["pending"], ["node_status", "n"], ["where", "big"]])[4:] == [
+def test_failed_preemption_changes_nothing():
+    operations = [node("n"), pod("p", 10, priority=5), pod("low", 10), pod("big", 11, priority=9)]
+    assert log(*operations) == ["bind p n"]
+    assert run([*operations, ["pending"], ["node_status", "n"], ["where", "big"]])[4:] == [
         [],
         {"cpu_used": 10, "mem_used": 0, "pods": ["p"]},
         "error: no such pod",
     ]
 
 
-# On one node
+# Victim selection
 
 
-def test_evicting_does_not_help_against_selector_or_taints():
+def test_preemption_does_not_override_selector_or_taints():
     operations = [node("n", labels={"a": "b"}, taints=[{"key": "k", "effect": "NoSchedule"}])]
     operations += [pod("p", 10, tolerations=[{"key": "k"}])]
     assert placed(*operations, pod("q", 1, priority=1)) == ["n", UNSCHEDULABLE]
     assert placed(*operations, pod("q", 1, priority=1, tolerations=[{"key": "k"}])) == ["n", "n"]
-    wrong = pod("q", 1, priority=1, tolerations=[{"key": "k"}], selector={"a": "c"})
-    assert placed(*operations, wrong) == ["n", UNSCHEDULABLE]
+    mismatched = pod("q", 1, priority=1, tolerations=[{"key": "k"}], selector={"a": "c"})
+    assert placed(*operations, mismatched) == ["n", UNSCHEDULABLE]
 
 
-def test_the_cheapest_go_first():
+def test_lowest_priority_pod_is_evicted_first():
     operations = [node("n"), pod("cheap", 5, priority=1), pod("dear", 5, priority=2), pod("boss", 5, priority=9)]
     assert "evict cheap n for boss" in log(*operations)
 
 
-def test_the_newest_of_equal_priority_goes_first():
+def test_newest_pod_of_equal_priority_is_evicted_first():
     assert log(node("n"), pod("a", 5), pod("b", 5), pod("boss", 5, priority=1))[2] == "evict b n for boss"
 
 
-def test_memory_is_made_free_as_well():
+def test_preemption_frees_memory():
     operations = [node("n"), pod("cpu", 9, 1), pod("mem", 1, 9, priority=1), pod("boss", 1, 9, priority=2)]
     assert log(*operations)[2:] == ["evict mem n for boss", "bind boss n", "pending mem"]
 
 
 @pytest.mark.parametrize("priorities", [(2, 1, 0), (0, 0, 0)])
-def test_the_dearest_and_then_the_oldest_are_given_back_first(priorities):
-    # All three are removed; beside 7 of 10 there is no room for the first, and for one only of the others.
+def test_reprieve_order_is_priority_then_age(priorities):
+    # All three are removed. The remaining 3 CPUs fit only one of the two small pods.
     names = [("large", 4), ("older", 3), ("newer", 3)]
     pods = [pod(name, cpu, priority=priority) for (name, cpu), priority in zip(names, priorities, strict=True)]
     operations = [node("n"), *pods, pod("boss", 7, priority=9), ["node_status", "n"]]
     assert last(*operations)["pods"] == ["boss", "older"]
 
 
-def test_priority_comes_before_age_in_giving_back():
+def test_reprieve_prefers_priority_over_age():
     pods = [pod("cheap", 3), pod("large", 4, priority=2), pod("dear", 3, priority=1)]
     assert last(node("n"), *pods, pod("boss", 7, priority=9), ["node_status", "n"])["pods"] == ["boss", "dear"]
 
 
-def test_what_is_given_back_counts_for_what_is_given_back_later():
-    # The small ones are removed first, without there being room; then large has to go and makes room for both or one.
+def test_reprieved_pods_consume_remaining_capacity():
+    # Removing the small pods is not enough. Once `large` is removed, one or both can be reprieved.
     pods = [pod("large", 6), pod("s1", 2), pod("s2", 2)]
     assert last(node("n"), *pods, pod("boss", 5, priority=1), ["node_status", "n"])["pods"] == ["boss", "s1", "s2"]
     assert last(node("n"), *pods, pod("boss", 7, priority=1), ["node_status", "n"])["pods"] == ["boss", "s1"]
 
 
-def test_repelling_pods_are_evicted():
-    there = [node("n"), pod("p", app="x"), pod("q", app="y")]
-    assert log(*there, pod("boss", priority=1, apart=[term("node", app="x")]))[2] == "evict p n for boss"
-    there = [node("n"), pod("p", apart=[term("zone", app="z")]), pod("q", app="y")]
-    assert log(*there, pod("boss", priority=1, app="z"))[2] == "evict p n for boss"
+def test_pods_with_conflicting_anti_affinity_are_evicted():
+    setup = [node("n"), pod("p", app="x"), pod("q", app="y")]
+    assert log(*setup, pod("boss", priority=1, apart=[term("node", app="x")]))[2] == "evict p n for boss"
+    setup = [node("n"), pod("p", apart=[term("zone", app="z")]), pod("q", app="y")]
+    assert log(*setup, pod("boss", priority=1, app="z"))[2] == "evict p n for boss"
 
 
-def test_pods_on_another_node_of_the_zone_stay():
-    there = [node("a1"), node("a2"), pod("p", app="x"), pod("f", 10), pod("g", 9)]
-    assert placed(*there) == ["a1", "a2", "a1"]
-    boss = pod("boss", 10, priority=1, apart=[term("zone", app="x")])
-    assert log(*there, boss)[3:5] == ["evict p a1 for boss", "evict g a1 for boss"]
+def test_victims_come_from_a_single_node():
+    setup = [node("a1"), node("a2"), pod("p", app="x"), pod("f", 10), pod("g", 9)]
+    assert placed(*setup) == ["a1", "a2", "a1"]
+    preemptor = pod("boss", 10, priority=1, apart=[term("zone", app="x")])
+    assert log(*setup, preemptor)[3:5] == ["evict p a1 for boss", "evict g a1 for boss"]
     guarded = [node("a1"), node("a2"), pod("p", app="x", priority=5), pod("f", 10)]
-    assert placed(*guarded, boss)[-1] == UNSCHEDULABLE
+    assert placed(*guarded, preemptor)[-1] == UNSCHEDULABLE
 
 
-def test_removing_stops_as_soon_as_it_is_enough():
+def test_removal_stops_once_pod_fits():
     # Removing the database as well would make the pod that needs it infeasible.
     near = pod("needs", 8, priority=1, near=[term("node", app="db")])
     assert log(node("n"), pod("db", app="db"), pod("f", 8), near)[2:4] == ["evict f n for needs", "bind needs n"]
 
 
-def test_removing_can_spoil_what_it_is_for_and_no_other_choice_is_tried():
+def test_preemption_fails_if_removal_order_breaks_affinity():
     near = pod("needs", 8, priority=1, near=[term("node", app="db")])
     assert placed(node("n"), pod("f", 8), pod("db", app="db"), near) == ["n", "n", UNSCHEDULABLE]
 
 
-def test_removed_pods_do_not_count_for_the_exception():
-    # With x removed nobody matches, so that the pod may start alone; x can be given back only where there is room.
+def test_removed_pods_do_not_block_first_replica_exception():
+    # With x removed, no pod matches the term, so the exception applies.
     alone = pod("new", 10, app="x", priority=1, near=[term("node", app="x")])
     assert placed(node("n"), pod("x", 10, app="x"), alone) == ["n", "n"]
     elsewhere = [node("n"), node("m", 5, zone="b"), pod("x", 10, app="x"), pod("y", 1, app="x")]
     assert placed(*elsewhere, alone) == ["n", "m", UNSCHEDULABLE]
 
 
-def test_giving_back_minds_affinity():
-    # Both go, as small is newer; the repelling one cannot come back although it would fit.
-    there = [node("n"), pod("large", 9), pod("small", 1, app="x")]
-    boss = pod("boss", 9, priority=1, apart=[term("node", app="x")])
-    assert log(*there, boss)[2:4] == ["evict large n for boss", "evict small n for boss"]
+def test_reprieve_respects_anti_affinity():
+    # `small` would fit again, but conflicts with the preemptor.
+    setup = [node("n"), pod("large", 9), pod("small", 1, app="x")]
+    preemptor = pod("boss", 9, priority=1, apart=[term("node", app="x")])
+    assert log(*setup, preemptor)[2:4] == ["evict large n for boss", "evict small n for boss"]
 
 
-# The choice of a node
+# Node selection
 
 
-def choice(*operations):
+def preempted_node(*operations):
     return placed(*operations, pod("boss", 10, priority=9))[-1]
 
 
-def test_the_lowest_highest_victim_comes_first():
+def test_node_with_lowest_maximum_victim_priority_wins():
     # One victim of priority 2 on a, two of at most 1 on b.
-    there = [node("a"), pod("p", 10, priority=2), node("b"), pod("q", 5, priority=1), pod("r", 5, priority=1)]
-    assert choice(*there) == "b"
+    setup = [node("a"), pod("p", 10, priority=2), node("b"), pod("q", 5, priority=1), pod("r", 5, priority=1)]
+    assert preempted_node(*setup) == "b"
 
 
-def test_then_the_fewest_victims():
-    there = [node("a"), pod("p", 5, priority=1), pod("q", 5, priority=1), node("b"), pod("r", 10, priority=1)]
-    assert choice(*there) == "b"
-    there = [node("a"), pod("p", 5, priority=-3), pod("q", 5, priority=1), node("b"), pod("r", 10, priority=1)]
-    assert choice(*there) == "b"
+def test_fewest_victims_breaks_priority_tie():
+    setup = [node("a"), pod("p", 5, priority=1), pod("q", 5, priority=1), node("b"), pod("r", 10, priority=1)]
+    assert preempted_node(*setup) == "b"
+    setup = [node("a"), pod("p", 5, priority=-3), pod("q", 5, priority=1), node("b"), pod("r", 10, priority=1)]
+    assert preempted_node(*setup) == "b"
 
 
-def test_then_the_smallest_name_and_no_score():
-    there = [node("n-9", 90, 90), pod("p", 90), node("n-10"), pod("q", 10)]
-    assert choice(*there) == "n-10"
+def test_name_breaks_remaining_tie_regardless_of_score():
+    setup = [node("n-9", 90, 90), pod("p", 90), node("n-10"), pod("q", 10)]
+    assert preempted_node(*setup) == "n-10"
 
 
-def test_priorities_far_from_each_other_are_told_apart():
-    there = [node("a"), pod("p", 10, priority=-(2**64)), node("b"), pod("q", 10, priority=-(2**64) - 1)]
-    assert choice(*there) == "b"
+def test_priorities_beyond_64_bits_are_compared_exactly():
+    setup = [node("a"), pod("p", 10, priority=-(2**64)), node("b"), pod("q", 10, priority=-(2**64) - 1)]
+    assert preempted_node(*setup) == "b"
 
 
 # Eviction and requeue
 
 
-def test_the_order_of_events():
+def test_log_order_is_evict_bind_requeue():
     pods = [pod("a", 2, priority=1), pod("b", 3), pod("c", 2, priority=1), pod("d", 3)]
     spare = [node("m", 2, taints=[{"key": "k", "effect": "NoSchedule"}])]
     assert log(node("n"), *pods, *spare, pod("boss", 10, priority=2))[4:] == [
@@ -208,7 +208,7 @@ def test_the_order_of_events():
     ]
 
 
-def test_victims_are_placed_again_by_filter_and_score():
+def test_victims_are_rescheduled():
     operations = [node("n"), pod("a", 5), pod("b", 5), node("m", 9), pod("boss", 10, priority=1)]
     assert log(*operations)[2:] == [
         "evict a n for boss",
@@ -219,39 +219,39 @@ def test_victims_are_placed_again_by_filter_and_score():
     ]
 
 
-def test_the_preemptor_counts_when_victims_are_placed_again():
+def test_rescheduling_victims_considers_preemptor_affinity():
     only = {"labels": {"only": "n"}}
-    boss = pod("boss", 10, app="boss", priority=1, selector={"only": "n"})
-    # The victim would start alone, on the emptier b1, if the preemptor were not there yet.
+    preemptor = pod("boss", 10, app="boss", priority=1, selector={"only": "n"})
+    # Without the preemptor, the first-replica exception would send the victim to b1.
     friend = pod("p", 6, app="boss", near=[term("zone", app="boss")])
     others = [node("a2", 6), node("b1", zone="b")]
-    assert log(node("n", **only), friend, *others, boss)[-1] == "bind p a2"
+    assert log(node("n", **only), friend, *others, preemptor)[-1] == "bind p a2"
     repelled = pod("p", 6, apart=[term("zone", app="boss")])
     others = [node("a2"), node("b1", 6, zone="b")]
-    assert log(node("n", **only), repelled, *others, boss)[-1] == "bind p b1"
+    assert log(node("n", **only), repelled, *others, preemptor)[-1] == "bind p b1"
 
 
-def test_a_victim_counts_from_its_own_bind_only():
-    only, boss = {"labels": {"only": "n"}}, pod("boss", 10, priority=2, selector={"only": "n"})
-    # a comes first and looks in vain for b, which is off the cluster as well.
+def test_victim_satisfies_affinity_only_after_rebinding():
+    only, preemptor = {"labels": {"only": "n"}}, pod("boss", 10, priority=2, selector={"only": "n"})
+    # a is rescheduled first, while b is still unbound.
     needing = [node("n", **only), pod("b", 5, app="b"), pod("a", 5, priority=1, near=[term("zone", app="b")])]
-    assert log(*needing, node("m"), boss)[-2:] == ["pending a", "bind b m"]
+    assert log(*needing, node("m"), preemptor)[-2:] == ["pending a", "bind b m"]
     needed = [node("n", **only), pod("a", 5, priority=1, app="a"), pod("b", 5, near=[term("zone", app="a")])]
-    assert log(*needed, node("m"), boss)[-2:] == ["bind a m", "bind b m"]
+    assert log(*needed, node("m"), preemptor)[-2:] == ["bind a m", "bind b m"]
 
 
 def test_victims_do_not_preempt():
-    there = [node("n", labels={"only": "n"}), pod("middle", 10, priority=5), node("m"), pod("low", 10)]
-    assert placed(*there) == ["n", "m"]
-    assert log(*there, pod("boss", 10, priority=9, selector={"only": "n"}))[2:] == [
+    setup = [node("n", labels={"only": "n"}), pod("middle", 10, priority=5), node("m"), pod("low", 10)]
+    assert placed(*setup) == ["n", "m"]
+    assert log(*setup, pod("boss", 10, priority=9, selector={"only": "n"}))[2:] == [
         "evict middle n for boss",
         "bind boss n",
         "pending middle",
     ]
 
 
-def test_a_victim_keeps_its_seq():
-    # a came first, was evicted and came back after b: b is still the newer one.
+def test_victim_keeps_original_sequence_number():
+    # a is rebound after b, but b still counts as newer.
     evicted = [node("n", 4), pod("a", 2), pod("boss", 4, priority=5), node("m", 4), pod("b", 2), ["retry_pending"]]
     assert log(*evicted, pod("next", 2, priority=5))[-3:] == [
         "evict b m for next",
@@ -260,12 +260,12 @@ def test_a_victim_keeps_its_seq():
     ]
 
 
-def test_a_name_used_again_is_a_new_pod():
+def test_reused_name_gets_new_sequence_number():
     operations = [node("n"), pod("a", 5), pod("b", 5), ["delete_pod", "a"], pod("a", 5), pod("boss", 5, priority=1)]
     assert "evict a n for boss" in log(*operations)
 
 
-def test_the_preemptor_gets_the_next_seq():
+def test_preemptor_gets_next_sequence_number():
     operations = [node("n"), pod("a", 10), pod("boss", 5, priority=1), pod("later", 5, priority=1)]
     assert "evict later n for top" in log(*operations, pod("top", 5, priority=2))
 
@@ -278,7 +278,7 @@ def test_pending_pods_are_ordered_by_priority_then_seq():
     assert last(node("n"), *pods, pod("boss", 10, priority=2), ["pending"]) == ["b", "d", "a", "c"]
 
 
-def test_pending_pods_can_be_asked_for_and_deleted():
+def test_pending_pod_can_be_queried_and_deleted():
     assert run([*EVICTED, ["where", "old"], pod("old"), ["delete_pod", "old"], ["pending"], ["where", "old"]])[3:] == [
         "pending",
         "error: pod exists",
@@ -289,12 +289,12 @@ def test_pending_pods_can_be_asked_for_and_deleted():
     assert log(*EVICTED, ["delete_pod", "old"])[-2:] == ["pending old", "delete old"]
 
 
-def test_a_pending_pod_is_not_on_its_node():
+def test_pending_pod_is_absent_from_node_status():
     assert last(*EVICTED, ["node_status", "n"]) == {"cpu_used": 10, "mem_used": 0, "pods": ["boss"]}
 
 
 @pytest.mark.parametrize("change", [node("m"), ["delete_pod", "boss"]])
-def test_nothing_is_retried_by_itself(change):
+def test_pending_pods_are_not_retried_automatically(change):
     assert run([*EVICTED, change, pod("more", 0), ["pending"], ["retry_pending"], ["pending"]])[-3:] == [
         ["old"],
         [["old", "m" if change[0] == "add_node" else "n"]],
@@ -302,20 +302,20 @@ def test_nothing_is_retried_by_itself(change):
     ]
 
 
-def test_a_retry_goes_in_order_and_minds_what_it_placed_before():
+def test_retry_binds_in_priority_order_until_full():
     pods = [pod("a", 4), pod("b", 4, priority=1), pod("c", 2)]
     evicted = [node("n"), *pods, pod("boss", 10, priority=2), node("m", 6)]
     assert run([*evicted, ["retry_pending"], ["pending"]])[-2:] == [[["b", "m"], ["c", "m"]], ["a"]]
     assert log(*evicted, ["retry_pending"])[-2:] == ["bind b m", "bind c m"]
 
 
-def test_a_retry_minds_affinity_of_what_it_placed_before():
+def test_retry_considers_affinity_of_earlier_bindings():
     pods = [pod("a", 5, near=[term("node", app="x")], priority=-1), pod("x", 5, app="x")]
     operations = [node("n"), pods[1], pods[0], pod("boss", 10, priority=2), node("m"), ["retry_pending"]]
     assert last(*operations) == [["x", "m"], ["a", "m"]]
 
 
-def test_who_stays_pending_in_a_retry_logs_nothing():
+def test_failed_retry_logs_nothing():
     assert log(*EVICTED, ["retry_pending"], ["retry_pending"]) == log(*EVICTED)
     assert last(*EVICTED, ["retry_pending"]) == []
 
@@ -325,7 +325,7 @@ def test_a_retry_does_not_preempt():
     assert run([*operations, pod("low", 10), ["retry_pending"], ["pending"]])[-3:] == ["n", [], ["old"]]
 
 
-def test_pending_pods_do_not_hold_room():
+def test_pending_pods_reserve_no_resources():
     operations = [*EVICTED, ["delete_pod", "boss"], pod("p", 10)]
     assert last(*operations) == "n"
 

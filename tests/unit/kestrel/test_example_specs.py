@@ -1,4 +1,4 @@
-"""What makes a spec of a node or a pod valid."""
+"""Test the validation of node and pod specs."""
 
 import pytest
 
@@ -20,11 +20,11 @@ def submit(spec):
     return last(["add_node", "n", NODE], ["submit", "p", spec])
 
 
-def refused_node(spec):
+def is_invalid_node(spec):
     return add(spec) == "error: invalid node spec"
 
 
-def refused_pod(spec):
+def is_invalid_pod(spec):
     return submit(spec) == "error: invalid pod spec"
 
 
@@ -36,7 +36,7 @@ def without(spec, key):
 
 
 @pytest.mark.parametrize(
-    "more",
+    "overrides",
     [
         {},
         {"cpu": 1},
@@ -48,39 +48,39 @@ def without(spec, key):
         {"taints": [{"key": "k", "value": "", "effect": "NoExecute"}]},
     ],
 )
-def test_valid_nodes(more):
-    assert add({**NODE, **more}) is True
+def test_valid_node_spec_is_accepted(overrides):
+    assert add({**NODE, **overrides}) is True
 
 
 @pytest.mark.parametrize("spec", [None, [], "n", 1, {}, *(without(NODE, key) for key in NODE)])
-def test_nodes_need_their_keys(spec):
-    assert refused_node(spec)
+def test_node_without_required_keys_is_rejected(spec):
+    assert is_invalid_node(spec)
 
 
-def test_nodes_have_no_other_keys():
-    assert refused_node({**NODE, "Labels": {}})
+def test_unknown_node_key_is_rejected():
+    assert is_invalid_node({**NODE, "Labels": {}})
 
 
 @pytest.mark.parametrize("key", ["cpu", "mem"])
 @pytest.mark.parametrize("value", [0, -1, *NOT_INT])
-def test_capacities_are_above_zero(key, value):
-    assert refused_node({**NODE, key: value})
+def test_capacity_must_be_positive_integer(key, value):
+    assert is_invalid_node({**NODE, key: value})
 
 
 @pytest.mark.parametrize("zone", ["", *NOT_STR])
-def test_a_zone_has_a_name(zone):
-    assert refused_node({**NODE, "zone": zone})
+def test_zone_must_be_non_empty_string(zone):
+    assert is_invalid_node({**NODE, "zone": zone})
 
 
 @pytest.mark.parametrize("labels", NOT_LABELS)
-def test_labels_are_strings(labels):
-    assert refused_node({**NODE, "labels": labels})
-    assert refused_pod({**POD, "labels": labels})
+def test_labels_must_be_string_map(labels):
+    assert is_invalid_node({**NODE, "labels": labels})
+    assert is_invalid_pod({**POD, "labels": labels})
 
 
 @pytest.mark.parametrize("taints", [*NOT_LIST, [None], [[]], ["k"], [{}]])
-def test_taints_are_a_list_of_taints(taints):
-    assert refused_node({**NODE, "taints": taints})
+def test_taints_must_be_list_of_objects(taints):
+    assert is_invalid_node({**NODE, "taints": taints})
 
 
 @pytest.mark.parametrize(
@@ -92,21 +92,21 @@ def test_taints_are_a_list_of_taints(taints):
         {"operator": "Equal"},
     ],
 )
-def test_invalid_taints(change):
+def test_invalid_taint_is_rejected(change):
     taint = {"key": "k", "value": "v", "effect": "NoSchedule"}
-    assert refused_node({**NODE, "taints": [taint, {**taint, **change}]})
+    assert is_invalid_node({**NODE, "taints": [taint, {**taint, **change}]})
 
 
 @pytest.mark.parametrize("key", ["key", "effect"])
 def test_taints_need_key_and_effect(key):
-    assert refused_node({**NODE, "taints": [without({"key": "k", "effect": "NoSchedule"}, key)]})
+    assert is_invalid_node({**NODE, "taints": [without({"key": "k", "effect": "NoSchedule"}, key)]})
 
 
 # Pods
 
 
 @pytest.mark.parametrize(
-    "more",
+    "overrides",
     [
         {},
         {"requests": {"cpu": 0, "mem": 0}},
@@ -125,18 +125,18 @@ def test_taints_need_key_and_effect(key):
         {"preemption": "Never"},
     ],
 )
-def test_valid_pods(more):
-    assert submit({**POD, **more}) == "n"
+def test_valid_pod_spec_is_accepted(overrides):
+    assert submit({**POD, **overrides}) == "n"
 
 
 @pytest.mark.parametrize("spec", [None, [], "p", 1, {}, {"labels": {}}])
-def test_pods_need_requests(spec):
-    assert refused_pod(spec)
+def test_pod_without_requests_is_rejected(spec):
+    assert is_invalid_pod(spec)
 
 
 @pytest.mark.parametrize("key", ["request", "Labels", "zone", "affinities", ""])
-def test_pods_have_no_other_keys(key):
-    assert refused_pod({**POD, key: {}})
+def test_unknown_pod_key_is_rejected(key):
+    assert is_invalid_pod({**POD, key: {}})
 
 
 @pytest.mark.parametrize(
@@ -151,9 +151,9 @@ def test_pods_have_no_other_keys(key):
         *({"cpu": 1, "mem": value} for value in [-1, *NOT_INT]),
     ],
 )
-def test_requests_are_of_cpu_and_mem(requests):
-    assert refused_pod({"requests": requests})
-    assert refused_pod({"requests": requests, "limits": {"cpu": 5, "mem": 5}})
+def test_requests_must_be_non_negative_cpu_and_mem(requests):
+    assert is_invalid_pod({"requests": requests})
+    assert is_invalid_pod({"requests": requests, "limits": {"cpu": 5, "mem": 5}})
 
 
 @pytest.mark.parametrize(
@@ -170,28 +170,28 @@ def test_requests_are_of_cpu_and_mem(requests):
         *({"mem": value} for value in NOT_INT),
     ],
 )
-def test_limits_are_no_less_than_requests(limits):
-    assert refused_pod({**POD, "limits": limits})
+def test_invalid_limits_are_rejected(limits):
+    assert is_invalid_pod({**POD, "limits": limits})
 
 
 @pytest.mark.parametrize("priority", NOT_INT)
-def test_priorities_are_integers(priority):
-    assert refused_pod({**POD, "priority": priority})
+def test_priority_must_be_integer(priority):
+    assert is_invalid_pod({**POD, "priority": priority})
 
 
 @pytest.mark.parametrize("selector", NOT_LABELS)
-def test_selectors_are_strings(selector):
-    assert refused_pod({**POD, "selector": selector})
+def test_selector_must_be_string_map(selector):
+    assert is_invalid_pod({**POD, "selector": selector})
 
 
 @pytest.mark.parametrize("preemption", ["", "never", "PreemptEqualPriority", *NOT_STR])
-def test_there_are_two_kinds_of_preemption(preemption):
-    assert refused_pod({**POD, "preemption": preemption})
+def test_unknown_preemption_policy_is_rejected(preemption):
+    assert is_invalid_pod({**POD, "preemption": preemption})
 
 
 @pytest.mark.parametrize("tolerations", [*NOT_LIST, [None], [[]], ["k"], [{"operator": "Exists"}, {}]])
-def test_tolerations_are_a_list_of_tolerations(tolerations):
-    assert refused_pod({**POD, "tolerations": tolerations})
+def test_tolerations_must_be_list_of_objects(tolerations):
+    assert is_invalid_pod({**POD, "tolerations": tolerations})
 
 
 @pytest.mark.parametrize(
@@ -204,7 +204,7 @@ def test_tolerations_are_a_list_of_tolerations(tolerations):
         {"operator": "Equal", "key": "k", "value": "", "effect": "NoSchedule"},
     ],
 )
-def test_valid_tolerations(toleration):
+def test_valid_toleration_is_accepted(toleration):
     assert submit({**POD, "tolerations": [toleration]}) == "n"
 
 
@@ -227,13 +227,13 @@ def test_valid_tolerations(toleration):
         *({"key": "k", "effect": value} for value in NOT_STR),
     ],
 )
-def test_invalid_tolerations(toleration):
-    assert refused_pod({**POD, "tolerations": [toleration]})
+def test_invalid_toleration_is_rejected(toleration):
+    assert is_invalid_pod({**POD, "tolerations": [toleration]})
 
 
 @pytest.mark.parametrize("affinity", [None, [], "x", {"node_affinity": []}])
-def test_affinity_is_of_two_kinds(affinity):
-    assert refused_pod({**POD, "affinity": affinity})
+def test_invalid_affinity_object_is_rejected(affinity):
+    assert is_invalid_pod({**POD, "affinity": affinity})
 
 
 @pytest.mark.parametrize("kind", ["pod_affinity", "pod_anti_affinity"])
@@ -251,8 +251,8 @@ def test_affinity_is_of_two_kinds(affinity):
         *([{"match": {}, "topology": topology}] for topology in ["", "host", "Zone", *NOT_STR]),
     ],
 )
-def test_invalid_terms(kind, terms):
-    assert refused_pod({**POD, "affinity": {kind: terms}})
+def test_invalid_affinity_term_is_rejected(kind, terms):
+    assert is_invalid_pod({**POD, "affinity": {kind: terms}})
 
 
 def test_invalid_specs_change_nothing():

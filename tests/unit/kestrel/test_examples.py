@@ -1,4 +1,4 @@
-"""Operations, filter and score, rule by rule."""
+"""Test each operation, filter and scoring rule of the Kestrel contract."""
 
 import pytest
 
@@ -9,10 +9,10 @@ INVALID = "error: invalid arguments"
 GPU = [{"key": "hw", "value": "gpu", "effect": "NoSchedule"}]
 
 
-# What teams reported
+# Regressions
 
 
-def test_a_limit_beyond_the_node_does_not_count():
+def test_limits_do_not_affect_scheduling():
     operations = [node("n", 4000, 8192), pod("batch", 3000, 1024, limits={"cpu": 6000, "mem": 1024})]
     assert run([*operations, ["node_status", "n"]])[1:] == [
         "n",
@@ -25,19 +25,19 @@ def test_exists_tolerates_any_value(toleration):
     assert placed(node("n", taints=GPU), pod("p", tolerations=[toleration])) == ["n"]
 
 
-def test_every_entry_of_a_selector_has_to_match():
+def test_all_selector_entries_must_match():
     both = {"disk": "ssd", "zone-class": "a"}
     assert placed(node("a", labels={"disk": "ssd"}), node("b", labels=both), pod("p", selector=both)) == ["b"]
     assert placed(node("a", labels={"disk": "ssd"}), pod("p", selector=both)) == [UNSCHEDULABLE]
 
 
 @pytest.mark.parametrize("names", [("n-1", "n-2"), ("n-2", "n-1")])
-def test_equal_scores_go_by_name_whatever_the_order_of_adding(names):
+def test_ties_are_broken_by_name_not_insertion_order(names):
     assert placed(*map(node, names), pod("p")) == ["n-1"]
 
 
-def test_the_emptiest_is_so_in_percent_of_its_own_size():
-    # 2 of 10 leave 80 %, 2 of 20 leave 90 %, though 6 of 20 are used up before.
+def test_score_is_relative_to_node_capacity():
+    # b wins with 90% free against 80%, but loses with 60% although it has more free in absolute terms.
     assert placed(node("a", 10, 10), node("b", 20, 20), pod("p", 2, 2)) == ["b"]
     assert placed(node("b", 20, 20), pod("p", 6, 6), node("a", 10, 10), pod("q", 2, 2)) == ["b", "a"]
 
@@ -45,7 +45,7 @@ def test_the_emptiest_is_so_in_percent_of_its_own_size():
 # Filter
 
 
-def test_the_worked_example_of_filters():
+def test_contract_filter_example_matches():
     half = {"requests": {"cpu": 1000, "mem": 1024}, "limits": {"cpu": 2000, "mem": 2048}}
     operations = [
         node("n-b", 4000, 8192),
@@ -61,7 +61,7 @@ def test_the_worked_example_of_filters():
 
 
 @pytest.mark.parametrize(("cpu", "mem", "expected"), [(10, 5, "n"), (5, 10, "n"), (11, 5, None), (5, 11, None)])
-def test_an_exact_fit_is_a_fit(cpu, mem, expected):
+def test_exact_fit_is_feasible(cpu, mem, expected):
     assert placed(node("n"), pod("p", cpu, mem)) == [expected or UNSCHEDULABLE]
 
 
@@ -69,22 +69,22 @@ def test_usage_is_the_sum_of_requests():
     assert placed(node("n"), pod("p", 6, 1), pod("q", 4, 1), pod("r", 1, 1)) == ["n", "n", UNSCHEDULABLE]
 
 
-def test_requests_of_nothing_fit_on_a_full_node():
+def test_zero_requests_fit_on_full_node():
     assert placed(node("n"), pod("p", 10, 10), pod("q", 0, 0)) == ["n", "n"]
 
 
 @pytest.mark.parametrize("selector", [{}, {"disk": ""}])
-def test_selectors_that_match(selector):
+def test_empty_selector_and_empty_label_value_match(selector):
     assert placed(node("n", labels={"disk": "", "rack": "1"}), pod("p", selector=selector)) == ["n"]
 
 
 @pytest.mark.parametrize("selector", [{"zone": "a"}, {"disk": ""}, {"name": "n"}])
-def test_selectors_look_at_labels_only_and_a_missing_one_is_not_an_empty_one(selector):
+def test_selector_requires_label_to_exist(selector):
     assert placed(node("n"), pod("p", selector=selector)) == [UNSCHEDULABLE]
 
 
 @pytest.mark.parametrize("effect", ["NoSchedule", "NoExecute"])
-def test_both_effects_keep_pods_away(effect):
+def test_both_taint_effects_block_scheduling(effect):
     assert placed(node("n", taints=[{"key": "k", "effect": effect}]), pod("p")) == [UNSCHEDULABLE]
 
 
@@ -111,13 +111,13 @@ def test_every_taint_needs_a_toleration():
         ({"key": "hw", "operator": "Exists", "effect": "NoExecute"}, False),
     ],
 )
-def test_what_a_toleration_covers(toleration, covers):
+def test_toleration_matches_key_value_and_effect(toleration, covers):
     assert placed(node("n", taints=GPU), pod("p", tolerations=[toleration])) == ["n" if covers else UNSCHEDULABLE]
 
 
 @pytest.mark.parametrize("taint", [{}, {"value": ""}])
 @pytest.mark.parametrize("toleration", [{}, {"value": ""}])
-def test_a_value_left_out_is_the_empty_one(taint, toleration):
+def test_missing_taint_or_toleration_value_is_empty(taint, toleration):
     tainted = node("n", taints=[{"key": "k", "effect": "NoExecute", **taint}])
     assert placed(tainted, pod("p", tolerations=[{"key": "k", **toleration}])) == ["n"]
 
@@ -142,11 +142,11 @@ def test_the_mean_is_floored():
     assert placed(node("a"), node("b", 10, 13), pod("p", 1, 1)) == ["b"]
 
 
-def test_both_resources_count():
+def test_score_uses_cpu_and_memory():
     assert placed(node("a", 10, 100), node("b", 100, 10), pod("p", 0, 5), pod("q", 5, 0)) == ["a", "b"]
 
 
-def test_usage_before_the_pod_and_its_own_request_count():
+def test_score_includes_existing_usage():
     assert placed(node("a"), node("b"), pod("p", 1), pod("q", 1), pod("r", 1)) == ["a", "b", "a"]
 
 
@@ -207,63 +207,63 @@ def test_names_are_compared_by_code_points(names):
         (["events", None], INVALID),
     ],
 )
-def test_first_failure_wins(operation, expected):
+def test_first_validation_error_is_returned(operation, expected):
     """`n` and `p` exist, so that the last check would fail as well."""
     assert last(node("n"), pod("p"), operation) == expected
 
 
-def test_names_that_are_taken():
-    taken = [node("n"), pod("p")]
-    assert last(*taken, node("n", 5)) == "error: node exists"
-    assert last(*taken, pod("p", 5)) == "error: pod exists"
-    assert last(*taken, node("n", 5), ["node_status", "n"], pod("q", 9)) == "n"
+def test_duplicate_names_are_rejected():
+    setup = [node("n"), pod("p")]
+    assert last(*setup, node("n", 5)) == "error: node exists"
+    assert last(*setup, pod("p", 5)) == "error: pod exists"
+    assert last(*setup, node("n", 5), ["node_status", "n"], pod("q", 9)) == "n"
 
 
-def test_pods_and_nodes_have_names_of_their_own():
+def test_pod_and_node_names_are_independent():
     assert placed(node("same"), pod("same")) == ["same"]
     assert last(node("n"), pod("p"), ["node_status", "p"]) == "error: no such node"
 
 
-def test_a_refused_pod_leaves_its_name_free():
+def test_rejected_pod_name_can_be_reused():
     assert placed(node("n"), pod("p", 11), pod("p", 10)) == [UNSCHEDULABLE, "n"]
 
 
 @pytest.mark.parametrize("name", ["refused", "deleted", "never", "n", "", None, 0, True, 1.5, [], {}, ["bound"]])
 @pytest.mark.parametrize("operation", ["where", "delete_pod"])
-def test_no_such_pod(operation, name):
-    there = [node("n"), pod("bound"), pod("refused", 11), pod("deleted"), ["delete_pod", "deleted"]]
-    assert last(*there, [operation, name]) == "error: no such pod"
+def test_unknown_pod_returns_error(operation, name):
+    setup = [node("n"), pod("bound"), pod("refused", 11), pod("deleted"), ["delete_pod", "deleted"]]
+    assert last(*setup, [operation, name]) == "error: no such pod"
 
 
 @pytest.mark.parametrize("name", ["p", "", None, 0, False, [], {}, ["n"]])
-def test_no_such_node(name):
+def test_unknown_node_returns_error(name):
     assert last(node("n"), pod("p"), ["node_status", name]) == "error: no such node"
 
 
-def test_a_deleted_pod_frees_what_it_requested_and_its_name():
+def test_delete_frees_resources_and_name():
     operations = [node("n"), pod("p", 10, 10), ["delete_pod", "p"], ["node_status", "n"], pod("p", 9, 9)]
     assert run(operations)[2:] == [True, {"cpu_used": 0, "mem_used": 0, "pods": []}, "n"]
 
 
-def test_the_names_of_a_node_are_sorted():
+def test_node_status_sorts_pod_names():
     assert last(node("n"), pod("b"), pod("a"), pod("a-"), ["node_status", "n"])["pods"] == ["a", "a-", "b"]
 
 
-def test_what_is_logged():
-    refused = [node("n"), pod("p", 11), ["delete_pod", "x"], pod("q", -1), ["retry_pending"]]
-    assert log(node("n"), pod("p"), pod("q r"), ["delete_pod", "p"], *refused) == ["bind p n", "bind q r n", "delete p"]
+def test_failed_operations_are_not_logged():
+    failing = [node("n"), pod("p", 11), ["delete_pod", "x"], pod("q", -1), ["retry_pending"]]
+    assert log(node("n"), pod("p"), pod("q r"), ["delete_pod", "p"], *failing) == ["bind p n", "bind q r n", "delete p"]
 
 
 @pytest.mark.parametrize(("count", "expected"), [(0, []), (1, ["bind q n"]), (2, ["bind p n", "bind q n"])])
-def test_the_last_events_come_oldest_first(count, expected):
+def test_events_returns_newest_entries_in_order(count, expected):
     assert last(node("n"), pod("p"), pod("q"), ["events", count]) == expected
 
 
 @pytest.mark.parametrize("count", [3, 2**63, 10**30])
-def test_more_events_than_there_are(count):
+def test_events_count_may_exceed_log_length(count):
     assert last(node("n"), pod("p"), ["events", count]) == ["bind p n"]
 
 
-def test_a_cluster_without_nodes():
+def test_empty_cluster_schedules_nothing():
     assert run([pod("p"), ["pending"], ["retry_pending"], ["events", 9]]) == [UNSCHEDULABLE, [], [], []]
     assert run([]) == []

@@ -1,4 +1,4 @@
-"""Kestrel answers what is known to be right; so does the reference that it is compared with elsewhere."""
+"""Check Kestrel and the reference implementation against the golden results."""
 
 import json
 
@@ -8,34 +8,34 @@ from kube32_sim.kestrel import run
 from tests.unit.kestrel import golden, reference
 
 
-def judge(case: golden.Case, run: golden.Run) -> None:
+def check_case(case: golden.Case, run: golden.Run) -> None:
     before = json.dumps(case.operations)
     results = run(case.operations)
     assert not (difference := golden.first_difference(case.operations, results, case.expected)), difference
     assert json.dumps(case.operations) == before, "the operations were modified"
 
 
-def test_all_cases_are_there():
+def test_all_golden_cases_are_present():
     assert (len(golden.names("cases")), len(golden.names("bulk"))) == (60, 6)
 
 
 @pytest.mark.parametrize("name", golden.names("cases"))
-def test_case(name):
-    judge(golden.load("cases", name), run)
+def test_case_matches_golden_result(name):
+    check_case(golden.load("cases", name), run)
 
 
 @pytest.mark.parametrize("name", golden.names("bulk"))
-def test_bulk(name):
-    judge(golden.load("bulk", name), run)
+def test_bulk_case_matches_golden_result(name):
+    check_case(golden.load("bulk", name), run)
 
 
-def test_nothing_is_kept_between_calls():
+def test_run_keeps_no_state_between_calls():
     cases = [golden.load("cases", name) for name in golden.names("cases")]
     for case in [*cases, *reversed(cases)]:
-        judge(case, run)
+        check_case(case, run)
 
 
-def test_results_do_not_change_afterwards():
+def test_results_are_unaffected_by_later_runs():
     case = golden.load("cases", "example-part3")
     results = run(case.operations)
     for _, spec in (operation[1:] for operation in case.operations if operation[0] == "add_node"):
@@ -45,17 +45,17 @@ def test_results_do_not_change_afterwards():
 
 
 @pytest.mark.parametrize("name", golden.names("cases"))
-def test_reference_on_case(name):
-    judge(golden.load("cases", name), reference.run)
+def test_reference_matches_golden_result(name):
+    check_case(golden.load("cases", name), reference.run)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", golden.names("bulk"))
-def test_reference_on_bulk(name):
-    judge(golden.load("bulk", name), reference.run)
+def test_reference_matches_bulk_golden_result(name):
+    check_case(golden.load("bulk", name), reference.run)
 
 
-def test_comparing_is_that_of_json_text():
+def test_results_are_compared_as_json_text():
     assert golden.as_text(True) != golden.as_text(1) != golden.as_text(1.0)
     assert golden.as_text({"b": (1,), "a": 2}) == golden.as_text({"a": 2, "b": [1]})
     assert golden.first_difference([["pending"]], [[]], [[]]) == ""

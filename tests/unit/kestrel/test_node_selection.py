@@ -1,4 +1,4 @@
-"""Three ways to ask which node is best, one answer; and what each of them may cost."""
+"""Check that the scan, ranking and vectorized strategies agree and stay within their limits."""
 
 import random
 from collections import Counter
@@ -14,58 +14,58 @@ from kube32_sim.kestrel.score import rank_key
 from kube32_sim.kestrel.selection import NodePicker
 from tests.support.seeds import seeds
 
-ONE_BY_ONE, RANKED, ALL_AT_ONCE = (10**9, 10**9), (0, 10**9), (0, 0)
-WAYS = pytest.mark.parametrize("way", [ONE_BY_ONE, RANKED, ALL_AT_ONCE], ids=["one by one", "ranked", "all at once"])
+SCAN, RANKED, VECTORIZED = (10**9, 10**9), (0, 10**9), (0, 0)
+ALL_STRATEGIES = pytest.mark.parametrize("strategy", [SCAN, RANKED, VECTORIZED], ids=["scan", "ranked", "vectorized"])
 
 
 @pytest.fixture
-def go(monkeypatch):
-    """Makes choosers go one way."""
+def use_strategy(monkeypatch):
+    """A function that sets the thresholds which select a NodePicker strategy."""
 
-    def go(way):
-        monkeypatch.setattr(selection, "MAX_SCAN_NODES", way[0])
-        monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", way[1])
+    def use_strategy(strategy):
+        monkeypatch.setattr(selection, "MAX_SCAN_NODES", strategy[0])
+        monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", strategy[1])
         monkeypatch.setattr(selection, "numpy_loaded", lambda: False)
 
-    return go
+    return use_strategy
 
 
-def plain(table, request):
-    verdicts = {name: evaluate(table.profile, request, node) for name, node in table.nodes.items()}
-    ranked = sorted(rank_key(name, value) for name, value in verdicts.items() if not isinstance(value, str))
-    best, second = [(one[1], -one[0]) if one else None for one in (*ranked, None, None)[:2]]
-    tied = sorted(name for name, value in verdicts.items() if best and value == best[1])
-    return best, second, tied, Counter(value for value in verdicts.values() if isinstance(value, str))
+def naive_results(table, request):
+    results = {name: evaluate(table.policy, request, node) for name, node in table.nodes.items()}
+    ranked = sorted(rank_key(name, value) for name, value in results.items() if not isinstance(value, str))
+    best, second = [(key[1], -key[0]) if key else None for key in (*ranked, None, None)[:2]]
+    tied = sorted(name for name, value in results.items() if best and value == best[1])
+    return best, second, tied, Counter(value for value in results.values() if isinstance(value, str))
 
 
-def asked(chooser, request):
-    found = chooser.choose(request)
-    if found is None:
-        return None, None, [], chooser.reasons(request)
-    second = chooser.second()
+def picker_results(picker, request):
+    best = picker.choose(request)
+    if best is None:
+        return None, None, [], picker.reasons(request)
+    second = picker.runner_up()
     named = None if second is None else (second[1], second[0])
-    return (found[1].name, found[0]), named, chooser.tied(request, found[0]), chooser.reasons(request)
+    return (best[1].name, best[0]), named, picker.nodes_with_score(request, best[0]), picker.reasons(request)
 
 
-class Nodes:
-    """Random nodes of a profile that come, change and go."""
+class RandomNodes:
+    """A node table with random additions, updates and removals."""
 
-    def __init__(self, seed, profile):
+    def __init__(self, seed, policy):
         self.rng = random.Random(seed)
-        self.table = NodeTable(profile)
+        self.table = NodeTable(policy)
         self.large = self.rng.random() < 0.3
 
-    def amounts(self, most):
-        return tuple(self.rng.randrange(-1, most) for _ in self.table.profile.fitted)
+    def amounts(self, maximum):
+        return tuple(self.rng.randrange(-1, maximum) for _ in self.table.policy.fitted)
 
     def change(self):
         rng, name = self.rng, f"n{self.rng.randrange(25)}"
         node = self.table.nodes.get(name)
-        chance = rng.random()
-        if node is not None and chance < 0.1:
+        roll = rng.random()
+        if node is not None and roll < 0.1:
             self.table.drop(name)
-        elif node is not None and chance < 0.6:
-            rng.choice((self.table.take, self.table.release))(node, self.amounts(3))
+        elif node is not None and roll < 0.6:
+            rng.choice((self.table.reserve, self.table.release))(node, self.amounts(3))
         else:
             taints = (Taint("hw", "gpu", "NoSchedule"),) if rng.random() < 0.3 else ()
             barred = "node(s) were not ready" if rng.random() < 0.15 else ""
@@ -76,103 +76,103 @@ class Nodes:
 
     def request(self):
         rng = self.rng
-        amounts = tuple(rng.randrange(4) for _ in self.table.profile.fitted)
+        amounts = tuple(rng.randrange(4) for _ in self.table.policy.fitted)
         if self.large and rng.random() < 0.1:
             amounts = (2**70, *amounts[1:])
         checks = tuple(
-            ResourceCheck(place, least, f"Insufficient {place}") for place, least in enumerate(amounts) if least
+            ResourceCheck(index, minimum, f"Insufficient {index}") for index, minimum in enumerate(amounts) if minimum
         )
         selector = (("disk", rng.choice(("ssd", "tape"))),) if rng.random() < 0.4 else ()
         tolerations = (Toleration("", "Exists", "", ""),) if rng.random() < 0.5 else ()
         return Request(amounts, checks, selector, tolerations, "n3" if rng.random() < 0.1 else "")
 
 
-@WAYS
-@pytest.mark.parametrize("profile", [KESTREL, KUBE32], ids=lambda profile: profile.name)
+@ALL_STRATEGIES
+@pytest.mark.parametrize("policy", [KESTREL, KUBE32], ids=lambda policy: policy.name)
 @pytest.mark.parametrize("seed", seeds(range(15)))
-def test_whatever_the_way_the_answer_is_the_plain_one(seed, profile, way, go):
-    go(way)
-    nodes = Nodes(seed, profile)
-    chooser = NodePicker(nodes.table)
+def test_every_strategy_matches_naive_evaluation(seed, policy, strategy, use_strategy):
+    use_strategy(strategy)
+    nodes = RandomNodes(seed, policy)
+    picker = NodePicker(nodes.table)
     requests = [nodes.request() for _ in range(6)]
     for _ in range(150):
         nodes.change()
         request = nodes.rng.choice(requests)
-        assert asked(chooser, request) == plain(nodes.table, request)
+        assert picker_results(picker, request) == naive_results(nodes.table, request)
 
 
-def table_of(count, profile=KESTREL):
-    table = NodeTable(profile)
+def table_of(count, policy=KESTREL):
+    table = NodeTable(policy)
     for number in range(count):
         table.put(Node(f"n{number:04}", "z", {}, (), (1000, 1000), (1000, 1000)))
     return table
 
 
-def fit(cpu, mem):
+def request_for(cpu, mem):
     return Request(
         (cpu, mem), (ResourceCheck(0, cpu, "Insufficient cpu"), ResourceCheck(1, mem, "Insufficient memory"))
     )
 
 
-def place(table, chooser, request):
-    _, node = chooser.choose(request)
-    table.take(node, request.amounts)
+def place(table, picker, request):
+    _, node = picker.choose(request)
+    table.reserve(node, request.amounts)
     return node.name
 
 
-def test_numpy_is_loaded_when_it_pays_and_not_before(monkeypatch):
+def test_numpy_is_used_only_after_evaluation_threshold(monkeypatch):
     monkeypatch.setattr(selection, "numpy_loaded", lambda: False)
     table = table_of(100)
-    chooser = NodePicker(table)
+    picker = NodePicker(table)
     for number in range(selection.NUMPY_IMPORT_THRESHOLD // 100 - 1):
-        place(table, chooser, fit(number % 7 + 1, number % 5))
-    assert chooser._columns is None
+        place(table, picker, request_for(number % 7 + 1, number % 5))
+    assert picker._columns is None
     for number in range(20):
-        place(table, chooser, fit(1, number))
-    assert isinstance(chooser._columns, columns.NodeColumns)
+        place(table, picker, request_for(1, number))
+    assert isinstance(picker._columns, columns.NodeColumns)
 
 
-def test_requests_that_differ_ask_nobody_one_by_one(monkeypatch, go):
-    go(ALL_AT_ONCE)
+def test_vectorized_strategy_evaluates_no_single_nodes(monkeypatch, use_strategy):
+    use_strategy(VECTORIZED)
     table = table_of(200)
-    chooser, count = NodePicker(table), [0]
+    picker, count = NodePicker(table), [0]
     for module in (selection, ranking):
         monkeypatch.setattr(module, "evaluate", lambda *_: count.__setitem__(0, count[0] + 1))
-    assert {place(table, chooser, fit(200, number)) for number in range(100)} == {f"n{i:04}" for i in range(100)}
+    assert {place(table, picker, request_for(200, number)) for number in range(100)} == {f"n{i:04}" for i in range(100)}
     assert count == [0]
 
 
-def test_the_number_of_rankings_is_bounded(go):
-    go(RANKED)
+def test_ranking_cache_is_limited(use_strategy):
+    use_strategy(RANKED)
     table = table_of(3)
-    chooser = NodePicker(table)
+    picker = NodePicker(table)
     for number in range(3000):
         for _ in range(4):
-            chooser.choose(fit(0, number))
-    ranked = [uses for uses in chooser._stats.values() if uses.ranking is not None]
+            picker.choose(request_for(0, number))
+    ranked = [stats for stats in picker._stats.values() if stats.ranking is not None]
     assert 0 < len(ranked) <= selection.MAX_RANKINGS
-    assert len(chooser._stats) <= selection.MAX_TRACKED_REQUESTS
+    assert len(picker._stats) <= selection.MAX_TRACKED_REQUESTS
 
 
-def test_a_ranking_left_behind_starts_anew(go):
-    go(RANKED)
+def test_lagging_ranking_is_discarded(use_strategy):
+    use_strategy(RANKED)
     table = table_of(3)
-    chooser = NodePicker(table)
+    picker = NodePicker(table)
     for _ in range(5):
-        assert place(table, chooser, fit(0, 0)) == "n0000"
-    ranked = chooser._stats[fit(0, 0)].ranking
+        assert place(table, picker, request_for(0, 0)) == "n0000"
+    ranked = picker._stats[request_for(0, 0)].ranking
     for _ in range(selection.MAX_RANKING_LAG + 1):
-        table.take(table.nodes["n0000"], (1, 0))
-    assert chooser.choose(fit(0, 0))[1].name == "n0001"
-    assert chooser._stats[fit(0, 0)].ranking is not ranked
+        table.reserve(table.nodes["n0000"], (1, 0))
+    assert picker.choose(request_for(0, 0))[1].name == "n0001"
+    assert picker._stats[request_for(0, 0)].ranking is not ranked
 
 
-def test_a_ranking_may_be_asked_after_the_journal_has_forgotten():
+def test_ranking_rebuilds_after_journal_is_trimmed():
     table = table_of(2)
-    kept = ranking.Ranking(table, fit(1, 1))
-    assert kept.best()[1].name == "n0000"
+    cached = ranking.Ranking(table, request_for(1, 1))
+    assert cached.best()[1].name == "n0000"
     for _ in range(5000):
-        table.take(table.nodes["n0000"], (0, 0))
-    table.take(table.nodes["n0000"], (1000, 0))
-    assert kept.best()[1].name == "n0001"
-    assert kept.reasons() == {"Insufficient cpu": 1}
+        table.reserve(table.nodes["n0000"], (0, 0))
+    table.reserve(table.nodes["n0000"], (1000, 0))
+    assert cached.best()[1].name == "n0001"
+    assert cached.reasons() == {"Insufficient cpu": 1}

@@ -1,4 +1,4 @@
-"""The table of nodes and its journal."""
+"""Test the node table and its change journal."""
 
 from dataclasses import replace
 
@@ -12,13 +12,13 @@ def node(name, free=(5, 5), **labels):
     return Node(name, "z", labels, (), (9, 9), free)
 
 
-def test_the_journal_names_what_changed_once():
+def test_journal_lists_each_changed_node_once():
     table = NodeTable(KESTREL)
     table.put(node("a"))
     table.put(node("b"))
     start = table.position
     assert list(table.changed_since(start)) == []
-    table.take(table.nodes["b"], (1, 2))
+    table.reserve(table.nodes["b"], (1, 2))
     table.release(table.nodes["b"], (1, 0))
     table.put(node("a", (1, 1)))
     table.drop("a")
@@ -26,7 +26,7 @@ def test_the_journal_names_what_changed_once():
     assert table.nodes["b"].free == (5, 3)
 
 
-def test_a_node_that_is_put_again_unchanged_is_no_news():
+def test_unchanged_put_is_not_journaled():
     table = NodeTable(KESTREL)
     table.put(node("a"))
     position, layout = table.position, table.layout
@@ -36,7 +36,7 @@ def test_a_node_that_is_put_again_unchanged_is_no_news():
     assert (table.position, table.layout) == (position + 1, layout)
 
 
-def test_only_additions_and_removals_change_the_layout():
+def test_additions_and_removals_change_layout():
     table = NodeTable(KESTREL)
     table.put(node("a"))
     assert table.layout == 1
@@ -45,18 +45,18 @@ def test_only_additions_and_removals_change_the_layout():
     assert table.layout == 2
 
 
-def test_the_journal_is_bounded():
+def test_journal_size_is_limited():
     table = NodeTable(KESTREL)
     table.put(node("a"))
     start = table.position
     for _ in range(4000):
-        table.take(table.nodes["a"], (0, 0))
+        table.reserve(table.nodes["a"], (0, 0))
     assert table.changed_since(start) is None
     assert len(table._journal) < 2000
     assert list(table.changed_since(table.position - 1)) == ["a"]
 
 
-def test_the_journal_tells_all_since_a_position_or_that_it_has_forgotten(monkeypatch):
+def test_changed_since_returns_all_changes_or_none(monkeypatch):
     monkeypatch.setattr(nodes, "JOURNAL_SLACK", 6)
     table = NodeTable(KESTREL)
     for name in "abc":
@@ -64,16 +64,16 @@ def test_the_journal_tells_all_since_a_position_or_that_it_has_forgotten(monkeyp
     changes = list("abc")
     for number in range(60):
         changes.append("abc"[number % 3])
-        table.take(table.nodes[changes[-1]], (0, 0))
+        table.reserve(table.nodes[changes[-1]], (0, 0))
         assert table.position == len(changes)
         for position in range(len(changes) + 1):
-            found = table.changed_since(position)
-            assert found is None or list(found) == list(dict.fromkeys(changes[position:]))
+            changed = table.changed_since(position)
+            assert changed is None or list(changed) == list(dict.fromkeys(changes[position:]))
         assert table.changed_since(max(0, len(changes) - 5)) is not None
     assert table.changed_since(0) is None
 
 
-def test_a_node_that_moves_to_another_zone_is_a_change_of_the_layout():
+def test_zone_change_changes_layout():
     table = NodeTable(KESTREL)
     table.put(node("a"))
     layout = table.layout
@@ -81,7 +81,7 @@ def test_a_node_that_moves_to_another_zone_is_a_change_of_the_layout():
     assert table.layout == layout + 1
 
 
-def test_nodes_are_found_by_the_rarest_label():
+def test_label_candidates_use_rarest_label():
     table = NodeTable(KESTREL)
     table.put(node("a", os="linux", gpu="yes"))
     table.put(node("b", os="linux"))

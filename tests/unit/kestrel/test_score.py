@@ -1,4 +1,4 @@
-"""Kestrel's integer rule and its tie-break."""
+"""Test Kestrel's integer scoring and tie-breaking."""
 
 import pytest
 
@@ -10,7 +10,7 @@ from kube32_sim.kestrel.score import mean, percent, rank_key
     ("free", "capacity", "expected"),
     [(3000, 4000, 75), (0, 5, 0), (1, 3, 33), (5, 0, 0), (5, -1, 0), (-1, 3, -34), (2**53 + 1, 2**53 + 1, 100)],
 )
-def test_percent_is_floored_and_0_of_nothing(free, capacity, expected):
+def test_percent_is_floored_and_zero_without_capacity(free, capacity, expected):
     assert percent(free, capacity) == expected
 
 
@@ -30,6 +30,6 @@ def test_highest_score_wins_and_ties_go_to_the_smallest_name():
     assert sorted(scores, key=lambda name: rank_key(name, scores[name])) == ["n-10", "n-2", "n-9", "a", "b"]
 
 
-def test_profiles_name_what_is_scored():
+def test_policies_define_scored_resources():
     assert KESTREL.scored == ("cpu", "mem")
     assert KUBE32.scored == ("memory", "esp32.io/gpio")

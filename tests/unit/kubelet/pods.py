@@ -1,4 +1,4 @@
-"""Pods for the tests of pod life: a few fields make one."""
+"""Build and advance pods for lifecycle tests."""
 
 from typing import Any
 
@@ -15,31 +15,31 @@ def pod(
     annotations: dict[str, str] | None = None,
     **spec: Any,
 ) -> dict[str, Any]:
-    """Containers by name (`app` where none is given); annotations without their prefix."""
+    """Build a pod with the named containers (default `app`). Annotation keys omit their prefix."""
     prefixed = {f"sim.kube32.io/{key}": value for key, value in (annotations or {}).items()}
     regular = [{"name": name, "image": f"{name}:1"} for name in containers or ("app",)]
     spec = {"restartPolicy": policy, "containers": regular, "initContainers": list(init), **spec}
     return objects.pod("p", namespace="n", uid="u", annotations=prefixed, spec=spec, status={"phase": "Pending"})
 
 
-def deleted(given: dict[str, Any], grace: int = 30) -> dict[str, Any]:
-    """The pod, being deleted."""
-    given["metadata"] |= {"deletionTimestamp": "2026-01-01T00:00:00Z", "deletionGracePeriodSeconds": grace}
-    return given
+def deleted(obj: dict[str, Any], grace: int = 30) -> dict[str, Any]:
+    """Mark a pod as terminating."""
+    obj["metadata"] |= {"deletionTimestamp": "2026-01-01T00:00:00Z", "deletionGracePeriodSeconds": grace}
+    return obj
 
 
-def live(given: dict[str, Any], *moments: float) -> AdvanceResult:
-    """A life begun at T0, followed to each of the moments (seconds after T0); what came of the last step."""
-    life, _ = start_pod(given, T0)
-    step = AdvanceResult(life)
-    for moment in moments:
-        step = advance(given, step.state, T0 + moment)
+def simulate(obj: dict[str, Any], *offsets: float) -> AdvanceResult:
+    """Start a pod at T0, advance it to each offset in seconds, and return the last result."""
+    state, _ = start_pod(obj, T0)
+    step = AdvanceResult(state)
+    for offset in offsets:
+        step = advance(obj, step.state, T0 + offset)
     return step
 
 
 def reasons(step: AdvanceResult) -> list[str]:
-    return [happening.reason for happening in step.events]
+    return [event.reason for event in step.events]
 
 
-def runs(life: PodState) -> list[bool]:
-    return [container.running_since is not None for container in life.containers]
+def running_flags(state: PodState) -> list[bool]:
+    return [container.running_since is not None for container in state.containers]

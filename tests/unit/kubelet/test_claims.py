@@ -1,4 +1,4 @@
-"""What pods take of a board, and which of them the capability firewall keeps out."""
+"""Test resource accounting and kubelet admission on boards."""
 
 from typing import Any
 
@@ -16,30 +16,30 @@ C3 = builtin_node_types()["esp32-c3"]
 
 def pod(*containers: dict[str, str], init: tuple[dict[str, str], ...] = ()) -> dict[str, Any]:
     spec = {
-        "containers": [{"name": f"c{n}", "resources": {"requests": wants}} for n, wants in enumerate(containers)],
-        "initContainers": [{"name": f"i{n}", "resources": {"requests": wants}} for n, wants in enumerate(init)],
+        "containers": [{"name": f"c{n}", "resources": {"requests": requests}} for n, requests in enumerate(containers)],
+        "initContainers": [{"name": f"i{n}", "resources": {"requests": requests}} for n, requests in enumerate(init)],
     }
     return objects.pod("p", namespace="n", uid="u", spec=spec)
 
 
-def taken(**wants: str) -> dict[str, int]:
-    return pod_requests(pod(wants))
+def requests_of(**requests: str) -> dict[str, int]:
+    return pod_requests(pod(requests))
 
 
-def test_containers_add_up_and_the_largest_init_container_counts() -> None:
+def test_pod_request_is_max_of_container_sum_and_largest_init() -> None:
     both = pod(
         {"memory": "20Ki", "esp32.io/gpio": "1"}, {"memory": "10Ki"}, init=({"memory": "25Ki"}, {"memory": "40Ki"})
     )
     assert pod_requests(both) == {"memory": 40 * KIB, "esp32.io/gpio": 1}
 
 
-def test_a_limit_counts_where_there_is_no_request() -> None:
+def test_limit_is_used_when_request_is_missing() -> None:
     resources = {"limits": {"memory": "64Ki", "esp32.io/adc": "2"}, "requests": {"memory": "32Ki"}}
     assert pod_requests({"spec": {"containers": [{"resources": resources}]}}) == {"memory": 32 * KIB, "esp32.io/adc": 2}
 
 
 @pytest.mark.parametrize(
-    ("wants", "memory"),
+    ("requests", "memory"),
     [
         ({}, 16 * KIB),
         ({"memory": "0"}, 0),
@@ -48,39 +48,39 @@ def test_a_limit_counts_where_there_is_no_request() -> None:
         ({"memory": "7Zi"}, 0),
     ],
 )
-def test_memory_is_counted_in_kib_and_16_where_nothing_is_said(wants: dict[str, str], memory: int) -> None:
-    assert pod_requests(pod(wants))["memory"] == memory
+def test_memory_rounds_up_to_kib_and_defaults_to_16(requests: dict[str, str], memory: int) -> None:
+    assert pod_requests(pod(requests))["memory"] == memory
 
 
-def test_the_short_name_of_psram() -> None:
+def test_psram_alias_is_resolved() -> None:
     assert pod_requests(pod({"esp.io/psram": "1Ki"}))["esp32.io/psram"] == KIB
 
 
-def test_named_buses_and_pins_take_from_the_counts() -> None:
+def test_named_devices_count_toward_totals() -> None:
     used = sum_requests(
         [
-            taken(**{"esp32.io/i2c-bus-0": "1", "esp32.io/i2c": "1", "memory": "0"}),
-            taken(**{"esp32.io/uart-1": "1", "memory": "0"}),
-            taken(**{"esp32.io/gpio-4": "1", "esp32.io/gpio-5": "1", "memory": "0"}),
-            taken(**{"esp32.io/gpio": "3", "esp32.io/gpio-6": "1", "memory": "0"}),
+            requests_of(**{"esp32.io/i2c-bus-0": "1", "esp32.io/i2c": "1", "memory": "0"}),
+            requests_of(**{"esp32.io/uart-1": "1", "memory": "0"}),
+            requests_of(**{"esp32.io/gpio-4": "1", "esp32.io/gpio-5": "1", "memory": "0"}),
+            requests_of(**{"esp32.io/gpio": "3", "esp32.io/gpio-6": "1", "memory": "0"}),
         ]
     )
     assert used == {"memory": 0, "esp32.io/i2c": 2, "esp32.io/uart": 1, "esp32.io/gpio": 5}
 
 
-def test_what_is_free_shrinks_and_never_goes_below_zero() -> None:
-    rest = compute_allocatable(
-        S3, [taken(memory="88Ki", **{"esp32.io/gpio": "4"}), taken(**{"esp32.io/rmt-tx": "9", "cpu": "7"})]
+def test_allocatable_shrinks_but_not_below_zero() -> None:
+    allocatable = compute_allocatable(
+        S3, [requests_of(memory="88Ki", **{"esp32.io/gpio": "4"}), requests_of(**{"esp32.io/rmt-tx": "9", "cpu": "7"})]
     )
-    assert rest["memory"] == (288 - 88 - 16) * KIB
-    assert rest["esp32.io/gpio"] == 34 - 4
-    assert rest["esp32.io/rmt-tx"] == 0
-    assert rest["cpu"] == 2
-    assert rest["hardware.kube32.io/wifi"] == 1
+    assert allocatable["memory"] == (288 - 88 - 16) * KIB
+    assert allocatable["esp32.io/gpio"] == 34 - 4
+    assert allocatable["esp32.io/rmt-tx"] == 0
+    assert allocatable["cpu"] == 2
+    assert allocatable["hardware.kube32.io/wifi"] == 1
 
 
 @pytest.mark.parametrize(
-    "wants",
+    "requests",
     [
         {},
         {"memory": "288Ki"},
@@ -93,12 +93,12 @@ def test_what_is_free_shrinks_and_never_goes_below_zero() -> None:
         {"esp32.io/rmt-tx": "4"},
     ],
 )
-def test_admitted(wants: dict[str, str]) -> None:
-    assert admit(pod(wants), S3, []) is None
+def test_pod_within_capacity_is_admitted(requests: dict[str, str]) -> None:
+    assert admit(pod(requests), S3, []) is None
 
 
 @pytest.mark.parametrize(
-    ("wants", "reason", "numbers"),
+    ("requests", "reason", "numbers"),
     [
         ({"memory": "289Ki"}, "memory", "requested: 295936, used: 0, capacity: 294912"),
         ({"esp32.io/psram": "1"}, "esp32.io/psram", "requested: 1024, used: 0, capacity: 0"),
@@ -116,58 +116,58 @@ def test_admitted(wants: dict[str, str]) -> None:
         ({"example.com/laser": "1"}, "example.com/laser", "requested: 1, used: 0, capacity: 0"),
     ],
 )
-def test_what_the_board_does_not_have_is_refused(wants: dict[str, str], reason: str, numbers: str) -> None:
+def test_unavailable_resource_is_rejected(requests: dict[str, str], reason: str, numbers: str) -> None:
     message = f"Pod was rejected: Node didn't have enough resource: {reason}, {numbers}"
-    assert admit(pod(wants), S3, []) == Rejection(f"OutOf{reason}", message)
+    assert admit(pod(requests), S3, []) == Rejection(f"OutOf{reason}", message)
 
 
-def test_what_other_pods_hold_is_refused() -> None:
-    others = [taken(memory="200Ki", **{"esp32.io/gpio-4": "1", "esp32.io/i2c-bus-0": "1"})]
+def test_resources_held_by_other_pods_are_rejected() -> None:
+    others = [requests_of(memory="200Ki", **{"esp32.io/gpio-4": "1", "esp32.io/i2c-bus-0": "1"})]
     assert admit(pod({"memory": "88Ki"}), S3, others) is None
     assert admit(pod({"memory": "89Ki"}), S3, others) == Rejection(
         "OutOfmemory",
         "Pod was rejected: Node didn't have enough resource: memory, requested: 91136, used: 204800, capacity: 294912",
     )
-    refused = [admit(pod({name: "1"}), S3, others) for name in ("esp32.io/gpio-4", "esp32.io/i2c-bus-0")]
-    assert [rejection.reason for rejection in refused if rejection] == [
+    rejected = [admit(pod({name: "1"}), S3, others) for name in ("esp32.io/gpio-4", "esp32.io/i2c-bus-0")]
+    assert [rejection.reason for rejection in rejected if rejection] == [
         "OutOfesp32.io/gpio-4",
         "OutOfesp32.io/i2c-bus-0",
     ]
     assert admit(pod({"esp32.io/gpio-5": "1", "esp32.io/i2c-bus-1": "1"}), S3, others) is None
 
 
-def test_a_bus_is_one_bus_whatever_it_is_called() -> None:
-    others = [taken(**{"esp32.io/i2c-bus-0": "1"})]
-    refused = admit(pod({"esp32.io/i2c-0": "1"}), S3, others)
-    assert refused is not None
-    assert refused.message.endswith("esp32.io/i2c-0, requested: 1, used: 1, capacity: 1")
+def test_bus_aliases_refer_to_same_device() -> None:
+    others = [requests_of(**{"esp32.io/i2c-bus-0": "1"})]
+    rejected = admit(pod({"esp32.io/i2c-0": "1"}), S3, others)
+    assert rejected is not None
+    assert rejected.message.endswith("esp32.io/i2c-0, requested: 1, used: 1, capacity: 1")
     twice = admit(pod({"esp32.io/uart-1": "1"}, {"esp32.io/uart-port-1": "1"}), S3, [])
     assert twice is not None
     assert twice.message.endswith("esp32.io/uart-1, requested: 2, used: 0, capacity: 1")
 
 
-def test_two_containers_do_not_share_a_pin() -> None:
-    refused = admit(pod({"esp32.io/gpio-4": "1"}, {"esp32.io/gpio-4": "1"}), S3, [])
-    assert refused is not None
-    assert refused.message.endswith("esp32.io/gpio-4, requested: 2, used: 0, capacity: 1")
+def test_containers_cannot_share_pin() -> None:
+    rejected = admit(pod({"esp32.io/gpio-4": "1"}, {"esp32.io/gpio-4": "1"}), S3, [])
+    assert rejected is not None
+    assert rejected.message.endswith("esp32.io/gpio-4, requested: 2, used: 0, capacity: 1")
 
 
-def test_a_named_pin_is_one_of_the_boards_pins() -> None:
-    refused = admit(pod({"esp32.io/gpio-4": "1"}), S3, [taken(**{"esp32.io/gpio": "34"})])
-    assert refused is not None
-    assert refused.reason == "OutOfesp32.io/gpio"
+def test_named_pin_is_rejected_when_pin_count_is_exhausted() -> None:
+    rejected = admit(pod({"esp32.io/gpio-4": "1"}), S3, [requests_of(**{"esp32.io/gpio": "34"})])
+    assert rejected is not None
+    assert rejected.reason == "OutOfesp32.io/gpio"
 
 
-def test_channels_that_send_or_receive_are_given_away_once() -> None:
-    """The 8 RMT channels of an ESP32 do either; those of later chips are of one kind."""
+def test_rmt_channels_are_shared_between_tx_and_rx() -> None:
+    """The ESP32's 8 channels work in either direction. Later chips have dedicated channels."""
     esp32 = builtin_node_types()["esp32"]
-    six = [taken(**{"esp32.io/rmt-tx": "4", "esp32.io/rmt-rx": "2"})]
-    rest = compute_allocatable(esp32, six)
-    assert (rest["esp32.io/rmt-tx"], rest["esp32.io/rmt-rx"]) == (2, 2)
+    six = [requests_of(**{"esp32.io/rmt-tx": "4", "esp32.io/rmt-rx": "2"})]
+    allocatable = compute_allocatable(esp32, six)
+    assert (allocatable["esp32.io/rmt-tx"], allocatable["esp32.io/rmt-rx"]) == (2, 2)
     assert admit(pod({"esp32.io/rmt-rx": "2"}), esp32, six) is None
-    refused = admit(pod({"esp32.io/rmt-rx": "2", "esp32.io/rmt-tx": "1"}), esp32, six)
-    assert refused is not None
-    assert refused.message.endswith("esp32.io/rmt-tx, requested: 3, used: 6, capacity: 8")
+    rejected = admit(pod({"esp32.io/rmt-rx": "2", "esp32.io/rmt-tx": "1"}), esp32, six)
+    assert rejected is not None
+    assert rejected.message.endswith("esp32.io/rmt-tx, requested: 3, used: 6, capacity: 8")
     assert admit(pod({"esp32.io/rmt-rx": "4", "esp32.io/rmt-tx": "4"}), S3, []) is None
     assert (compute_allocatable(S3, six)["esp32.io/rmt-tx"], compute_allocatable(S3, six)["esp32.io/rmt-rx"]) == (0, 2)
 
@@ -176,11 +176,11 @@ def test_channels_that_send_or_receive_are_given_away_once() -> None:
     st.lists(st.dictionaries(st.sampled_from(["memory", "esp32.io/psram"]), st.integers(0, 9 << 20)), max_size=5),
     st.sampled_from(sorted(builtin_node_types())),
 )
-def test_what_is_free_is_in_whole_kib(wants: list[dict[str, int]], board: str) -> None:
-    requests = [pod_requests(pod({name: str(amount) for name, amount in each.items()})) for each in wants]
-    rest = compute_allocatable(builtin_node_types()[board], requests)
-    assert all(rest.get(name, 0) % KIB == 0 for name in ("memory", "esp32.io/psram"))
+def test_allocatable_memory_is_multiple_of_kib(amounts: list[dict[str, int]], board: str) -> None:
+    requests = [pod_requests(pod({name: str(amount) for name, amount in item.items()})) for item in amounts]
+    allocatable = compute_allocatable(builtin_node_types()[board], requests)
+    assert all(allocatable.get(name, 0) % KIB == 0 for name in ("memory", "esp32.io/psram"))
 
 
-def test_the_only_free_uart_of_a_small_chip_is_number_one() -> None:
+def test_esp32_c3_admits_uart_one() -> None:
     assert admit(pod({"esp32.io/uart-1": "1"}), C3, []) is None

@@ -1,4 +1,4 @@
-"""Board profiles: the data file holds plain facts of the chips, and addresses do not collide."""
+"""Board definitions match the chip specifications, and node addresses do not collide."""
 
 import ipaddress
 import tomllib
@@ -20,7 +20,7 @@ DATA: dict[str, dict[str, Any]] = tomllib.loads(
 
 
 class Caps(NamedTuple):
-    """Numbers of `components/soc/CHIP/include/soc/soc_caps.h` of ESP-IDF 5, copied by hand."""
+    """Values copied from `components/soc/CHIP/include/soc/soc_caps.h` in ESP-IDF 5."""
 
     gpio_mask: int
     cores: int
@@ -51,46 +51,44 @@ CAPS = {
         frozenset(COMMON | {"IEEE802154", "PCNT", "MCPWM", "USB_SERIAL_JTAG", "LP_CORE"}),
     ),
 }  # fmt: skip
-ONLY_IN_OTHER_PACKAGES = {"esp32": {20}}
-"""GPIO20 is a pin of the ESP32-PICO-V3 alone."""
-ELSEWHERE = {"vector", "psram"}
-"""Capabilities that no macro of soc_caps.h decides."""
+ONLY_IN_OTHER_PACKAGES = {"esp32": {20}}  # Only the ESP32-PICO-V3 has GPIO20.
+NOT_IN_SOC_CAPS = {"vector", "psram"}
 
 
 def chip(name: str) -> Chip:
-    found = load_board_types()[name].chip
-    assert found is not None
-    return found
+    definition = load_board_types()[name].chip
+    assert definition is not None
+    return definition
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_counts_are_those_of_soc_caps(name: str) -> None:
-    row, caps = DATA[name], CAPS[name]
+def test_peripheral_counts_match_soc_caps(name: str) -> None:
+    entry, caps = DATA[name], CAPS[name]
     valid = {pin for pin in range(64) if caps.gpio_mask >> pin & 1}
-    assert set(row["chip-pins"]) == valid - ONLY_IN_OTHER_PACKAGES.get(name, set())
-    assert row["cores"] == caps.cores
-    assert row["i2c"] == caps.i2c
-    assert row["uart"] == caps.uart_hp - 1  # the console
-    assert len(row["adc-pins"]) == sum(caps.adc)
-    assert (row["rmt"], row["rmt-tx"], row["rmt-rx"]) == (caps.rmt, caps.rmt_tx, caps.rmt_rx)
-    macros = {DATA["capabilities"][hardware] for hardware in row["hardware"] if hardware not in ELSEWHERE}
+    assert set(entry["chip-pins"]) == valid - ONLY_IN_OTHER_PACKAGES.get(name, set())
+    assert entry["cores"] == caps.cores
+    assert entry["i2c"] == caps.i2c
+    assert entry["uart"] == caps.uart_hp - 1  # One UART is the console.
+    assert len(entry["adc-pins"]) == sum(caps.adc)
+    assert (entry["rmt"], entry["rmt-tx"], entry["rmt-rx"]) == (caps.rmt, caps.rmt_tx, caps.rmt_rx)
+    macros = {DATA["capabilities"][hardware] for hardware in entry["hardware"] if hardware not in NOT_IN_SOC_CAPS}
     assert macros == {f"SOC_{word}_SUPPORTED" for word in caps.supported}
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_pins_are_the_chips_less_those_of_memory_and_console(name: str) -> None:
-    row, pins = DATA[name], chip(name).pins
-    memory, absent, console = (set(row[key]) for key in ("memory-pins", "absent-pins", "console"))
-    assert all(part <= set(row["chip-pins"]) for part in (memory, absent, console, set(row["adc-pins"])))
+def test_usable_pins_exclude_memory_and_console_pins(name: str) -> None:
+    entry, pins = DATA[name], chip(name).pins
+    memory, absent, console = (set(entry[key]) for key in ("memory-pins", "absent-pins", "console"))
+    assert all(part <= set(entry["chip-pins"]) for part in (memory, absent, console, set(entry["adc-pins"])))
     assert len(memory | absent | console) == len(memory) + len(absent) + len(console)
-    assert row["module-gpios"] == len(row["chip-pins"]) - len(memory) - len(absent) == len(pins) + 2
+    assert entry["module-gpios"] == len(entry["chip-pins"]) - len(memory) - len(absent) == len(pins) + 2
     assert not pins & (memory | absent | console)
 
 
-def test_pins_and_channels_that_pods_can_have() -> None:
-    told = {name: (len(chip(name).pins), chip(name).adc) for name in load_board_types()}
-    assert told == {
-        "esp32": (24, 16),  # GPIO37 and 38, with a channel each, are not led out
+def test_boards_expose_expected_pins_and_adc_channels() -> None:
+    actual = {name: (len(chip(name).pins), chip(name).adc) for name in load_board_types()}
+    assert actual == {
+        "esp32": (24, 16),  # GPIO37 and GPIO38, both ADC channels, are not exposed.
         "esp32-s3": (34, 20),
         "esp32-s3-psram8": (31, 20),
         "esp32-c3": (13, 6),
@@ -103,16 +101,16 @@ def test_pins_and_channels_that_pods_can_have() -> None:
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_memory_is_what_the_header_of_the_file_says(name: str) -> None:
-    row, profile = DATA[name], load_board_types()[name]
-    assert row["heap"] == round(row["hello-world"] / KIB / 8) * 8
-    assert 64 < row["heap"] - row["system"] < row["heap"] < row["sram"]
-    assert profile.allocatable()["memory"] == (row["heap"] - row["system"]) * KIB
+def test_allocatable_memory_is_heap_minus_system(name: str) -> None:
+    entry, profile = DATA[name], load_board_types()[name]
+    assert entry["heap"] == round(entry["hello-world"] / KIB / 8) * 8
+    assert 64 < entry["heap"] - entry["system"] < entry["heap"] < entry["sram"]
+    assert profile.allocatable()["memory"] == (entry["heap"] - entry["system"]) * KIB
     assert (chip(name).psram > 0) == ("psram" in chip(name).hardware) == ("esp32.io/psram" in profile.capacity())
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_no_more_is_allocatable_than_there_is(name: str) -> None:
+def test_allocatable_does_not_exceed_capacity(name: str) -> None:
     capacity, allocatable = load_board_types()[name].capacity(), load_board_types()[name].allocatable()
     assert set(allocatable) == set(capacity)
     assert all(allocatable[resource] <= capacity[resource] for resource in capacity)
@@ -120,9 +118,9 @@ def test_no_more_is_allocatable_than_there_is(name: str) -> None:
     assert all(amounts.get(size, 0) % KIB == 0 for amounts in (capacity, allocatable) for size in sizes)
 
 
-def test_sources_are_named() -> None:
+def test_boards_cite_datasheets_and_use_all_capabilities() -> None:
     assert set(DATA) == {"capabilities", *NAMES}
-    assert all(row["source"].endswith("_datasheet_en.pdf") for row in map(DATA.__getitem__, NAMES))
+    assert all(entry["source"].endswith("_datasheet_en.pdf") for entry in map(DATA.__getitem__, NAMES))
     used = {hardware for name in NAMES for hardware in DATA[name]["hardware"]}
     assert set(DATA["capabilities"]) == used
 
@@ -132,13 +130,13 @@ def test_only_one_board_has_psram() -> None:
     assert load_board_types()["esp32-s3-psram8"].capacity()["esp32.io/psram"] == 8 * 1024 * KIB
 
 
-def test_amounts_are_written_as_kubernetes_writes_them() -> None:
+def test_amounts_are_formatted_as_quantities() -> None:
     values = {"cpu": 2, "memory": 288 * KIB, "esp32.io/psram": 8192 * KIB, "esp32.io/gpio": 0}
     assert format_amounts(values) == {"cpu": "2", "memory": "288Ki", "esp32.io/psram": "8Mi", "esp32.io/gpio": "0"}
 
 
 @given(st.integers(0, 40_000))
-def test_neighbours_have_addresses_of_their_own(start: int) -> None:
+def test_consecutive_nodes_get_distinct_addresses(start: int) -> None:
     numbers = [addresses.node_cidr_index(f"board-{start + step}") for step in range(50)]
     assert len({addresses.node_ip(number) for number in numbers}) == 50
     assert len({addresses.pod_cidr(number) for number in numbers}) == 50
@@ -153,13 +151,13 @@ def test_addresses_are_in_their_ranges(name: str) -> None:
     assert ipaddress.ip_address(addresses.allocate_pod_ip(number, set())) in pods
 
 
-def test_addresses_do_not_depend_on_what_is_no_board() -> None:
-    """They are the same from one release to the next: each of five kinds has a fifth."""
-    told = {name: addresses.node_cidr_index(f"{name}-1") for name in load_board_types()}
-    assert told == {"esp32": 1, "esp32-s3": 6554, "esp32-s3-psram8": 13107, "esp32-c3": 19660, "esp32-c6": 26213}
+def test_board_types_have_stable_address_ranges() -> None:
+    """Each of the five board types owns a fixed fifth of the index space."""
+    actual = {name: addresses.node_cidr_index(f"{name}-1") for name in load_board_types()}
+    assert actual == {"esp32": 1, "esp32-s3": 6554, "esp32-s3-psram8": 13107, "esp32-c3": 19660, "esp32-c6": 26213}
 
 
-def test_pod_addresses_are_used_again() -> None:
+def test_released_pod_ip_is_reused() -> None:
     taken = {addresses.allocate_pod_ip(7, set())}
     second = addresses.allocate_pod_ip(7, taken)
     assert second not in taken
@@ -170,7 +168,7 @@ def c3() -> NodeType:
     return load_board_types()["esp32-c3"]
 
 
-def test_a_node_tells_what_it_is() -> None:
+def test_node_reports_labels_resources_and_conditions() -> None:
     node = build_node("bench-1", c3(), c3().allocatable(), 0.0)
     assert (
         node["metadata"]["labels"].items()
@@ -191,7 +189,7 @@ def test_a_node_tells_what_it_is() -> None:
     }
 
 
-def test_transition_times_move_only_when_a_status_flips() -> None:
+def test_transition_time_changes_only_with_status() -> None:
     free = c3().allocatable()
     node = {"status": heartbeat_patch(free, None, 100.0)}
     node["status"]["conditions"][3] |= {"status": "Unknown", "lastTransitionTime": "1970-01-01T00:03:00Z"}
@@ -201,7 +199,7 @@ def test_transition_times_move_only_when_a_status_flips() -> None:
     assert conditions["Ready"]["lastTransitionTime"] == "1970-01-01T00:03:20Z"
 
 
-def test_a_lease_goes_with_its_node() -> None:
+def test_lease_is_owned_by_its_node() -> None:
     lease = build_lease({"metadata": {"name": "bench-1", "uid": "u"}}, 15, 1.5)
     assert lease["metadata"]["ownerReferences"] == [{"apiVersion": "v1", "kind": "Node", "name": "bench-1", "uid": "u"}]
     assert lease["spec"] == {

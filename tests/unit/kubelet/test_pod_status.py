@@ -1,4 +1,4 @@
-"""A pod's life as its status, and a status read back as a life."""
+"""Generating a pod's status from its state, and restoring the state from a status."""
 
 import re
 from typing import Any
@@ -11,25 +11,25 @@ from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.kubelet.admission import Rejection
 from kube32_sim.kubelet.pod_lifecycle import AdvanceResult, PodState, advance, reject_pod, start_pod
 from kube32_sim.kubelet.pod_status import generate_pod_status, restore_pod_state, status_patch
-from tests.unit.kubelet.pods import T0, deleted, live, pod
+from tests.unit.kubelet.pods import T0, deleted, pod, simulate
 
 HOST, IP = "172.16.0.1", "10.128.0.1"
 
 
-def status_of(given_pod: dict[str, Any], life: PodState) -> dict[str, Any]:
-    return generate_pod_status(given_pod, life, HOST, IP)
+def status_of(obj: dict[str, Any], state: PodState) -> dict[str, Any]:
+    return generate_pod_status(obj, state, HOST, IP)
 
 
 def conditions(status: dict[str, Any]) -> dict[str, tuple[str, str]]:
     return {c["type"]: (c["status"], c.get("reason", "")) for c in status["conditions"]}
 
 
-def test_the_status_of_a_running_pod() -> None:
-    given_pod = pod()
-    given_pod["metadata"]["generation"] = 1
+def test_running_pod_has_complete_status() -> None:
+    obj = pod()
+    obj["metadata"]["generation"] = 1
     scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": "2025-12-31T23:59:59Z"}
-    given_pod["status"] |= {"qosClass": "BestEffort", "conditions": [scheduled]}
-    status = status_of(given_pod, live(given_pod, 1).state)
+    obj["status"] |= {"qosClass": "BestEffort", "conditions": [scheduled]}
+    status = status_of(obj, simulate(obj, 1).state)
     (container,) = status.pop("containerStatuses")
     assert re.fullmatch("kube32://[0-9a-f]{64}", container.pop("containerID"))
     assert container.pop("imageID").startswith("app:1@sha256:")
@@ -62,47 +62,47 @@ def test_the_status_of_a_running_pod() -> None:
     }
 
 
-def test_a_pod_that_is_not_ready_yet_says_which_containers() -> None:
-    given_pod = pod("a", "b", annotations={"ready-after-seconds": "5"})
-    status = status_of(given_pod, live(given_pod, 1).state)
+def test_ready_condition_lists_unready_containers() -> None:
+    obj = pod("a", "b", annotations={"ready-after-seconds": "5"})
+    status = status_of(obj, simulate(obj, 1).state)
     assert [container["ready"] for container in status["containerStatuses"]] == [False, False]
     assert conditions(status)["Ready"] == conditions(status)["ContainersReady"] == ("False", "ContainersNotReady")
     assert status["conditions"][2]["message"] == "containers with unready status: [a b]"
-    given_pod["status"] = status
-    status = status_of(given_pod, live(given_pod, 5).state)
+    obj["status"] = status
+    status = status_of(obj, simulate(obj, 5).state)
     times = {c["type"]: c["lastTransitionTime"] for c in status["conditions"]}
     assert times["Ready"] == "2026-01-01T00:00:05Z"
     assert times["Initialized"] == "2026-01-01T00:00:01Z"
 
 
-def test_readiness_gates() -> None:
-    given_pod = pod(readinessGates=[{"conditionType": "example.com/lit"}])
-    status = status_of(given_pod, live(given_pod, 1).state)
+def test_readiness_gate_blocks_ready_condition() -> None:
+    obj = pod(readinessGates=[{"conditionType": "example.com/lit"}])
+    status = status_of(obj, simulate(obj, 1).state)
     assert conditions(status)["Ready"] == ("False", "ReadinessGatesNotReady")
     assert conditions(status)["ContainersReady"] == ("True", "")
-    given_pod["status"]["conditions"] = [{"type": "example.com/lit", "status": "True"}]
-    status = status_of(given_pod, live(given_pod, 1).state)
+    obj["status"]["conditions"] = [{"type": "example.com/lit", "status": "True"}]
+    status = status_of(obj, simulate(obj, 1).state)
     assert conditions(status)["Ready"] == ("True", "")
     assert {"type": "example.com/lit", "status": "True"} in status["conditions"]
 
 
 @pytest.mark.parametrize(("code", "phase", "reason"), [("0", "Succeeded", "Completed"), ("2", "Failed", "Error")])
-def test_a_finished_pod(code: str, phase: str, reason: str) -> None:
-    given_pod = pod(policy="Never", annotations={"run-seconds": "3", "exit-code": code})
-    status = status_of(given_pod, live(given_pod, 10).state)
+def test_finished_pod_reports_phase_and_termination(code: str, phase: str, reason: str) -> None:
+    obj = pod(policy="Never", annotations={"run-seconds": "3", "exit-code": code})
+    status = status_of(obj, simulate(obj, 10).state)
     assert status["phase"] == phase
     terminated = status["containerStatuses"][0]["state"]["terminated"]
     assert terminated["containerID"] == status["containerStatuses"][0]["containerID"]
     assert (terminated["exitCode"], terminated["reason"]) == (int(code), reason)
     assert (terminated["startedAt"], terminated["finishedAt"]) == (rfc3339(T0), rfc3339(T0 + 3))
-    over = "PodCompleted" if phase == "Succeeded" else "PodFailed"
-    assert conditions(status)["Ready"] == conditions(status)["ContainersReady"] == ("False", over)
+    ready_reason = "PodCompleted" if phase == "Succeeded" else "PodFailed"
+    assert conditions(status)["Ready"] == conditions(status)["ContainersReady"] == ("False", ready_reason)
     assert conditions(status)["PodReadyToStartContainers"] == ("False", "")
 
 
-def test_a_container_in_back_off() -> None:
-    given_pod = pod(annotations={"run-seconds": "1", "exit-code": "1"})
-    status = status_of(given_pod, live(given_pod, 3).state)
+def test_container_in_backoff_reports_crash_loop_backoff() -> None:
+    obj = pod(annotations={"run-seconds": "1", "exit-code": "1"})
+    status = status_of(obj, simulate(obj, 3).state)
     (container,) = status["containerStatuses"]
     assert status["phase"] == "Running"
     assert container["state"] == {
@@ -116,16 +116,16 @@ def test_a_container_in_back_off() -> None:
     assert container["lastState"]["terminated"]["containerID"] == container["containerID"]
 
 
-def test_a_restarted_container_has_an_id_of_its_own() -> None:
-    given_pod = pod(annotations={"run-seconds": "1"})
-    (container,) = status_of(given_pod, live(given_pod, 1.5).state)["containerStatuses"]
+def test_restarted_container_gets_new_id() -> None:
+    obj = pod(annotations={"run-seconds": "1"})
+    (container,) = status_of(obj, simulate(obj, 1.5).state)["containerStatuses"]
     assert container["restartCount"] == 1
     assert container["lastState"]["terminated"]["containerID"] != container["containerID"]
 
 
-def test_a_refused_pod() -> None:
-    life, _ = reject_pod(pod(), T0, Rejection("OutOfmemory", "Pod was rejected: too big"))
-    assert status_of(pod(), life) == {
+def test_rejected_pod_reports_failure_reason() -> None:
+    state, _ = reject_pod(pod(), T0, Rejection("OutOfmemory", "Pod was rejected: too big"))
+    assert status_of(pod(), state) == {
         "phase": "Failed",
         "reason": "OutOfmemory",
         "message": "Pod was rejected: too big",
@@ -133,18 +133,16 @@ def test_a_refused_pod() -> None:
     }
 
 
-def test_init_containers_and_sidecars() -> None:
-    given_pod = pod(
-        init=({"name": "prepare", "image": "i:1"}, {"name": "log", "image": "l:1", "restartPolicy": "Always"})
-    )
-    done, sidecar = status_of(given_pod, live(given_pod, 1).state)["initContainerStatuses"]
+def test_init_container_is_completed_and_sidecar_is_running() -> None:
+    obj = pod(init=({"name": "prepare", "image": "i:1"}, {"name": "log", "image": "l:1", "restartPolicy": "Always"}))
+    done, sidecar = status_of(obj, simulate(obj, 1).state)["initContainerStatuses"]
     assert done["state"]["terminated"]["reason"] == "Completed"
     assert (done["ready"], done["started"]) == (True, False)
     assert "running" in sidecar["state"]
     assert (sidecar["ready"], sidecar["started"]) == (True, True)
 
 
-def test_a_patch_has_what_differs() -> None:
+def test_status_patch_contains_only_changed_fields() -> None:
     assert status_patch({"phase": "Pending", "qosClass": "x"}, {"phase": "Running", "qosClass": "x", "podIP": "y"}) == {
         "phase": "Running",
         "podIP": "y",
@@ -152,15 +150,15 @@ def test_a_patch_has_what_differs() -> None:
 
 
 @pytest.mark.parametrize("status", [None, {}, {"phase": "Pending"}, {"phase": "Pending", "startTime": rfc3339(T0)}])
-def test_a_pod_that_never_ran_has_no_life_to_resume(status: dict[str, Any] | None) -> None:
+def test_unstarted_pod_has_no_state_to_restore(status: dict[str, Any] | None) -> None:
     assert restore_pod_state({**pod(), "status": status}, T0) is None
 
 
-def test_a_finished_pod_stays_finished() -> None:
+def test_finished_pod_is_restored_as_terminal() -> None:
     for phase in ("Succeeded", "Failed"):
-        life = restore_pod_state({**pod(), "status": {"phase": phase}}, T0)
-        assert life is not None
-        assert life.is_terminal
+        state = restore_pod_state({**pod(), "status": {"phase": phase}}, T0)
+        assert state is not None
+        assert state.is_terminal
 
 
 @given(
@@ -169,31 +167,31 @@ def test_a_finished_pod_stays_finished() -> None:
     st.integers(0, 900),
     st.booleans(),
 )
-def test_a_restarted_agent_goes_on_where_the_old_one_was(
+def test_restored_state_behaves_like_original(
     policy: str, annotations: dict[str, str], age: int, stopping: bool
 ) -> None:
-    given_pod = pod("a", "b", policy=policy, annotations=annotations, init=({"name": "i", "image": "i:1"},))
-    step = live(given_pod, age)
-    given_pod["status"] = status_of(given_pod, step.state)
-    life = restore_pod_state(given_pod, T0 + age)
-    assert life is not None
+    obj = pod("a", "b", policy=policy, annotations=annotations, init=({"name": "i", "image": "i:1"},))
+    step = simulate(obj, age)
+    obj["status"] = status_of(obj, step.state)
+    state = restore_pod_state(obj, T0 + age)
+    assert state is not None
     if stopping:
-        deleted(given_pod)
-    before, after = advance(given_pod, step.state, T0 + age), advance(given_pod, life, T0 + age)
-    assert without_notes(after) == without_notes(before)
-    assert status_of(given_pod, after.state) == status_of(given_pod, before.state)
+        deleted(obj)
+    before, after = advance(obj, step.state, T0 + age), advance(obj, state, T0 + age)
+    assert without_state(after) == without_state(before)
+    assert status_of(obj, after.state) == status_of(obj, before.state)
 
 
-def without_notes(step: AdvanceResult) -> tuple[Any, ...]:
+def without_state(step: AdvanceResult) -> tuple[Any, ...]:
     return step.events, step.requeue_at, step.can_delete
 
 
-def test_conditions_of_others_survive() -> None:
-    given_pod = pod()
+def test_conditions_from_other_components_are_preserved() -> None:
+    obj = pod()
     target = {"type": "DisruptionTarget", "status": "True", "reason": "DeletionByTaintManager"}
-    given_pod["status"]["conditions"] = [{"type": "Ready", "status": "False", "reason": "x"}, target]
-    life, _ = start_pod(given_pod, T0)
-    status = status_of(given_pod, life)
+    obj["status"]["conditions"] = [{"type": "Ready", "status": "False", "reason": "x"}, target]
+    state, _ = start_pod(obj, T0)
+    status = status_of(obj, state)
     assert target in status["conditions"]
     assert conditions(status)["Ready"] == ("True", "")
     assert conditions(status)["PodScheduled"] == ("True", "")

@@ -1,4 +1,4 @@
-"""However nodes and pods came, changed and went: the picture is the one that reading them anew would make."""
+"""After any sequence of changes, the Kestrel scheduler cache equals one that is rebuilt from scratch."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ from kube32_sim.scheduler import kestrel
 from kube32_sim.scheduler.framework import Framework
 from tests.integration.features.preview.translated import node_object, pod_object
 from tests.support.seeds import seeds
-from tests.unit.kestrel.sequences import FLAVOURS, Writer
+from tests.unit.kestrel.sequences import FLAVOURS, SequenceGenerator
 
 
 class Churn:
-    """Nodes and pods that change at random, as a store would tell of them."""
+    """Applies random node and pod changes to a scheduler cache."""
 
     def __init__(self, seed: int) -> None:
         self.rng = random.Random(seed)
-        self.writer = Writer(FLAVOURS["mixed"], random.Random(f"churn:{seed}"))
+        self.writer = SequenceGenerator(FLAVOURS["mixed"], random.Random(f"churn:{seed}"))
         self.framework = Framework(kestrel.PLUGINS)
         self.cache = self.framework.cache
         self.nodes: dict[str, tuple[JsonObject, int]] = {}
@@ -50,7 +50,7 @@ class Churn:
 
     def new_pod(self) -> None:
         name = f"p{self.rng.randrange(12)}"
-        self.pods.pop(name, None)  # one of that name may be another, of which nobody was told that it went
+        self.pods.pop(name, None)  # Simulate a pod that is recreated without a delete event.
         uid = f"uid-{next(self.uids)}"
         pod = pod_object(name, self.writer.pod_spec(), uid=uid, generation=1, creationTimestamp="2026-01-01T00:00:00Z")
         self.store(name, pod)
@@ -86,42 +86,42 @@ class Churn:
             del self.pods[name]
             self.cache.drop_pod(f"default/{name}")
 
-    def anew(self) -> Framework:
-        made = Framework(kestrel.PLUGINS)
+    def rebuild(self) -> Framework:
+        framework = Framework(kestrel.PLUGINS)
         for name in sorted(self.pods):
-            made.cache.put_pod(*self.pods[name])
+            framework.cache.put_pod(*self.pods[name])
         for name in sorted(self.nodes):
-            made.cache.put_node(*self.nodes[name])
-        return made
+            framework.cache.put_node(*self.nodes[name])
+        return framework
 
     def probe(self) -> JsonObject:
-        """A pod whose place says much; of which none is evicted depends on ages, which reading anew does not know."""
+        """Build a random pod that never preempts, because a rebuilt cache does not know the order of victims."""
         spec = {**self.writer.pod_spec(), "preemption": "Never"}
         return pod_object("probe", spec, uid="probe", generation=1)
 
 
 @pytest.mark.parametrize("seed", seeds(range(20)))
-def test_the_picture_is_as_read_anew(seed: int) -> None:
+def test_incremental_cache_equals_rebuilt_cache(seed: int) -> None:
     churn = Churn(seed)
     for number in range(150):
         churn.step()
         if number % 10:
             continue
-        anew = churn.anew()
-        assert churn.cache.table.nodes == anew.cache.table.nodes
-        assert churn.cache.waiting.keys() == anew.cache.waiting.keys()
+        rebuilt = churn.rebuild()
+        assert churn.cache.table.nodes == rebuilt.cache.table.nodes
+        assert churn.cache.waiting.keys() == rebuilt.cache.waiting.keys()
         for _ in range(5):
             pod = churn.cache.read_pod(churn.probe())
-            assert churn.framework.schedule(pod) == anew.schedule(pod)
-        for key in sorted(anew.cache.waiting):
-            mine, theirs = churn.cache.waiting[key], anew.cache.waiting[key]
-            place = churn.framework.schedule(mine).node
-            assert place == anew.schedule(theirs).node
-            if place is not None:
-                assert churn.framework.explain(mine, churn.cache.table.nodes.values())[place] == ""
+            assert churn.framework.schedule(pod) == rebuilt.schedule(pod)
+        for key in sorted(rebuilt.cache.waiting):
+            cached, fresh = churn.cache.waiting[key], rebuilt.cache.waiting[key]
+            node_name = churn.framework.schedule(cached).node
+            assert node_name == rebuilt.schedule(fresh).node
+            if node_name is not None:
+                assert churn.framework.explain(cached, churn.cache.table.nodes.values())[node_name] == ""
 
 
-def test_looking_for_a_place_changes_nothing() -> None:
+def test_scheduling_does_not_modify_cache() -> None:
     churn = Churn(7)
     for _ in range(200):
         churn.step()

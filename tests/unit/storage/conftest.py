@@ -1,4 +1,4 @@
-"""Stores of each kind that keeps its objects in this process: the same tests run against all of them."""
+"""Run the same store tests against the memory and SQLite backends."""
 
 from __future__ import annotations
 
@@ -11,27 +11,27 @@ from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.sqlite.store import SqliteStore
-from tests.support.stores import MakeStore, picture
+from tests.support.stores import MakeStore, dump_store
 
 
 @pytest.fixture(params=["memory", "sqlite"])
 async def make_store(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[MakeStore]:
-    """`make_store(clock, history_events=5)`; what a file keeps is at the end read again, and must be the same."""
-    made: list[tuple[Path, SqliteStore, Clock, dict[str, int]]] = []
+    """Yield a store factory. On teardown, SQLite stores are reopened and must have the same state."""
+    opened: list[tuple[Path, SqliteStore, Clock, dict[str, int]]] = []
 
     def make(clock: Clock | None = None, **history: int) -> MemoryStore:
         clock = clock or VirtualClock()
         if request.param == "memory":
             return MemoryStore(builtin_table(), clock, **history)
-        path = tmp_path / f"store-{len(made)}"
+        path = tmp_path / f"store-{len(opened)}"
         store = SqliteStore(path, builtin_table(), clock, **history)
-        made.append((path, store, clock, history))
+        opened.append((path, store, clock, history))
         return store
 
     yield make
-    for path, store, clock, history in made:
-        before = picture(store)
+    for path, store, clock, history in opened:
+        before = dump_store(store)
         await store.close()
-        again = SqliteStore(path, builtin_table(), clock, **history)
-        assert picture(again) == before
-        await again.close()
+        reopened = SqliteStore(path, builtin_table(), clock, **history)
+        assert dump_store(reopened) == before
+        await reopened.close()

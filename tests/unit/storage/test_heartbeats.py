@@ -1,4 +1,4 @@
-"""Heartbeats: a pulse writes what an update would have written, and disturbs nobody who did not ask for it."""
+"""Test that heartbeat writes equal regular updates and reach only subscribers that opt in."""
 
 from __future__ import annotations
 
@@ -32,12 +32,12 @@ LEASE = {
 
 @pytest.fixture
 async def store(make_store: MakeStore) -> MemoryStore:
-    made = make_store()
-    await made.create(LEASES, KEY, deepcopy(LEASE))
-    return made
+    instance = make_store()
+    await instance.create(LEASES, KEY, deepcopy(LEASE))
+    return instance
 
 
-def pulse_of(store: MemoryStore, text: str = FIRST, times: int = 1) -> MemoryHeartbeatWriter | None:
+def create_writer(store: MemoryStore, text: str = FIRST, times: int = 1) -> MemoryHeartbeatWriter | None:
     current = store.get(LEASES, KEY)
     assert current is not None
     return store.heartbeat_writer(LEASES, KEY, current.revision, Heartbeat("renewTime", text, times))
@@ -52,21 +52,21 @@ async def update(store: MemoryStore, text: str) -> None:
     await store.update(LEASES, KEY, change)
 
 
-async def test_beats_store_what_updates_would(store: MemoryStore) -> None:
+async def test_heartbeat_stores_same_bytes_as_update(store: MemoryStore) -> None:
     other = MemoryStore(builtin_table(), VirtualClock())
     await other.create(LEASES, KEY, deepcopy(LEASE))
-    pulse = pulse_of(store)
-    assert pulse is not None
+    writer = create_writer(store)
+    assert writer is not None
     for text in (SECOND, THIRD):
-        assert pulse.beat(text)
+        assert writer.beat(text)
         await update(other, text)
-        mine, theirs = store.get(LEASES, KEY), other.get(LEASES, KEY)
-        assert mine is not None
-        assert theirs is not None
-        assert mine.raw == theirs.raw
-        assert mine.metadata_raw() == theirs.metadata_raw()
-        assert mine.object() == theirs.object()
-        assert pulse.revision == store.revision == other.revision
+        actual, expected = store.get(LEASES, KEY), other.get(LEASES, KEY)
+        assert actual is not None
+        assert expected is not None
+        assert actual.raw == expected.raw
+        assert actual.metadata_raw() == expected.metadata_raw()
+        assert actual.object() == expected.object()
+        assert writer.revision == store.revision == other.revision
         store.check()
     assert [event.stored.raw for event in store.events_since(LEASES, 0)] == [
         event.stored.raw for event in other.events_since(LEASES, 0)
@@ -77,11 +77,11 @@ async def test_beats_store_what_updates_would(store: MemoryStore) -> None:
     store.check()
 
 
-async def test_digits_of_the_revision_may_grow(store: MemoryStore) -> None:
-    pulse = pulse_of(store)
-    assert pulse is not None
+async def test_heartbeat_handles_growing_revision_length(store: MemoryStore) -> None:
+    writer = create_writer(store)
+    assert writer is not None
     for number in range(1200):
-        assert pulse.beat(f"2026-01-01T00:00:00.{number + 1:06}Z")
+        assert writer.beat(f"2026-01-01T00:00:00.{number + 1:06}Z")
     stored = store.get(LEASES, KEY)
     assert stored is not None
     assert stored.object()["spec"]["renewTime"] == "2026-01-01T00:00:00.001200Z"
@@ -89,14 +89,14 @@ async def test_digits_of_the_revision_may_grow(store: MemoryStore) -> None:
     store.check()
 
 
-async def test_pulses_may_follow_upon_pulses(store: MemoryStore) -> None:
-    """As many as there are when boards are started again and again: no object leans on thousands of others."""
+async def test_successive_writers_do_not_chain_objects(store: MemoryStore) -> None:
+    """Each kubelet restart creates a new writer, so there can be thousands."""
     text = FIRST
     for number in range(1, 3000):
-        pulse = pulse_of(store, text)
-        assert pulse is not None
+        writer = create_writer(store, text)
+        assert writer is not None
         text = f"2026-01-01T00:00:00.{number:06}Z"
-        assert pulse.beat(text)
+        assert writer.beat(text)
     stored = store.get(LEASES, KEY)
     assert stored is not None
     assert stored.object()["spec"]["renewTime"] == text
@@ -104,89 +104,92 @@ async def test_pulses_may_follow_upon_pulses(store: MemoryStore) -> None:
     store.check()
 
 
-async def test_the_same_time_again_writes_nothing(store: MemoryStore) -> None:
-    pulse, before = pulse_of(store), store.revision
-    assert pulse is not None
-    assert pulse.beat(FIRST)
+async def test_unchanged_time_writes_nothing(store: MemoryStore) -> None:
+    writer, before = create_writer(store), store.revision
+    assert writer is not None
+    assert writer.beat(FIRST)
     assert store.revision == before
-    assert pulse.beat(SECOND)
-    assert pulse.beat(SECOND)
+    assert writer.beat(SECOND)
+    assert writer.beat(SECOND)
     assert store.revision == before + 1
 
 
-async def test_a_pulse_ends_with_the_next_write_of_anybody_else(store: MemoryStore) -> None:
-    pulse = pulse_of(store)
-    assert pulse is not None
-    assert pulse.beat(SECOND)
+async def test_other_write_invalidates_writer(store: MemoryStore) -> None:
+    writer = create_writer(store)
+    assert writer is not None
+    assert writer.beat(SECOND)
     await update(store, THIRD)
     before = store.revision
-    assert not pulse.beat(SECOND)
+    assert not writer.beat(SECOND)
     assert store.revision == before
-    again = pulse_of(store, THIRD)
-    assert again is not None
+    new_writer = create_writer(store, THIRD)
+    assert new_writer is not None
     await store.delete(LEASES, KEY, lambda current: None)
-    assert not again.beat(SECOND)
+    assert not new_writer.beat(SECOND)
     await store.create(LEASES, KEY, deepcopy(LEASE))
-    assert not again.beat(SECOND)
+    assert not new_writer.beat(SECOND)
 
 
-async def test_where_it_cannot_be_done_there_is_no_pulse(store: MemoryStore) -> None:
-    assert pulse_of(store, SECOND) is None  # it tells another time
-    assert pulse_of(store, FIRST, 2) is None  # the annotation is no heartbeat
-    assert store.heartbeat_writer(LEASES, KEY, 1, Heartbeat("renewTime", FIRST)) is None  # another revision
+async def test_writer_rejects_mismatched_object_or_timestamp(store: MemoryStore) -> None:
+    assert create_writer(store, SECOND) is None  # wrong timestamp
+    assert create_writer(store, FIRST, 2) is None  # the annotation does not count as an occurrence
+    assert store.heartbeat_writer(LEASES, KEY, 1, Heartbeat("renewTime", FIRST)) is None  # wrong revision
     assert store.heartbeat_writer(LEASES, "kube-node-lease/esp32-1", 2, Heartbeat("renewTime", FIRST)) is None
-    pulse = pulse_of(store)
-    assert pulse is not None
-    assert not pulse.beat("2026-01-01T00:00:05Z")  # of another length
+    writer = create_writer(store)
+    assert writer is not None
+    assert not writer.beat("2026-01-01T00:00:05Z")  # different length
 
 
-async def test_only_who_asks_is_told(store: MemoryStore) -> None:
-    heard: list[str] = []
-    store.subscribe(lambda event: heard.append("all"))
-    stop = store.subscribe(lambda event: heard.append("with heartbeats"), [LEASES], [LEASES])
-    pulse = pulse_of(store)
-    assert pulse is not None
-    assert pulse.beat(SECOND)
-    assert heard == ["with heartbeats"]
+async def test_only_opted_in_listeners_receive_heartbeats(store: MemoryStore) -> None:
+    calls: list[str] = []
+    store.subscribe(lambda event: calls.append("all"))
+    stop = store.subscribe(lambda event: calls.append("with heartbeats"), [LEASES], [LEASES])
+    writer = create_writer(store)
+    assert writer is not None
+    assert writer.beat(SECOND)
+    assert calls == ["with heartbeats"]
     await update(store, THIRD)
-    assert heard == ["with heartbeats", "with heartbeats", "all"]
+    assert calls == ["with heartbeats", "with heartbeats", "all"]
     stop()
-    again = pulse_of(store, THIRD)
-    assert again is not None
-    assert again.beat(SECOND)
-    assert len(heard) == 3
+    new_writer = create_writer(store, THIRD)
+    assert new_writer is not None
+    assert new_writer.beat(SECOND)
+    assert len(calls) == 3
 
 
-async def test_watchers_are_told_but_for_those_who_beat(store: MemoryStore) -> None:
-    hub = WatchBroadcaster(store, VirtualClock().task_counter)
-    told: dict[bool, list[Any]] = {True: [], False: []}
-    members = [
-        hub.add_watcher(
-            LEASES, Selection(name="esp32-0"), PassthroughEncoder(), told[wants].extend, lambda: None, heartbeats=wants
+async def test_only_opted_in_watchers_receive_heartbeats(store: MemoryStore) -> None:
+    broadcaster = WatchBroadcaster(store, VirtualClock().task_counter)
+    received: dict[bool, list[Any]] = {True: [], False: []}
+    watchers = [
+        broadcaster.add_watcher(
+            LEASES,
+            Selection(name="esp32-0"),
+            PassthroughEncoder(),
+            received[opted_in].extend,
+            lambda: None,
+            heartbeats=opted_in,
         )
-        for wants in (True, False)
+        for opted_in in (True, False)
     ]
-    for member in members:
-        member.go_live()
-    pulse = pulse_of(store)
-    assert pulse is not None
-    assert pulse.beat(SECOND)
-    hub.flush()
-    assert [(kind, stored.object()["spec"]["renewTime"]) for kind, stored in told[True]] == [("MODIFIED", SECOND)]
-    assert told[False] == []
-    members[0].stop()
-    assert pulse.beat(THIRD)
-    hub.flush()
-    assert len(told[True]) == 1
+    for watcher in watchers:
+        watcher.go_live()
+    writer = create_writer(store)
+    assert writer is not None
+    assert writer.beat(SECOND)
+    broadcaster.flush()
+    assert [(kind, stored.object()["spec"]["renewTime"]) for kind, stored in received[True]] == [("MODIFIED", SECOND)]
+    assert received[False] == []
+    watchers[0].stop()
+    assert writer.beat(THIRD)
+    broadcaster.flush()
+    assert len(received[True]) == 1
     await update(store, FIRST)
-    hub.flush()
-    assert [kind for kind, _ in told[False]] == ["MODIFIED"]
+    broadcaster.flush()
+    assert [kind for kind, _ in received[False]] == ["MODIFIED"]
 
 
 @pytest.mark.parametrize("managed", [False, True])
-async def test_the_time_of_the_last_write_beats_too_and_no_annotation_of_that_name(
-    managed: bool, make_store: MakeStore
-) -> None:
+async def test_heartbeat_updates_managed_fields_time_but_not_annotations(managed: bool, make_store: MakeStore) -> None:
     second = "2026-01-01T00:00:00Z"
     obj = deepcopy(LEASE)
     obj["metadata"]["annotations"] = {"time": second}  # type: ignore[index]
@@ -194,9 +197,9 @@ async def test_the_time_of_the_last_write_beats_too_and_no_annotation_of_that_na
         obj["metadata"]["managedFields"] = [{"manager": "kubelet", "time": second}]  # type: ignore[index]
     store = make_store()
     await store.create(LEASES, KEY, obj)
-    pulse = pulse_of(store)
-    assert pulse is not None
-    assert pulse.beat(SECOND)
+    writer = create_writer(store)
+    assert writer is not None
+    assert writer.beat(SECOND)
     stored = store.get(LEASES, KEY)
     assert stored is not None
     metadata = stored.object()["metadata"]

@@ -1,4 +1,4 @@
-"""Seeded stress: a store of each kind against a plain model, with its own invariants checked after each step."""
+"""Test each store backend against a reference model, and test its history limits."""
 
 import random
 
@@ -13,34 +13,34 @@ from tests.support.store_model import MAPS, NAMESPACES, NODES, PODS, Model, step
 
 
 @pytest.mark.parametrize("seed", seeds(range(12)))
-async def test_store_agrees_with_a_plain_model(make_store, seed: int) -> None:
+async def test_store_matches_reference_model(make_store, seed: int) -> None:
     rng = random.Random(seed)
     store, model = make_store(), Model()
     model.remember(store.revision)
     for _ in range(150):
         await step(rng, store, model)
         store.check()
-    for storage in (PODS, MAPS):
+    for group_resource in (PODS, MAPS):
         for namespace in ("", *NAMESPACES):
-            assert [s.copy() for s in store.list(storage, namespace)] == model.listed(storage, namespace)
+            assert [s.copy() for s in store.list(group_resource, namespace)] == model.listed(group_resource, namespace)
             for revision in rng.sample(sorted(model.past), 10):
-                snapshot = [s.copy() for s in store.snapshot(storage, namespace, revision)]
-                assert snapshot == model.listed(storage, namespace, revision)
+                snapshot = [s.copy() for s in store.snapshot(group_resource, namespace, revision)]
+                assert snapshot == model.listed(group_resource, namespace, revision)
     for node in NODES:
-        wanted = [obj for obj in model.listed(PODS, "") if obj["spec"]["nodeName"] == node]
-        assert [s.copy() for s in store.by_field(PODS, "spec.nodeName", node)] == wanted
+        expected = [obj for obj in model.listed(PODS, "") if obj["spec"]["nodeName"] == node]
+        assert [s.copy() for s in store.by_field(PODS, "spec.nodeName", node)] == expected
     for owner in range(3):
         uid = f"owner-{owner}"
-        wanted_keys = {
+        expected_keys = {
             key
             for key, obj in model.now.items()
             if any(o["uid"] == uid for o in obj["metadata"].get("ownerReferences", ()))
         }
-        assert {(s.group_resource, s.key) for s in store.by_owner(uid)} == wanted_keys
+        assert {(s.group_resource, s.key) for s in store.by_owner(uid)} == expected_keys
 
 
 @pytest.mark.parametrize("seed", seeds(range(6)))
-async def test_a_list_is_the_fold_of_the_events_since_any_revision(make_store, seed: int) -> None:
+async def test_replaying_events_from_any_revision_yields_current_list(make_store, seed: int) -> None:
     rng = random.Random(seed)
     store, model = make_store(), Model()
     model.remember(store.revision)
@@ -60,13 +60,13 @@ async def test_a_list_is_the_fold_of_the_events_since_any_revision(make_store, s
         assert [state[key] for key in sorted(state)] == model.listed(PODS, "")
 
 
-async def test_pages_of_a_snapshot_join_to_the_whole_though_the_present_moves_on(make_store) -> None:
+async def test_pagination_is_consistent_during_writes(make_store) -> None:
     rng = random.Random(5)
     store, model = make_store(), Model()
     for _ in range(80):
         await step(rng, store, model)
     revision = store.revision
-    whole = [s.raw for s in store.snapshot(PODS, "", revision)]
+    expected = [s.raw for s in store.snapshot(PODS, "", revision)]
     after, pages = None, []
     while True:
         page = [s for _, s in zip(range(2), store.page(PODS, "", revision, after), strict=False)]
@@ -76,10 +76,10 @@ async def test_pages_of_a_snapshot_join_to_the_whole_though_the_present_moves_on
         after = page[-1].key
         for _ in range(5):
             await step(rng, store, model)
-    assert [s.raw for s in pages] == whole
+    assert [s.raw for s in pages] == expected
 
 
-async def test_history_beyond_its_bounds_is_forgotten_and_said_to_be(make_store) -> None:
+async def test_history_is_compacted_by_count_and_age(make_store) -> None:
     clock = VirtualClock()
     store = make_store(clock, history_events=5)
     for number in range(10):
@@ -93,7 +93,7 @@ async def test_history_beyond_its_bounds_is_forgotten_and_said_to_be(make_store)
     assert caught.value.oldest == store.revision - 5
     with pytest.raises(CompactedError):
         store.snapshot(MAPS, "", 2)
-    assert store.events_since(PODS, 1) == []  # of another type nothing is missing
+    assert store.events_since(PODS, 1) == []  # other resources are unaffected
     await clock.advance(601)
     await store.create(MAPS, "a/late", {"metadata": {"name": "late", "namespace": "a", "uid": "late"}})
     assert [event.stored.name for event in store.events_since(MAPS, store.revision - 1)] == ["late"]
@@ -101,7 +101,7 @@ async def test_history_beyond_its_bounds_is_forgotten_and_said_to_be(make_store)
         store.events_since(MAPS, store.revision - 2)
 
 
-async def test_compacting_keeps_what_is_newer(make_store) -> None:
+async def test_compaction_keeps_newer_events(make_store) -> None:
     store = make_store()
     for name in "abc":
         await store.create(MAPS, f"x/{name}", {"metadata": {"name": name, "namespace": "x", "uid": name}})
@@ -114,7 +114,7 @@ async def test_compacting_keeps_what_is_newer(make_store) -> None:
         store.events_since(PODS, 1)
 
 
-async def test_a_deleted_object_is_last_seen_under_the_revision_of_its_end(make_store) -> None:
+async def test_deleted_object_has_revision_of_deletion(make_store) -> None:
     store = make_store()
     created = (await store.create(MAPS, "x/a", {"metadata": {"name": "a", "namespace": "x", "uid": "u"}})).stored
     final = (await store.delete(MAPS, "x/a", lambda stored: None)).stored
@@ -123,19 +123,19 @@ async def test_a_deleted_object_is_last_seen_under_the_revision_of_its_end(make_
     assert final.metadata_raw().startswith(b'{"resourceVersion":"%d"' % final.revision)
 
 
-async def test_a_listener_that_fails_does_not_fail_the_write(make_store, caplog) -> None:
+async def test_listener_exception_does_not_fail_write(make_store, caplog) -> None:
     store = make_store()
-    heard = []
+    received = []
 
     def failing(event) -> None:
         raise RuntimeError("boom")
 
     store.subscribe(failing)
-    stop = store.subscribe(lambda event: heard.append(event.stored.name), [MAPS])
+    stop = store.subscribe(lambda event: received.append(event.stored.name), [MAPS])
     await store.create(MAPS, "x/a", {"metadata": {"name": "a", "namespace": "x", "uid": "u"}})
     stop()
     await store.create(MAPS, "x/b", {"metadata": {"name": "b", "namespace": "x", "uid": "v"}})
-    assert heard == ["a"]
+    assert received == ["a"]
     assert "boom" in caplog.text
 
 

@@ -1,4 +1,4 @@
-"""The watch hub: every member sees every change of its selection once, in order, however it came to watch."""
+"""Test that `WatchBroadcaster` delivers each matching change exactly once and in order."""
 
 import random
 
@@ -15,8 +15,8 @@ from tests.support.seeds import seeds
 PODS = ("", "pods")
 
 
-class Plain:
-    """Hands over (type, key, revision) as it is."""
+class TupleEncoder:
+    """An encoder that produces (type, key, revision) tuples."""
 
     key = "plain"
 
@@ -27,21 +27,26 @@ class Plain:
         return list(frames)
 
 
-class Rig:
+class WatchHarness:
     def __init__(self, make_store) -> None:
         self.clock = VirtualClock()
         self.table = builtin_table()
         self.store = make_store(self.clock)
-        self.hub = WatchBroadcaster(self.store, self.clock.task_counter)
-        self.row = self.table.by_path("", "v1", "pods")
+        self.broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
+        self.resource_type = self.table.by_path("", "v1", "pods")
 
     def selection(self, namespace="", labels="", fields="") -> Selection:
         return build_selection(
-            self.row, namespace, selectors.parse_label_selector(labels), field_selector_for(fields, self.row)
+            self.resource_type,
+            namespace,
+            selectors.parse_label_selector(labels),
+            field_selector_for(fields, self.resource_type),
         )
 
-    def watch(self, selection: Selection, seen: list, **more):
-        return self.hub.add_watcher(PODS, selection, Plain(), seen.extend, more.pop("overflow", lambda: None), **more)
+    def watch(self, selection: Selection, seen: list, **options):
+        return self.broadcaster.add_watcher(
+            PODS, selection, TupleEncoder(), seen.extend, options.pop("overflow", lambda: None), **options
+        )
 
     async def put(self, namespace, name, node="", app="x"):
         obj = {
@@ -60,104 +65,105 @@ class Rig:
 
 
 @pytest.fixture
-def rig(make_store) -> Rig:
-    return Rig(make_store)
+def harness(make_store) -> WatchHarness:
+    return WatchHarness(make_store)
 
 
-async def test_changes_of_one_turn_arrive_together_and_in_order(rig: Rig) -> None:
+async def test_events_of_one_loop_iteration_are_batched_in_order(harness: WatchHarness) -> None:
     batches: list = []
-    member = rig.hub.add_watcher(PODS, rig.selection(), Plain(), batches.append, lambda: None)
-    member.go_live()
-    await rig.put("a", "one")
-    await rig.put("a", "one", app="y")
-    await rig.drop("a", "one")
+    watcher = harness.broadcaster.add_watcher(PODS, harness.selection(), TupleEncoder(), batches.append, lambda: None)
+    watcher.go_live()
+    await harness.put("a", "one")
+    await harness.put("a", "one", app="y")
+    await harness.drop("a", "one")
     assert batches == []
-    await rig.clock.task_counter.at_rest()
+    await harness.clock.task_counter.wait_until_settled()
     assert [[kind for kind, _, _ in batch] for batch in batches] == [["ADDED", "MODIFIED", "DELETED"]]
 
 
-async def test_what_comes_while_catching_up_waits_and_is_not_told_twice(rig: Rig) -> None:
+async def test_events_are_buffered_until_watcher_goes_live(harness: WatchHarness) -> None:
     seen: list = []
-    await rig.put("a", "before")
-    member = rig.watch(rig.selection(), seen)
-    await rig.put("a", "during")
-    await rig.clock.task_counter.at_rest()
+    await harness.put("a", "before")
+    watcher = harness.watch(harness.selection(), seen)
+    await harness.put("a", "during")
+    await harness.clock.task_counter.wait_until_settled()
     assert seen == []
-    member.go_live()
-    await rig.put("a", "after")
-    await rig.clock.task_counter.at_rest()
+    watcher.go_live()
+    await harness.put("a", "after")
+    await harness.clock.task_counter.wait_until_settled()
     assert [key for _, key, _ in seen] == ["a/during", "a/after"]
 
 
-async def test_a_change_of_the_same_turn_before_joining_is_not_told(rig: Rig) -> None:
+async def test_new_watcher_skips_pending_earlier_events(harness: WatchHarness) -> None:
     first: list = []
     second: list = []
-    rig.watch(rig.selection(), first).go_live()
-    await rig.put("a", "one")
-    rig.watch(rig.selection(), second).go_live()  # the same group, whose frame of "one" is still pending
-    await rig.put("a", "two")
-    await rig.clock.task_counter.at_rest()
+    harness.watch(harness.selection(), first).go_live()
+    await harness.put("a", "one")
+    harness.watch(harness.selection(), second).go_live()  # the same group, whose frame of "one" is still pending
+    await harness.put("a", "two")
+    await harness.clock.task_counter.wait_until_settled()
     assert [key for _, key, _ in first] == ["a/one", "a/two"]
     assert [key for _, key, _ in second] == ["a/two"]
 
 
-async def test_objects_that_come_into_or_leave_a_selection_are_added_or_deleted(rig: Rig) -> None:
+async def test_entering_and_leaving_selection_emits_added_and_deleted(harness: WatchHarness) -> None:
     by_label: list = []
     by_node: list = []
-    rig.watch(rig.selection(labels="app=x"), by_label).go_live()
-    rig.watch(rig.selection(fields="spec.nodeName=n1"), by_node).go_live()
-    await rig.put("a", "p", node="n1", app="x")
-    await rig.put("a", "p", node="n2", app="y")
-    left = rig.store.revision
-    await rig.put("a", "p", node="n1", app="x")
-    await rig.clock.task_counter.at_rest()
+    harness.watch(harness.selection(labels="app=x"), by_label).go_live()
+    harness.watch(harness.selection(fields="spec.nodeName=n1"), by_node).go_live()
+    await harness.put("a", "p", node="n1", app="x")
+    await harness.put("a", "p", node="n2", app="y")
+    left_at = harness.store.revision
+    await harness.put("a", "p", node="n1", app="x")
+    await harness.clock.task_counter.wait_until_settled()
     for seen in (by_label, by_node):
         assert [kind for kind, _, _ in seen] == ["ADDED", "DELETED", "ADDED"]
-        assert seen[1][2] == left  # told at the revision at which it left
+        assert seen[1][2] == left_at  # the DELETED event has the revision of the update
 
 
-async def test_a_watcher_of_one_node_is_not_even_asked_about_others(rig: Rig, monkeypatch) -> None:
-    asked = []
+async def test_node_selector_is_evaluated_only_for_its_node(harness: WatchHarness, monkeypatch) -> None:
+    evaluated = []
     matches = Selection.matches
 
     def counting(selection, stored):
-        asked.append(selection.exact)
+        evaluated.append(selection.exact)
         return matches(selection, stored)
 
     for number in range(50):
-        rig.watch(rig.selection(fields=f"spec.nodeName=n{number}"), []).go_live()
+        harness.watch(harness.selection(fields=f"spec.nodeName=n{number}"), []).go_live()
     monkeypatch.setattr(Selection, "matches", counting)
-    await rig.put("a", "p", node="n7")
-    assert set(asked) == {("spec.nodeName", "n7")}
+    await harness.put("a", "p", node="n7")
+    assert set(evaluated) == {("spec.nodeName", "n7")}
 
 
-async def test_a_member_that_never_catches_up_is_cut_once(rig: Rig) -> None:
-    cuts: list = []
-    rig.watch(rig.selection(), [], overflow=lambda: cuts.append(1), limit=3)
+async def test_overflowing_watcher_is_dropped_once(harness: WatchHarness) -> None:
+    overflows: list = []
+    harness.watch(harness.selection(), [], overflow=lambda: overflows.append(1), limit=3)
     for number in range(10):
-        await rig.put("a", f"p{number}")
-        await rig.clock.task_counter.at_rest()
-    assert cuts == [1]
-    assert not rig.hub.has_watchers(PODS)
+        await harness.put("a", f"p{number}")
+        await harness.clock.task_counter.wait_until_settled()
+    assert overflows == [1]
+    assert not harness.broadcaster.has_watchers(PODS)
 
 
-async def test_nothing_is_left_behind_by_members_that_left(rig: Rig) -> None:
-    members = [
-        rig.watch(rig.selection(namespace=ns, fields=f), []) for ns in ("", "a") for f in ("", "metadata.name=p")
+async def test_stopped_watchers_are_removed(harness: WatchHarness) -> None:
+    watchers = [
+        harness.watch(harness.selection(namespace=ns, fields=f), [])
+        for ns in ("", "a")
+        for f in ("", "metadata.name=p")
     ]
-    assert rig.hub.count() == 4
-    for member in members:
-        member.stop()
-        member.stop()
-    assert rig.hub.count() == 0
-    assert not rig.hub.has_watchers(PODS)
+    assert harness.broadcaster.count() == 4
+    for watcher in watchers:
+        watcher.stop()
+        watcher.stop()
+    assert harness.broadcaster.count() == 0
+    assert not harness.broadcaster.has_watchers(PODS)
 
 
 @pytest.mark.parametrize("seed", seeds(range(10)))
-async def test_members_follow_random_histories_exactly(rig: Rig, seed: int) -> None:
-    """Each member's fold of what it was told is at every rest what a list would say."""
+async def test_watch_events_reproduce_list_after_random_writes(harness: WatchHarness, seed: int) -> None:
     rng = random.Random(seed)
-    asked = [
+    queries = [
         ("", "", ""),
         ("a", "", ""),
         ("", "app=x", ""),
@@ -167,20 +173,20 @@ async def test_members_follow_random_histories_exactly(rig: Rig, seed: int) -> N
     watchers: list = []
     for _ in range(150):
         if rng.random() < 0.1:
-            selection = rig.selection(*rng.choice(asked))
-            state = {s.key: s.revision for s in rig.store.list(PODS) if selection.matches(s)}
+            selection = harness.selection(*rng.choice(queries))
+            state = {s.key: s.revision for s in harness.store.list(PODS) if selection.matches(s)}
             seen: list = []
-            member = rig.watch(selection, seen)
-            member.go_live()
-            watchers.append((selection, state, seen, member))
+            watcher = harness.watch(selection, seen)
+            watcher.go_live()
+            watchers.append((selection, state, seen, watcher))
         namespace, name = rng.choice("ab"), f"p{rng.randrange(4)}"
         if rng.random() < 0.7:
-            await rig.put(namespace, name, node=rng.choice(("", "n1", "n2")), app=rng.choice("xy"))
+            await harness.put(namespace, name, node=rng.choice(("", "n1", "n2")), app=rng.choice("xy"))
         else:
-            await rig.drop(namespace, name)
+            await harness.drop(namespace, name)
         if rng.random() < 0.05 and watchers:
             watchers.pop(rng.randrange(len(watchers)))[3].stop()
-    await rig.clock.task_counter.at_rest()
+    await harness.clock.task_counter.wait_until_settled()
     assert watchers
     for selection, state, seen, _ in watchers:
         revisions = [revision for _, _, revision in seen]
@@ -191,4 +197,4 @@ async def test_members_follow_random_histories_exactly(rig: Rig, seed: int) -> N
             else:
                 assert (key in state) == (kind == "MODIFIED")
                 state[key] = revision
-        assert state == {s.key: s.revision for s in rig.store.list(PODS) if selection.matches(s)}
+        assert state == {s.key: s.revision for s in harness.store.list(PODS) if selection.matches(s)}

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: lamp
-description: A lamp that blinks, with everything that a chart may have around it
+description: A test chart with workloads, RBAC, hooks and a test pod
 type: application
 version: 1.0.0
 appVersion: "1"

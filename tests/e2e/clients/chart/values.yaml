@@ -3,7 +3,7 @@ replicas: 2
 memory: 32Ki
 greeting: hello
 deployment: true
-# kinds that the simulator keeps and does nothing with; a claim that stays Pending would make --wait wait for ever
+# Include kinds that have no controller. Their Pending claim would block --wait.
 storedOnly: false
-# how the test pod ends
+# Exit code of the test pod.
 testExitCode: 0

@@ -1,5 +1,5 @@
-// A session of @kubernetes/client-node: node session.mjs KUBECONFIG NAMESPACE
-// Prints one JSON line a step; what is not as it should be is an AssertionError and exit code 1.
+// Exercise @kubernetes/client-node. Usage: node session.mjs KUBECONFIG NAMESPACE
+// Prints one JSON line per step, and exits with status 1 if an assertion fails.
 
 import assert from 'node:assert/strict';
 import * as k8s from '@kubernetes/client-node';
@@ -10,14 +10,14 @@ config.loadFromFile(kubeconfig);
 const core = config.makeApiClient(k8s.CoreV1Api);
 const apps = config.makeApiClient(k8s.AppsV1Api);
 const done = (step, result = null) => console.log(JSON.stringify({ step, result }));
-const as = (strategy) => k8s.setHeaderOptions('Content-Type', strategy);
+const patchType = (strategy) => k8s.setHeaderOptions('Content-Type', strategy);
 const settings = (name, data) => ({ metadata: { name, labels: { app: 'test' } }, data });
 
 const version = await config.makeApiClient(k8s.VersionApi).getCode();
 done('version', version.gitVersion);
 
-const made = await core.createNamespacedConfigMap({ namespace, body: settings('a', { x: '1' }) });
-assert.ok(made.metadata.creationTimestamp instanceof Date);
+const created = await core.createNamespacedConfigMap({ namespace, body: settings('a', { x: '1' }) });
+assert.ok(created.metadata.creationTimestamp instanceof Date);
 const listed = await core.listNamespacedConfigMap({ namespace, labelSelector: 'app=test', limit: 1 });
 assert.deepEqual(listed.items.map((item) => item.metadata.name), ['a']);
 done('list');
@@ -38,16 +38,16 @@ await informer.start();
 await connected;
 
 const first = { name: 'a', namespace };
-let patched = await core.patchNamespacedConfigMap({ ...first, body: { data: { x: '2', y: '1' } } }, as(k8s.PatchStrategy.MergePatch));
+let patched = await core.patchNamespacedConfigMap({ ...first, body: { data: { x: '2', y: '1' } } }, patchType(k8s.PatchStrategy.MergePatch));
 assert.deepEqual(patched.data, { x: '2', y: '1' });
 patched = await core.patchNamespacedConfigMap(
     { ...first, body: [{ op: 'replace', path: '/data/x', value: '3' }] },
-    as(k8s.PatchStrategy.JsonPatch),
+    patchType(k8s.PatchStrategy.JsonPatch),
 );
 assert.equal(patched.data.x, '3');
 patched = await core.patchNamespacedConfigMap(
     { ...first, body: { metadata: { labels: { more: 'yes' } }, data: { y: null } } },
-    as(k8s.PatchStrategy.StrategicMergePatch),
+    patchType(k8s.PatchStrategy.StrategicMergePatch),
 );
 assert.deepEqual(patched.data, { x: '3' });
 assert.deepEqual(patched.metadata.labels, { app: 'test', more: 'yes' });
@@ -66,18 +66,18 @@ const deployment = {
 const apply = (body, fieldManager, force) =>
     apps.patchNamespacedDeployment(
         { name: 'web', namespace, body, fieldManager, force },
-        as(k8s.PatchStrategy.ServerSideApply),
+        patchType(k8s.PatchStrategy.ServerSideApply),
     );
 let applied = await apply(deployment, 'node');
 assert.equal(applied.metadata.managedFields.find((entry) => entry.operation === 'Apply').manager, 'node');
 const other = structuredClone(deployment);
 other.spec.template.spec.containers[0].image = 'web:2';
-const refused = await apply(other, 'other').then(
+const conflict = await apply(other, 'other').then(
     () => assert.fail('no conflict'),
     (error) => error,
 );
-assert.equal(refused.code, 409);
-const status = JSON.parse(refused.body);
+assert.equal(conflict.code, 409);
+const status = JSON.parse(conflict.body);
 assert.match(status.message, /conflict with "node": \.spec\.template\.spec\.containers\[name="web"\]\.image/);
 assert.equal(status.details.causes[0].reason, 'FieldManagerConflict');
 applied = await apply(other, 'other', true);

@@ -1,4 +1,4 @@
-"""Clusters without loops, in the test's own process and on a virtual clock."""
+"""In-process cluster fixtures with a virtual clock and no workload controllers."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ async def cluster() -> AsyncIterator[Cluster]:
 
 @pytest_asyncio.fixture
 async def scheduling() -> AsyncIterator[Cluster]:
-    """With the scheduler inside the create request and nothing else."""
+    """A cluster that runs only the scheduler."""
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="scheduler", clock="virtual")) as started:
         yield started
         started.store.check()

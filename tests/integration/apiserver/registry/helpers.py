@@ -8,26 +8,26 @@ import threading
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.storage.sqlite.store import SqliteStore
-from tests.support.waiting import PATIENCE, eventually
+from tests.support.waiting import WAIT_TIMEOUT, eventually
 
 ENDPOINTS = Resource("", "v1", "endpoints")
 SERVICE: JsonObject = {"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}}
 
 
 class Disk:
-    """Of a store; full when told so, which shows as soon as it `answers`."""
+    """A store's simulated disk. Writes block while `responsive` is cleared, and fail while `full` is set."""
 
     def __init__(self, store: SqliteStore) -> None:
         self._store = store
         self.full = False
-        self.answers = threading.Event()
-        self.answers.set()
+        self.responsive = threading.Event()
+        self.responsive.set()
         file = store.journal._file
         self._commit, self._probe = file.commit, file.probe
         file.commit, file.probe = self.commit, self.probe  # type: ignore[method-assign]
 
     def _check(self) -> None:
-        self.answers.wait(PATIENCE)
+        self.responsive.wait(WAIT_TIMEOUT)
         if self.full:
             raise sqlite3.OperationalError("disk is full")
 
@@ -39,9 +39,9 @@ class Disk:
         self._check()
         self._probe()
 
-    async def fails(self) -> None:
-        await eventually(lambda: self._store.journal.health_error, "something is undone")
+    async def wait_for_failure(self) -> None:
+        await eventually(lambda: self._store.journal.health_error, "a write is rolled back")
 
-    async def has_room(self) -> None:
+    async def free_space(self) -> None:
         self.full = False
         await eventually(lambda: not self._store.journal.health_error, "the store can be written again")

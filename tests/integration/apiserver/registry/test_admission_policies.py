@@ -1,4 +1,4 @@
-"""Which policies are asked, and when they are compiled."""
+"""Test which requests admission policies apply to, and when policies are compiled."""
 
 from __future__ import annotations
 
@@ -19,49 +19,49 @@ BINDINGS = Resource(GROUP, "v1", "validatingadmissionpolicybindings")
 MAP_RULES = [{"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"]}]
 
 
-def row(cluster: Cluster, plural: str, group: str = "") -> ResourceType:
-    found = cluster.registry.table.by_path(group, "v1", plural)
-    assert found is not None
-    return found
+def get_resource_type(cluster: Cluster, plural: str, group: str = "") -> ResourceType:
+    resource_type = cluster.registry.table.by_path(group, "v1", plural)
+    assert resource_type is not None
+    return resource_type
 
 
-async def test_without_policies_and_bindings_nobody_is_asked(cluster: Cluster) -> None:
-    asked = policies.AdmissionPolicies(cluster.store, cluster.registry.table, cluster.registry.authorizer)
-    maps = row(cluster, "configmaps")
-    assert not asked.active
+async def test_admission_is_active_only_with_policy_and_binding(cluster: Cluster) -> None:
+    admission = policies.AdmissionPolicies(cluster.store, cluster.registry.table, cluster.registry.authorizer)
+    maps = get_resource_type(cluster, "configmaps")
+    assert not admission.active
     await cluster.client.create(BINDINGS, "", binding())
-    assert not asked.active
-    assert not asked.handles(maps, "", "CREATE")
+    assert not admission.active
+    assert not admission.handles(maps, "", "CREATE")
     await cluster.client.create(POLICIES, "", policy("true", rules=MAP_RULES))
-    assert asked.active
-    assert asked.handles(maps, "", "CREATE")
-    assert not asked.handles(maps, "", "DELETE")
-    assert not asked.handles(row(cluster, "pods"), "", "CREATE")
+    assert admission.active
+    assert admission.handles(maps, "", "CREATE")
+    assert not admission.handles(maps, "", "DELETE")
+    assert not admission.handles(get_resource_type(cluster, "pods"), "", "CREATE")
     await cluster.client.delete(BINDINGS, "", "b")
-    assert not asked.active
-    assert not asked.handles(maps, "", "CREATE")
+    assert not admission.active
+    assert not admission.handles(maps, "", "CREATE")
 
 
-async def test_policies_are_never_asked_about_policies_or_reviews(cluster: Cluster) -> None:
+async def test_policies_do_not_apply_to_policies_or_access_reviews(cluster: Cluster) -> None:
     await cluster.client.create(BINDINGS, "", binding())
     await cluster.client.create(POLICIES, "", policy("false"))
-    concerns = cluster.registry.dynamic_admission.handles
+    handles = cluster.registry.dynamic_admission.handles
     for plural in ("policies", "policybindings"):
-        assert not concerns(row(cluster, f"validatingadmission{plural}", GROUP), "", "DELETE")
-        assert not concerns(row(cluster, f"mutatingadmission{plural}", GROUP), "", "DELETE")
-    assert concerns(row(cluster, "validatingwebhookconfigurations", GROUP), "", "DELETE")
-    assert not concerns(row(cluster, "subjectaccessreviews", "authorization.k8s.io"), "", "CREATE")
+        assert not handles(get_resource_type(cluster, f"validatingadmission{plural}", GROUP), "", "DELETE")
+        assert not handles(get_resource_type(cluster, f"mutatingadmission{plural}", GROUP), "", "DELETE")
+    assert handles(get_resource_type(cluster, "validatingwebhookconfigurations", GROUP), "", "DELETE")
+    assert not handles(get_resource_type(cluster, "subjectaccessreviews", "authorization.k8s.io"), "", "CREATE")
 
 
-async def test_a_policy_is_compiled_once_per_revision(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_policy_is_compiled_once_per_revision(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     seen: list[str] = []
-    compiled = validating.compile_validating
+    original = validating.compile_validating
 
-    def counted(obj: JsonObject) -> validating.ValidatingPolicy:
+    def counting_compile(obj: JsonObject) -> validating.ValidatingPolicy:
         seen.append(obj["metadata"]["name"])
-        return compiled(obj)
+        return original(obj)
 
-    monkeypatch.setattr(validating, "compile_validating", counted)
+    monkeypatch.setattr(validating, "compile_validating", counting_compile)
     await cluster.client.create(BINDINGS, "", binding())
     await cluster.client.create(POLICIES, "", policy("true", rules=MAP_RULES))
     for name in "abc":
@@ -77,14 +77,14 @@ async def test_a_policy_is_compiled_once_per_revision(cluster: Cluster, monkeypa
     assert len(seen) == 2
 
 
-async def test_a_policy_of_the_same_name_is_another_one(cluster: Cluster) -> None:
+async def test_recreated_policy_is_recompiled(cluster: Cluster) -> None:
     await cluster.client.create(BINDINGS, "", binding(actions=["Deny"]))
     for expression, allowed in (("false", False), ("true", True), ("false", False)):
         await cluster.client.create(POLICIES, "", policy(expression, rules=MAP_RULES))
-        made = config_map(f"a{allowed}".lower())
+        manifest = config_map(f"a{allowed}".lower())
         if allowed:
-            await cluster.client.create(MAPS, "default", made)
+            await cluster.client.create(MAPS, "default", manifest)
         else:
             with pytest.raises(Exception, match="denied request: failed expression: false"):
-                await cluster.client.create(MAPS, "default", made)
+                await cluster.client.create(MAPS, "default", manifest)
         await cluster.client.delete(POLICIES, "", "p")

@@ -1,4 +1,4 @@
-"""The second half of a deletion, where somebody else was quicker."""
+"""Test `ensure_deleted` when another client deleted the object first."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ def config_map(uid: str) -> dict[str, object]:
     return {"metadata": {"name": "m", "namespace": "default", "uid": uid}}
 
 
-async def test_what_has_gone_already_is_gone() -> None:
+async def test_ensure_deleted_is_idempotent() -> None:
     store = MemoryStore(builtin_table(), VirtualClock())
     seen = (await store.create(MAPS, "default/m", config_map("one"))).stored
     last = await ensure_deleted(store, seen)
@@ -22,7 +22,7 @@ async def test_what_has_gone_already_is_gone() -> None:
     assert await ensure_deleted(store, seen) is seen
 
 
-async def test_another_of_the_same_name_stays() -> None:
+async def test_ensure_deleted_keeps_recreated_object() -> None:
     store = MemoryStore(builtin_table(), VirtualClock())
     seen = (await store.create(MAPS, "default/m", config_map("one"))).stored
     await ensure_deleted(store, seen)

@@ -1,4 +1,4 @@
-"""The end of a definition that a store in a file could not keep: it comes when there is room again."""
+"""Test CRD deletion while the SQLite store's disk is full."""
 
 from __future__ import annotations
 
@@ -15,42 +15,40 @@ from tests.integration.apiserver.registry.helpers import Disk
 from tests.support.crds import CRDS, definition
 from tests.support.waiting import eventually
 
-STORED = ("apiextensions.k8s.io", "customresourcedefinitions")
+CRD_RESOURCE = ("apiextensions.k8s.io", "customresourcedefinitions")
 NAME = "widgets.example.com"
 
 
-async def test_a_definition_goes_though_its_end_was_undone_once(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_crd_deletion_is_retried_after_rollback(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
     monkeypatch.setattr(custom_types, "CHECK_INTERVAL", 0.3)
     async with Cluster(port=0, nodes=0, store=f"sqlite:{tmp_path / 'store'}") as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)
-        disk, customs = Disk(store), cluster._custom_types
-        release = customs._release
+        disk, controller = Disk(store), cluster._crd_controller
+        release = controller._remove_finalizer
 
-        async def released(name: str) -> None:
-            monkeypatch.setattr(customs, "_release", release)
+        async def release_on_full_disk(name: str) -> None:
+            monkeypatch.setattr(controller, "_remove_finalizer", release)
             await store.wait_until_durable(store.revision)
             disk.full = True
             await release(name)
 
         await cluster.client.create(CRDS, "", definition())
-        await eventually(lambda: _nobody_looks(cluster), "it is done")
-        monkeypatch.setattr(customs, "_release", released)
+        await eventually(lambda: _is_recovery_done(cluster), "recovery finishes")
+        monkeypatch.setattr(controller, "_remove_finalizer", release_on_full_disk)
         with pytest.raises(StoreUnavailableError):
             await cluster.client.delete(CRDS, "", NAME)
-        await disk.fails()
-        there = store.get(STORED, NAME)
-        assert there is not None
-        assert there.deleting
-        await disk.has_room()
-        await eventually(lambda: store.get(STORED, NAME) is None, "it goes")
+        await disk.wait_for_failure()
+        stored = store.get(CRD_RESOURCE, NAME)
+        assert stored is not None
+        assert stored.deleting
+        await disk.free_space()
+        await eventually(lambda: store.get(CRD_RESOURCE, NAME) is None, "the CRD is deleted")
         await store.wait_until_durable(store.revision)
-        await eventually(lambda: _nobody_looks(cluster), "nobody looks any more")
+        await eventually(lambda: _is_recovery_done(cluster), "recovery finishes")
 
 
-def _nobody_looks(cluster: Cluster) -> bool:
-    looking = cluster._unfinished._task
-    return looking is not None and looking.done()
+def _is_recovery_done(cluster: Cluster) -> bool:
+    task = cluster._crd_recovery._task
+    return task is not None and task.done()

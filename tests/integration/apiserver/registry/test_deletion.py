@@ -1,4 +1,4 @@
-"""Deletion: finalizers, graceful ends of pods, whole collections while they change, and the races between."""
+"""Test finalizers, graceful pod deletion, deletecollection and concurrent deletes."""
 
 from __future__ import annotations
 
@@ -17,25 +17,22 @@ from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import MAPS, config_map, node, pod
 
 
-async def refused(work: Awaitable[Any]) -> ApiError:
+async def expect_error(request: Awaitable[Any]) -> ApiError:
     with pytest.raises(ApiError) as caught:
-        await work
+        await request
     return caught.value
 
 
-async def gone(client: Client, name: str, resource: Any = MAPS) -> bool:
+async def is_deleted(client: Client, name: str, resource: Any = MAPS) -> bool:
     listed = await client.list(resource, "default", field_selector=f"metadata.name={name}")
     return not listed.items
 
 
-def kinds(cluster: Cluster, since: int, plural: str) -> list[str]:
+def event_types(cluster: Cluster, since: int, plural: str) -> list[str]:
     return [event.type for event in cluster.store.events_since(("", plural), since)]
 
 
-# finalizers
-
-
-async def test_an_object_with_finalizers_stays_until_the_last_is_taken_off(cluster: Cluster) -> None:
+async def test_object_remains_until_last_finalizer_is_removed(cluster: Cluster) -> None:
     client = cluster.client
     obj = config_map("a")
     obj["metadata"]["finalizers"] = ["x.example/one", "x.example/two"]
@@ -45,49 +42,46 @@ async def test_an_object_with_finalizers_stays_until_the_last_is_taken_off(clust
     marked = await client.get(MAPS, "default", "a")
     assert marked["metadata"]["deletionTimestamp"] == cluster.clock.timestamp()
     assert marked["metadata"]["deletionGracePeriodSeconds"] == 0
-    again = cluster.store.revision
+    revision = cluster.store.revision
     await client.delete(MAPS, "default", "a")
-    assert cluster.store.revision == again  # deleting it once more changes nothing
+    assert cluster.store.revision == revision  # a repeated delete is a no-op
     await client.patch(MAPS, "default", "a", {"metadata": {"finalizers": ["x.example/two"]}})
     last = await client.patch(MAPS, "default", "a", {"metadata": {"finalizers": None}})
     assert "finalizers" not in last["metadata"]
-    assert await gone(client, "a")
-    assert kinds(cluster, start, "configmaps") == ["MODIFIED", "MODIFIED", "DELETED"]
+    assert await is_deleted(client, "a")
+    assert event_types(cluster, start, "configmaps") == ["MODIFIED", "MODIFIED", "DELETED"]
 
 
-async def test_no_finalizer_is_added_once_it_is_being_deleted(cluster: Cluster) -> None:
+async def test_adding_finalizer_to_terminating_object_is_rejected(cluster: Cluster) -> None:
     obj = config_map("a")
     obj["metadata"]["finalizers"] = ["x.example/one"]
     await cluster.client.create(MAPS, "default", obj)
     await cluster.client.delete(MAPS, "default", "a")
-    more = {"metadata": {"finalizers": ["x.example/one", "x.example/late"]}}
-    error = await refused(cluster.client.patch(MAPS, "default", "a", more))
+    patch = {"metadata": {"finalizers": ["x.example/one", "x.example/late"]}}
+    error = await expect_error(cluster.client.patch(MAPS, "default", "a", patch))
     assert error.code == 422
     assert "no new finalizers can be added if the object is being deleted" in error.message
     changed = await cluster.client.patch(MAPS, "default", "a", {"data": {"still": "writable"}})
     assert changed["data"] == {"still": "writable"}
 
 
-async def test_the_name_of_an_object_that_is_going_is_taken(cluster: Cluster) -> None:
+async def test_create_conflicts_with_terminating_object(cluster: Cluster) -> None:
     obj = config_map("a")
     obj["metadata"]["finalizers"] = ["x.example/one"]
     await cluster.client.create(MAPS, "default", obj)
     await cluster.client.delete(MAPS, "default", "a")
-    error = await refused(cluster.client.create(MAPS, "default", config_map("a")))
+    error = await expect_error(cluster.client.create(MAPS, "default", config_map("a")))
     assert (error.reason, error.message.partition(":")[0]) == ("AlreadyExists", "object is being deleted")
 
 
 @pytest.mark.parametrize(("policy", "finalizer"), [("Foreground", "foregroundDeletion"), ("Orphan", "orphan")])
-async def test_policies_are_finalizers_for_the_garbage_collector(cluster: Cluster, policy: str, finalizer: str) -> None:
+async def test_propagation_policy_sets_finalizer(cluster: Cluster, policy: str, finalizer: str) -> None:
     await cluster.client.create(MAPS, "default", config_map("a"))
     marked = await cluster.client.delete(MAPS, "default", "a", options={"propagationPolicy": policy})
     assert marked["metadata"]["finalizers"] == [finalizer]
-    changed_mind = await cluster.client.delete(MAPS, "default", "a", options={"propagationPolicy": "Background"})
-    assert changed_mind["kind"] == "Status"
-    assert await gone(cluster.client, "a")
-
-
-# graceful ends of pods
+    response = await cluster.client.delete(MAPS, "default", "a", options={"propagationPolicy": "Background"})
+    assert response["kind"] == "Status"
+    assert await is_deleted(cluster.client, "a")
 
 
 async def bound_pod(cluster: Cluster, **spec: Any) -> JsonObject:
@@ -95,22 +89,22 @@ async def bound_pod(cluster: Cluster, **spec: Any) -> JsonObject:
     return await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "n1", **spec}))
 
 
-async def test_a_pod_without_a_node_goes_at_once(cluster: Cluster) -> None:
+async def test_unscheduled_pod_is_deleted_immediately(cluster: Cluster) -> None:
     await cluster.client.create(PODS, "default", pod("p"))
     await cluster.client.delete(PODS, "default", "p")
-    assert await gone(cluster.client, "p", PODS)
+    assert await is_deleted(cluster.client, "p", PODS)
 
 
-async def test_a_bound_pod_is_given_its_grace(cluster: Cluster) -> None:
+async def test_bound_pod_gets_its_grace_period(cluster: Cluster) -> None:
     await bound_pod(cluster, terminationGracePeriodSeconds=40)
     marked = await cluster.client.delete(PODS, "default", "p")
     assert marked["metadata"]["deletionGracePeriodSeconds"] == 40
     assert marked["metadata"]["deletionTimestamp"] == "2026-01-01T00:00:40Z"
     assert marked["metadata"]["generation"] == 2
-    assert not await gone(cluster.client, "p", PODS)
+    assert not await is_deleted(cluster.client, "p", PODS)
 
 
-async def test_grace_may_be_shortened_never_lengthened(cluster: Cluster) -> None:
+async def test_grace_period_can_only_be_shortened(cluster: Cluster) -> None:
     await bound_pod(cluster)
     client = cluster.client
     await client.delete(PODS, "default", "p")
@@ -124,34 +118,34 @@ async def test_grace_may_be_shortened_never_lengthened(cluster: Cluster) -> None
         assert same["metadata"] == shorter["metadata"]
     assert cluster.store.revision == before
     await client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
-    assert await gone(client, "p", PODS)
+    assert await is_deleted(client, "p", PODS)
 
 
 @pytest.mark.parametrize("grace", [-1, -(2**63)])
-async def test_a_negative_grace_is_one_second(cluster: Cluster, grace: int) -> None:
+async def test_negative_grace_period_becomes_one_second(cluster: Cluster, grace: int) -> None:
     await bound_pod(cluster)
     marked = await cluster.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": grace})
     assert marked["metadata"]["deletionGracePeriodSeconds"] == 1
 
 
-async def test_a_pod_that_has_ended_goes_at_once(cluster: Cluster) -> None:
+async def test_succeeded_pod_is_deleted_immediately(cluster: Cluster) -> None:
     await bound_pod(cluster)
     await cluster.client.patch(PODS, "default", "p", {"status": {"phase": "Succeeded"}}, subresource="status")
     await cluster.client.delete(PODS, "default", "p")
-    assert await gone(cluster.client, "p", PODS)
+    assert await is_deleted(cluster.client, "p", PODS)
 
 
-async def test_a_forced_end_still_waits_for_finalizers(cluster: Cluster) -> None:
-    made = await bound_pod(cluster)
+async def test_force_delete_waits_for_finalizers(cluster: Cluster) -> None:
+    created = await bound_pod(cluster)
     await cluster.client.patch(PODS, "default", "p", {"metadata": {"finalizers": ["x.example/one"]}})
     await cluster.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
     held = await cluster.client.get(PODS, "default", "p")
-    assert held["metadata"]["uid"] == made["metadata"]["uid"]
+    assert held["metadata"]["uid"] == created["metadata"]["uid"]
     await cluster.client.patch(PODS, "default", "p", {"metadata": {"finalizers": []}})
-    assert await gone(cluster.client, "p", PODS)
+    assert await is_deleted(cluster.client, "p", PODS)
 
 
-async def test_grace_beyond_all_time_is_cut_to_what_can_be_written(cluster: Cluster) -> None:
+async def test_deletion_timestamp_is_capped_at_year_9999(cluster: Cluster) -> None:
     await bound_pod(cluster)
     marked = await cluster.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 2**62})
     assert marked["metadata"]["deletionTimestamp"] == "9999-12-31T23:59:59Z"
@@ -160,49 +154,44 @@ async def test_grace_beyond_all_time_is_cut_to_what_can_be_written(cluster: Clus
     assert shorter["metadata"]["deletionTimestamp"] == "2026-01-01T00:00:15Z"
 
 
-# collections
+def collection_request(cluster: Cluster, group_resource: tuple[str, str]) -> WriteRequest:
+    return WriteRequest(cluster.registry.table.by_group_resource(group_resource), "default")
 
 
-def everything(cluster: Cluster, storage: tuple[str, str]) -> WriteRequest:
-    return WriteRequest(cluster.registry.table.by_group_resource(storage), "default")
-
-
-async def test_a_collection_is_deleted_as_it_was_found(cluster: Cluster) -> None:
-    """Objects that went meanwhile, or are new under an old name, are left alone."""
-    client, storage = cluster.client, ("", "configmaps")
+async def test_deletecollection_skips_objects_deleted_or_created_after_listing(cluster: Cluster) -> None:
+    client, group_resource = cluster.client, ("", "configmaps")
     for name in "abc":
         await client.create(MAPS, "default", config_map(name))
-    found = cluster.store.list(storage, "default")
+    listed = cluster.store.list(group_resource, "default")
     await client.delete(MAPS, "default", "a")
     await client.delete(MAPS, "default", "b")
     await client.create(MAPS, "default", config_map("b", new="yes"))
     await client.create(MAPS, "default", config_map("d"))
     await client.patch(MAPS, "default", "c", {"data": {"changed": "meanwhile"}})
-    await cluster.registry.delete_collection(everything(cluster, storage), found, DeleteOptions())
-    left = await client.list(MAPS, "default")
-    assert [obj["metadata"]["name"] for obj in left.items] == ["b", "d"]
+    await cluster.registry.delete_collection(collection_request(cluster, group_resource), listed, DeleteOptions())
+    remaining = await client.list(MAPS, "default")
+    assert [obj["metadata"]["name"] for obj in remaining.items] == ["b", "d"]
 
 
-async def test_a_collection_insists_on_what_it_is_told_to(cluster: Cluster) -> None:
+async def test_deletecollection_enforces_preconditions(cluster: Cluster) -> None:
     await cluster.client.create(MAPS, "default", config_map("a"))
-    found = cluster.store.list(("", "configmaps"), "default")
+    listed = cluster.store.list(("", "configmaps"), "default")
     for options in (DeleteOptions(uid="other"), DeleteOptions(resource_version="1")):
-        delete = cluster.registry.delete_collection(everything(cluster, ("", "configmaps")), found, options)
-        assert (await refused(delete)).reason == "Conflict"
-    assert not await gone(cluster.client, "a")
+        delete = cluster.registry.delete_collection(collection_request(cluster, ("", "configmaps")), listed, options)
+        assert (await expect_error(delete)).reason == "Conflict"
+    assert not await is_deleted(cluster.client, "a")
 
 
-async def test_a_collection_of_pods_ends_gracefully(cluster: Cluster) -> None:
+async def test_deletecollection_deletes_bound_pods_gracefully(cluster: Cluster) -> None:
     await bound_pod(cluster)
     await cluster.client.create(PODS, "default", pod("unbound"))
-    found = cluster.store.list(("", "pods"), "default")
-    await cluster.registry.delete_collection(everything(cluster, ("", "pods")), found, DeleteOptions(grace=7))
-    left = (await cluster.client.list(PODS, "default")).items
-    assert [(p["metadata"]["name"], p["metadata"]["deletionGracePeriodSeconds"]) for p in left] == [("p", 7)]
+    listed = cluster.store.list(("", "pods"), "default")
+    await cluster.registry.delete_collection(collection_request(cluster, ("", "pods")), listed, DeleteOptions(grace=7))
+    remaining = (await cluster.client.list(PODS, "default")).items
+    assert [(p["metadata"]["name"], p["metadata"]["deletionGracePeriodSeconds"]) for p in remaining] == [("p", 7)]
 
 
-async def test_deleting_while_others_write(cluster: Cluster) -> None:
-    """Many deleters and writers of the same few names at once: every end is told once, and the store stays whole."""
+async def test_concurrent_writes_and_deletes_produce_consistent_events(cluster: Cluster) -> None:
     client = cluster.client
     start = cluster.store.revision
 
@@ -234,13 +223,10 @@ async def test_deleting_while_others_write(cluster: Cluster) -> None:
     assert alive == {stored.name for stored in cluster.store.list(("", "configmaps"))}
 
 
-# preconditions
-
-
 @pytest.mark.parametrize("condition", [DeleteOptions(uid=""), DeleteOptions(resource_version="")])
-async def test_an_empty_precondition_is_met_by_nothing(cluster: Cluster, condition: DeleteOptions) -> None:
+async def test_empty_precondition_never_matches(cluster: Cluster, condition: DeleteOptions) -> None:
     await cluster.client.create(MAPS, "default", config_map("a"))
-    asked = WriteRequest(cluster.registry.table.by_group_resource(("", "configmaps")), "default", "a")
-    error = await refused(cluster.registry.delete(asked, condition))
+    request = WriteRequest(cluster.registry.table.by_group_resource(("", "configmaps")), "default", "a")
+    error = await expect_error(cluster.registry.delete(request, condition))
     assert error.code == 409
     assert "in the precondition ()" in error.message

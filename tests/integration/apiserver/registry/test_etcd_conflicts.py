@@ -1,4 +1,4 @@
-"""Two servers on one etcd decide on the same things at once: no node is overcommitted, no address given out twice."""
+"""Test concurrent scheduling and Service allocation by two servers that share one etcd."""
 
 from __future__ import annotations
 
@@ -19,99 +19,100 @@ from tests.support.waiting import eventually
 
 SERVICES = Resource("", "v1", "services")
 NAMES = ("board-0", "board-1")
-EACH = 4
-"""Pods that fit on a board."""
+PODS_PER_NODE = 4
 
 
 @pytest_asyncio.fixture
-async def two(etcd: Etcd) -> AsyncIterator[list[Cluster]]:
-    """Schedulers, and no boards: what is bound stays as it is."""
+async def clusters(etcd: Etcd) -> AsyncIterator[list[Cluster]]:
+    """Two servers with schedulers but no kubelets, so that bound pods do not change."""
     store = f"{etcd.url}{fresh_prefix()}"
     async with (
-        Cluster(store=store, nodes=0, controllers="scheduler", reconcile_interval=0.05) as one,
-        Cluster(store=store, nodes=0, controllers="scheduler", reconcile_interval=0.05) as other,
+        Cluster(store=store, nodes=0, controllers="scheduler", reconcile_interval=0.05) as first,
+        Cluster(store=store, nodes=0, controllers="scheduler", reconcile_interval=0.05) as second,
     ):
-        yield [one, other]
+        yield [first, second]
 
 
-async def add_board(cluster: Cluster, name: str) -> None:
+async def add_node(cluster: Cluster, name: str) -> None:
     await cluster.client.create(NODES, "", {"metadata": {"name": name}})
     node = await cluster.client.get(NODES, "", name)
     status = {
-        "capacity": {"memory": f"{EACH * 100}Ki", "pods": "110"},
+        "capacity": {"memory": f"{PODS_PER_NODE * 100}Ki", "pods": "110"},
         "conditions": [{"type": "Ready", "status": "True"}],
     }
     await cluster.client.update(NODES, "", {**node, "status": status}, subresource="status")
 
 
-def bound(cluster: Cluster) -> dict[str, list[str]]:
-    found: dict[str, list[str]] = {name: [] for name in NAMES}
+def pods_by_node(cluster: Cluster) -> dict[str, list[str]]:
+    pods: dict[str, list[str]] = {name: [] for name in NAMES}
     for stored in cluster.store.list_unordered(("", "pods")):
         if stored.value("spec.nodeName"):
-            found[stored.value("spec.nodeName")].append(stored.name)
-    return found
+            pods[stored.value("spec.nodeName")].append(stored.name)
+    return pods
 
 
-def loads(cluster: Cluster) -> Sequence[int]:
-    return [len(pods) for pods in bound(cluster).values()]
+def pod_counts(cluster: Cluster) -> Sequence[int]:
+    return [len(pods) for pods in pods_by_node(cluster).values()]
 
 
-async def test_no_node_is_overcommitted(two: list[Cluster]) -> None:
-    most = [0]
+async def test_concurrent_schedulers_do_not_overcommit_nodes(clusters: list[Cluster]) -> None:
+    peak = [0]
 
-    def look(event: object) -> None:
-        most[0] = max(most[0], *loads(two[0]))
+    def record_peak(event: object) -> None:
+        peak[0] = max(peak[0], *pod_counts(clusters[0]))
 
-    two[0].store.subscribe(look, [("", "pods")])
-    await add_board(two[0], NAMES[0])
-    await eventually(lambda: two[1].store.count(("", "nodes")) == 1, "the other has heard of the board")
+    clusters[0].store.subscribe(record_peak, [("", "pods")])
+    await add_node(clusters[0], NAMES[0])
+    await eventually(lambda: clusters[1].store.count(("", "nodes")) == 1, "the second server sees the node")
     await asyncio.gather(
         *(
-            each.client.create(PODS, "default", pod(f"p{place}-{n}", namespace="default", requests={"memory": "100Ki"}))
+            cluster.client.create(
+                PODS, "default", pod(f"p{index}-{n}", namespace="default", requests={"memory": "100Ki"})
+            )
             for n in range(8)
-            for place, each in enumerate(two)
+            for index, cluster in enumerate(clusters)
         )
     )
-    assert loads(two[0]) == [EACH, 0]
-    await add_board(two[1], NAMES[1])  # now both want to bind the others, by their loops
-    await eventually(lambda: loads(two[0]) == [EACH, EACH], "the second board is filled")
-    for name in bound(two[0])[NAMES[0]]:
-        await two[0].client.delete(PODS, "default", name, options={"gracePeriodSeconds": 0})
-    await eventually(lambda: loads(two[0]) == [EACH, EACH], "their places are filled")
-    assert most[0] == EACH
+    assert pod_counts(clusters[0]) == [PODS_PER_NODE, 0]
+    await add_node(clusters[1], NAMES[1])  # both schedulers now race to bind the pending pods
+    await eventually(lambda: pod_counts(clusters[0]) == [PODS_PER_NODE, PODS_PER_NODE], "the second node is full")
+    for name in pods_by_node(clusters[0])[NAMES[0]]:
+        await clusters[0].client.delete(PODS, "default", name, options={"gracePeriodSeconds": 0})
+    await eventually(lambda: pod_counts(clusters[0]) == [PODS_PER_NODE, PODS_PER_NODE], "the freed capacity is reused")
+    assert peak[0] == PODS_PER_NODE
 
 
-async def test_what_the_scheduler_chose_must_still_fit_when_it_is_bound(two: list[Cluster]) -> None:
-    await add_board(two[0], NAMES[0])
-    for number in range(EACH + 1):
-        await two[0].client.create(
+async def test_binding_rechecks_fit_only_for_scheduler_user(clusters: list[Cluster]) -> None:
+    await add_node(clusters[0], NAMES[0])
+    for number in range(PODS_PER_NODE + 1):
+        await clusters[0].client.create(
             PODS, "default", pod(f"p{number}", namespace="default", requests={"memory": "100Ki"})
         )
-    last = f"p{EACH}"
+    last = f"p{PODS_PER_NODE}"
     binding = {"metadata": {"name": last}, "target": {"kind": "Node", "name": NAMES[0]}}
-    scheduler = two[0].client.with_identity("kube-scheduler", User(SCHEDULER_USER, "", ("system:authenticated",)))
-    with pytest.raises(ApiError, match='does not fit on node "board-0": Insufficient memory') as refused:
+    scheduler = clusters[0].client.with_identity("kube-scheduler", User(SCHEDULER_USER, "", ("system:authenticated",)))
+    with pytest.raises(ApiError, match='does not fit on node "board-0": Insufficient memory') as raised:
         await scheduler.create(PODS, "default", dict(binding), subresource="binding", name=last)
-    assert refused.value.code == 409
-    await two[0].client.create(PODS, "default", dict(binding), subresource="binding", name=last)
-    assert loads(two[0])[0] == EACH + 1, "what others bind is their own affair"
+    assert raised.value.code == 409
+    await clusters[0].client.create(PODS, "default", dict(binding), subresource="binding", name=last)
+    assert pod_counts(clusters[0])[0] == PODS_PER_NODE + 1, "bindings by other users are not checked"
 
 
-async def test_no_address_is_given_out_twice(two: list[Cluster]) -> None:
+async def test_node_ports_and_cluster_ips_are_allocated_once(clusters: list[Cluster]) -> None:
     async def expose(cluster: Cluster, name: str) -> str:
         spec = {"type": "NodePort", "ports": [{"port": 80, "nodePort": 30000 + int(name[1:]) % 5}]}
         service = {"metadata": {"name": name, "namespace": "default"}, "spec": spec}
         try:
-            made = await cluster.client.create(SERVICES, "default", service)
+            created = await cluster.client.create(SERVICES, "default", service)
         except ApiError as error:
             if error.code != 422:
                 raise
             return ""
-        return made["spec"]["clusterIP"]
+        return created["spec"]["clusterIP"]
 
-    addresses = await asyncio.gather(*(expose(two[n % 2], f"s{n}") for n in range(30)))
-    given = [address for address in addresses if address]
-    assert len(given) == len(set(given)) == 5, "each node port once"
-    await eventually(lambda: two[0].store.revision == two[1].store.revision, "both know the same")
-    kept = {stored.name for stored in two[1].store.list(("networking.k8s.io", "ipaddresses"))}
-    assert set(given) <= kept
+    addresses = await asyncio.gather(*(expose(clusters[n % 2], f"s{n}") for n in range(30)))
+    allocated = [address for address in addresses if address]
+    assert len(allocated) == len(set(allocated)) == 5, "each node port once"
+    await eventually(lambda: clusters[0].store.revision == clusters[1].store.revision, "both servers are in sync")
+    stored_addresses = {stored.name for stored in clusters[1].store.list(("networking.k8s.io", "ipaddresses"))}
+    assert set(allocated) <= stored_addresses

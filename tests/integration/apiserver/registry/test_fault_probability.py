@@ -1,4 +1,4 @@
-"""Which requests meet a fault: counted, drawn by chance from a seed, and told in a transcript."""
+"""Test how fault rules select requests and record them in the transcript."""
 
 from __future__ import annotations
 
@@ -9,25 +9,25 @@ from hypothesis import strategies as st
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.features.faults.resource import MAX_TRANSCRIPT_ENTRIES, ActiveScenario
-from kube32_sim.features.faults.scenario import RequestAttributes, read
+from kube32_sim.features.faults.scenario import RequestAttributes, parse_spec
 from tests.support.faults import rule
 
 REQUEST = RequestAttributes("get", "", "pods", "default", "a", "me", "bob")
 
 
-def running(*rules: JsonObject, seed: int = 0, clock: VirtualClock | None = None) -> ActiveScenario:
-    scenario, wrong = read({"seed": seed, "rules": list(rules)})
-    assert not wrong
+def start_scenario(*rules: JsonObject, seed: int = 0, clock: VirtualClock | None = None) -> ActiveScenario:
+    scenario, errors = parse_spec({"seed": seed, "rules": list(rules)})
+    assert not errors
     return ActiveScenario(scenario, clock or VirtualClock())
 
 
-def hits(works: ActiveScenario, many: int, request: RequestAttributes = REQUEST) -> list[int]:
-    """The numbers, from 1, of those requests that fail."""
-    return [number for number in range(1, many + 1) if works.evaluate(request, "/p").failure is not None]
+def hits(scenario: ActiveScenario, count: int, request: RequestAttributes = REQUEST) -> list[int]:
+    """Evaluate `count` requests and return the 1-based positions of those that fail."""
+    return [number for number in range(1, count + 1) if scenario.evaluate(request, "/p").failure is not None]
 
 
 @pytest.mark.parametrize(
-    ("more", "expected"),
+    ("options", "expected"),
     [
         ({"probability": 1}, [1, 2, 3, 4, 5, 6, 7, 8]),
         ({"probability": 0}, []),
@@ -38,65 +38,65 @@ def hits(works: ActiveScenario, many: int, request: RequestAttributes = REQUEST)
         ({"match": {"first": 5}, "every": 2}, [2, 4]),
     ],
 )
-def test_how_often(more: JsonObject, expected: list[int]) -> None:
-    works = running({**rule(), **more})
-    assert hits(works, 8) == expected
-    counts = works.status()["rules"][0]
+def test_frequency_options_select_expected_requests(options: JsonObject, expected: list[int]) -> None:
+    scenario = start_scenario({**rule(), **options})
+    assert hits(scenario, 8) == expected
+    counts = scenario.status()["rules"][0]
     assert counts["hit"] == len(expected)
-    assert counts["matched"] == (more.get("match") or {}).get("first", 8)
+    assert counts["matched"] == (options.get("match") or {}).get("first", 8)
 
 
-def test_never_is_never_and_always_is_always() -> None:
-    assert not hits(running(rule(probability=0)), 5000)
-    assert len(hits(running(rule(probability=1)), 5000)) == 5000
+def test_probabilities_zero_and_one_are_exact() -> None:
+    assert not hits(start_scenario(rule(probability=0)), 5000)
+    assert len(hits(start_scenario(rule(probability=1)), 5000)) == 5000
 
 
-def test_about_as_often_as_it_says() -> None:
-    assert 2300 <= len(hits(running(rule(probability=0.25), seed=1), 10_000)) <= 2700
+def test_hit_rate_approximates_probability() -> None:
+    assert 2300 <= len(hits(start_scenario(rule(probability=0.25), seed=1), 10_000)) <= 2700
 
 
-def test_the_seed_decides() -> None:
+def test_seed_determines_hits() -> None:
     flaky = rule(probability=0.5)
-    assert hits(running(flaky, seed=3), 100) == hits(running(flaky, seed=3), 100)
-    assert hits(running(flaky, seed=3), 100) != hits(running(flaky, seed=4), 100)
+    assert hits(start_scenario(flaky, seed=3), 100) == hits(start_scenario(flaky, seed=3), 100)
+    assert hits(start_scenario(flaky, seed=3), 100) != hits(start_scenario(flaky, seed=4), 100)
 
 
-def test_rules_do_not_change_each_others_chance() -> None:
+def test_rules_use_independent_random_sequences() -> None:
     flaky, late = rule(probability=0.5), rule("late", {"latency": "1s", "latencyMost": "2s"}, probability=0.3)
-    assert hits(running(flaky), 100) == hits(running(late, flaky), 100)
+    assert hits(start_scenario(flaky), 100) == hits(start_scenario(late, flaky), 100)
 
 
-def test_a_failure_ends_the_looking_and_delays_add_up() -> None:
+def test_delays_accumulate_until_first_failing_rule() -> None:
     late, later = rule("late", {"latency": "1s"}), rule("later", {"latency": "2s", "when": "After"})
-    works = running(late, later, rule("fails"), rule("never"))
-    met = works.evaluate(REQUEST._replace(verb="create"), "/p")
-    assert (met.before, met.delay_after, met.rules) == (1.0, 2.0, ("late", "later", "fails"))
-    assert [counts["matched"] for counts in works.status()["rules"]] == [1, 1, 1, 0]
+    scenario = start_scenario(late, later, rule("fails"), rule("never"))
+    fault = scenario.evaluate(REQUEST._replace(verb="create"), "/p")
+    assert (fault.before, fault.delay_after, fault.rules) == (1.0, 2.0, ("late", "later", "fails"))
+    assert [counts["matched"] for counts in scenario.status()["rules"]] == [1, 1, 1, 0]
 
 
-async def test_times_are_the_cluster_s() -> None:
+async def test_time_window_uses_cluster_clock() -> None:
     clock = VirtualClock()
-    works = running(rule(match={"from": "10s", "until": "20s"}), clock=clock)
-    assert hits(works, 2) == []
+    scenario = start_scenario(rule(match={"from": "10s", "until": "20s"}), clock=clock)
+    assert hits(scenario, 2) == []
     await clock.advance(15)
-    assert hits(works, 2) == [1, 2]
-    assert works.status()["transcript"][0]["time"] == "2026-01-01T00:00:15.000000Z"
+    assert hits(scenario, 2) == [1, 2]
+    assert scenario.status()["transcript"][0]["time"] == "2026-01-01T00:00:15.000000Z"
     await clock.advance(5)
-    assert hits(works, 2) == []
+    assert hits(scenario, 2) == []
 
 
-def test_the_transcript_is_bounded_and_counts_what_it_forgets() -> None:
-    works = running(rule())
+def test_transcript_is_bounded_and_counts_dropped_entries() -> None:
+    scenario = start_scenario(rule())
     for _ in range(MAX_TRANSCRIPT_ENTRIES + 5):
-        works.evaluate(REQUEST, "/p" * 10_000)
-    status = works.status()
+        scenario.evaluate(REQUEST, "/p" * 10_000)
+    status = scenario.status()
     assert (len(status["transcript"]), status["forgotten"], status["requests"]) == (
         MAX_TRANSCRIPT_ENTRIES,
         5,
         MAX_TRANSCRIPT_ENTRIES + 5,
     )
     assert status["transcript"][0]["n"] == 6
-    assert all(len(str(met)) < 1500 for met in status["transcript"])
+    assert all(len(str(fault)) < 1500 for fault in status["transcript"])
 
 
 REQUESTS = st.lists(
@@ -124,11 +124,13 @@ RULES = [
 
 @settings(max_examples=60)
 @given(REQUESTS, st.integers(0, 2**31 - 1), st.permutations(RULES))
-def test_the_same_requests_meet_the_same_faults(
+def test_same_seed_and_requests_produce_same_faults(
     requests: list[RequestAttributes], seed: int, rules: list[JsonObject]
 ) -> None:
-    first, second = running(*rules, seed=seed), running(*rules, seed=seed)
-    assert [first.evaluate(one, "/p") for one in requests] == [second.evaluate(one, "/p") for one in requests]
+    first, second = start_scenario(*rules, seed=seed), start_scenario(*rules, seed=seed)
+    assert [first.evaluate(request, "/p") for request in requests] == [
+        second.evaluate(request, "/p") for request in requests
+    ]
     status = first.status()
     assert status == second.status()
     assert sum(counts["hit"] for counts in status["rules"]) == len(status["transcript"])

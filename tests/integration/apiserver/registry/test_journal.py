@@ -1,4 +1,4 @@
-"""The journal of writes: what is in it, what is not, and how much it keeps."""
+"""Test which writes the journal records and how many it retains."""
 
 from __future__ import annotations
 
@@ -17,51 +17,59 @@ from tests.support.scenario import template, workload
 
 
 @pytest.fixture
-def noted(cluster: Cluster) -> Callable[[], list[JournalEntry]]:
-    """What has been noted since it was asked last."""
+def pop_entries(cluster: Cluster) -> Callable[[], list[JournalEntry]]:
+    """A function that returns and clears the journal's entries."""
     journal = cluster.journal
 
-    def news() -> list[JournalEntry]:
-        found = list(journal)
+    def drain() -> list[JournalEntry]:
+        entries = list(journal)
         journal.clear()
-        return found
+        return entries
 
-    news()
-    return news
-
-
-def short(notes: list[JournalEntry]) -> list[tuple[str, str]]:
-    return [(one.action, one.name) for one in notes]
+    drain()
+    return drain
 
 
-async def test_a_pod_comes_and_goes(cluster: Cluster, noted: Callable[[], list[JournalEntry]]) -> None:
+def summarize(entries: list[JournalEntry]) -> list[tuple[str, str]]:
+    return [(entry.action, entry.name) for entry in entries]
+
+
+async def test_journal_records_pod_create_delete_and_removal(
+    cluster: Cluster, pop_entries: Callable[[], list[JournalEntry]]
+) -> None:
     client = cluster.client.with_identity("kubectl-create")
-    made = await client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
-    (one,) = noted()
-    assert (one.action, one.uid, one.manager, one.node) == (CREATED, made["metadata"]["uid"], "kubectl-create", "n")
-    assert str(one.revision) == made["metadata"]["resourceVersion"]
+    created = await client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
+    (entry,) = pop_entries()
+    assert (entry.action, entry.uid, entry.manager, entry.node) == (
+        CREATED,
+        created["metadata"]["uid"],
+        "kubectl-create",
+        "n",
+    )
+    assert str(entry.revision) == created["metadata"]["resourceVersion"]
     await client.delete(PODS, "default", "p")
     await client.delete(PODS, "default", "p")
     await client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
-    asked, gone = noted()
-    assert [(one.action, one.first) for one in (asked, gone)] == [(DELETED, True), (REMOVED, False)]
+    deleted, removed = pop_entries()
+    assert [(entry.action, entry.starts_deletion) for entry in (deleted, removed)] == [
+        (DELETED, True),
+        (REMOVED, False),
+    ]
 
 
-async def test_one_that_goes_at_once_is_asked_to_and_removed_in_one(
-    cluster: Cluster, noted: Callable[[], list[JournalEntry]]
-) -> None:
+async def test_immediate_deletion_is_one_entry(cluster: Cluster, pop_entries: Callable[[], list[JournalEntry]]) -> None:
     await cluster.client.create(PODS, "default", pod("p"))
     await cluster.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
-    assert [(one.action, one.first) for one in noted()] == [(CREATED, False), (REMOVED, True)]
+    assert [(entry.action, entry.starts_deletion) for entry in pop_entries()] == [(CREATED, False), (REMOVED, True)]
 
 
-async def test_reports_heartbeats_labels_and_other_types_are_not_noted(
-    cluster: Cluster, noted: Callable[[], list[JournalEntry]]
+async def test_journal_ignores_status_labels_leases_and_other_kinds(
+    cluster: Cluster, pop_entries: Callable[[], list[JournalEntry]]
 ) -> None:
     client = cluster.client
     await client.create(PODS, "default", pod("p"))
     await client.create(NODES, "", node("n"))
-    noted()
+    pop_entries()
     await client.patch(PODS, "default", "p", {"status": {"phase": "Running"}}, subresource="status")
     await client.patch(PODS, "default", "p", {"metadata": {"labels": {"a": "b"}}})
     await client.patch(
@@ -72,27 +80,27 @@ async def test_reports_heartbeats_labels_and_other_types_are_not_noted(
     lease = {"metadata": {"name": "n"}, "spec": {"holderIdentity": "n"}}
     await client.create(LEASES, "kube-node-lease", lease)
     await client.patch(LEASES, "kube-node-lease", "n", {"spec": {"leaseDurationSeconds": 7}})
-    assert noted() == []
+    assert pop_entries() == []
 
 
-async def test_what_is_refused_or_only_tried_is_not_noted(
-    cluster: Cluster, noted: Callable[[], list[JournalEntry]]
+async def test_journal_ignores_rejected_and_dry_run_requests(
+    cluster: Cluster, pop_entries: Callable[[], list[JournalEntry]]
 ) -> None:
     client = cluster.client
     await client.create(PODS, "default", pod("p"))
-    noted()
+    pop_entries()
     with pytest.raises(ApiError):
         await client.create(PODS, "default", pod("p"))
     with pytest.raises(ApiError):
         await client.delete(PODS, "default", "p", options={"preconditions": {"uid": "other"}})
     await client.delete(PODS, "default", "p", options={"dryRun": ["All"]})
-    row = cluster.registry.table.by_group_resource(("", "pods"))
-    await cluster.registry.create(WriteRequest(row, "default", "q", dry_run=True), pod("q"))
-    assert noted() == []
+    resource_type = cluster.registry.table.by_group_resource(("", "pods"))
+    await cluster.registry.create(WriteRequest(resource_type, "default", "q", dry_run=True), pod("q"))
+    assert pop_entries() == []
 
 
 @pytest.mark.parametrize(
-    ("change", "told"),
+    ("change", "expected"),
     [
         ({"metadata": {"annotations": {"sim.kube32.io/fault": "stopped"}}}, "sim.kube32.io/fault: '' -> 'stopped'"),
         ({"spec": {"unschedulable": True}}, "spec.unschedulable: 'false' -> 'true'"),
@@ -102,49 +110,51 @@ async def test_what_is_refused_or_only_tried_is_not_noted(
         ),
     ],
 )
-async def test_what_is_done_to_a_node(
-    cluster: Cluster, noted: Callable[[], list[JournalEntry]], change: JsonObject, told: str
+async def test_journal_records_node_changes(
+    cluster: Cluster, pop_entries: Callable[[], list[JournalEntry]], change: JsonObject, expected: str
 ) -> None:
     await cluster.client.create(NODES, "", node("n"))
     await cluster.client.patch(NODES, "", "n", change)
-    (detail,) = noted()[-1].details
-    assert f"{detail.field}: {detail.before!r} -> {detail.after!r}" == told
+    (detail,) = pop_entries()[-1].details
+    assert f"{detail.field}: {detail.before!r} -> {detail.after!r}" == expected
 
 
-async def changed(
-    client: Client, change: JsonObject, noted: Callable[[], list[JournalEntry]]
+async def patch_deployment(
+    client: Client, change: JsonObject, pop_entries: Callable[[], list[JournalEntry]]
 ) -> list[tuple[str, str, str]]:
     await client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=1))
-    noted()
+    pop_entries()
     await client.patch(DEPLOYMENTS, "default", "web", change)
-    (one,) = noted()
-    assert one.action == CHANGED
-    return [tuple(detail) for detail in one.details]
+    (entry,) = pop_entries()
+    assert entry.action == CHANGED
+    return [tuple(detail) for detail in entry.details]
 
 
-async def test_what_is_changed_in_a_workload(cluster: Cluster, noted: Callable[[], list[JournalEntry]]) -> None:
+async def test_journal_records_changed_workload_fields(
+    cluster: Cluster, pop_entries: Callable[[], list[JournalEntry]]
+) -> None:
     change = {"spec": {"replicas": 2, "template": template("web", "j" * 100)}}
-    replicas, image = await changed(cluster.client, change, noted)
+    replicas, image = await patch_deployment(cluster.client, change, pop_entries)
     assert replicas == ("spec.replicas", "1", "2")
     assert image == ("spec.template.spec.containers[c].image", "i", "j" * 59 + "…")
 
 
-async def test_a_large_change_is_told_in_part(cluster: Cluster, noted: Callable[[], list[JournalEntry]]) -> None:
+async def test_journal_truncates_large_changes(cluster: Cluster, pop_entries: Callable[[], list[JournalEntry]]) -> None:
     change = {"spec": {"template": {"metadata": {"labels": {f"l{number}": "x" for number in range(50)}}}}}
-    details = await changed(cluster.client, change, noted)
+    details = await patch_deployment(cluster.client, change, pop_entries)
     assert details[0] == ("spec.template.metadata.labels.l0", "", "x")
     assert len(details) == 6
 
 
-async def test_the_newest_are_kept_and_it_says_since_when_all_are(cluster: Cluster) -> None:
-    journal = Journal(cluster.clock, most=3)
-    row = cluster.registry.table.by_group_resource(("", "pods"))
+async def test_journal_keeps_newest_entries_and_updates_since(cluster: Cluster) -> None:
+    journal = Journal(cluster.clock, max_entries=3)
+    resource_type = cluster.registry.table.by_group_resource(("", "pods"))
     assert journal.since == cluster.clock.now()
     for number in range(5):
-        made = await cluster.client.create(PODS, "default", pod(f"p{number}"))
-        stored = cluster.store.get(("", "pods"), f"default/{made['metadata']['name']}")
+        created = await cluster.client.create(PODS, "default", pod(f"p{number}"))
+        stored = cluster.store.get(("", "pods"), f"default/{created['metadata']['name']}")
         assert stored is not None
-        journal.after_create(WriteRequest(row, "default", stored.name), stored)
+        journal.after_create(WriteRequest(resource_type, "default", stored.name), stored)
         await cluster.advance("1s")
-    assert [one.name for one in journal] == ["p2", "p3", "p4"]
+    assert [entry.name for entry in journal] == ["p2", "p3", "p4"]
     assert journal.since == cluster.clock.now() - 3

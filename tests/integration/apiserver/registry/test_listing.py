@@ -1,4 +1,4 @@
-"""Lists in pages and at revisions: consistent, complete, and honest about what they no longer know."""
+"""Test pagination, continue tokens and lists at exact revisions."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from kube32_sim.apiserver.registry.lists import Page, build_selection, list_page
 from kube32_sim.storage.memory import MemoryStore
 
 MAPS = ("", "configmaps")
-ROW = builtin_table().by_group_resource(MAPS)
+CONFIG_MAP_TYPE = builtin_table().by_group_resource(MAPS)
 
 
 @pytest.fixture
@@ -35,19 +35,21 @@ async def drop(store: MemoryStore, namespace: str, *names: str) -> None:
         await store.delete(MAPS, f"{namespace}/{name}", lambda _: None)
 
 
-def page(store: MemoryStore, namespace: str = "", labels: str = "", **more: Any) -> Page:
-    return list_page(store, ROW, build_selection(ROW, namespace, parse_label_selector(labels)), **more)
+def page(store: MemoryStore, namespace: str = "", labels: str = "", **options: Any) -> Page:
+    return list_page(
+        store, CONFIG_MAP_TYPE, build_selection(CONFIG_MAP_TYPE, namespace, parse_label_selector(labels)), **options
+    )
 
 
-def keys(found: Page) -> list[str]:
-    return [stored.key for stored in found.items]
+def keys(result: Page) -> list[str]:
+    return [stored.key for stored in result.items]
 
 
 def token(**parts: Any) -> str:
     return base64.urlsafe_b64encode(orjson.dumps({"v": "meta.k8s.io/v1", "rv": 1, "start": "a/x\0"} | parts)).decode()
 
 
-async def test_pages_show_one_moment_though_objects_come_and_go(store: MemoryStore) -> None:
+async def test_pages_are_consistent_despite_concurrent_writes(store: MemoryStore) -> None:
     await put(store, "a", *"bdfh")
     first = page(store, "a", limit=2)
     await drop(store, "a", "b", "f")
@@ -58,26 +60,26 @@ async def test_pages_show_one_moment_though_objects_come_and_go(store: MemorySto
     assert second.revision == first.revision
 
 
-async def test_pages_of_a_selection_do_not_tell_how_many_remain(store: MemoryStore) -> None:
+async def test_filtered_pages_omit_remaining_count(store: MemoryStore) -> None:
     await put(store, "a", *"bd", app="x")
     await put(store, "a", *"ce", app="y")
     first = page(store, "", "app=x", limit=1)
     assert (keys(first), first.remaining, bool(first.continue_token)) == (["a/b"], None, True)
     last = page(store, "", "app=x", limit=1, continue_token=first.continue_token)
     assert keys(last) == ["a/d"]
-    # whether what is left is selected is looked at when it is asked for
-    none = page(store, "", "app=x", limit=1, continue_token=last.continue_token)
-    assert (keys(none), none.continue_token) == ([], "")
+    # The selector is applied to the remaining objects only when the next page is requested.
+    empty = page(store, "", "app=x", limit=1, continue_token=last.continue_token)
+    assert (keys(empty), empty.continue_token) == ([], "")
     assert page(store, "", "app=y", limit=2).continue_token == ""
 
 
-async def test_objects_of_other_namespaces_are_not_left_over(store: MemoryStore) -> None:
+async def test_other_namespaces_do_not_cause_continue_token(store: MemoryStore) -> None:
     await put(store, "a", "b", app="x")
     await put(store, "c", "d", app="x")
     assert page(store, "a", "app=x", limit=1).continue_token == ""
 
 
-async def test_a_forgotten_page_comes_with_a_token_that_goes_on_as_of_now(store: MemoryStore) -> None:
+async def test_expired_token_error_includes_token_for_current_revision(store: MemoryStore) -> None:
     await put(store, "a", *"bdf")
     first = page(store, "a", limit=1)
     await put(store, "a", "a", "e")
@@ -86,8 +88,8 @@ async def test_a_forgotten_page_comes_with_a_token_that_goes_on_as_of_now(store:
         page(store, "a", limit=1, continue_token=first.continue_token)
     assert (caught.value.code, caught.value.reason) == (410, "Expired")
     assert caught.value.message.startswith("The provided continue parameter is too old")
-    again = caught.value.status()["metadata"]["continue"]
-    second = page(store, "a", limit=2, continue_token=again)
+    fresh_token = caught.value.status()["metadata"]["continue"]
+    second = page(store, "a", limit=2, continue_token=fresh_token)
     assert (keys(second), second.revision) == (["a/d", "a/e"], store.revision)
     third = page(store, "a", limit=2, continue_token=second.continue_token)
     assert keys(third) == ["a/f"]
@@ -113,7 +115,7 @@ async def test_a_forgotten_page_comes_with_a_token_that_goes_on_as_of_now(store:
         token(rv=10**9),
     ],
 )
-async def test_tokens_of_nobodys_making_are_refused(store: MemoryStore, bad: str) -> None:
+async def test_malformed_continue_token_is_rejected(store: MemoryStore, bad: str) -> None:
     await put(store, "a", "b")
     with pytest.raises(ApiError) as caught:
         page(store, "a", limit=1, continue_token=bad)
@@ -121,7 +123,7 @@ async def test_tokens_of_nobodys_making_are_refused(store: MemoryStore, bad: str
 
 
 @pytest.mark.parametrize(
-    ("bad", "why"),
+    ("bad", "detail"),
     [
         (token(rv=0), ": incorrect encoded start resourceVersion (version meta.k8s.io/v1)"),
         (token(start=""), ": encoded start key empty (version meta.k8s.io/v1)"),
@@ -130,14 +132,14 @@ async def test_tokens_of_nobodys_making_are_refused(store: MemoryStore, bad: str
         ("ab%d", ": illegal base64 data at input byte 2"),
     ],
 )
-async def test_what_is_wrong_with_a_token_is_told_in_upstreams_words(store: MemoryStore, bad: str, why: str) -> None:
+async def test_continue_token_errors_match_upstream(store: MemoryStore, bad: str, detail: str) -> None:
     await put(store, "a", "b")
     with pytest.raises(ApiError) as caught:
         page(store, "a", limit=1, continue_token=bad.rstrip("="))
-    assert caught.value.message == f"invalid continue token: continue key is not valid{why}"
+    assert caught.value.message == f"invalid continue token: continue key is not valid{detail}"
 
 
-async def test_a_token_does_not_open_other_namespaces(store: MemoryStore) -> None:
+async def test_continue_token_is_rejected_in_another_namespace(store: MemoryStore) -> None:
     await put(store, "a", "b", "c")
     await put(store, "c", "d")
     everywhere = page(store, "", limit=1)
@@ -146,7 +148,7 @@ async def test_a_token_does_not_open_other_namespaces(store: MemoryStore) -> Non
     assert keys(page(store, "", limit=10, continue_token=everywhere.continue_token)) == ["a/c", "c/d"]
 
 
-async def test_lists_at_exact_revisions(store: MemoryStore) -> None:
+async def test_list_at_exact_revision_works_until_compaction(store: MemoryStore) -> None:
     await put(store, "a", "b")
     at = store.revision
     await put(store, "a", "c")

@@ -1,4 +1,4 @@
-"""A pod's log: which run of which container it is of, and how much of it is shown."""
+"""Test container selection and log options for pod logs."""
 
 from __future__ import annotations
 
@@ -18,84 +18,86 @@ from tests.support.objects import node, pod
 
 RUNNING = {"running": {"startedAt": "2026-01-01T00:00:30Z"}}
 WAITING = {"waiting": {"reason": "CrashLoopBackOff"}}
-ENDED = {"terminated": {"exitCode": 1, "startedAt": "2026-01-01T00:00:10Z", "finishedAt": "2026-01-01T00:00:20Z"}}
+TERMINATED = {"terminated": {"exitCode": 1, "startedAt": "2026-01-01T00:00:10Z", "finishedAt": "2026-01-01T00:00:20Z"}}
 
 
-async def make(cluster: Cluster, *states: JsonObject, text: str = "on\noff\n", **metadata: Any) -> None:
-    """A pod `p` on a node, whose container `c` has the state (and last state) given."""
-    made = pod("p", spec={"nodeName": "n"}, annotations={"sim.kube32.io/log": text}, **metadata)
+async def create_pod(cluster: Cluster, *states: JsonObject, text: str = "on\noff\n", **metadata: Any) -> None:
+    """Create the bound pod `p`, whose container `c` has the given state and last state."""
+    body = pod("p", spec={"nodeName": "n"}, annotations={"sim.kube32.io/log": text}, **metadata)
     await cluster.client.create(NODES, "", node("n"))
-    await cluster.client.create(PODS, "default", made)
+    await cluster.client.create(PODS, "default", body)
     if states:
-        await tell(cluster, *states)
+        await set_container_state(cluster, *states)
 
 
-async def tell(cluster: Cluster, state: JsonObject, last: JsonObject | None = None, restarts: int = 0) -> None:
+async def set_container_state(
+    cluster: Cluster, state: JsonObject, last: JsonObject | None = None, restarts: int = 0
+) -> None:
     status = {"name": "c", "image": "i", "imageID": "", "ready": True, "restartCount": restarts}
     status |= {"state": state, "lastState": last or {}}
     await cluster.client.patch(PODS, "default", "p", {"status": {"containerStatuses": [status]}}, subresource="status")
 
 
-def read(cluster: Cluster, **wanted: Any) -> logs.ContainerLog | None:
-    row = cluster.registry.table.by_path("", "v1", "pods")
-    assert row is not None
-    return logs.read(cluster.registry, WriteRequest(row, "default", "p", "log"), LogOptions(**wanted))
+def read_log(cluster: Cluster, **options: Any) -> logs.ContainerLog | None:
+    resource_type = cluster.registry.table.by_path("", "v1", "pods")
+    assert resource_type is not None
+    return logs.read(cluster.registry, WriteRequest(resource_type, "default", "p", "log"), LogOptions(**options))
 
 
-def shown(cluster: Cluster, **wanted: Any) -> str:
-    log = read(cluster, **wanted)
+def log_text(cluster: Cluster, **options: Any) -> str:
+    log = read_log(cluster, **options)
     assert log is not None
     return log.body.decode()
 
 
-def refused(cluster: Cluster, **wanted: Any) -> str:
+def log_error(cluster: Cluster, **options: Any) -> str:
     with pytest.raises(ApiError) as caught:
-        read(cluster, **wanted)
+        read_log(cluster, **options)
     assert caught.value.code == 400
     return caught.value.message
 
 
 @pytest.mark.parametrize(
     ("states", "started"),
-    [((RUNNING,), "30"), ((RUNNING, ENDED), "30"), ((ENDED,), "10"), ((WAITING, ENDED), "10")],
+    [((RUNNING,), "30"), ((RUNNING, TERMINATED), "30"), ((TERMINATED,), "10"), ((WAITING, TERMINATED), "10")],
     ids=["running", "restarted", "ended", "in back-off"],
 )
-async def test_the_latest_run_is_shown(cluster: Cluster, states: tuple[JsonObject, ...], started: str) -> None:
-    await make(cluster, *states)
+async def test_log_comes_from_latest_run(cluster: Cluster, states: tuple[JsonObject, ...], started: str) -> None:
+    await create_pod(cluster, *states)
     stamp = f"2026-01-01T00:00:{started}.000000000Z"
-    assert shown(cluster, timestamps=True) == f"{stamp} on\n{stamp} off\n"
+    assert log_text(cluster, timestamps=True) == f"{stamp} on\n{stamp} off\n"
 
 
-async def test_a_container_that_never_ran_has_no_log(cluster: Cluster) -> None:
-    await make(cluster)
-    assert refused(cluster) == 'container "c" in pod "p" is waiting to start: ContainerCreating'
-    await tell(cluster, {"waiting": {"reason": "ErrImagePull"}})
-    assert refused(cluster) == 'container "c" in pod "p" is waiting to start: ErrImagePull'
+async def test_log_of_waiting_container_is_rejected(cluster: Cluster) -> None:
+    await create_pod(cluster)
+    assert log_error(cluster) == 'container "c" in pod "p" is waiting to start: ContainerCreating'
+    await set_container_state(cluster, {"waiting": {"reason": "ErrImagePull"}})
+    assert log_error(cluster) == 'container "c" in pod "p" is waiting to start: ErrImagePull'
 
 
-@pytest.mark.parametrize("state", [RUNNING, WAITING, ENDED], ids=["running", "in back-off", "ended"])
-async def test_the_previous_run_is_the_last_that_has_ended(cluster: Cluster, state: JsonObject) -> None:
-    await make(cluster, state)
-    assert refused(cluster, previous=True) == 'previous terminated container "c" in pod "p" not found'
-    await tell(cluster, state, ENDED)
+@pytest.mark.parametrize("state", [RUNNING, WAITING, TERMINATED], ids=["running", "in back-off", "ended"])
+async def test_previous_returns_last_terminated_run(cluster: Cluster, state: JsonObject) -> None:
+    await create_pod(cluster, state)
+    assert log_error(cluster, previous=True) == 'previous terminated container "c" in pod "p" not found'
+    await set_container_state(cluster, state, TERMINATED)
     stamp = "2026-01-01T00:00:10.000000000Z"
-    assert shown(cluster, previous=True, timestamps=True, tail_lines=1) == f"{stamp} off\n"
+    assert log_text(cluster, previous=True, timestamps=True, tail_lines=1) == f"{stamp} off\n"
 
 
-async def test_lines_from_before_are_left_out(cluster: Cluster) -> None:
+async def test_since_options_omit_older_lines(cluster: Cluster) -> None:
     assert isinstance(cluster.clock, VirtualClock)
-    await make(cluster, RUNNING)
+    await create_pod(cluster, RUNNING)
     await cluster.clock.advance(40.9)
     now = cluster.clock.now()
     for since, lines in ((9, ""), (10, "on\noff\n"), (2**63 - 1, "on\noff\n")):
-        assert shown(cluster, since_seconds=since) == lines
+        assert log_text(cluster, since_seconds=since) == lines
     for moment, lines in ((now - 9.9, ""), (now - 10.9, "on\noff\n"), (0.0, "on\noff\n"), (now + 1e9, "")):
-        assert shown(cluster, since_time=moment) == lines
-    assert shown(cluster, since_seconds=9, timestamps=True) == ""
+        assert log_text(cluster, since_time=moment) == lines
+    assert log_text(cluster, since_seconds=9, timestamps=True) == ""
 
 
 @pytest.mark.parametrize(
-    ("text", "wanted", "lines"),
+    ("text", "options", "lines"),
     [
         ("", {}, ""),
         ("\n", {}, "\n"),
@@ -108,55 +110,57 @@ async def test_lines_from_before_are_left_out(cluster: Cluster) -> None:
         ("a\nbcd", {"tail_lines": 1, "limit_bytes": 2}, "bc"),
     ],
 )
-async def test_how_much_is_shown(cluster: Cluster, text: str, wanted: JsonObject, lines: str) -> None:
-    await make(cluster, RUNNING, text=text)
-    assert shown(cluster, **wanted) == lines
+async def test_tail_lines_and_limit_bytes_truncate_log(
+    cluster: Cluster, text: str, options: JsonObject, lines: str
+) -> None:
+    await create_pod(cluster, RUNNING, text=text)
+    assert log_text(cluster, **options) == lines
 
 
-async def test_a_limit_counts_bytes(cluster: Cluster) -> None:
-    await make(cluster, RUNNING, text="é")
-    log = read(cluster, limit_bytes=1)
+async def test_limit_bytes_can_split_a_character(cluster: Cluster) -> None:
+    await create_pod(cluster, RUNNING, text="é")
+    log = read_log(cluster, limit_bytes=1)
     assert log is not None
     assert log.body == "é".encode()[:1]
 
 
-async def test_a_pod_without_a_node_has_no_log_yet(cluster: Cluster) -> None:
+async def test_unbound_pod_has_no_log(cluster: Cluster) -> None:
     await cluster.client.create(PODS, "default", pod("p"))
-    assert read(cluster) is None
+    assert read_log(cluster) is None
 
 
-async def test_which_container_is_meant(cluster: Cluster) -> None:
+async def test_container_name_is_required_and_validated(cluster: Cluster) -> None:
     images = [{"name": name, "image": "i"} for name in ("a", "b")]
     spec = {"nodeName": "n", "containers": images, "initContainers": [{"name": "first", "image": "i"}]}
     await cluster.client.create(NODES, "", node("n"))
     await cluster.client.create(PODS, "default", pod("p", spec=spec))
-    assert refused(cluster) == "a container name must be specified for pod p, choose one of: [first a b]"
-    assert refused(cluster, container="x") == "container x is not valid for pod p"
-    assert 'container "first"' in refused(cluster, container="first")
+    assert log_error(cluster) == "a container name must be specified for pod p, choose one of: [first a b]"
+    assert log_error(cluster, container="x") == "container x is not valid for pod p"
+    assert 'container "first"' in log_error(cluster, container="first")
 
 
-async def test_a_node_that_is_not_there_cannot_be_asked(cluster: Cluster) -> None:
-    await make(cluster, RUNNING)
+async def test_log_returns_404_if_node_is_missing(cluster: Cluster) -> None:
+    await create_pod(cluster, RUNNING)
     await cluster.client.delete(NODES, "", "n")
     with pytest.raises(ApiError, match=r'^nodes "n" not found$') as caught:
-        read(cluster)
+        read_log(cluster)
     assert caught.value.code == 404
 
 
-async def test_only_a_run_that_goes_on_may_write_more(cluster: Cluster) -> None:
-    await make(cluster, RUNNING, ENDED)
-    log = read(cluster)
+async def test_only_running_container_log_can_be_followed(cluster: Cluster) -> None:
+    await create_pod(cluster, RUNNING, TERMINATED)
+    log = read_log(cluster)
     assert log is not None
     assert log.run == logs.current_run(await cluster.client.get(PODS, "default", "p"), "c")
-    for wanted in ({"previous": True}, {"limit_bytes": 3}):
-        log = read(cluster, **wanted)
+    for options in ({"previous": True}, {"limit_bytes": 3}):
+        log = read_log(cluster, **options)
         assert log is not None
         assert log.run is None
-    await tell(cluster, RUNNING, ENDED, restarts=1)
-    again = read(cluster)
-    assert again is not None
-    assert again.run not in (None, log.run)
-    await tell(cluster, WAITING, ENDED, restarts=1)
-    ended = read(cluster)
+    await set_container_state(cluster, RUNNING, TERMINATED, restarts=1)
+    restarted = read_log(cluster)
+    assert restarted is not None
+    assert restarted.run not in (None, log.run)
+    await set_container_state(cluster, WAITING, TERMINATED, restarts=1)
+    ended = read_log(cluster)
     assert ended is not None
     assert ended.run is None

@@ -1,4 +1,4 @@
-"""Reads over HTTP while a store in a file cannot be written: of what is there, and never of what was undone."""
+"""Test HTTP reads while the SQLite store cannot be written."""
 
 from __future__ import annotations
 
@@ -48,30 +48,28 @@ def disk(cluster: Cluster) -> Disk:
     return Disk(cluster.store)
 
 
-async def test_computed_objects_are_read_as_they_are_with_a_warning(
-    cluster: Cluster, disk: Disk, request_: Request
-) -> None:
+async def test_stale_endpoints_are_served_with_warning(cluster: Cluster, disk: Disk, request_: Request) -> None:
     service = await cluster.client.get(SERVICES, "default", "web")
-    service["metadata"]["labels"] = {"a": "b"}  # which the Endpoints are to have as well
+    service["metadata"]["labels"] = {"a": "b"}  # Endpoints inherit the Service's labels.
     await cluster.client.update(SERVICES, "default", service)
     await cluster.store.wait_until_durable(cluster.store.revision)
     disk.full = True
     assert (await request_("DELETE", f"{SERVICES_PATH}/web"))[0] == 503
-    await disk.fails()
+    await disk.wait_for_failure()
     for path in (f"{ENDPOINTS_PATH}/web", ENDPOINTS_PATH, f"{ENDPOINTS_PATH}?watch=1&timeoutSeconds=1"):
         status, text, warnings = await request_("GET", path)
         assert (status, '"name":"web"' in text) == (200, True)
-        assert len(warnings) == 2, "that they are old, and the type, too"
+        assert len(warnings) == 2, "expected deprecation and staleness warnings"
         assert "endpoints may be out of date: the store cannot be written" in warnings[1]
-    await disk.has_room()
+    await disk.free_space()
     status, text, warnings = await request_("GET", f"{ENDPOINTS_PATH}/web")
     assert (status, len(warnings), '"a":"b"' in text) == (200, 1, True)
 
 
-async def test_what_seemed_to_be_gone_is_there(cluster: Cluster, disk: Disk, request_: Request) -> None:
-    disk.answers.clear()
+async def test_read_does_not_observe_rolled_back_delete(cluster: Cluster, disk: Disk, request_: Request) -> None:
+    disk.responsive.clear()
     deleted = asyncio.ensure_future(request_("DELETE", f"{SERVICES_PATH}/web"))
-    await eventually(lambda: cluster.store.get(("", "services"), "default/web") is None, "it is deleted")
+    await eventually(lambda: cluster.store.get(("", "services"), "default/web") is None, "the Service is deleted")
     read = asyncio.ensure_future(request_("GET", f"{SERVICES_PATH}/web"))
     waiting = cluster.store.journal  # type: ignore[attr-defined]
 
@@ -80,6 +78,6 @@ async def test_what_seemed_to_be_gone_is_there(cluster: Cluster, disk: Disk, req
 
     await eventually(waits, "both wait for the disk")
     disk.full = True
-    disk.answers.set()
+    disk.responsive.set()
     assert (await deleted)[0] == 503
     assert (await read)[0] == 200

@@ -1,4 +1,4 @@
-"""What others have made of a store's events is right, too, when one in a file has taken back what was written."""
+"""Check that derived state stays correct when the SQLite store rolls back writes."""
 
 from __future__ import annotations
 
@@ -23,17 +23,20 @@ from tests.support.waiting import eventually
 SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
 
 
-async def addresses(cluster: Cluster) -> tuple[int, int]:
-    """How many the Endpoints have, and how many the slices."""
+async def count_addresses(cluster: Cluster) -> tuple[int, int]:
+    """Count the addresses in the Endpoints and in the EndpointSlices."""
     subsets = (await cluster.client.get(ENDPOINTS, "default", "web")).get("subsets") or ()
-    made = (await cluster.client.list(SLICES, "default", label_selector="kubernetes.io/service-name=web")).items
-    found = [*(one.get("addresses") or () for one in subsets), *(one.get("notReadyAddresses") or () for one in subsets)]
-    return sum(map(len, found)), sum(len(one["endpoints"] or ()) for one in made)
+    slices = (await cluster.client.list(SLICES, "default", label_selector="kubernetes.io/service-name=web")).items
+    groups = [
+        *(item.get("addresses") or () for item in subsets),
+        *(item.get("notReadyAddresses") or () for item in subsets),
+    ]
+    return sum(map(len, groups)), sum(len(item["endpoints"] or ()) for item in slices)
 
 
-@pytest.mark.parametrize("looked_before", [False, True])
-async def test_endpoints_that_could_not_be_kept_are_computed_anew(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, looked_before: bool
+@pytest.mark.parametrize("read_before", [False, True])
+async def test_rolled_back_endpoints_are_recomputed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, read_before: bool
 ) -> None:
     monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
     async with Cluster(port=0, nodes=1, store=f"sqlite:{tmp_path / 'store'}") as cluster:
@@ -41,8 +44,8 @@ async def test_endpoints_that_could_not_be_kept_are_computed_anew(
         assert isinstance(store, SqliteStore)
         disk = Disk(store)
         await cluster.client.create(SERVICES, "default", SERVICE)
-        if looked_before:
-            assert await addresses(cluster) == (0, 0)
+        if read_before:
+            assert await count_addresses(cluster) == (0, 0)
         await cluster.client.create(PODS, "default", pod("one", labels={"app": "web"}))
 
         def running() -> bool:
@@ -52,89 +55,86 @@ async def test_endpoints_that_could_not_be_kept_are_computed_anew(
         await eventually(running, "the pod runs")
         await store.wait_until_durable(store.revision)
         disk.full = True
-        assert await addresses(cluster) == (1, 1)
-        await disk.fails()
-        await disk.has_room()
-        assert await addresses(cluster) == (1, 1)
+        assert await count_addresses(cluster) == (1, 1)
+        await disk.wait_for_failure()
+        await disk.free_space()
+        assert await count_addresses(cluster) == (1, 1)
 
 
-async def test_a_board_does_not_keep_a_fault_that_could_not_be_kept(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_kubelet_clears_rolled_back_fault(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
     async with Cluster(port=0, nodes=1, store=f"sqlite:{tmp_path / 'store'}") as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)
-        (local,) = (part for part in cluster._stack if isinstance(part, LocalKubelets))
+        (local,) = (part for part in cluster._stop_stack if isinstance(part, LocalKubelets))
         assert local._kubelets is not None
-        (board,) = local._kubelets._kubelets
+        (kubelet,) = local._kubelets._kubelets
         await store.wait_until_durable(store.revision)
         disk = Disk(store)
         disk.full = True
-        disk.answers.clear()
+        disk.responsive.clear()
         await cluster.client.patch(NODES, "", "esp32-0", {"metadata": {"annotations": {FAULT: "stopped"}}})
-        await eventually(lambda: board._node.fault.kind == "stopped", "the board has heard of it")
-        disk.answers.set()
-        await disk.fails()
-        await disk.has_room()
-        await eventually(lambda: not board._node.fault.kind, "it is as well as its Node says")
+        await eventually(lambda: kubelet._node.fault.kind == "stopped", "the kubelet sees the fault")
+        disk.responsive.set()
+        await disk.wait_for_failure()
+        await disk.free_space()
+        await eventually(lambda: not kubelet._node.fault.kind, "the kubelet clears the fault")
 
 
 RECORDINGS = Resource("sim.kube32.io", "v1alpha1", "recordings")
 
 
 @asynccontextmanager
-async def undone(cluster: Cluster) -> AsyncIterator[None]:
-    """What is written meanwhile is taken back at the end."""
+async def rolled_back(cluster: Cluster) -> AsyncIterator[None]:
+    """Roll back all writes made in the block."""
     store = cluster.store
     assert isinstance(store, SqliteStore)
     await store.wait_until_durable(store.revision)
     disk = Disk(store)
     disk.full = True
-    disk.answers.clear()
+    disk.responsive.clear()
     yield
-    disk.answers.set()
-    await disk.fails()
-    await disk.has_room()
+    disk.responsive.set()
+    await disk.wait_for_failure()
+    await disk.free_space()
 
 
-async def told_of(cluster: Cluster, pod: str) -> list[str]:
-    """The reasons of a pod's causes."""
-    asked = {"spec": {"pod": {"name": pod}}}
-    status: dict[str, Any] = (await cluster.client.create(EXPLANATIONS, "", asked))["status"]
+async def cause_reasons(cluster: Cluster, pod: str) -> list[str]:
+    body = {"spec": {"pod": {"name": pod}}}
+    status: dict[str, Any] = (await cluster.client.create(EXPLANATIONS, "", body))["status"]
     return [cause["reason"] for cause in status["causes"]]
 
 
-async def test_what_was_taken_back_is_no_cause(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_rolled_back_writes_are_excluded_from_explanations(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
     async with Cluster(port=0, nodes=0, controllers="none", store=f"sqlite:{tmp_path / 'store'}") as cluster:
         await cluster.client.create(PODS, "default", pod("one", labels={"app": "web"}))
-        before = await told_of(cluster, "one")
-        async with undone(cluster):
+        before = await cause_reasons(cluster, "one")
+        async with rolled_back(cluster):
             await cluster.client.delete(PODS, "default", "one", options={"gracePeriodSeconds": 0})
             await cluster.client.create(PODS, "default", pod("two", labels={"app": "web"}))
             await cluster.client.create(DEPLOYMENTS, "default", workload("web", template("web")))
-        assert await told_of(cluster, "one") == before
-        assert [(noted.action, noted.name) for noted in cluster.journal if noted.name in ("one", "two", "web")] == [
+        assert await cause_reasons(cluster, "one") == before
+        assert [(entry.action, entry.name) for entry in cluster.journal if entry.name in ("one", "two", "web")] == [
             ("created", "one")
         ]
         async with cluster.fork() as fork:
             assert len(list(fork.journal)) == len(list(cluster.journal)) < len(cluster.journal)
 
 
-async def test_where_pods_went_that_were_taken_back_is_not_recorded(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_rolled_back_placements_are_not_recorded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
     async with Cluster(port=0, nodes=1, controllers="scheduler", store=f"sqlite:{tmp_path / 'store'}") as cluster:
 
         async def recorded() -> str:
-            made = await cluster.client.create(RECORDINGS, "", {"metadata": {"name": "r"}})
-            return str(made["status"]["lines"])
+            recording = await cluster.client.create(RECORDINGS, "", {"metadata": {"name": "r"}})
+            return str(recording["status"]["lines"])
 
         assert await recorded() == ""
         await cluster.client.create(PODS, "default", pod("one", labels={"app": "web"}))
         assert "default/one" in await recorded()
-        async with undone(cluster):
+        async with rolled_back(cluster):
             await cluster.client.create(PODS, "default", pod("two", labels={"app": "web"}))
         assert "default/two" not in await recorded()

@@ -1,4 +1,4 @@
-"""Subresources: binding and its races, scale; status and spec do not touch each other."""
+"""Test the binding, scale and status subresources."""
 
 from __future__ import annotations
 
@@ -18,32 +18,31 @@ from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import REPLICASETS, pod, replica_set
 
 
-async def refused(work: Awaitable[Any]) -> ApiError:
+async def expect_error(call: Awaitable[Any]) -> ApiError:
     with pytest.raises(ApiError) as caught:
-        await work
+        await call
     return caught.value
 
 
-def asked(
+def write_request(
     cluster: Cluster, resource: Resource, name: str, subresource: str = "", namespace: str = "default"
 ) -> WriteRequest:
-    row = cluster.registry.table.by_path(resource.group, resource.version, resource.plural)
-    assert row is not None
-    return WriteRequest(row, namespace if row.namespaced else "", name, subresource)
+    resource_type = cluster.registry.table.by_path(resource.group, resource.version, resource.plural)
+    assert resource_type is not None
+    return WriteRequest(resource_type, namespace if resource_type.namespaced else "", name, subresource)
 
 
-# binding
+def binding(name: str, node_name: str, **metadata: Any) -> JsonObject:
+    return {"metadata": {"name": name, **metadata}, "target": {"kind": "Node", "name": node_name}}
 
 
-def binding(name: str, to: str, **metadata: Any) -> JsonObject:
-    return {"metadata": {"name": name, **metadata}, "target": {"kind": "Node", "name": to}}
+async def bind(cluster: Cluster, name: str, node_name: str, **metadata: Any) -> JsonObject:
+    return await cluster.client.create(
+        PODS, "default", binding(name, node_name, **metadata), subresource="binding", name=name
+    )
 
 
-async def bind(cluster: Cluster, name: str, to: str, **metadata: Any) -> JsonObject:
-    return await cluster.client.create(PODS, "default", binding(name, to, **metadata), subresource="binding", name=name)
-
-
-async def test_of_many_bindings_one_wins(cluster: Cluster) -> None:
+async def test_only_one_concurrent_binding_succeeds(cluster: Cluster) -> None:
     await cluster.client.create(PODS, "default", pod("p"))
 
     async def attempt(number: int) -> int:
@@ -66,7 +65,7 @@ async def test_of_many_bindings_one_wins(cluster: Cluster) -> None:
 ZONE, REGION = "topology.kubernetes.io/zone", "topology.kubernetes.io/region"
 
 
-async def test_a_pod_tells_the_zone_of_its_node(cluster: Cluster) -> None:
+async def test_pod_inherits_topology_labels_from_node(cluster: Cluster) -> None:
     client = cluster.client
     labels = {ZONE: "a", REGION: "r", "other": "x"}
     await client.create(NODES, "", {"metadata": {"name": "n1", "labels": labels}})
@@ -77,70 +76,67 @@ async def test_a_pod_tells_the_zone_of_its_node(cluster: Cluster) -> None:
         REGION: "given",
         "app": "new",
     }
-    made = await client.create(PODS, "default", pod("placed", spec={"nodeName": "n1"}))
-    assert made["metadata"]["labels"] == {ZONE: "a", REGION: "r"}
+    created = await client.create(PODS, "default", pod("placed", spec={"nodeName": "n1"}))
+    assert created["metadata"]["labels"] == {ZONE: "a", REGION: "r"}
     assert "labels" not in (await client.create(PODS, "default", pod("lost", spec={"nodeName": "n2"})))["metadata"]
 
 
-async def test_what_cannot_be_bound(cluster: Cluster) -> None:
+async def test_invalid_bindings_are_rejected(cluster: Cluster) -> None:
     client = cluster.client
     await client.create(PODS, "default", pod("gated", spec={"schedulingGates": [{"name": "g"}]}))
-    going = pod("going", finalizers=["x.example/one"])
-    await client.create(PODS, "default", going)
+    terminating = pod("going", finalizers=["x.example/one"])
+    await client.create(PODS, "default", terminating)
     await client.delete(PODS, "default", "going")
     await client.create(PODS, "default", pod("p"))
     for name, metadata in (("gated", {}), ("going", {}), ("p", {"uid": "other"})):
-        assert (await refused(bind(cluster, name, "n1", **metadata))).code == 409, name
-    assert (await refused(bind(cluster, "none", "n1"))).code == 404
-    error = await refused(bind(cluster, "p", ""))
+        assert (await expect_error(bind(cluster, name, "n1", **metadata))).code == 409, name
+    assert (await expect_error(bind(cluster, "none", "n1"))).code == 404
+    error = await expect_error(bind(cluster, "p", ""))
     assert (error.code, error.message) == (422, 'Binding "p" is invalid: target.name: Required value')
     neither = {"metadata": {"name": "p"}, "target": {"kind": "Pod"}}
-    error = await refused(client.create(PODS, "default", neither, subresource="binding", name="p"))
+    error = await expect_error(client.create(PODS, "default", neither, subresource="binding", name="p"))
     assert [cause["field"] for cause in error.details["causes"]] == ["target.kind", "target.name"]
     for metadata in ({"name": "q"}, {}, {"name": "p", "namespace": "other"}):
         body = {**binding("p", "n1"), "metadata": metadata}
-        wrong = cluster.client.create(PODS, "default", body, subresource="binding", name="p")
-        assert (await refused(wrong)).code == 400, metadata
+        mismatched = cluster.client.create(PODS, "default", body, subresource="binding", name="p")
+        assert (await expect_error(mismatched)).code == 400, metadata
     assert [p.name for p in cluster.store.by_field(("", "pods"), "spec.nodeName", "n1")] == []
 
 
-@pytest.mark.parametrize(("key", "shown"), [("uid", "UID"), ("resourceVersion", "ResourceVersion")])
-async def test_a_binding_may_be_of_one_state_of_one_pod(cluster: Cluster, key: str, shown: str) -> None:
-    made = (await cluster.client.create(PODS, "default", pod("p")))["metadata"]
-    assert (await refused(bind(cluster, "p", "n1", **{key: "7777"}))).message == (
+@pytest.mark.parametrize(("key", "label"), [("uid", "UID"), ("resourceVersion", "ResourceVersion")])
+async def test_binding_checks_preconditions(cluster: Cluster, key: str, label: str) -> None:
+    created = (await cluster.client.create(PODS, "default", pod("p")))["metadata"]
+    assert (await expect_error(bind(cluster, "p", "n1", **{key: "7777"}))).message == (
         'Operation cannot be fulfilled on pods "p": StorageError: invalid object, Code: 4, Key: /registry/pods/default/'
-        f"p, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: {shown} in precondition: 7777, {shown} in "
-        f"object meta: {made[key]}"
+        f"p, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: {label} in precondition: 7777, {label} in "
+        f"object meta: {created[key]}"
     )
-    await bind(cluster, "p", "n1", **{key: made[key]})
+    await bind(cluster, "p", "n1", **{key: created[key]})
 
 
-async def test_a_binding_hands_labels_on(cluster: Cluster) -> None:
+async def test_binding_copies_labels_and_annotations_to_pod(cluster: Cluster) -> None:
     await cluster.client.create(PODS, "default", pod("p", labels={"a": "1"}))
     await bind(cluster, "p", "n1", labels={"zone": "z"}, annotations={"why": "so"})
     metadata = (await cluster.client.get(PODS, "default", "p"))["metadata"]
     assert (metadata["labels"], metadata["annotations"]) == ({"a": "1", "zone": "z"}, {"why": "so"})
 
 
-# scale
-
-
-async def test_scale_is_the_replicas_of_its_object(cluster: Cluster) -> None:
+async def test_scale_reads_and_updates_replicas(cluster: Cluster) -> None:
     await cluster.client.create(REPLICASETS, "default", replica_set("web", 2))
-    row = asked(cluster, REPLICASETS, "web", "scale")
-    now = subresources.get_scale(cluster.registry, row)
-    assert (now["spec"], now["status"]["replicas"]) == ({"replicas": 2}, 0)
-    scaled = await subresources.put_scale(cluster.registry, row, lambda s: {**s, "spec": {"replicas": 5}})
+    request = write_request(cluster, REPLICASETS, "web", "scale")
+    scale = subresources.get_scale(cluster.registry, request)
+    assert (scale["spec"], scale["status"]["replicas"]) == ({"replicas": 2}, 0)
+    scaled = await subresources.put_scale(cluster.registry, request, lambda s: {**s, "spec": {"replicas": 5}})
     assert scaled["spec"] == {"replicas": 5}
     stored = await cluster.client.get(REPLICASETS, "default", "web")
     assert (stored["spec"]["replicas"], stored["metadata"]["generation"]) == (5, 2)
-    error = await refused(subresources.put_scale(cluster.registry, row, lambda _: now))
+    error = await expect_error(subresources.put_scale(cluster.registry, request, lambda _: scale))
     assert (error.code, error.reason) == (409, "Conflict")
-    error = await refused(subresources.put_scale(cluster.registry, row, lambda s: {**s, "spec": {"replicas": -1}}))
+    error = await expect_error(
+        subresources.put_scale(cluster.registry, request, lambda s: {**s, "spec": {"replicas": -1}})
+    )
     assert error.code == 422
 
-
-# status
 
 TEMPLATE = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
 JOB_TEMPLATE = {"spec": {**TEMPLATE["spec"], "restartPolicy": "Never"}}  # type: ignore[dict-item]
@@ -233,21 +229,25 @@ KINDS: list[tuple[str, str, JsonObject, JsonObject]] = [
 ]
 
 
-def test_every_kind_with_a_status_is_looked_at(cluster: Cluster) -> None:
-    rows = {(row.api_version, row.plural) for row in cluster.registry.table if row.stored and row.subresource("status")}
+def test_status_cases_cover_kinds_with_status_subresource(cluster: Cluster) -> None:
+    with_status = {
+        (resource_type.api_version, resource_type.plural)
+        for resource_type in cluster.registry.table
+        if resource_type.stored and resource_type.subresource("status")
+    }
     seen = {(version.lstrip("/"), plural) for version, plural, _, _ in KINDS}
     others = {"certificatesigningrequests", "validatingadmissionpolicies", "resourceclaims"}
-    assert {plural for _, plural in rows - seen} <= others
+    assert {plural for _, plural in with_status - seen} <= others
 
 
 @pytest.mark.parametrize(("version", "plural", "obj", "status"), KINDS, ids=[f"{kind[0]}-{kind[1]}" for kind in KINDS])
-async def test_status_and_spec_do_not_touch_each_other(
+async def test_status_and_spec_are_updated_independently(
     cluster: Cluster, version: str, plural: str, obj: JsonObject, status: JsonObject
 ) -> None:
     client = cluster.client
     resource = Resource(*version.rpartition("/")[::2], plural)
-    row = asked(cluster, resource, "").resource_type
-    namespace = "default" if row.namespaced else ""
+    resource_type = write_request(cluster, resource, "").resource_type
+    namespace = "default" if resource_type.namespaced else ""
     name = {"customresourcedefinitions": "things.x.example", "apiservices": "v1.x.example"}.get(plural, "it")
     given = {
         "metadata": {"name": name, "annotations": {"a": "1"}},
@@ -255,48 +255,51 @@ async def test_status_and_spec_do_not_touch_each_other(
         "status": copy.deepcopy(status),
     }
 
-    made = await client.create(resource, namespace, copy.deepcopy(given))
-    if plural not in ("nodes",):  # a board tells its status when it registers
-        assert_lacks(made.get("status") or {}, status)
+    created = await client.create(resource, namespace, copy.deepcopy(given))
+    if plural not in ("nodes",):  # A kubelet sets the status when it registers.
+        assert_status_ignored(created.get("status") or {}, status)
 
-    if plural == "customresourcedefinitions":  # its names are accepted within the create
-        made = await client.get(resource, namespace, name)
+    if plural == "customresourcedefinitions":  # The status changes right after creation.
+        created = await client.get(resource, namespace, name)
 
-    # by the main resource, status stays
-    changed = copy.deepcopy(made)
+    # Writes to the main resource leave the status unchanged.
+    changed = copy.deepcopy(created)
     changed["status"] = copy.deepcopy(status)
     changed["metadata"]["annotations"] = {"a": "2"}
     updated = await client.update(resource, namespace, changed)
     assert updated["metadata"]["annotations"]["a"] == "2"
-    assert updated.get("status") == made.get("status")
+    assert updated.get("status") == created.get("status")
     patched = await client.patch(resource, namespace, name, {"status": copy.deepcopy(status)})
-    assert patched.get("status") == made.get("status")
+    assert patched.get("status") == created.get("status")
 
-    # by status, the rest stays
+    # Writes to the status leave the spec unchanged.
     changed = copy.deepcopy(updated)
     changed.pop("spec", None)
-    changed["status"] = {**(made.get("status") or {}), **copy.deepcopy(status)}
-    changed["spec"] = spoiled(row.kind, made["spec"])
-    told = await client.update(resource, namespace, changed, subresource="status")
-    assert told["spec"] == made["spec"]
-    assert told["metadata"].get("generation") == updated["metadata"].get("generation")
+    changed["status"] = {**(created.get("status") or {}), **copy.deepcopy(status)}
+    changed["spec"] = alter_spec(resource_type.kind, created["spec"])
+    after_status = await client.update(resource, namespace, changed, subresource="status")
+    assert after_status["spec"] == created["spec"]
+    assert after_status["metadata"].get("generation") == updated["metadata"].get("generation")
     for key, value in status.items():
-        assert told["status"][key] == value or told["status"][key].items() >= value.items()
+        assert after_status["status"][key] == value or after_status["status"][key].items() >= value.items()
     patched = await client.patch(resource, namespace, name, {"spec": None, "status": {}}, subresource="status")
-    assert patched["spec"] == made["spec"]
-    kept = "storedVersions" if plural == "customresourcedefinitions" else None  # its conditions come back at once
-    assert patched["status"] == told["status"] or patched["status"][kept] == told["status"][kept]
+    assert patched["spec"] == created["spec"]
+    stable_field = "storedVersions" if plural == "customresourcedefinitions" else None  # CRD conditions are recomputed.
+    assert (
+        patched["status"] == after_status["status"]
+        or patched["status"][stable_field] == after_status["status"][stable_field]
+    )
 
 
-def assert_lacks(found: JsonObject, given: JsonObject) -> None:
-    """What a client gave as status is not in what was made; a kind may have an initial one, the same for all."""
+def assert_status_ignored(actual: JsonObject, given: JsonObject) -> None:
+    """Assert that a create ignored the submitted status, apart from defaults."""
     for key, value in given.items():
         if key == "conditions":
-            assert CONDITION["reason"] not in [c.get("reason") for c in found.get(key) or ()]
+            assert CONDITION["reason"] not in [c.get("reason") for c in actual.get(key) or ()]
         elif key not in ("phase", "storedVersions"):
-            assert found.get(key) in (None, 0, {}, False) or found[key] != value, key
+            assert actual.get(key) in (None, 0, {}, False) or actual[key] != value, key
 
 
-def spoiled(kind: str, spec: JsonObject) -> JsonObject:
-    """Another spec that decodes."""
+def alter_spec(kind: str, spec: JsonObject) -> JsonObject:
+    """Return a different spec that still decodes."""
     return {key: value for number, (key, value) in enumerate(sorted(spec.items())) if number % 2}

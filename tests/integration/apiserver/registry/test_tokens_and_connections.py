@@ -1,4 +1,4 @@
-"""Tokens of ServiceAccounts and what they are bound to; what a connection to a container is refused for."""
+"""Test token requests, connect subresources, legacy bindings and local access reviews."""
 
 from __future__ import annotations
 
@@ -24,19 +24,19 @@ SECRETS = Resource("", "v1", "secrets")
 ENDPOINTS = Resource("", "v1", "endpoints")
 
 
-def asked(cluster: Cluster, plural: str, name: str, subresource: str) -> WriteRequest:
-    row = cluster.registry.table.by_path("", "v1", plural)
-    assert row is not None
-    return WriteRequest(row, "default" if row.namespaced else "", name, subresource)
+def write_request(cluster: Cluster, plural: str, name: str, subresource: str) -> WriteRequest:
+    resource_type = cluster.registry.table.by_path("", "v1", plural)
+    assert resource_type is not None
+    return WriteRequest(resource_type, "default" if resource_type.namespaced else "", name, subresource)
 
 
-async def token(cluster: Cluster, reference: JsonObject | None = None, **metadata: Any) -> JsonObject:
+async def request_token(cluster: Cluster, reference: JsonObject | None = None, **metadata: Any) -> JsonObject:
     spec = {} if reference is None else {"boundObjectRef": {"apiVersion": "v1", **reference}}
     body: JsonObject = {"metadata": metadata, "spec": spec}
-    return await subresources.create(cluster.registry, asked(cluster, "serviceaccounts", "sa", "token"), body)
+    return await subresources.create(cluster.registry, write_request(cluster, "serviceaccounts", "sa", "token"), body)
 
 
-async def make(cluster: Cluster) -> None:
+async def create_objects(cluster: Cluster) -> None:
     client = cluster.client
     await client.create(ACCOUNTS, "default", {"metadata": {"name": "sa"}})
     await client.create(SECRETS, "default", {"metadata": {"name": "s"}})
@@ -46,12 +46,12 @@ async def make(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize(("kind", "name"), [("Pod", "mine"), ("Secret", "s"), ("Node", "n")])
-async def test_a_token_names_what_it_is_bound_to(cluster: Cluster, kind: str, name: str) -> None:
-    await make(cluster)
+async def test_token_claims_include_bound_object(cluster: Cluster, kind: str, name: str) -> None:
+    await create_objects(cluster)
     resource, namespace = {"Pod": (PODS, "default"), "Secret": (SECRETS, "default"), "Node": (NODES, "")}[kind]
     uid = (await cluster.client.get(resource, namespace, name))["metadata"]["uid"]
-    answer = await token(cluster, {"kind": kind, "name": name, "uid": uid})
-    claims = verify_token(answer["status"]["token"])
+    response = await request_token(cluster, {"kind": kind, "name": name, "uid": uid})
+    claims = verify_token(response["status"]["token"])
     assert claims is not None
     assert claims["kubernetes.io"][kind.lower()] == {"name": name, "uid": uid}
 
@@ -76,32 +76,29 @@ async def test_a_token_names_what_it_is_bound_to(cluster: Cluster, kind: str, na
         ),
     ],
 )
-async def test_what_a_token_cannot_be_bound_to(
+async def test_invalid_bound_object_reference_is_rejected(
     cluster: Cluster, reference: JsonObject, code: int, message: str
 ) -> None:
-    await make(cluster)
+    await create_objects(cluster)
     with pytest.raises(ApiError) as caught:
-        await token(cluster, reference)
+        await request_token(cluster, reference)
     assert (caught.value.code, caught.value.message) == (code, message)
 
 
 @pytest.mark.parametrize(
-    ("metadata", "code", "why"),
+    ("metadata", "code", "message"),
     [
         ({"name": "other"}, 422, "must match the service account name if specified"),
         ({"namespace": "other"}, 400, "does not match the namespace sent on the request"),
     ],
 )
-async def test_a_request_for_a_token_is_about_its_account(
-    cluster: Cluster, metadata: JsonObject, code: int, why: str
+async def test_token_request_metadata_must_match_account(
+    cluster: Cluster, metadata: JsonObject, code: int, message: str
 ) -> None:
-    await make(cluster)
-    with pytest.raises(ApiError, match=why) as caught:
-        await token(cluster, **metadata)
+    await create_objects(cluster)
+    with pytest.raises(ApiError, match=message) as caught:
+        await request_token(cluster, **metadata)
     assert caught.value.code == code
-
-
-# connections
 
 
 SPECS: dict[str, JsonObject] = {
@@ -128,13 +125,13 @@ NO_HOST = "pod one does not have a host assigned"
         ("a:b:c:d", "proxy", "", 'invalid pod request "a:b:c:d"'),
     ],
 )
-async def test_what_is_refused_before_a_connection(
+async def test_invalid_pod_connection_returns_400(
     cluster: Cluster, name: str, subresource: str, container: str, message: str
 ) -> None:
-    for each, spec in SPECS.items():
-        await cluster.client.create(PODS, "default", pod(each, spec=spec))
+    for object_name, spec in SPECS.items():
+        await cluster.client.create(PODS, "default", pod(object_name, spec=spec))
     with pytest.raises(ApiError) as caught:
-        await connections.connect_error(cluster.registry, asked(cluster, "pods", name, subresource), container)
+        await connections.connect_error(cluster.registry, write_request(cluster, "pods", name, subresource), container)
     assert (caught.value.code, caught.value.message) == (400, message)
 
 
@@ -146,43 +143,42 @@ async def test_what_is_refused_before_a_connection(
         ("alone", 404, 'endpoints "alone" not found'),
         ("alone:80", 404, 'endpoints "alone" not found'),
         ("ftp:s:80", 400, 'invalid service request "ftp:s:80"'),
-        ("s:80", 501, "proxy is not supported: service s is simulated, nothing runs in it"),
-        ("http:s:web", 501, "proxy is not supported: service s is simulated, nothing runs in it"),
+        ("s:80", 501, "proxy is not supported: service s is simulated and runs no code"),
+        ("http:s:web", 501, "proxy is not supported: service s is simulated and runs no code"),
     ],
 )
-async def test_what_a_service_s_proxy_reaches(cluster: Cluster, name: str, code: int, message: str) -> None:
+async def test_service_proxy_resolves_target_before_returning_501(
+    cluster: Cluster, name: str, code: int, message: str
+) -> None:
     client = cluster.client
-    for each in ("s", "alone"):
-        await client.create(SERVICES, "default", {"metadata": {"name": each}, "spec": {"ports": [{"port": 80}]}})
+    for object_name in ("s", "alone"):
+        await client.create(SERVICES, "default", {"metadata": {"name": object_name}, "spec": {"ports": [{"port": 80}]}})
     await client.create(ENDPOINTS, "default", {"metadata": {"name": "s"}})
     try:
-        error = await connections.connect_error(cluster.registry, asked(cluster, "services", name, "proxy"))
+        error = await connections.connect_error(cluster.registry, write_request(cluster, "services", name, "proxy"))
     except ApiError as raised:
         error = raised
     assert (error.code, error.message) == (code, message)
 
 
-async def test_a_connection_that_could_be_made_is_not_supported(cluster: Cluster) -> None:
-    made = await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
+async def test_valid_pod_connection_returns_501(cluster: Cluster) -> None:
+    created = await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
     for subresource in ("exec", "attach", "portforward"):
         with pytest.raises(ApiError, match=r'^nodes "n" not found$'):
-            await connections.connect_error(cluster.registry, asked(cluster, "pods", "p", subresource))
+            await connections.connect_error(cluster.registry, write_request(cluster, "pods", "p", subresource))
     await cluster.client.create(NODES, "", node("n"))
     ip = {"status": {"podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}]}}
-    await cluster.client.patch(PODS, "default", made["metadata"]["name"], ip, subresource="status")
+    await cluster.client.patch(PODS, "default", created["metadata"]["name"], ip, subresource="status")
     for subresource in ("exec", "attach", "portforward", "proxy"):
-        refusal = await connections.connect_error(cluster.registry, asked(cluster, "pods", "p", subresource))
-        assert (refusal.code, refusal.reason) == (501, "NotImplemented"), subresource
+        error = await connections.connect_error(cluster.registry, write_request(cluster, "pods", "p", subresource))
+        assert (error.code, error.reason) == (501, "NotImplemented"), subresource
 
 
-# bindings
-
-
-async def test_the_old_collection_binds_the_pod_that_the_binding_names(cluster: Cluster) -> None:
+async def test_legacy_bindings_resource_binds_pod(cluster: Cluster) -> None:
     await cluster.client.create(PODS, "default", pod("p"))
     user, tokens = User("system:admin"), BearerTokenAuthenticator(None, cluster.clock.now, cluster.registry.lookup)
     body = {"metadata": {"name": "p"}, "target": {"kind": "Node", "name": "n1"}}
-    posted = asked(cluster, "bindings", "", "")
+    posted = write_request(cluster, "bindings", "", "")
     assert (await reviews.handle_review(cluster.registry, posted, orjson.loads(orjson.dumps(body)), user, tokens))[
         "code"
     ] == 201
@@ -191,16 +187,18 @@ async def test_the_old_collection_binds_the_pod_that_the_binding_names(cluster: 
         await reviews.handle_review(cluster.registry, posted, body, user, tokens)
 
 
-async def test_a_local_review_is_of_the_namespace_of_its_path(cluster: Cluster) -> None:
-    row = cluster.registry.table.by_path("authorization.k8s.io", "v1", "localsubjectaccessreviews")
-    assert row is not None
+async def test_local_access_review_uses_path_namespace(cluster: Cluster) -> None:
+    resource_type = cluster.registry.table.by_path("authorization.k8s.io", "v1", "localsubjectaccessreviews")
+    assert resource_type is not None
     tokens = BearerTokenAuthenticator(None, cluster.clock.now, cluster.registry.lookup)
     spec = {"user": "u", "resourceAttributes": {"verb": "get", "resource": "pods", "namespace": "default"}}
-    answer = await reviews.handle_review(
-        cluster.registry, WriteRequest(row, "default"), {"spec": spec}, User("system:admin"), tokens
+    response = await reviews.handle_review(
+        cluster.registry, WriteRequest(resource_type, "default"), {"spec": spec}, User("system:admin"), tokens
     )
-    assert answer["metadata"] == {"namespace": "default"}
-    assert not answer["status"]["allowed"]
+    assert response["metadata"] == {"namespace": "default"}
+    assert not response["status"]["allowed"]
     body = {"metadata": {"namespace": "other"}, "spec": spec}
     with pytest.raises(ApiError, match="does not match the namespace sent on the request"):
-        await reviews.handle_review(cluster.registry, WriteRequest(row, "default"), body, User("system:admin"), tokens)
+        await reviews.handle_review(
+            cluster.registry, WriteRequest(resource_type, "default"), body, User("system:admin"), tokens
+        )

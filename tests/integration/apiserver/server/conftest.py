@@ -1,4 +1,4 @@
-"""A bare API server in the test's own process, so that its parts can be looked at and its limits lowered."""
+"""Fixtures for an in-process API server whose internals tests can inspect."""
 
 from __future__ import annotations
 
@@ -9,19 +9,19 @@ import pytest_asyncio
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.loop_time import pace_event_loop
-from tests.support.wire import Wire, connected
+from tests.support.wire import RawConnection, connected
 
 
 @pytest_asyncio.fixture
 async def bare() -> AsyncIterator[Cluster]:
-    """No loops, no boards."""
+    """A cluster without controllers or nodes."""
     pace_event_loop()
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", seed=1)) as cluster:
         yield cluster
 
 
 @pytest_asyncio.fixture
-async def wire(bare: Cluster) -> AsyncIterator[Wire]:
+async def wire(bare: Cluster) -> AsyncIterator[RawConnection]:
     """A connection to the bare server."""
-    async with connected(bare.port) as opened:
-        yield opened
+    async with connected(bare.port) as connection:
+        yield connection

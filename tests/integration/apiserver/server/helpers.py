@@ -13,17 +13,17 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
 from tests.support.loop_time import pace_event_loop
 from tests.support.waiting import NEVER
-from tests.support.wire import Answer, Wire, connected
+from tests.support.wire import RawConnection, RawResponse, connected
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 
 
 def handler_of(cluster: Cluster) -> ApiHandler:
-    return next(part._handler for part in cluster._stack if isinstance(part, ApiServer))
+    return next(part._handler for part in cluster._stop_stack if isinstance(part, ApiServer))
 
 
 @asynccontextmanager
-async def bounded(**limits: Any) -> AsyncIterator[tuple[Cluster, Wire]]:
+async def limited_server(**limits: Any) -> AsyncIterator[tuple[Cluster, RawConnection]]:
     pace_event_loop()
     async with (
         Cluster(
@@ -37,21 +37,21 @@ async def bounded(**limits: Any) -> AsyncIterator[tuple[Cluster, Wire]]:
         yield cluster, wire
 
 
-def refused(answer: Answer, code: int, reason: str, words: str) -> None:
-    status = answer.json()
-    assert (answer.status, status["code"], status["reason"]) == (code, code, reason), status
-    assert words in status["message"]
+def assert_error_status(response: RawResponse, code: int, reason: str, message: str) -> None:
+    status = response.json()
+    assert (response.status, status["code"], status["reason"]) == (code, code, reason), status
+    assert message in status["message"]
 
 
-def filled(name: str, size: int, **more: Any) -> bytes:
-    """A ConfigMap of exactly so many bytes."""
-    obj = {"metadata": {"name": name}, "data": {"text": ""}, **more}
+def sized_config_map(name: str, size: int, **fields: Any) -> bytes:
+    """Return an encoded ConfigMap of exactly `size` bytes."""
+    obj = {"metadata": {"name": name}, "data": {"text": ""}, **fields}
     obj["data"]["text"] = "x" * (size - len(json.dumps(obj)))
     return json.dumps(obj).encode()
 
 
 def connections_of(cluster: Cluster) -> list[Any]:
-    server = next(part for part in cluster._stack if isinstance(part, ApiServer))
+    server = next(part for part in cluster._stop_stack if isinstance(part, ApiServer))
     assert server._runner is not None
     assert server._runner.server is not None
     return server._runner.server.connections

@@ -1,4 +1,4 @@
-"""Callers who are known by certificates: whose they are, which are refused, and how they go with tokens."""
+"""Test client certificate authentication and its interaction with tokens."""
 
 from __future__ import annotations
 
@@ -19,144 +19,157 @@ from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apiserver.authentication.client_certificates import CREDENTIAL_ID_KEY, configure_tls
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
-from tests.support.certificates import WHOAMI, Maker
+from tests.support.certificates import WHOAMI, CertificateAuthority
 from tests.support.kubectl import Kubectl
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import WAIT_TIMEOUT
 
 
 @pytest.fixture
-def maker(tmp_path: Path) -> Maker:
-    return Maker(tmp_path)
+def authority(tmp_path: Path) -> CertificateAuthority:
+    return CertificateAuthority(tmp_path)
 
 
 @pytest_asyncio.fixture
-async def guarded(maker: Maker, tmp_path: Path) -> AsyncIterator[Cluster]:
-    """Takes tokens and certificates, and roles decide."""
+async def rbac_cluster(authority: CertificateAuthority, tmp_path: Path) -> AsyncIterator[Cluster]:
+    """Start an RBAC cluster that accepts tokens and client certificates."""
     tokens = tmp_path / "tokens.csv"
     tokens.write_text('root,admin,1,"system:masters"\n')
     options = ServeOptions(
-        port=0, nodes=0, controllers="none", tls_self_signed=True, client_ca_file=maker.file, token_file=tokens,
+        port=0, nodes=0, controllers="none", tls_self_signed=True, client_ca_file=authority.file, token_file=tokens,
         authorization_mode="RBAC",
     )  # fmt: skip
     async with Cluster(options) as cluster:
         yield cluster
 
 
-def ask(cluster: Cluster, client: Path | None, path: str = WHOAMI, token: str = "", **more: Any) -> tuple[int, Any]:
-    """(code, answer), of a new connection."""
+def send_request(
+    cluster: Cluster, client: Path | None, path: str = WHOAMI, token: str = "", **tls_settings: Any
+) -> tuple[int, Any]:
+    """Send a request on a new TLS connection, and return the status code and body."""
     assert cluster.access.ca is not None
     context = ssl.create_default_context(cadata=cluster.access.ca.decode())
-    for name, value in more.items():
+    for name, value in tls_settings.items():
         setattr(context, name, value)
     if client is not None:
         context.load_cert_chain(client)
-    connection = http.client.HTTPSConnection("127.0.0.1", cluster.port, context=context, timeout=PATIENCE)
+    connection = http.client.HTTPSConnection("127.0.0.1", cluster.port, context=context, timeout=WAIT_TIMEOUT)
     headers = {"Authorization": f"Bearer {token}"} if token else {}
     try:
         review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
         connection.request("POST" if path == WHOAMI else "GET", path, json.dumps(review), headers)
-        answer = connection.getresponse()
-        return answer.status, json.loads(answer.read())
+        response = connection.getresponse()
+        return response.status, json.loads(response.read())
     finally:
         connection.close()
 
 
-async def who(cluster: Cluster, client: Path | None, token: str = "") -> Any:
-    code, answer = await asyncio.to_thread(ask, cluster, client, token=token)
-    return answer["status"]["userInfo"] if code == 201 else code
+async def whoami(cluster: Cluster, client: Path | None, token: str = "") -> Any:
+    code, response = await asyncio.to_thread(send_request, cluster, client, token=token)
+    return response["status"]["userInfo"] if code == 201 else code
 
 
-async def test_the_subject_is_the_user(guarded: Cluster, maker: Maker) -> None:
-    info = await who(guarded, maker.client("ann", ["devs", "testers"], uid="u-1"))
+async def test_certificate_subject_becomes_user(rbac_cluster: Cluster, authority: CertificateAuthority) -> None:
+    info = await whoami(rbac_cluster, authority.client("ann", ["devs", "testers"], uid="u-1"))
     assert (info["username"], info["uid"]) == ("ann", "u-1")
     assert info["groups"] == ["devs", "testers", "system:authenticated"]
     assert info["extra"][CREDENTIAL_ID_KEY][0].startswith("X509SHA256=")
 
 
-async def test_roles_decide_what_a_certificate_opens(guarded: Cluster, maker: Maker) -> None:
-    plain, master = maker.client("ann", ["devs"]), maker.client("eve", ["system:masters"])
-    codes = [(await asyncio.to_thread(ask, guarded, it, "/api/v1/namespaces"))[0] for it in (plain, master, None)]
+async def test_certificate_user_is_authorized_by_rbac(rbac_cluster: Cluster, authority: CertificateAuthority) -> None:
+    plain, admin = authority.client("ann", ["devs"]), authority.client("eve", ["system:masters"])
+    codes = [
+        (await asyncio.to_thread(send_request, rbac_cluster, certificate, "/api/v1/namespaces"))[0]
+        for certificate in (plain, admin, None)
+    ]
     assert codes == [403, 200, 403]
 
 
-async def test_a_certificate_comes_before_a_token_as_upstream(guarded: Cluster, maker: Maker) -> None:
-    ann = maker.client("ann")
-    assert (await who(guarded, ann, "root"))["username"] == "ann"
-    assert (await who(guarded, ann, "unknown"))["username"] == "ann"
-    assert (await who(guarded, None, "root"))["username"] == "admin"
-    assert (await who(guarded, None, "unknown"), await who(guarded, None)) == (401, 403)
+async def test_certificate_takes_precedence_over_token(rbac_cluster: Cluster, authority: CertificateAuthority) -> None:
+    ann = authority.client("ann")
+    assert (await whoami(rbac_cluster, ann, "root"))["username"] == "ann"
+    assert (await whoami(rbac_cluster, ann, "unknown"))["username"] == "ann"
+    assert (await whoami(rbac_cluster, None, "root"))["username"] == "admin"
+    assert (await whoami(rbac_cluster, None, "unknown"), await whoami(rbac_cluster, None)) == (401, 403)
 
 
-async def test_a_certificate_without_a_name_is_nobodys(guarded: Cluster, maker: Maker) -> None:
-    nameless = maker.client("", ["system:masters"])
-    assert await who(guarded, nameless) == 403
-    assert (await who(guarded, nameless, "root"))["username"] == "admin"
+async def test_certificate_without_common_name_is_ignored(
+    rbac_cluster: Cluster, authority: CertificateAuthority
+) -> None:
+    nameless = authority.client("", ["system:masters"])
+    assert await whoami(rbac_cluster, nameless) == 403
+    assert (await whoami(rbac_cluster, nameless, "root"))["username"] == "admin"
 
 
-@pytest.mark.parametrize("what", ["foreign", "expired", "early", "server", "self-made"])
-async def test_certificates_that_open_nothing(
-    guarded: Cluster, maker: Maker, tmp_path: Path, what: str, caplog: pytest.LogCaptureFixture
+@pytest.mark.parametrize("case", ["foreign", "expired", "not-yet-valid", "server", "same-ca-name"])
+async def test_invalid_certificate_fails_handshake(
+    rbac_cluster: Cluster, authority: CertificateAuthority, tmp_path: Path, case: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     bad = {
-        "foreign": lambda: Maker(tmp_path, "authority2").client("eve", ["system:masters"]),
-        "expired": lambda: maker.client("eve", ["system:masters"], days=(-3, -2)),
-        "early": lambda: maker.client("eve", ["system:masters"], days=(1, 2)),
-        "server": lambda: maker.client("eve", ["system:masters"], usage=ExtendedKeyUsageOID.SERVER_AUTH),
-        # an authority of the same name as the one that is trusted
-        "self-made": lambda: Maker(_folder(tmp_path), "authority").client("eve", ["system:masters"]),
-    }[what]()
+        "foreign": lambda: CertificateAuthority(tmp_path, "authority2").client("eve", ["system:masters"]),
+        "expired": lambda: authority.client("eve", ["system:masters"], days=(-3, -2)),
+        "not-yet-valid": lambda: authority.client("eve", ["system:masters"], days=(1, 2)),
+        "server": lambda: authority.client("eve", ["system:masters"], usage=ExtendedKeyUsageOID.SERVER_AUTH),
+        # An untrusted CA with the same name as the trusted one.
+        "same-ca-name": lambda: CertificateAuthority(_create_subdirectory(tmp_path), "authority").client(
+            "eve", ["system:masters"]
+        ),
+    }[case]()
     with pytest.raises((ssl.SSLError, ConnectionError, http.client.RemoteDisconnected)):
-        await asyncio.to_thread(ask, guarded, bad)
+        await asyncio.to_thread(send_request, rbac_cluster, bad)
     with pytest.raises((ssl.SSLError, ConnectionError, http.client.RemoteDisconnected)):
-        await asyncio.to_thread(ask, guarded, bad, maximum_version=ssl.TLSVersion.TLSv1_2)
-    why = r"no TLS with 127\.0\.0\.1:\d+: its certificate is not good here: .+ \(--client-ca-file\)"
-    assert re.fullmatch(why, caplog.messages[-1]) or what not in ("foreign", "expired")  # each is told once a minute
+        await asyncio.to_thread(send_request, rbac_cluster, bad, maximum_version=ssl.TLSVersion.TLSv1_2)
+    message = r"TLS handshake error from 127\.0\.0\.1:\d+: the client certificate is invalid: .+ \(--client-ca-file\)"
+    assert re.fullmatch(message, caplog.messages[-1]) or case not in ("foreign", "expired")  # logging is rate-limited
 
 
-def _folder(parent: Path) -> Path:
-    made = parent / "other"
-    made.mkdir()
-    return made
+def _create_subdirectory(parent: Path) -> Path:
+    path = parent / "other"
+    path.mkdir()
+    return path
 
 
-async def test_a_certificate_that_ends_while_the_connection_goes_on(
-    guarded: Cluster, maker: Maker, monkeypatch: pytest.MonkeyPatch
+async def test_certificate_expiry_is_checked_after_handshake(
+    rbac_cluster: Cluster, authority: CertificateAuthority, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    ann = maker.client("ann")
+    ann = authority.client("ann")
     later = RealClock().now() + 3 * 86400
-    assert (await who(guarded, ann))["username"] == "ann"
+    assert (await whoami(rbac_cluster, ann))["username"] == "ann"
     monkeypatch.setattr(RealClock, "now", lambda self: later)
-    assert await who(guarded, ann) == 401
-    assert (await who(guarded, ann, "root"))["username"] == "admin"
+    assert await whoami(rbac_cluster, ann) == 401
+    assert (await whoami(rbac_cluster, ann, "root"))["username"] == "admin"
 
 
-async def test_without_roles_a_certificate_is_an_administrators_but_not_whom_he_acts_as(maker: Maker) -> None:
-    options = ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True, client_ca_file=maker.file)
+async def test_certificate_grants_full_access_without_rbac(
+    authority: CertificateAuthority,
+) -> None:
+    options = ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True, client_ca_file=authority.file)
     async with Cluster(options) as cluster:
-        ann = maker.client("ann")
-        assert (await asyncio.to_thread(ask, cluster, ann, "/api/v1/namespaces"))[0] == 200
-        assert (await asyncio.to_thread(ask, cluster, None, "/api/v1/namespaces"))[0] == 403
-        assert (await who(cluster, None, cluster.access.token))["username"] == "system:admin"
+        ann = authority.client("ann")
+        assert (await asyncio.to_thread(send_request, cluster, ann, "/api/v1/namespaces"))[0] == 200
+        assert (await asyncio.to_thread(send_request, cluster, None, "/api/v1/namespaces"))[0] == 403
+        assert (await whoami(cluster, None, cluster.access.token))["username"] == "system:admin"
 
 
-async def test_no_certificate_is_asked_for_where_none_counts(maker: Maker) -> None:
+async def test_certificate_is_ignored_without_client_ca(authority: CertificateAuthority) -> None:
     options = ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True)
     async with Cluster(options) as cluster:
-        assert await who(cluster, maker.client("eve", ["system:masters"])) == 403
+        assert await whoami(cluster, authority.client("eve", ["system:masters"])) == 403
 
 
-async def test_kubectl_with_a_certificate(guarded: Cluster, maker: Maker, tmp_path: Path) -> None:
+async def test_kubectl_authenticates_with_certificate(
+    rbac_cluster: Cluster, authority: CertificateAuthority, tmp_path: Path
+) -> None:
     from kube32_sim.client.kubeconfig import Access, write_kubeconfig
 
-    ann = maker.client("ann", ["devs"])
-    access = Access(guarded.url, ca=guarded.access.ca)
+    ann = authority.client("ann", ["devs"])
+    access = Access(rbac_cluster.url, ca=rbac_cluster.access.ca)
     kubectl = Kubectl(write_kubeconfig(tmp_path / "config", access), tmp_path)
-    words = ["--client-certificate", str(ann), "--client-key", str(ann), "auth", "whoami", "-o"]
-    groups = await asyncio.to_thread(lambda: kubectl(*words, "jsonpath={.status.userInfo.groups}"))
+    arguments = ["--client-certificate", str(ann), "--client-key", str(ann), "auth", "whoami", "-o"]
+    groups = await asyncio.to_thread(lambda: kubectl(*arguments, "jsonpath={.status.userInfo.groups}"))
     assert groups == '["devs","system:authenticated"]'
 
 
-def test_old_tls_is_refused_whatever_the_system_allows() -> None:
+def test_configure_tls_requires_tls_1_2_and_disables_renegotiation() -> None:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.MINIMUM_SUPPORTED
     configure_tls(context, None)
@@ -164,7 +177,7 @@ def test_old_tls_is_refused_whatever_the_system_allows() -> None:
     assert context.options & ssl.OP_NO_RENEGOTIATION
 
 
-async def test_every_server_with_tls_is_prepared(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_self_signed_server_applies_tls_settings(monkeypatch: pytest.MonkeyPatch) -> None:
     seen: list[object] = []
     monkeypatch.setattr(
         "kube32_sim.cluster.dependencies.configure_tls", lambda context, authorities: seen.append(authorities)
@@ -174,30 +187,30 @@ async def test_every_server_with_tls_is_prepared(monkeypatch: pytest.MonkeyPatch
 
 
 @pytest.mark.parametrize(
-    ("text", "why"),
+    ("text", "message"),
     [
         (None, "No such file or directory"),
-        ("nothing", "no certificate in it (PEM)"),
-        ("-----BEGIN CERTIFICATE-----\nx\n-----END CERTIFICATE-----\n", "it is damaged"),
+        ("nothing", "the file contains no PEM certificate"),
+        ("-----BEGIN CERTIFICATE-----\nx\n-----END CERTIFICATE-----\n", "the file contains an invalid certificate"),
     ],
 )
-async def test_authorities_that_cannot_be_used_are_named(tmp_path: Path, text: str | None, why: str) -> None:
+async def test_unusable_client_ca_file_is_reported(tmp_path: Path, text: str | None, message: str) -> None:
     path = tmp_path / "ca.pem"
     if text is not None:
         path.write_text(text)
     options = ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True, client_ca_file=path)
     with pytest.raises(OptionError) as caught:
         await Cluster(options).start()
-    assert str(caught.value) == f"--client-ca-file {path}: {why}"
+    assert str(caught.value) == f"--client-ca-file {path}: {message}"
 
 
-def test_certificates_need_tls(tmp_path: Path) -> None:
+def test_client_ca_file_requires_tls(tmp_path: Path) -> None:
     with pytest.raises(OptionError, match="--client-ca-file requires TLS"):
         ServeOptions(client_ca_file=tmp_path / "ca.pem")
 
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "::", "192.0.2.1", "example.org"])
-def test_a_server_that_asks_for_credentials_may_be_offered_to_others(host: str, tmp_path: Path) -> None:
+def test_non_loopback_host_requires_authentication(host: str, tmp_path: Path) -> None:
     ServeOptions(host=host, tls_self_signed=True)
     ServeOptions(host=host, tls_self_signed=True, client_ca_file=tmp_path / "ca.pem")
     with pytest.raises(OptionError, match="--allow-anonymous"):

@@ -1,4 +1,4 @@
-"""Pages in a browser cannot drive a server that listens on this machine: Host, Origin, absolute targets."""
+"""Test the Host and Origin checks that protect a local server from web pages."""
 
 from __future__ import annotations
 
@@ -13,20 +13,20 @@ import pytest_asyncio
 from kube32_sim.apiserver.filters.origins import OriginFilter, build_origin_filter
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
-from tests.support.wire import Answer, Wire, connected, head
+from tests.support.wire import RawConnection, RawResponse, connected, encode_head
 
 NAMESPACES = "/api/v1/namespaces"
 
 
 @pytest_asyncio.fixture
-async def called() -> AsyncIterator[Cluster]:
-    """Reachable under two more names."""
+async def aliased_cluster() -> AsyncIterator[Cluster]:
+    """Start a cluster with two additional allowed hosts."""
     options = ServeOptions(port=0, nodes=0, controllers="none", allowed_hosts=("Sim.Example.com", "fd00::1"))
     async with Cluster(options) as cluster:
         yield cluster
 
 
-async def asked(cluster: Cluster, method: str = "GET", path: str = "/api", **headers: str) -> Answer:
+async def send_request(cluster: Cluster, method: str = "GET", path: str = "/api", **headers: str) -> RawResponse:
     async with connected(cluster.port) as wire:
         return await wire(method, path, **headers)
 
@@ -39,8 +39,8 @@ async def asked(cluster: Cluster, method: str = "GET", path: str = "/api", **hea
         "kubernetes.default.svc.cluster.local", "sim.example.com", "sim.example.com:8080", "[fd00::1]:6443",
     ],
 )  # fmt: skip
-async def test_its_own_names(called: Cluster, host: str) -> None:
-    assert (await asked(called, Host=host)).status == 200
+async def test_local_and_allowed_hosts_are_accepted(aliased_cluster: Cluster, host: str) -> None:
+    assert (await send_request(aliased_cluster, Host=host)).status == 200
 
 
 @pytest.mark.parametrize(
@@ -52,120 +52,120 @@ async def test_its_own_names(called: Cluster, host: str) -> None:
         "::1", "localhost/", "localhost#", "h\xe9", "127.0.0.1:80:80", "a" * 5000, "localhost..", "*",
     ],
 )  # fmt: skip
-async def test_other_names_are_refused(called: Cluster, host: str) -> None:
+async def test_unknown_hosts_are_rejected(aliased_cluster: Cluster, host: str) -> None:
     for path in ("/api", "/healthz", "/nowhere", f"{NAMESPACES}?watch=1"):
-        answer = await asked(called, path=path, Host=host)
-        assert (answer.status, answer.json()["reason"]) == (403, "Forbidden")
-        assert answer.json()["message"].startswith("this server is not called ")
+        response = await send_request(aliased_cluster, path=path, Host=host)
+        assert (response.status, response.json()["reason"]) == (403, "Forbidden")
+        assert response.json()["message"].startswith('host "')
+        assert '" is not allowed: ' in response.json()["message"]
 
 
-async def test_the_answer_says_what_to_do(called: Cluster) -> None:
-    message = (await asked(called, Host="host.docker.internal:6443")).json()["message"]
+async def test_host_error_suggests_allowed_host_option(aliased_cluster: Cluster) -> None:
+    message = (await send_request(aliased_cluster, Host="host.docker.internal:6443")).json()["message"]
     assert message == (
-        'this server is not called "host.docker.internal:6443": if you want to reach it by that name, '
-        "start it with --allowed-host host.docker.internal"
+        'host "host.docker.internal:6443" is not allowed: start the server with --allowed-host host.docker.internal'
     )
 
 
-async def test_a_target_that_is_a_url_says_the_host(called: Cluster) -> None:
+async def test_absolute_request_target_overrides_host_header(aliased_cluster: Cluster) -> None:
     for target, host, code in (
         ("http://localhost/api", "evil.example", 200),
-        (f"http://127.0.0.1:{called.port}/api", "localhost", 200),
+        (f"http://127.0.0.1:{aliased_cluster.port}/api", "localhost", 200),
         ("http://evil.example/api", "localhost", 403),
         ("http://localhost@evil.example/api", "localhost", 403),
         ("HTTP://evil.example:80/api", "localhost", 403),
         ("*", "localhost", 400),
     ):
-        async with connected(called.port) as wire:
-            await wire.send(head(f"GET {target} HTTP/1.1", {"Host": host}))
-            assert (await wire.answer()).status == code, target
+        async with connected(aliased_cluster.port) as wire:
+            await wire.send(encode_head(f"GET {target} HTTP/1.1", {"Host": host}))
+            assert (await wire.read_response()).status == code, target
 
 
-async def test_no_tunnels(wire: Wire) -> None:
-    await wire.send(head("CONNECT evil.example:80 HTTP/1.1", {"Host": "localhost"}))
-    assert (await wire.answer()).status in (400, 403)
+async def test_connect_method_is_rejected(wire: RawConnection) -> None:
+    await wire.send(encode_head("CONNECT evil.example:80 HTTP/1.1", {"Host": "localhost"}))
+    assert (await wire.read_response()).status in (400, 403)
 
 
 @pytest.mark.parametrize("hosts", [[], ["localhost", "localhost"], ["localhost", "evil.example"]])
-async def test_one_host_exactly(called: Cluster, hosts: list[str]) -> None:
-    async with connected(called.port) as wire:
+async def test_exactly_one_host_header_is_required(aliased_cluster: Cluster, hosts: list[str]) -> None:
+    async with connected(aliased_cluster.port) as wire:
         lines = "".join(f"Host: {host}\r\n" for host in hosts)
         await wire.send(f"GET /api HTTP/1.1\r\n{lines}\r\n".encode())
-        assert (await wire.answer()).status == 400
+        assert (await wire.read_response()).status == 400
 
 
-async def test_http_1_0_needs_no_host(called: Cluster) -> None:
-    """No browser speaks it."""
-    async with connected(called.port) as wire:
+async def test_http_1_0_needs_no_host(aliased_cluster: Cluster) -> None:
+    """This is safe because browsers do not use HTTP/1.0."""
+    async with connected(aliased_cluster.port) as wire:
         await wire.send(b"GET /api HTTP/1.0\r\n\r\n")
-        assert (await wire.answer()).status == 200
+        assert (await wire.read_response()).status == 200
 
 
-SAME = {"Host": "localhost:6443", "Origin": "http://localhost:6443"}
-FOREIGN = ("http://evil.example", "https://evil.example:6443", "null", "http://localhost", "http://localhost:3000",
+SAME_ORIGIN_HEADERS = {"Host": "localhost:6443", "Origin": "http://localhost:6443"}
+FOREIGN_ORIGINS = ("http://evil.example", "https://evil.example:6443", "null", "http://localhost", "http://localhost:3000",
            "http://127.0.0.1:6443", "file://", "http://localhost:6443.evil.example", "", "\xff",
            "chrome-extension://x", "http://localhost:6443, http://evil.example")  # fmt: skip
 
 
-@pytest.mark.parametrize("origin", [origin for origin in FOREIGN if origin])
-async def test_pages_of_others_are_refused(called: Cluster, origin: str) -> None:
+@pytest.mark.parametrize("origin", [origin for origin in FOREIGN_ORIGINS if origin])
+async def test_cross_origin_requests_are_rejected(aliased_cluster: Cluster, origin: str) -> None:
     for method, path in (
         ("POST", NAMESPACES),
         ("GET", NAMESPACES),
         ("OPTIONS", NAMESPACES),
         ("DELETE", f"{NAMESPACES}/x"),
     ):
-        answer = await asked(called, method, path, Host="localhost:6443", Origin=origin)
-        assert (answer.status, answer.json()["reason"]) == (403, "Forbidden")
-        assert "may not send requests to this server" in answer.json()["message"]
+        response = await send_request(aliased_cluster, method, path, Host="localhost:6443", Origin=origin)
+        assert (response.status, response.json()["reason"]) == (403, "Forbidden")
+        assert "cross-origin requests are not allowed" in response.json()["message"]
 
 
 @pytest.mark.parametrize("site", ["", "Sec-Fetch-Site: cross-site\r\n"])
-async def test_every_origin_counts(called: Cluster, site: str) -> None:
+async def test_all_origin_headers_are_checked(aliased_cluster: Cluster, site: str) -> None:
     own = "Origin: http://localhost:6443\r\n"
-    for more, code in (("", 200), (own, 200), ("Origin: http://evil.example\r\n", 403), ("Origin: \r\n", 403)):
-        for lines in (own + more, more + own):
-            async with connected(called.port) as wire:
+    for extra, code in (("", 200), (own, 200), ("Origin: http://evil.example\r\n", 403), ("Origin: \r\n", 403)):
+        for lines in (own + extra, extra + own):
+            async with connected(aliased_cluster.port) as wire:
                 await wire.send(f"GET /api HTTP/1.1\r\nHost: localhost:6443\r\n{site}{lines}\r\n".encode())
-                assert (await wire.answer()).status == code, lines
+                assert (await wire.read_response()).status == code, lines
 
 
-async def test_the_refusal_names_the_option_only_where_it_helps(called: Cluster) -> None:
-    said = 'pages of other sites may not send requests to this server, and this one is of "http://dash.example:3000"'
-    told = "; if that is a proxy in front of this server, start it with --allowed-host dash.example"
-    for headers, more in (
-        ({}, told),
+async def test_origin_error_suggests_allowed_host_only_for_possible_proxy(aliased_cluster: Cluster) -> None:
+    message = 'cross-origin requests are not allowed (origin "http://dash.example:3000")'
+    hint = "; if that is a reverse proxy, start the server with --allowed-host dash.example"
+    for headers, extra in (
+        ({}, hint),
         ({"Sec-Fetch-Site": "cross-site"}, ""),
         ({"Sec-Fetch-Site": "same-site"}, ""),
         ({"Access-Control-Request-Method": "POST"}, ""),
     ):
-        async with connected(called.port) as wire:
+        async with connected(aliased_cluster.port) as wire:
             sent = {"Host": "localhost:6443", "Origin": "http://dash.example:3000", **headers}
-            await wire.send(head(f"OPTIONS {NAMESPACES} HTTP/1.1", sent))
-            assert (await wire.answer()).json()["message"] == said + more
-    # another program's page on this machine: no option lets it in
+            await wire.send(encode_head(f"OPTIONS {NAMESPACES} HTTP/1.1", sent))
+            assert (await wire.read_response()).json()["message"] == message + extra
+    # A page on another local port gets no hint.
     for origin in ("http://localhost:3000", "http://127.0.0.1:8000"):
-        async with connected(called.port) as wire:
-            await wire.send(head(f"GET {NAMESPACES} HTTP/1.1", {"Host": "localhost:6443", "Origin": origin}))
-            assert (await wire.answer()).json()["message"] == said.replace("http://dash.example:3000", origin)
+        async with connected(aliased_cluster.port) as wire:
+            await wire.send(encode_head(f"GET {NAMESPACES} HTTP/1.1", {"Host": "localhost:6443", "Origin": origin}))
+            assert (await wire.read_response()).json()["message"] == message.replace("http://dash.example:3000", origin)
 
 
 @pytest.mark.parametrize("kind", ["text/plain", "application/x-www-form-urlencoded", "multipart/form-data; boundary=x"])
-async def test_a_form_of_another_page_changes_nothing(called: Cluster, kind: str) -> None:
+async def test_cross_origin_form_post_creates_nothing(aliased_cluster: Cluster, kind: str) -> None:
     body = b'{"apiVersion":"v1","kind":"Namespace","metadata":{"name":"forged"}}'
     for headers in ({"Origin": "http://evil.example"}, {"Origin": "null"}, {"Sec-Fetch-Site": "cross-site"}):
-        async with connected(called.port) as wire:
+        async with connected(aliased_cluster.port) as wire:
             sent = {"Host": "localhost", "Content-Type": kind, "Content-Length": str(len(body)), **headers}
-            await wire.send(head(f"POST {NAMESPACES} HTTP/1.1", sent) + body)
-            assert (await wire.answer()).status == 403
-    assert (await asked(called, path=f"{NAMESPACES}/forged")).status == 404
+            await wire.send(encode_head(f"POST {NAMESPACES} HTTP/1.1", sent) + body)
+            assert (await wire.read_response()).status == 403
+    assert (await send_request(aliased_cluster, path=f"{NAMESPACES}/forged")).status == 404
 
 
-async def test_sockets_of_another_page_are_refused(called: Cluster) -> None:
-    """Browsers let a page open a WebSocket anywhere, and say only where the page is from."""
+async def test_cross_origin_websocket_is_rejected(aliased_cluster: Cluster) -> None:
+    """Browsers do not apply the same-origin policy to WebSockets, so the server must check Origin."""
     path = "/api/v1/namespaces/default/pods/p/exec?command=sh&stdin=true"
     headers = {"Connection": "Upgrade", "Upgrade": "websocket", "Origin": "http://evil.example"}
-    assert (await asked(called, path=path, **headers)).status == 403
+    assert (await send_request(aliased_cluster, path=path, **headers)).status == 403
 
 
 @pytest.mark.parametrize(
@@ -181,23 +181,22 @@ async def test_sockets_of_another_page_are_refused(called: Cluster) -> None:
         {"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate", "Sec-Fetch-Dest": "document"},
     ],
 )
-async def test_its_own_pages_and_links_are_let_in(called: Cluster, headers: dict[str, str]) -> None:
-    answer = await asked(called, Host="localhost:6443", **headers)
-    assert answer.status == 200
-    assert not [name for name in answer.headers if name.startswith("access-control-")]
+async def test_same_origin_requests_and_navigation_are_allowed(
+    aliased_cluster: Cluster, headers: dict[str, str]
+) -> None:
+    response = await send_request(aliased_cluster, Host="localhost:6443", **headers)
+    assert response.status == 200
+    assert not [name for name in response.headers if name.startswith("access-control-")]
 
 
 @pytest.mark.parametrize("site", ["cross-site", "same-site", "", "what"])
-async def test_what_the_browser_says_of_the_page(called: Cluster, site: str) -> None:
+async def test_cross_site_images_frames_and_posts_are_rejected(aliased_cluster: Cluster, site: str) -> None:
     headers = {"Sec-Fetch-Site": site, "Sec-Fetch-Mode": "no-cors", "Sec-Fetch-Dest": "image"}
-    assert (await asked(called, **headers)).status == 403
+    assert (await send_request(aliased_cluster, **headers)).status == 403
     frame = {"Sec-Fetch-Site": site, "Sec-Fetch-Mode": "navigate", "Sec-Fetch-Dest": "iframe"}
-    assert (await asked(called, **frame)).status == 403
+    assert (await send_request(aliased_cluster, **frame)).status == 403
     link = {"Sec-Fetch-Site": site, "Sec-Fetch-Mode": "navigate", "Sec-Fetch-Dest": "document"}
-    assert (await asked(called, "POST", NAMESPACES, **link)).status == 403
-
-
-# which servers look at the host
+    assert (await send_request(aliased_cluster, "POST", NAMESPACES, **link)).status == 403
 
 
 def accepts(origins: OriginFilter, host: str) -> bool:
@@ -208,7 +207,7 @@ def accepts(origins: OriginFilter, host: str) -> bool:
     return True
 
 
-def test_an_open_server_on_every_address_takes_any_address_but_no_name() -> None:
+def test_anonymous_wildcard_server_accepts_ips_but_not_unknown_names() -> None:
     origins = build_origin_filter(ServeOptions(host="0.0.0.0", allow_anonymous=True))
     assert all(accepts(origins, host) for host in ("0.0.0.0:6443", "192.168.0.1:6443", "[fe80::1]:1", "localhost"))
     assert not accepts(origins, "evil.example")
@@ -216,41 +215,41 @@ def test_an_open_server_on_every_address_takes_any_address_but_no_name() -> None
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1", "localhost"])
-def test_a_server_on_loopback_looks_at_the_host_though_it_asks_for_tokens(host: str) -> None:
+def test_loopback_server_with_tokens_still_checks_host(host: str) -> None:
     assert not build_origin_filter(ServeOptions(host=host, token_file=Path("tokens.csv")))._any_host
 
 
-def test_a_server_for_others_that_asks_for_tokens_has_any_name() -> None:
+def test_public_server_with_tokens_accepts_any_host() -> None:
     assert build_origin_filter(ServeOptions(host="0.0.0.0", token_file=Path("tokens.csv")))._any_host
 
 
 @pytest.mark.parametrize("host", ["", " ", "http://a", "a:80", "*", "*.example.com", "[::1]:80", "a b", "a/b"])
-def test_what_is_no_name_is_refused(host: str) -> None:
+def test_invalid_allowed_host_is_rejected(host: str) -> None:
     with pytest.raises(OptionError, match="--allowed-host"):
         ServeOptions(allowed_hosts=[host])
 
 
 @pytest.mark.parametrize("host", ["", "  "])
-def test_no_address_is_not_every_address(host: str) -> None:
+def test_empty_host_option_is_rejected(host: str) -> None:
     with pytest.raises(OptionError, match="--host: must not be empty"):
         ServeOptions(host=host, allow_anonymous=True)
 
 
-async def test_programs_on_other_ports_of_this_machine_may_be_let_in() -> None:
+async def test_allowed_host_localhost_permits_origins_on_other_ports() -> None:
     options = ServeOptions(port=0, nodes=0, controllers="none", allowed_hosts=["localhost"])
     async with Cluster(options) as cluster:
         for origin, code in (("http://localhost:3000", 200), ("http://127.0.0.1:3000", 403), ("null", 403)):
-            assert (await asked(cluster, Host="localhost:6443", Origin=origin)).status == code
+            assert (await send_request(cluster, Host="localhost:6443", Origin=origin)).status == code
 
 
-def test_how_many_hosts_are_remembered() -> None:
+def test_accepted_host_cache_is_bounded() -> None:
     origins = OriginFilter("127.0.0.1")
     for port in range(3000):
         origins._check_host(f"localhost:{port}")
     assert len(origins._accepted_hosts) <= 1000
 
 
-async def test_the_made_certificate_is_good_for_every_name() -> None:
+async def test_self_signed_certificate_covers_allowed_hosts() -> None:
     options = ServeOptions(
         port=0, nodes=0, controllers="none", tls_self_signed=True, allowed_hosts=["Sim.Example.com", "fd00::1"]
     )

@@ -1,4 +1,4 @@
-"""Tokens and what is in Secrets are told to nobody: not in logs, events, metrics, nor in refusals."""
+"""Test that tokens and Secret data never appear in logs, events, metrics or error responses."""
 
 from __future__ import annotations
 
@@ -18,13 +18,19 @@ from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support import objects
-from tests.support.webhook import MUTATING, VALIDATING, Hook, rule
-from tests.support.wire import Answer, connected
+from tests.support.webhook import MUTATING, VALIDATING, WebhookServer, rule
+from tests.support.wire import RawResponse, connected
 
-MARK = "S3cr3tMarker"
-CODED = base64.b64encode(MARK.encode()).decode()
-MARKS = (MARK, CODED, CODED[:8], base64.b64encode(f"x{MARK}".encode()).decode()[4:12], MARK.encode().hex())
-"""What must not be seen: as it is, encoded, a part of that, encoded at another place, as bytes."""
+MARKER = "S3cr3tMarker"
+ENCODED = base64.b64encode(MARKER.encode()).decode()
+MARKER_FORMS = (
+    MARKER,
+    ENCODED,
+    ENCODED[:8],
+    base64.b64encode(f"x{MARKER}".encode()).decode()[4:12],
+    MARKER.encode().hex(),
+)
+"""The forms in which the marker could leak: plain, base64 (whole, partial and shifted) and hex."""
 SECRETS = "/api/v1/namespaces/default/secrets"
 REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
 JSON_PATCH, MERGE, STRATEGIC, APPLY = (
@@ -38,54 +44,54 @@ def secret(name: str = "bad", **fields: Any) -> dict[str, Any]:
     return objects.manifest("Secret", name, **fields)
 
 
-def text(inner: str) -> bytes:
+def secret_yaml(inner: str) -> bytes:
     return f"apiVersion: v1\nkind: Secret\nmetadata: {{name: bad}}\nstringData:\n{inner}\n".encode()
 
 
-WRONG: list[tuple[str, str, Any, dict[str, str]]] = [
+INVALID_REQUESTS: list[tuple[str, str, Any, dict[str, str]]] = [
     *(
         ("POST", f"{SECRETS}?fieldValidation=Strict", secret(**fields), {})
         for fields in (
-            {"data": {"k": f"{MARK}!!"}},
-            {"data": {"k": CODED[:-1]}},
-            {"data": {"k": {"a": MARK}}},
-            {"data": MARK},
-            {"data": [MARK]},
-            {"stringData": {"k": [MARK]}},
-            {"stringData": MARK},
-            {"immutable": MARK},
-            {"type": [MARK]},
-            {"data": {"bad key": CODED}},
-            {"data": {"k": CODED}, "unknown": MARK},
-            {"stringData": {"k": MARK * 100_000}},
-            {"type": "kubernetes.io/dockerconfigjson", "data": {".dockerconfigjson": CODED}},
-            {"type": "kubernetes.io/dockerconfigjson", "stringData": {".dockerconfigjson": f'{{"auths": {MARK}'}},
-            {"type": "kubernetes.io/dockercfg", "stringData": {".dockercfg": MARK}},
-            {"type": "kubernetes.io/ssh-auth", "stringData": {"x": MARK}},
-            {"type": "kubernetes.io/basic-auth", "stringData": {"x": MARK}},
-            {"type": "kubernetes.io/service-account-token", "stringData": {"token": MARK}},
+            {"data": {"k": f"{MARKER}!!"}},
+            {"data": {"k": ENCODED[:-1]}},
+            {"data": {"k": {"a": MARKER}}},
+            {"data": MARKER},
+            {"data": [MARKER]},
+            {"stringData": {"k": [MARKER]}},
+            {"stringData": MARKER},
+            {"immutable": MARKER},
+            {"type": [MARKER]},
+            {"data": {"bad key": ENCODED}},
+            {"data": {"k": ENCODED}, "unknown": MARKER},
+            {"stringData": {"k": MARKER * 100_000}},
+            {"type": "kubernetes.io/dockerconfigjson", "data": {".dockerconfigjson": ENCODED}},
+            {"type": "kubernetes.io/dockerconfigjson", "stringData": {".dockerconfigjson": f'{{"auths": {MARKER}'}},
+            {"type": "kubernetes.io/dockercfg", "stringData": {".dockercfg": MARKER}},
+            {"type": "kubernetes.io/ssh-auth", "stringData": {"x": MARKER}},
+            {"type": "kubernetes.io/basic-auth", "stringData": {"x": MARKER}},
+            {"type": "kubernetes.io/service-account-token", "stringData": {"token": MARKER}},
         )
     ),
-    ("POST", SECRETS, f'{{"stringData":{{"k":"{MARK}",,'.encode(), {}),
-    ("POST", SECRETS, f'{{"stringData":{{"k":{MARK}}}}}'.encode(), {}),
-    ("POST", SECRETS, f'"{MARK}"'.encode(), {}),
-    ("POST", SECRETS, MARK.encode(), YAML),
-    ("POST", SECRETS, text(f"  k: {MARK}: {MARK}"), YAML),
-    ("POST", SECRETS, text(f"  k: *{MARK}"), YAML),
-    ("POST", SECRETS, text(f"  k: [{MARK}"), YAML),
-    ("POST", SECRETS, f"- {MARK}\n".encode(), YAML),
-    ("POST", SECRETS, f"k8s\0{MARK}".encode(), {"Content_Type": "application/vnd.kubernetes.protobuf"}),
-    ("POST", SECRETS, MARK.encode(), {"Content_Type": "text/plain"}),
-    ("PUT", f"{SECRETS}/kept", secret("kept", type="other", data={"k": CODED}), {}),
-    ("PUT", f"{SECRETS}/kept", secret("other", data={"k": CODED}), {}),
-    ("PUT", f"{SECRETS}/locked", secret("locked", stringData={"k": f"other{MARK}"}), {}),
-    ("PATCH", f"{SECRETS}/kept", [{"op": "test", "path": "/data/k", "value": MARK}], JSON_PATCH),
-    ("PATCH", f"{SECRETS}/kept", [{"op": "add", "path": "/data/k/x", "value": MARK}], JSON_PATCH),
-    ("PATCH", f"{SECRETS}/kept", [{"op": "add", "path": "/data/k", "value": [MARK]}], JSON_PATCH),
+    ("POST", SECRETS, f'{{"stringData":{{"k":"{MARKER}",,'.encode(), {}),
+    ("POST", SECRETS, f'{{"stringData":{{"k":{MARKER}}}}}'.encode(), {}),
+    ("POST", SECRETS, f'"{MARKER}"'.encode(), {}),
+    ("POST", SECRETS, MARKER.encode(), YAML),
+    ("POST", SECRETS, secret_yaml(f"  k: {MARKER}: {MARKER}"), YAML),
+    ("POST", SECRETS, secret_yaml(f"  k: *{MARKER}"), YAML),
+    ("POST", SECRETS, secret_yaml(f"  k: [{MARKER}"), YAML),
+    ("POST", SECRETS, f"- {MARKER}\n".encode(), YAML),
+    ("POST", SECRETS, f"k8s\0{MARKER}".encode(), {"Content_Type": "application/vnd.kubernetes.protobuf"}),
+    ("POST", SECRETS, MARKER.encode(), {"Content_Type": "text/plain"}),
+    ("PUT", f"{SECRETS}/kept", secret("kept", type="other", data={"k": ENCODED}), {}),
+    ("PUT", f"{SECRETS}/kept", secret("other", data={"k": ENCODED}), {}),
+    ("PUT", f"{SECRETS}/locked", secret("locked", stringData={"k": f"other{MARKER}"}), {}),
+    ("PATCH", f"{SECRETS}/kept", [{"op": "test", "path": "/data/k", "value": MARKER}], JSON_PATCH),
+    ("PATCH", f"{SECRETS}/kept", [{"op": "add", "path": "/data/k/x", "value": MARKER}], JSON_PATCH),
+    ("PATCH", f"{SECRETS}/kept", [{"op": "add", "path": "/data/k", "value": [MARKER]}], JSON_PATCH),
     ("PATCH", f"{SECRETS}/kept", [{"op": "add", "path": "/data/x", "value": 7}], JSON_PATCH),
     ("PATCH", f"{SECRETS}/kept", [{"op": "copy", "from": "/data", "path": "/data/x"}], JSON_PATCH),
     ("PATCH", f"{SECRETS}/kept", [{"op": "replace", "path": "/kind", "value": "Other"}], JSON_PATCH),
-    ("PATCH", f"{SECRETS}/kept", [{"op": MARK, "path": "/data/x", "value": MARK}], JSON_PATCH),
+    ("PATCH", f"{SECRETS}/kept", [{"op": MARKER, "path": "/data/x", "value": MARKER}], JSON_PATCH),
     *(
         (
             "PATCH",
@@ -109,75 +115,77 @@ WRONG: list[tuple[str, str, Any, dict[str, str]]] = [
         ],
         JSON_PATCH,
     ),
-    ("PATCH", f"{SECRETS}/kept", {"data": {"k": f"{MARK}!"}}, MERGE),
+    ("PATCH", f"{SECRETS}/kept", {"data": {"k": f"{MARKER}!"}}, MERGE),
     ("PATCH", f"{SECRETS}/kept", {"data": {"x": 7}}, MERGE),
     ("PATCH", f"{SECRETS}/kept", {"kind": "Other"}, MERGE),
-    ("PATCH", f"{SECRETS}/kept", MARK.encode(), MERGE),
-    ("PATCH", f"{SECRETS}/kept", {"data": MARK}, STRATEGIC),
-    ("PATCH", f"{SECRETS}/kept", {"data": {"$patch": MARK, "k": MARK}}, STRATEGIC),
+    ("PATCH", f"{SECRETS}/kept", MARKER.encode(), MERGE),
+    ("PATCH", f"{SECRETS}/kept", {"data": MARKER}, STRATEGIC),
+    ("PATCH", f"{SECRETS}/kept", {"data": {"$patch": MARKER, "k": MARKER}}, STRATEGIC),
     ("PATCH", f"{SECRETS}/kept", {"data": {"k": 7}}, STRATEGIC),
-    ("PATCH", f"{SECRETS}/kept?fieldManager=two", secret("kept", data={"k": CODED}), APPLY),
-    ("PATCH", f"{SECRETS}/kept?fieldManager=two", secret("kept", data=MARK), APPLY),
-    ("PATCH", f"{SECRETS}/kept?fieldManager=two", secret("kept", data={"k": [MARK]}), APPLY),
-    ("PATCH", f"{SECRETS}/kept?fieldManager=two", text(f"  k: *{MARK}"), APPLY),
-    ("PATCH", f"{SECRETS}/kept?fieldManager=two", text(f"  k: [{MARK}"), APPLY),
-    ("POST", REVIEWS, {"spec": {"token": [MARK]}}, {}),
-    ("POST", REVIEWS, {"spec": {"audiences": MARK}}, {}),
-    ("GET", SECRETS, None, {"Authorization": f"Bearer {MARK}"}),
-    ("GET", SECRETS, None, {"Authorization": f"Basic {CODED}"}),
-    ("GET", f"{SECRETS}?access_token={MARK}", None, {"Authorization": ""}),
+    ("PATCH", f"{SECRETS}/kept?fieldManager=two", secret("kept", data={"k": ENCODED}), APPLY),
+    ("PATCH", f"{SECRETS}/kept?fieldManager=two", secret("kept", data=MARKER), APPLY),
+    ("PATCH", f"{SECRETS}/kept?fieldManager=two", secret("kept", data={"k": [MARKER]}), APPLY),
+    ("PATCH", f"{SECRETS}/kept?fieldManager=two", secret_yaml(f"  k: *{MARKER}"), APPLY),
+    ("PATCH", f"{SECRETS}/kept?fieldManager=two", secret_yaml(f"  k: [{MARKER}"), APPLY),
+    ("POST", REVIEWS, {"spec": {"token": [MARKER]}}, {}),
+    ("POST", REVIEWS, {"spec": {"audiences": MARKER}}, {}),
+    ("GET", SECRETS, None, {"Authorization": f"Bearer {MARKER}"}),
+    ("GET", SECRETS, None, {"Authorization": f"Basic {ENCODED}"}),
+    ("GET", f"{SECRETS}?access_token={MARKER}", None, {"Authorization": ""}),
     ("GET", f"{SECRETS}?fieldSelector=data.k%3Dx", None, {}),
 ]
-"""Requests that are refused, with what their sender would not like to read in the log of his pipeline."""
+"""Invalid requests whose error responses must not contain secret data."""
 
 
 @pytest_asyncio.fixture
-async def kept(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> AsyncIterator[Cluster]:
-    """With two Secrets, everything logged, and somebody besides the administrator."""
+async def rbac_cluster(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> AsyncIterator[Cluster]:
+    """Start an RBAC cluster with two Secrets, an unprivileged user and debug logging."""
     caplog.set_level(logging.DEBUG)
     tokens = tmp_path / "tokens.csv"
-    tokens.write_text(f'{MARK}-root,admin,1,"system:masters"\n{MARK}-ann,ann,2\n')
+    tokens.write_text(f'{MARKER}-root,admin,1,"system:masters"\n{MARKER}-ann,ann,2\n')
     tokens.chmod(0o600)
     options = ServeOptions(
         port=0, nodes=0, token_file=tokens, authorization_mode="RBAC", clock="virtual", controllers="*,-scheduler"
     )
     async with Cluster(options) as cluster:
-        for made in (
-            secret("kept", data={"k": base64.b64encode(f"x{MARK}".encode()).decode()}),
-            secret("locked", stringData={"k": MARK}, immutable=True),
+        for obj in (
+            secret("kept", data={"k": base64.b64encode(f"x{MARKER}".encode()).decode()}),
+            secret("locked", stringData={"k": MARKER}, immutable=True),
         ):
-            assert (await ask(cluster, "POST", f"{SECRETS}?fieldManager=one", made)).status == 201
+            assert (await send_request(cluster, "POST", f"{SECRETS}?fieldManager=one", obj)).status == 201
         yield cluster
 
 
-async def ask(cluster: Cluster, method: str, path: str, body: Any = None, who: str = "root", **headers: str) -> Answer:
-    headers = {"Authorization": f"Bearer {MARK}-{who}", **headers}
+async def send_request(
+    cluster: Cluster, method: str, path: str, body: Any = None, user: str = "root", **headers: str
+) -> RawResponse:
+    headers = {"Authorization": f"Bearer {MARKER}-{user}", **headers}
     async with connected(cluster.port) as wire:
         return await wire(method, path, body, **headers)
 
 
-def seen(shown: str) -> list[str]:
-    return [mark for mark in MARKS if mark in shown]
+def find_leaks(output: str) -> list[str]:
+    return [mark for mark in MARKER_FORMS if mark in output]
 
 
-def shown_by(answer: Answer) -> str:
-    return f"{answer.body!r} {answer.headers}"
+def dump_response(response: RawResponse) -> str:
+    return f"{response.body!r} {response.headers}"
 
 
-def logged(caplog: pytest.LogCaptureFixture) -> str:
-    """Everything that was logged, with tracebacks."""
+def dump_logs(caplog: pytest.LogCaptureFixture) -> str:
+    """Return all captured log output, including tracebacks."""
     formatter = logging.Formatter()
     records = [*caplog.get_records("setup"), *caplog.get_records("call")]
     return "\n".join([formatter.format(record) for record in records])
 
 
-async def test_refusals_tell_nothing(kept: Cluster, caplog: pytest.LogCaptureFixture) -> None:
-    for method, path, body, headers in WRONG:
-        answer = await ask(kept, method, path, body, **headers)
-        assert 400 <= answer.status < 500, (method, path, body, answer)
-        assert seen(shown_by(answer)) == [], (method, path, str(body)[:200], answer.body[:500])
-    await kept.advance("1h")
-    assert seen(logged(caplog)) == []
+async def test_rejected_requests_leak_no_secret_data(rbac_cluster: Cluster, caplog: pytest.LogCaptureFixture) -> None:
+    for method, path, body, headers in INVALID_REQUESTS:
+        response = await send_request(rbac_cluster, method, path, body, **headers)
+        assert 400 <= response.status < 500, (method, path, body, response)
+        assert find_leaks(dump_response(response)) == [], (method, path, str(body)[:200], response.body[:500])
+    await rbac_cluster.advance("1h")
+    assert find_leaks(dump_logs(caplog)) == []
     for path in (
         "/api/v1/events",
         "/apis/events.k8s.io/v1/events",
@@ -185,19 +193,19 @@ async def test_refusals_tell_nothing(kept: Cluster, caplog: pytest.LogCaptureFix
         "/readyz?verbose",
         "/api/v1/configmaps",
     ):
-        answer = await ask(kept, "GET", path)
-        assert (answer.status, seen(shown_by(answer))) == (200, [])
+        response = await send_request(rbac_cluster, "GET", path)
+        assert (response.status, find_leaks(dump_response(response))) == (200, [])
 
 
-async def test_a_patch_that_puts_values_elsewhere_is_told_where_it_fails(kept: Cluster) -> None:
-    for path, where in (("/metadata/uid", "metadata.uid"), ("/type", "type")):
-        answer = await ask(
-            kept, "PATCH", f"{SECRETS}/kept", [{"op": "copy", "from": "/data/k", "path": path}], **JSON_PATCH
+async def test_patch_that_copies_secret_data_reports_invalid_field(rbac_cluster: Cluster) -> None:
+    for path, field in (("/metadata/uid", "metadata.uid"), ("/type", "type")):
+        response = await send_request(
+            rbac_cluster, "PATCH", f"{SECRETS}/kept", [{"op": "copy", "from": "/data/k", "path": path}], **JSON_PATCH
         )
-        assert answer.status == 422
-        assert answer.json()["message"].startswith(f"{where}: not as it must be after this patch")
-    own = {"metadata": {"labels": {"a": "no label!"}}}  # what the sender wrote himself he is told
-    assert b"no label!" in (await ask(kept, "PATCH", f"{SECRETS}/kept", own, **MERGE)).body
+        assert response.status == 422
+        assert response.json()["message"].startswith(f"{field}: invalid after applying the patch")
+    patch = {"metadata": {"labels": {"a": "no label!"}}}  # metadata that the client sent is still echoed
+    assert b"no label!" in (await send_request(rbac_cluster, "PATCH", f"{SECRETS}/kept", patch, **MERGE)).body
 
 
 @pytest.mark.parametrize(
@@ -213,16 +221,20 @@ async def test_a_patch_that_puts_values_elsewhere_is_told_where_it_fails(kept: C
         "Content-Length: MARK",
     ],
 )
-async def test_what_is_no_http_is_not_repeated(kept: Cluster, caplog: pytest.LogCaptureFixture, lines: str) -> None:
-    async with connected(kept.port) as wire:
-        await wire.send(f"GET {SECRETS} HTTP/1.1\r\nHost: localhost\r\n{lines.replace('MARK', MARK)}\r\n\r\n".encode())
-        answer = await wire.answer()
-    assert (answer.status, seen(shown_by(answer))) == (400, [])
-    assert answer.json()["message"].startswith("the request is no HTTP: ")
-    assert seen(logged(caplog)) == []
+async def test_malformed_headers_are_not_echoed(
+    rbac_cluster: Cluster, caplog: pytest.LogCaptureFixture, lines: str
+) -> None:
+    async with connected(rbac_cluster.port) as wire:
+        await wire.send(
+            f"GET {SECRETS} HTTP/1.1\r\nHost: localhost\r\n{lines.replace('MARK', MARKER)}\r\n\r\n".encode()
+        )
+        response = await wire.read_response()
+    assert (response.status, find_leaks(dump_response(response))) == (400, [])
+    assert response.json()["message"].startswith("malformed HTTP request: ")
+    assert find_leaks(dump_logs(caplog)) == []
 
 
-async def test_who_may_not_read_is_told_nothing(kept: Cluster) -> None:
+async def test_forbidden_responses_leak_no_secret_data(rbac_cluster: Cluster) -> None:
     for method, path in (
         ("GET", SECRETS),
         ("GET", f"{SECRETS}/kept"),
@@ -233,73 +245,76 @@ async def test_who_may_not_read_is_told_nothing(kept: Cluster) -> None:
         ("GET", "/api/v1/watch/namespaces/default/secrets/kept?resourceVersion=0"),
         ("GET", "/api/v1/secrets?limit=1"),
     ):
-        answer = await ask(kept, method, path, who="ann")
-        assert (answer.status, seen(shown_by(answer))) == (403, []), path
+        response = await send_request(rbac_cluster, method, path, user="ann")
+        assert (response.status, find_leaks(dump_response(response))) == (403, []), path
 
 
-async def test_tables_and_metadata_do_not_show_values(kept: Cluster) -> None:
-    for form in ("Table", "PartialObjectMetadataList"):
+async def test_tables_and_metadata_do_not_show_values(rbac_cluster: Cluster) -> None:
+    for kind in ("Table", "PartialObjectMetadataList"):
         version = "v1"
-        answer = await ask(kept, "GET", SECRETS, Accept=f"application/json;as={form};g=meta.k8s.io;v={version}")
-        assert (answer.status, seen(shown_by(answer))) == (200, []), form
+        response = await send_request(
+            rbac_cluster, "GET", SECRETS, Accept=f"application/json;as={kind};g=meta.k8s.io;v={version}"
+        )
+        assert (response.status, find_leaks(dump_response(response))) == (200, []), kind
 
 
 @pytest.mark.parametrize("policy", ["Ignore", "Fail"])
-async def test_a_webhook_that_repeats_what_it_was_sent(
-    kept: Cluster, caplog: pytest.LogCaptureFixture, policy: str
+async def test_webhook_echoing_secret_does_not_leak_it(
+    rbac_cluster: Cluster, caplog: pytest.LogCaptureFixture, policy: str
 ) -> None:
-    hook = Hook()
+    hook = WebhookServer()
     async with hook.serving():
         echoes = {
             "whole": web.json_response,
             "broken": lambda request: web.Response(status=500, text=json.dumps(request["object"]["data"])),
             "odd": lambda request: {"allowed": True, "patchType": "JSONPatch", "patch": request["object"]["data"]["k"]},
         }
-        for name, answer in echoes.items():
+        for name, responder in echoes.items():
             kind = MUTATING if name == "odd" else VALIDATING
-            more: Any = {"answer": answer, "failurePolicy": policy}
-            await hook.configure(kept, kind, name, rule(["secrets"], ["CREATE"]), **more)
-        told = await ask(kept, "POST", SECRETS, secret("new", stringData={"k": MARK}))
-        assert told.status == (201 if policy == "Ignore" else 500)
+            settings: Any = {"answer": responder, "failurePolicy": policy}
+            await hook.configure(rbac_cluster, kind, name, rule(["secrets"], ["CREATE"]), **settings)
+        response = await send_request(rbac_cluster, "POST", SECRETS, secret("new", stringData={"k": MARKER}))
+        assert response.status == (201 if policy == "Ignore" else 500)
         assert hook.called
-        assert policy == "Ignore" or seen(shown_by(told)) == []
-    assert seen(logged(caplog)) == []
-    assert ("failing open" in logged(caplog)) is (policy == "Ignore")
+        assert policy == "Ignore" or find_leaks(dump_response(response)) == []
+    assert find_leaks(dump_logs(caplog)) == []
+    assert ("failing open" in dump_logs(caplog)) is (policy == "Ignore")
 
 
-async def test_an_accident_with_a_secret_is_told_without_it(
-    kept: Cluster, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+async def test_internal_error_for_secret_is_redacted(
+    rbac_cluster: Cluster, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def fails(*_: Any) -> Any:
         try:
-            raise KeyError(MARK)
+            raise KeyError(MARKER)
         except KeyError as error:
-            raise ValueError(f"cannot digest {MARK}") from error
+            raise ValueError(f"cannot digest {MARKER}") from error
 
     monkeypatch.setattr(Registry, "create", fails)
-    answer = await ask(kept, "POST", SECRETS, secret("new", stringData={"k": MARK}))
-    assert (answer.status, seen(shown_by(answer))) == (503, [])
-    assert seen(logged(caplog)) == []
-    assert f"POST {SECRETS} failed\nTraceback" in logged(caplog)
-    assert "in fails" in logged(caplog)  # where it was is told all the same
-    await ask(kept, "POST", "/api/v1/namespaces/default/configmaps", {"metadata": {"name": "m"}})
-    assert f"cannot digest {MARK}" in logged(caplog)
+    response = await send_request(rbac_cluster, "POST", SECRETS, secret("new", stringData={"k": MARKER}))
+    assert (response.status, find_leaks(dump_response(response))) == (503, [])
+    assert find_leaks(dump_logs(caplog)) == []
+    assert f"POST {SECRETS} failed\nTraceback" in dump_logs(caplog)
+    assert "in fails" in dump_logs(caplog)  # the stack trace is still logged
+    await send_request(rbac_cluster, "POST", "/api/v1/namespaces/default/configmaps", {"metadata": {"name": "m"}})
+    assert f"cannot digest {MARKER}" in dump_logs(caplog)
 
 
-async def test_tokens_of_accounts_are_in_no_log_and_no_event(kept: Cluster, caplog: pytest.LogCaptureFixture) -> None:
+async def test_service_account_tokens_are_not_in_logs_events_or_metrics(
+    rbac_cluster: Cluster, caplog: pytest.LogCaptureFixture
+) -> None:
     path = "/api/v1/namespaces/default/serviceaccounts/default/token"
-    token = (await ask(kept, "POST", path, {"spec": {}})).json()["status"]["token"]
-    for given in (token, f"{token[:-2]}", token.replace(".", "..")):
-        await ask(kept, "GET", SECRETS, Authorization=f"Bearer {given}")
-        await ask(kept, "POST", REVIEWS, {"spec": {"token": given}})
-    await kept.advance("1h")
-    events = (await kept.client.list(Resource("", "v1", "events"), "")).items
-    metrics = (await ask(kept, "GET", "/metrics")).body.decode()
+    token = (await send_request(rbac_cluster, "POST", path, {"spec": {}})).json()["status"]["token"]
+    for variant in (token, f"{token[:-2]}", token.replace(".", "..")):
+        await send_request(rbac_cluster, "GET", SECRETS, Authorization=f"Bearer {variant}")
+        await send_request(rbac_cluster, "POST", REVIEWS, {"spec": {"token": variant}})
+    await rbac_cluster.advance("1h")
+    events = (await rbac_cluster.client.list(Resource("", "v1", "events"), "")).items
+    metrics = (await send_request(rbac_cluster, "GET", "/metrics")).body.decode()
     for part in token.split("."):
-        assert part not in logged(caplog) + json.dumps(events) + metrics
+        assert part not in dump_logs(caplog) + json.dumps(events) + metrics
 
 
-async def test_nothing_is_written_into_the_log_by_the_path(kept: Cluster, caplog: pytest.LogCaptureFixture) -> None:
-    """Line feeds in a path would forge lines of the log."""
-    await ask(kept, "GET", "/api/v1/namespaces/default%0aERROR forged/pods".replace(" ", "%20"))
+async def test_newline_in_path_cannot_forge_log_lines(rbac_cluster: Cluster, caplog: pytest.LogCaptureFixture) -> None:
+    await send_request(rbac_cluster, "GET", "/api/v1/namespaces/default%0aERROR forged/pods".replace(" ", "%20"))
     assert not any("\nERROR forged" in record.getMessage() for record in caplog.records)

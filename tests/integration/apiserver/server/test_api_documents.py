@@ -1,4 +1,4 @@
-"""OpenAPI and discovery documents as they leave the server."""
+"""Test the OpenAPI and discovery documents over HTTP."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from typing import Any
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from tests.support.wire import Wire, connected
+from tests.support.wire import RawConnection, connected
 
 CRDS = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
 SCHEMA = {"type": "object", "properties": {"spec": {"type": "object", "properties": {"size": {"type": "integer"}}}}}
 
 
-def widgets() -> dict[str, Any]:
+def widget_crd() -> dict[str, Any]:
     version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": SCHEMA}}
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
@@ -32,19 +32,19 @@ def widgets() -> dict[str, Any]:
     }
 
 
-async def index(wire: Wire) -> dict[str, str]:
-    answer = await wire("GET", "/openapi/v3")
-    return {name: entry["serverRelativeURL"] for name, entry in json.loads(answer.body)["paths"].items()}
+async def get_openapi_index(wire: RawConnection) -> dict[str, str]:
+    response = await wire("GET", "/openapi/v3")
+    return {name: entry["serverRelativeURL"] for name, entry in json.loads(response.body)["paths"].items()}
 
 
-async def test_a_document_with_its_hash_may_be_kept_for_a_year(wire: Wire) -> None:
-    url = (await index(wire))["apis/apps/v1"]
-    answer = await wire("GET", url)
-    assert answer.status == 200
-    assert answer.header("cache-control") == "public, immutable"
-    expires = parsedate_to_datetime(answer.header("expires"))
+async def test_hashed_openapi_url_is_cacheable_for_a_year(wire: RawConnection) -> None:
+    url = (await get_openapi_index(wire))["apis/apps/v1"]
+    response = await wire("GET", url)
+    assert response.status == 200
+    assert response.header("cache-control") == "public, immutable"
+    expires = parsedate_to_datetime(response.header("expires"))
     assert timedelta(days=364) < expires - datetime.now(UTC) < timedelta(days=366)
-    etag = answer.header("etag")
+    etag = response.header("etag")
     assert etag.strip('"') == url.partition("hash=")[2]
     again = await wire("GET", url, If_None_Match=etag)
     assert (again.status, again.body) == (304, b"")
@@ -54,53 +54,56 @@ async def test_a_document_with_its_hash_may_be_kept_for_a_year(wire: Wire) -> No
     assert (moved.status, moved.header("location")) == (301, url)
 
 
-async def test_the_root_tells_all_paths_there_are(wire: Wire) -> None:
-    answer = await wire("GET", "/")
-    assert (answer.status, answer.header("content-type")) == (200, "application/json")
-    found = answer.json()["paths"]
-    assert found == sorted(found)
-    assert {"/api", "/api/v1", "/apis", "/apis/", "/apis/apps", "/apis/apps/v1", "/version"} <= set(found)
-    for path in found:
+async def test_root_lists_served_paths(wire: RawConnection) -> None:
+    response = await wire("GET", "/")
+    assert (response.status, response.header("content-type")) == (200, "application/json")
+    paths = response.json()["paths"]
+    assert paths == sorted(paths)
+    assert {"/api", "/api/v1", "/apis", "/apis/", "/apis/apps", "/apis/apps/v1", "/version"} <= set(paths)
+    for path in paths:
         assert (await wire("GET", path)).status == 200, path
 
 
-async def test_documents_are_compressed(wire: Wire) -> None:
+async def test_documents_are_compressed(wire: RawConnection) -> None:
     for accept in ("application/json", "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"):
-        answer = await wire("GET", "/openapi/v2", Accept=accept, Accept_Encoding="gzip")
-        assert answer.header("content-encoding") == "gzip"
+        response = await wire("GET", "/openapi/v2", Accept=accept, Accept_Encoding="gzip")
+        assert response.header("content-encoding") == "gzip"
         plain = await wire("GET", "/openapi/v2", Accept=accept)
-        assert gzip.decompress(answer.body) == plain.body
+        assert gzip.decompress(response.body) == plain.body
 
 
-async def test_head_says_what_get_would(wire: Wire) -> None:
+async def test_head_returns_same_etag_as_get(wire: RawConnection) -> None:
     for path in ("/openapi/v2", "/openapi/v3", "/apis"):
-        looked, got = await wire("HEAD", path), await wire("GET", path)
-        assert (looked.status, looked.body) == (200, b"")
-        assert looked.header("etag") == got.header("etag")
+        head, get = await wire("HEAD", path), await wire("GET", path)
+        assert (head.status, head.body) == (200, b"")
+        assert head.header("etag") == get.header("etag")
 
 
-async def test_schemas_come_and_go_with_their_definition(bare: Cluster, wire: Wire) -> None:
-    before = await index(wire)
-    await bare.client.create(CRDS, "", widgets())
-    after = await index(wire)
+async def test_openapi_schemas_track_served_crd_versions(bare: Cluster, wire: RawConnection) -> None:
+    before = await get_openapi_index(wire)
+    await bare.client.create(CRDS, "", widget_crd())
+    after = await get_openapi_index(wire)
     assert after.keys() - before.keys() == {"apis/example.com/v1"}
-    whole = json.loads((await wire("GET", after["apis/example.com/v1"])).body)
-    spec = whole["components"]["schemas"]["com.example.v1.Widget"]["properties"]["spec"]
+    document = json.loads((await wire("GET", after["apis/example.com/v1"])).body)
+    spec = document["components"]["schemas"]["com.example.v1.Widget"]["properties"]["spec"]
     assert spec == SCHEMA["properties"]["spec"]  # type: ignore[index]
     assert b"com.example.v1.WidgetList" in (await wire("GET", "/openapi/v2")).body
     await bare.client.patch(
-        CRDS, "", "widgets.example.com", {"spec": {"versions": [{**widgets()["spec"]["versions"][0], "served": False}]}}
+        CRDS,
+        "",
+        "widgets.example.com",
+        {"spec": {"versions": [{**widget_crd()["spec"]["versions"][0], "served": False}]}},
     )
-    assert await index(wire) == before
+    assert await get_openapi_index(wire) == before
     assert b"com.example.v1.Widget" not in (await wire("GET", "/openapi/v2")).body
 
 
-async def test_e1_discovery_tells_that_computed_objects_cannot_be_written() -> None:
+async def test_e1_discovery_lists_computed_resources_as_read_only() -> None:
     async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual")) as cluster, connected(cluster.port) as wire:
         resources = (await wire("GET", "/apis/discovery.k8s.io/v1")).json()["resources"]
         assert [entry["verbs"] for entry in resources] == [["get", "list", "watch"]]
 
 
-async def test_a_bare_server_takes_writes_of_endpoints(wire: Wire) -> None:
+async def test_discovery_lists_endpoint_slices_as_writable_without_controllers(wire: RawConnection) -> None:
     resources = (await wire("GET", "/apis/discovery.k8s.io/v1")).json()["resources"]
     assert "create" in resources[0]["verbs"]

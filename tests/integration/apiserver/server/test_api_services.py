@@ -1,4 +1,4 @@
-"""APIServices that name other servers are stored; what they are for is refused by name."""
+"""Test that aggregated APIServices are stored but their requests are not forwarded."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.wire import Wire
+from tests.support.wire import RawConnection
 
 API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")
 METRICS = {
@@ -27,15 +27,16 @@ METRICS = {
 @pytest.mark.parametrize(
     "path", ["/apis/metrics.k8s.io", "/apis/metrics.k8s.io/v1beta1", "/apis/metrics.k8s.io/v1beta1/nodes"]
 )
-async def test_what_another_server_would_serve_is_refused(bare: Cluster, wire: Wire, path: str) -> None:
+async def test_request_to_aggregated_api_returns_501(bare: Cluster, wire: RawConnection, path: str) -> None:
     assert (await wire("GET", path)).status == 404
-    made = await bare.client.create(API_SERVICES, "", json.loads(json.dumps(METRICS)))
-    (condition,) = made["status"]["conditions"]
+    created = await bare.client.create(API_SERVICES, "", json.loads(json.dumps(METRICS)))
+    (condition,) = created["status"]["conditions"]
     assert (condition["type"], condition["status"], condition["reason"]) == ("Available", "False", "NotForwarded")
-    answer = await wire("GET", path)
-    assert (answer.status, answer.json()["reason"]) == (501, "NotImplemented")
-    assert answer.json()["message"] == (
-        "kube32-sim forwards no requests to other API servers: APIService v1beta1.metrics.k8s.io is stored only"
+    response = await wire("GET", path)
+    assert (response.status, response.json()["reason"]) == (501, "NotImplemented")
+    assert response.json()["message"] == (
+        "kube32-sim does not forward requests to aggregated API servers: "
+        "APIService v1beta1.metrics.k8s.io is stored only"
     )
     assert (await wire("GET", "/apis/metrics.k8s.io/v2/nodes")).status == 404
     assert "metrics.k8s.io" not in (await wire("GET", "/apis")).body.decode()

@@ -1,4 +1,4 @@
-"""Server-side apply over HTTP: statuses, what is refused, subresources, dry runs, and who a writer is."""
+"""Test server-side apply and managed fields over HTTP."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support import objects
 from tests.support.objects import config_map_manifest
-from tests.support.wire import Answer, Wire
+from tests.support.wire import RawConnection, RawResponse
 
 APPLY = "application/apply-patch+yaml"
 MERGE = "application/merge-patch+json"
@@ -24,43 +24,43 @@ def deployment(replicas: int = 1) -> dict[str, Any]:
     return objects.with_kind("Deployment", objects.deployment("d", replicas, template=template))
 
 
-async def apply(wire: Wire, path: str, config: Any, manager: str = "one", **options: str) -> Answer:
+async def apply(wire: RawConnection, path: str, config: Any, manager: str = "one", **options: str) -> RawResponse:
     query = "".join(f"&{name}={value}" for name, value in options.items())
     return await wire("PATCH", f"{path}?fieldManager={manager}{query}", config, Content_Type=APPLY)
 
 
-def entries(answer: Answer) -> list[tuple[str, str, str]]:
-    found = answer.json()["metadata"].get("managedFields", [])
-    return [(entry["manager"], entry["operation"], entry.get("subresource", "")) for entry in found]
+def managers_of(response: RawResponse) -> list[tuple[str, str, str]]:
+    managed_fields = response.json()["metadata"].get("managedFields", [])
+    return [(entry["manager"], entry["operation"], entry.get("subresource", "")) for entry in managed_fields]
 
 
-async def test_an_apply_creates_changes_and_leaves_alone(wire: Wire) -> None:
+async def test_apply_creates_updates_and_is_idempotent(wire: RawConnection) -> None:
     first = await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
     again = await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
     other = await apply(wire, f"{MAPS}/c", config_map_manifest(a="2"))
     assert (first.status, again.status, other.status) == (201, 200, 200)
     assert first.body == again.body
     assert other.json()["data"] == {"a": "2"}
-    assert entries(other) == [("one", "Apply", "")]
+    assert managers_of(other) == [("one", "Apply", "")]
 
 
-async def test_yaml_is_what_the_media_type_says(wire: Wire) -> None:
+async def test_apply_accepts_yaml(wire: RawConnection) -> None:
     text = b"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\ndata:\n  a: 'yes'\n"
     assert (await apply(wire, f"{MAPS}/c", text)).json()["data"] == {"a": "yes"}
 
 
-TWICE = b"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\ndata:\n  a: '1'\n  a: '2'\n"
+DUPLICATE_KEY_YAML = b"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\ndata:\n  a: '1'\n  a: '2'\n"
 
 
-async def test_a_key_that_comes_twice(wire: Wire) -> None:
-    strict = await apply(wire, f"{MAPS}/c", TWICE, fieldValidation="Strict")
+async def test_duplicate_key_handling_follows_field_validation(wire: RawConnection) -> None:
+    strict = await apply(wire, f"{MAPS}/c", DUPLICATE_KEY_YAML, fieldValidation="Strict")
     assert (strict.status, strict.json()["reason"]) == (400, "BadRequest")
-    why = 'error converting YAML to JSON: yaml: unmarshal errors:\n  line 6: key "a" already set in map'
-    assert strict.json()["message"] == f"error strict decoding YAML: {why}"
-    warned = await apply(wire, f"{MAPS}/c", TWICE, fieldValidation="Warn")
+    detail = 'error converting YAML to JSON: yaml: unmarshal errors:\n  line 6: key "a" already set in map'
+    assert strict.json()["message"] == f"error strict decoding YAML: {detail}"
+    warned = await apply(wire, f"{MAPS}/c", DUPLICATE_KEY_YAML, fieldValidation="Warn")
     assert (warned.status, warned.json()["data"]) == (201, {"a": "2"})
     assert 'key \\"a\\" already set in map' in warned.header("Warning")
-    ignored = await apply(wire, f"{MAPS}/c", TWICE, fieldValidation="Ignore")
+    ignored = await apply(wire, f"{MAPS}/c", DUPLICATE_KEY_YAML, fieldValidation="Ignore")
     assert ignored.header("Warning") == ""
 
 
@@ -101,20 +101,20 @@ async def test_a_key_that_comes_twice(wire: Wire) -> None:
         ),
     ],
 )
-async def test_what_is_refused_leaves_nothing(wire: Wire, config: Any, code: int, message: str) -> None:
-    answer = await apply(wire, f"{MAPS}/c", config)
-    assert answer.status == code, answer.body
-    assert message in answer.json()["message"]
+async def test_rejected_apply_stores_nothing(wire: RawConnection, config: Any, code: int, message: str) -> None:
+    response = await apply(wire, f"{MAPS}/c", config)
+    assert response.status == code, response.body
+    assert message in response.json()["message"]
     assert (await wire("GET", f"{MAPS}/c")).status == 404
 
 
-async def test_deep_documents_are_refused(wire: Wire) -> None:
+async def test_excessively_nested_documents_are_rejected(wire: RawConnection) -> None:
     deep = (
         b'{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"c"},"data":' + b'{"a":' * 5000 + b"1" + b"}" * 5001
     )
     for levels in (5000, 300):
-        told = await apply(wire, f"{MAPS}/c", b'{"a":' * levels + b"1" + b"}" * levels)
-        assert (told.status, told.json()["message"]) == (400, "error decoding YAML: exceeded max depth")
+        response = await apply(wire, f"{MAPS}/c", b'{"a":' * levels + b"1" + b"}" * levels)
+        assert (response.status, response.json()["message"]) == (400, "error decoding YAML: exceeded max depth")
     assert (await apply(wire, f"{MAPS}/c", deep)).status == 400
     entry: dict[str, Any] = {}
     for _ in range(230):
@@ -125,53 +125,53 @@ async def test_deep_documents_are_refused(wire: Wire) -> None:
     assert (await apply(wire, f"{MAPS}/c", config_map_manifest(b="2"))).status == 200
 
 
-async def test_there_is_no_namespace(wire: Wire) -> None:
-    answer = await apply(wire, "/api/v1/namespaces/away/configmaps/c", config_map_manifest(a="1"))
-    assert (answer.status, answer.json()["message"]) == (404, 'namespaces "away" not found')
+async def test_apply_in_missing_namespace_returns_404(wire: RawConnection) -> None:
+    response = await apply(wire, "/api/v1/namespaces/away/configmaps/c", config_map_manifest(a="1"))
+    assert (response.status, response.json()["message"]) == (404, 'namespaces "away" not found')
 
 
-async def test_of_the_state_that_is_meant_or_not_at_all(wire: Wire) -> None:
-    made = (await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))).json()["metadata"]
+async def test_apply_enforces_resource_version_precondition(wire: RawConnection) -> None:
+    created = (await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))).json()["metadata"]
     stale = await apply(
         wire, f"{MAPS}/c", config_map_manifest(a="2") | {"metadata": {"name": "c", "resourceVersion": "1"}}
     )
     assert (stale.status, stale.json()["reason"]) == (409, "Conflict")
     assert "the object has been modified" in stale.json()["message"]
-    version = {"name": "c", "resourceVersion": made["resourceVersion"], "uid": made["uid"]}
+    version = {"name": "c", "resourceVersion": created["resourceVersion"], "uid": created["uid"]}
     assert (await apply(wire, f"{MAPS}/c", config_map_manifest(a="2") | {"metadata": version})).status == 200
 
 
-async def test_a_dry_run_tells_and_stores_nothing(wire: Wire) -> None:
-    told = await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"), dryRun="All")
-    assert (told.status, entries(told)) == (201, [("one", "Apply", "")])
+async def test_dry_run_returns_result_without_storing_it(wire: RawConnection) -> None:
+    response = await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"), dryRun="All")
+    assert (response.status, managers_of(response)) == (201, [("one", "Apply", "")])
     assert (await wire("GET", f"{MAPS}/c")).status == 404
 
 
-async def test_conflicts_and_force(wire: Wire) -> None:
+async def test_conflict_is_rejected_unless_forced(wire: RawConnection) -> None:
     await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
-    refused = await apply(wire, f"{MAPS}/c", config_map_manifest(a="2"), "two")
-    assert refused.status == 409
-    assert refused.json()["details"]["causes"] == [
+    conflict = await apply(wire, f"{MAPS}/c", config_map_manifest(a="2"), "two")
+    assert conflict.status == 409
+    assert conflict.json()["details"]["causes"] == [
         {"reason": "FieldManagerConflict", "message": 'conflict with "one"', "field": ".data.a"}
     ]
-    assert entries(await apply(wire, f"{MAPS}/c", config_map_manifest(a="2"), "two", force="true")) == [
+    assert managers_of(await apply(wire, f"{MAPS}/c", config_map_manifest(a="2"), "two", force="true")) == [
         ("two", "Apply", "")
     ]
 
 
-async def test_force_is_for_applies_only(wire: Wire) -> None:
+async def test_force_is_rejected_for_merge_patch(wire: RawConnection) -> None:
     await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
-    answer = await wire("PATCH", f"{MAPS}/c?force=true", {"data": {"a": "2"}}, Content_Type=MERGE)
-    assert (answer.status, answer.json()["details"]["kind"]) == (422, "PatchOptions")
+    response = await wire("PATCH", f"{MAPS}/c?force=true", {"data": {"a": "2"}}, Content_Type=MERGE)
+    assert (response.status, response.json()["details"]["kind"]) == (422, "PatchOptions")
 
 
-async def test_the_status_of_what_is_not_there_is_not_made(wire: Wire) -> None:
+async def test_status_apply_requires_existing_object(wire: RawConnection) -> None:
     config = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "d"}, "status": {"replicas": 1}}
     assert (await apply(wire, f"{DEPLOYMENTS}/d/status", config)).status == 404
     await wire("POST", DEPLOYMENTS, deployment(), User_Agent="maker/1")
-    made = await apply(wire, f"{DEPLOYMENTS}/d/status", config, "ctl")
-    assert made.json()["status"] == {"replicas": 1}
-    assert entries(made) == [("ctl", "Apply", "status"), ("maker", "Update", "")]
+    created = await apply(wire, f"{DEPLOYMENTS}/d/status", config, "ctl")
+    assert created.json()["status"] == {"replicas": 1}
+    assert managers_of(created) == [("ctl", "Apply", "status"), ("maker", "Update", "")]
 
 
 def scale(replicas: int) -> dict[str, Any]:
@@ -179,25 +179,25 @@ def scale(replicas: int) -> dict[str, Any]:
     return {"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": named, "spec": {"replicas": replicas}}
 
 
-async def replicas_of(wire: Wire) -> dict[str, list[str]]:
-    found = (await wire("GET", f"{DEPLOYMENTS}/d")).json()["metadata"]["managedFields"]
+async def get_replicas_owners(wire: RawConnection) -> dict[str, list[str]]:
+    managed_fields = (await wire("GET", f"{DEPLOYMENTS}/d")).json()["metadata"]["managedFields"]
     return {
         f"{entry['manager']}/{entry.get('subresource', '')}": sorted(entry["fieldsV1"].get("f:spec", {}))
-        for entry in found
+        for entry in managed_fields
         if "f:replicas" in entry["fieldsV1"].get("f:spec", {})
     }
 
 
-async def test_scaling_takes_over_the_replicas_and_nothing_else(wire: Wire) -> None:
+async def test_scale_subresource_takes_ownership_of_replicas_only(wire: RawConnection) -> None:
     await wire("POST", DEPLOYMENTS, deployment(), User_Agent="maker/1")
     await wire("PUT", f"{DEPLOYMENTS}/d/scale", scale(3), User_Agent="scaler/1")
-    assert await replicas_of(wire) == {"scaler/scale": ["f:replicas"]}
-    refused = await apply(wire, f"{DEPLOYMENTS}/d/scale", scale(4), "hpa")
-    (cause,) = refused.json()["details"]["causes"]
+    assert await get_replicas_owners(wire) == {"scaler/scale": ["f:replicas"]}
+    conflict = await apply(wire, f"{DEPLOYMENTS}/d/scale", scale(4), "hpa")
+    (cause,) = conflict.json()["details"]["causes"]
     assert cause["message"] == 'conflict with "scaler" with subresource "scale" using autoscaling/v1'
     forced = await apply(wire, f"{DEPLOYMENTS}/d/scale", scale(4), "hpa", force="true")
     assert forced.json()["spec"] == {"replicas": 4}
-    assert await replicas_of(wire) == {"hpa/scale": ["f:replicas"]}
+    assert await get_replicas_owners(wire) == {"hpa/scale": ["f:replicas"]}
     same = await apply(wire, f"{DEPLOYMENTS}/d/scale", scale(4), "hpa")
     assert same.json()["metadata"]["resourceVersion"] == forced.json()["metadata"]["resourceVersion"]
     bad = await apply(wire, f"{DEPLOYMENTS}/d/scale", scale(4) | {"kind": "Deployment"}, "hpa")
@@ -208,41 +208,42 @@ async def test_scaling_takes_over_the_replicas_and_nothing_else(wire: Wire) -> N
     ("agent", "manager"),
     [("kubectl/v1.32.4 (linux/amd64)", "kubectl"), ("plain", "plain"), ("", "unknown"), ("x" * 200, "x" * 128)],
 )
-async def test_who_names_no_manager_is_the_program_that_asks(wire: Wire, agent: str, manager: str) -> None:
+async def test_field_manager_defaults_to_user_agent(wire: RawConnection, agent: str, manager: str) -> None:
     await wire("POST", MAPS, config_map_manifest(a="1"), User_Agent=agent)
-    assert entries(await wire("GET", f"{MAPS}/c")) == [(manager, "Update", "")]
+    assert managers_of(await wire("GET", f"{MAPS}/c")) == [(manager, "Update", "")]
 
 
-async def test_the_manager_may_be_named(wire: Wire) -> None:
+async def test_field_manager_parameter_overrides_user_agent(wire: RawConnection) -> None:
     await wire("POST", f"{MAPS}?fieldManager=me", config_map_manifest(a="1"), User_Agent="agent/1")
-    assert entries(await wire("GET", f"{MAPS}/c")) == [("me", "Update", "")]
+    assert managers_of(await wire("GET", f"{MAPS}/c")) == [("me", "Update", "")]
 
 
-async def test_every_form_shows_managed_fields(wire: Wire) -> None:
+async def test_metadata_and_table_responses_include_managed_fields(wire: RawConnection) -> None:
     await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
     partial = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1"
-    assert entries(await wire("GET", f"{MAPS}/c", Accept=partial)) == [("one", "Apply", "")]
+    assert managers_of(await wire("GET", f"{MAPS}/c", Accept=partial)) == [("one", "Apply", "")]
     table = await wire("GET", MAPS, Accept="application/json;as=Table;g=meta.k8s.io;v=v1")
     assert "managedFields" in json.dumps(table.json()["rows"])
 
 
-async def test_what_runs_inside_is_told_apart() -> None:
-    """The managers of upstream's components."""
+async def test_builtin_components_use_upstream_manager_names() -> None:
     async with Cluster(nodes=1, clock="virtual", seed=1) as cluster:
         deployments = Resource("apps", "v1", "deployments")
         await cluster.client.with_identity("me").create(deployments, "default", deployment())
         await cluster.advance("30s")
-        found = {}
+        managers = {}
         for resource in (Resource("", "v1", "pods"), deployments, Resource("", "v1", "nodes")):
             for obj in (await cluster.client.list(resource)).items:
-                told = {(entry["manager"], entry.get("subresource", "")) for entry in obj["metadata"]["managedFields"]}
-                found[resource.plural] = told
-    assert found["pods"] == {("kube-controller-manager", ""), ("kubelet", "status")}
-    assert found["deployments"] == {("me", ""), ("kube-controller-manager", "status")}
-    assert found["nodes"] == {("kubelet", ""), ("kubelet", "status")}
+                owners = {
+                    (entry["manager"], entry.get("subresource", "")) for entry in obj["metadata"]["managedFields"]
+                }
+                managers[resource.plural] = owners
+    assert managers["pods"] == {("kube-controller-manager", ""), ("kubelet", "status")}
+    assert managers["deployments"] == {("me", ""), ("kube-controller-manager", "status")}
+    assert managers["nodes"] == {("kubelet", ""), ("kubelet", "status")}
 
 
-FORGOTTEN: list[tuple[str, str, Any]] = [
+CLEARING_REQUESTS: list[tuple[str, str, Any]] = [
     ("PUT", "application/json", {**config_map_manifest(a="1"), "metadata": {"name": "c", "managedFields": []}}),
     ("PUT", "application/json", {**config_map_manifest(a="1"), "metadata": {"name": "c", "managedFields": [{}]}}),
     ("PATCH", MERGE, {"metadata": {"managedFields": []}}),
@@ -253,37 +254,37 @@ FORGOTTEN: list[tuple[str, str, Any]] = [
 ]
 
 
-@pytest.mark.parametrize(("method", "media", "body"), FORGOTTEN)
-async def test_managers_may_be_forgotten(wire: Wire, method: str, media: str, body: Any) -> None:
+@pytest.mark.parametrize(("method", "media_type", "body"), CLEARING_REQUESTS)
+async def test_managed_fields_can_be_cleared(wire: RawConnection, method: str, media_type: str, body: Any) -> None:
     await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
-    answer = await wire(method, f"{MAPS}/c", body, Content_Type=media)
-    assert (answer.status, entries(answer)) == (200, [])
-    stays = await wire("PATCH", f"{MAPS}/c", {"data": {"b": "2"}}, Content_Type=MERGE)
-    assert entries(stays) == [], "nobody is told of until somebody applies again"
+    response = await wire(method, f"{MAPS}/c", body, Content_Type=media_type)
+    assert (response.status, managers_of(response)) == (200, [])
+    patched = await wire("PATCH", f"{MAPS}/c", {"data": {"b": "2"}}, Content_Type=MERGE)
+    assert managers_of(patched) == [], "field tracking must stay off until the next apply"
     again = await apply(wire, f"{MAPS}/c", config_map_manifest(c="3"))
-    assert entries(again) == [("one", "Apply", ""), ("before-first-apply", "Update", "")]
+    assert managers_of(again) == [("one", "Apply", ""), ("before-first-apply", "Update", "")]
 
 
-async def test_not_through_a_subresource(wire: Wire) -> None:
+async def test_managed_fields_cannot_be_cleared_through_subresource(wire: RawConnection) -> None:
     await apply(wire, f"{DEPLOYMENTS}/d", deployment())
-    for forgotten in ([], [{}]):
-        body = {"metadata": {"managedFields": forgotten}}
-        answer = await wire("PATCH", f"{DEPLOYMENTS}/d/status", body, Content_Type=MERGE)
-        assert entries(answer) == [("one", "Apply", "")]
+    for empty in ([], [{}]):
+        body = {"metadata": {"managedFields": empty}}
+        response = await wire("PATCH", f"{DEPLOYMENTS}/d/status", body, Content_Type=MERGE)
+        assert managers_of(response) == [("one", "Apply", "")]
 
 
-async def test_managers_that_cannot_be_read_are_left_as_they_were(wire: Wire) -> None:
+async def test_invalid_managed_fields_are_ignored(wire: RawConnection) -> None:
     first = await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
     good = {"manager": "x", "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1", "fieldsV1": {}}
-    for wrong in ({"operation": "Nope"}, {"apiVersion": ""}, {"fieldsType": ""}, {"fieldsV1": {"nope": {}}}):
-        body = {"metadata": {"managedFields": [{**good, **wrong}]}}
-        answer = await wire("PATCH", f"{MAPS}/c", body, Content_Type=MERGE)
-        assert answer.status == 200
-        assert answer.json()["metadata"] == first.json()["metadata"]
+    for invalid in ({"operation": "Nope"}, {"apiVersion": ""}, {"fieldsType": ""}, {"fieldsV1": {"nope": {}}}):
+        body = {"metadata": {"managedFields": [{**good, **invalid}]}}
+        response = await wire("PATCH", f"{MAPS}/c", body, Content_Type=MERGE)
+        assert response.status == 200
+        assert response.json()["metadata"] == first.json()["metadata"]
 
 
-async def test_client_side_applies_are_taken_over_by_a_patch(wire: Wire) -> None:
-    """As `kubectl apply --server-side` does it: its former self's entry is renamed, of the state that it has seen."""
+async def test_json_patch_migrates_client_side_apply_manager(wire: RawConnection) -> None:
+    """`kubectl apply --server-side` renames the entry this way, with a resourceVersion precondition."""
     await wire("POST", f"{MAPS}?fieldManager=kubectl-client-side-apply", config_map_manifest(a="1"))
     seen = (await wire("GET", f"{MAPS}/c")).json()["metadata"]
     (entry,) = seen["managedFields"]
@@ -292,37 +293,36 @@ async def test_client_side_applies_are_taken_over_by_a_patch(wire: Wire) -> None
         {"op": "replace", "path": "/metadata/managedFields", "value": [renamed]},
         {"op": "replace", "path": "/metadata/resourceVersion", "value": seen["resourceVersion"]},
     ]
-    media = "application/json-patch+json"
-    assert entries(await wire("PATCH", f"{MAPS}/c", patch, Content_Type=media)) == [("kubectl", "Apply", "")]
-    assert (await wire("PATCH", f"{MAPS}/c", patch, Content_Type=media)).status == 409
+    media_type = "application/json-patch+json"
+    assert managers_of(await wire("PATCH", f"{MAPS}/c", patch, Content_Type=media_type)) == [("kubectl", "Apply", "")]
+    assert (await wire("PATCH", f"{MAPS}/c", patch, Content_Type=media_type)).status == 409
     assert (await apply(wire, f"{MAPS}/c", config_map_manifest(b="1"), "kubectl")).json()["data"] == {"b": "1"}
 
 
-def quantified(**spec: Any) -> dict[str, Any]:
-    made = deployment()
-    made["spec"]["template"]["spec"]["containers"][0]["resources"] = {"limits": {"cpu": "1000m"}}
-    made["spec"] |= spec
-    return made
+def deployment_with_cpu_limit(**spec: Any) -> dict[str, Any]:
+    obj = deployment()
+    obj["spec"]["template"]["spec"]["containers"][0]["resources"] = {"limits": {"cpu": "1000m"}}
+    obj["spec"] |= spec
+    return obj
 
 
-async def test_what_is_said_again_in_other_words_is_no_change(wire: Wire) -> None:
-    """A quantity written otherwise, or null where the default is: neither a new revision nor a new time."""
-    for config in (quantified(), quantified(replicas=None, revisionHistoryLimit=None)):
+async def test_reapplying_noncanonical_quantities_and_nulls_changes_nothing(wire: RawConnection) -> None:
+    for config in (deployment_with_cpu_limit(), deployment_with_cpu_limit(replicas=None, revisionHistoryLimit=None)):
         first = await apply(wire, f"{DEPLOYMENTS}/d", config)
         again = await apply(wire, f"{DEPLOYMENTS}/d", config)
         assert again.json() == first.json()
         assert again.json()["spec"]["replicas"] == 1
 
 
-async def test_null_values_of_a_map(wire: Wire) -> None:
-    made = await apply(wire, f"{MAPS}/c", config_map_manifest(a=None, b="1"))
-    assert made.json()["data"] == {"a": "", "b": "1"}
+async def test_null_map_value_becomes_empty_and_null_map_keeps_entries(wire: RawConnection) -> None:
+    created = await apply(wire, f"{MAPS}/c", config_map_manifest(a=None, b="1"))
+    assert created.json()["data"] == {"a": "", "b": "1"}
     assert (await apply(wire, f"{MAPS}/c", config_map_manifest(b="1"))).json()["data"] == {"b": "1"}
-    nothing = await apply(wire, f"{MAPS}/c", config_map_manifest() | {"data": None}, "two")
-    assert (nothing.status, nothing.json()["data"]) == (200, {"b": "1"})
+    null_map = await apply(wire, f"{MAPS}/c", config_map_manifest() | {"data": None}, "two")
+    assert (null_map.status, null_map.json()["data"]) == (200, {"b": "1"})
 
 
-EVERY_KIND = {
+KINDS_BY_PATH = {
     "/api/v1/namespaces/default/pods/c": ("v1", "Pod"),
     "/api/v1/namespaces/default/services/c": ("v1", "Service"),
     "/api/v1/nodes/c": ("v1", "Node"),
@@ -341,15 +341,17 @@ EVERY_KIND = {
 }
 
 
-@pytest.mark.parametrize("path", EVERY_KIND)
+@pytest.mark.parametrize("path", KINDS_BY_PATH)
 @pytest.mark.parametrize("metadata", [None, {}, {"labels": None}])
-@pytest.mark.parametrize("nothing", [None, {}])
-async def test_nothing_at_all_is_answered(wire: Wire, path: str, metadata: Any, nothing: Any) -> None:
-    version, kind = EVERY_KIND[path]
+@pytest.mark.parametrize("empty", [None, {}])
+async def test_empty_and_null_sections_cause_no_server_error(
+    wire: RawConnection, path: str, metadata: Any, empty: Any
+) -> None:
+    version, kind = KINDS_BY_PATH[path]
     config = {"apiVersion": version, "kind": kind, "metadata": metadata}
-    parts = {} if kind in ("Secret", "Event") else {"spec": nothing, "status": nothing}
+    parts = {} if kind in ("Secret", "Event") else {"spec": empty, "status": empty}
     assert (await apply(wire, path, config | parts)).status == 400
     named = config | {"metadata": {**(metadata or {}), "name": path.rpartition("/")[2]}}
     for part in ({}, parts):
-        answer = await apply(wire, path, named | part, "two")
-        assert answer.status in (200, 201, 409, 422), answer.body
+        response = await apply(wire, path, named | part, "two")
+        assert response.status in (200, 201, 409, 422), response.body

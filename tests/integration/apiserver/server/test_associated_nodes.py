@@ -1,4 +1,4 @@
-"""A ServiceAccount acts as the node that its pod runs on, and as no other."""
+"""Test that a ServiceAccount can impersonate only the node that its pod runs on."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ AGENT = User("system:serviceaccount:ns:agent", extra={NODE_NAME_KEY: ["a"]})
 LIST = Attributes("list", "", "v1", "pods")
 
 
-def acting_as(name: str, agent: User = AGENT, asked: Attributes = LIST) -> User:
+def impersonate_user(name: str, agent: User = AGENT, attributes: Attributes = LIST) -> User:
     policy = RbacAuthorizer()
     rules = [
         rule("impersonate:associated-node", "nodes", "authentication.k8s.io", names="*"),
@@ -25,15 +25,15 @@ def acting_as(name: str, agent: User = AGENT, asked: Attributes = LIST) -> User:
     policy.put_role("", "agent", rules)
     policy.put_binding("", "agent", binding("agent", "agent", "ServiceAccount:ns/agent"))
     headers = CIMultiDictProxy(CIMultiDict({"Impersonate-User": name}))
-    return impersonate(agent, headers, policy, asked)
+    return impersonate(agent, headers, policy, attributes)
 
 
-def test_its_own_node() -> None:
-    assert acting_as("system:node:a") == User("system:node:a", "", ("system:nodes", "system:authenticated"))
+def test_service_account_can_impersonate_associated_node() -> None:
+    assert impersonate_user("system:node:a") == User("system:node:a", "", ("system:nodes", "system:authenticated"))
 
 
 @pytest.mark.parametrize(
-    ("name", "agent", "asked"),
+    ("name", "agent", "attributes"),
     [
         ("system:node:b", AGENT, LIST),
         ("system:node:a", User(AGENT.name), LIST),
@@ -42,14 +42,14 @@ def test_its_own_node() -> None:
         ("a", AGENT, LIST),
     ],
 )
-def test_nobody_else(name: str, agent: User, asked: Attributes) -> None:
+def test_other_node_or_verb_is_denied(name: str, agent: User, attributes: Attributes) -> None:
     with pytest.raises(ApiError, match='cannot impersonate resource "users"'):
-        acting_as(name, agent, asked)
+        impersonate_user(name, agent, attributes)
 
 
-def test_a_name_that_is_no_text_is_one_of_replacement_characters() -> None:
-    """As aiohttp hands on bytes that are no UTF-8; answers could not show them."""
+def test_invalid_utf8_in_impersonation_headers_is_replaced() -> None:
+    """In aiohttp, invalid bytes become lone surrogates, which a response could not encode."""
     headers = {"Impersonate-User": "\udce9", "Impersonate-Group": "\udcff", "Impersonate-Uid": "\udc80"}
-    many = CIMultiDictProxy(CIMultiDict(headers | {"Impersonate-Extra-a": "\udc81"}))
-    acting = impersonate(ADMIN, many, ALWAYS_ALLOW, LIST)
-    assert acting == User("\ufffd", "\ufffd", ("\ufffd", "system:authenticated"), {"a": ["\ufffd"]})
+    multidict = CIMultiDictProxy(CIMultiDict(headers | {"Impersonate-Extra-a": "\udc81"}))
+    user = impersonate(ADMIN, multidict, ALWAYS_ALLOW, LIST)
+    assert user == User("\ufffd", "\ufffd", ("\ufffd", "system:authenticated"), {"a": ["\ufffd"]})

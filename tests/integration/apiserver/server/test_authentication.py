@@ -1,4 +1,4 @@
-"""Who may call: token files and their errors, unknown and missing tokens, tokens of ServiceAccounts."""
+"""Authentication with token files and ServiceAccount tokens, anonymous access and impersonation."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from kube32_sim.apiserver.authentication.authenticator import LineError, TokenFi
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
-from tests.support.wire import Answer, connected
+from tests.support.wire import RawResponse, connected
 
 ACCOUNTS = Resource("", "v1", "serviceaccounts")
 TOKENS = """# who may call
@@ -23,7 +23,7 @@ nobody-token,nobody,3
 """
 
 
-def written(directory: Path, text: str | bytes) -> Path:
+def write_token_file(directory: Path, text: str | bytes) -> Path:
     path = directory / "tokens.csv"
     path.write_bytes(text.encode() if isinstance(text, str) else text)
     return path
@@ -36,50 +36,52 @@ def options(tokens: Path) -> ServeOptions:
 
 
 @pytest_asyncio.fixture
-async def guarded(tmp_path: Path) -> AsyncIterator[Cluster]:
-    """A server that asks for tokens, on a virtual clock."""
-    async with Cluster(options(written(tmp_path, TOKENS))) as cluster:
+async def secured(tmp_path: Path) -> AsyncIterator[Cluster]:
+    """Start a cluster that requires tokens and has a virtual clock."""
+    async with Cluster(options(write_token_file(tmp_path, TOKENS))) as cluster:
         yield cluster
 
 
-async def ask(cluster: Cluster, path: str, authorization: str = "", method: str = "GET", body: object = None) -> Answer:
+async def send(
+    cluster: Cluster, path: str, authorization: str = "", method: str = "GET", body: object = None
+) -> RawResponse:
     headers = {"Authorization": authorization} if authorization else {}
     async with connected(cluster.port) as wire:
         return await wire(method, path, body, **headers)
 
 
-def test_a_token_file(tmp_path: Path) -> None:
-    tokens = read_tokens(written(tmp_path, TOKENS))
+def test_token_file_defines_users_and_groups(tmp_path: Path) -> None:
+    tokens = read_tokens(write_token_file(tmp_path, TOKENS))
     assert set(tokens) == {b"root", b"dev-token", b"nobody-token"}
     assert tokens[b"root"].groups == ("system:masters", "system:authenticated")
     assert tokens[b"dev-token"].groups == ("developers", "testers", "system:authenticated")
     assert (tokens[b"nobody-token"].name, tokens[b"nobody-token"].uid) == ("nobody", "3")
 
 
-def test_a_token_file_as_windows_writes_it(tmp_path: Path) -> None:
+def test_token_file_accepts_bom_and_crlf(tmp_path: Path) -> None:
     text = b"\xef\xbb\xbf" + TOKENS.replace("# who may call\n", "").replace("\n", "\r\n").encode()
-    assert set(read_tokens(written(tmp_path, text))) == {b"root", b"dev-token", b"nobody-token"}
+    assert set(read_tokens(write_token_file(tmp_path, text))) == {b"root", b"dev-token", b"nobody-token"}
 
 
 @pytest.mark.parametrize(
-    ("text", "where"),
+    ("text", "message"),
     [
         ("a,b,c\nonly-a-token\n", "line 2: expected token,user,uid"),
         ("\n\na,b,c\n,user,1\n", "line 4: expected token,user,uid"),
         ("a,,1", "line 1: expected token,user,uid"),
         ('t1,ann,1,"dev\nt2,bob,2,"system:masters,ops"\n', "line 1: a quote"),
         ("a,b," + "c" * 200_000, "line 1: field larger than field limit"),
-        ("", "no tokens in it"),
-        ("# nothing\n", "no tokens in it"),
-        (b"a,b,\xff", "no UTF-8 text"),
+        ("", "the file contains no tokens"),
+        ("# nothing\n", "the file contains no tokens"),
+        (b"a,b,\xff", "not valid UTF-8"),
     ],
 )
-def test_a_bad_token_file_is_named_with_its_line(tmp_path: Path, text: str | bytes, where: str) -> None:
-    path = written(tmp_path, text)
+def test_invalid_token_file_error_names_file_and_line(tmp_path: Path, text: str | bytes, message: str) -> None:
+    path = write_token_file(tmp_path, text)
     with pytest.raises(TokenFileError) as caught:
         read_tokens(path)
     assert str(caught.value).startswith(f"--token-file {path}")
-    assert where in str(caught.value)
+    assert message in str(caught.value)
 
 
 @pytest.mark.parametrize(
@@ -106,15 +108,15 @@ def test_a_bad_token_file_is_named_with_its_line(tmp_path: Path, text: str | byt
         ('a,b"c",1,"x,y"', "a quote"),
         ("a,b,1," + '"' * 99_999, "a quote"),
         ("a,b," + "c" * 200_000, "field larger than field limit"),
-        ("a,b\tc,1", "a tab in a field"),
-        ("a\rb,c,1", "control characters in it"),
-        ('a,b,1,"x\x00"', "control characters in it"),
-        ("a,b,1,x\x1b[2J", "control characters in it"),
-        ("a,b,1,x\u2028y", "control characters in it"),
-        ("a,b,1,x\x85y", "control characters in it"),
+        ("a,b\tc,1", "a field contains a tab"),
+        ("a\rb,c,1", "contains control characters"),
+        ('a,b,1,"x\x00"', "contains control characters"),
+        ("a,b,1,x\x1b[2J", "contains control characters"),
+        ("a,b,1,x\u2028y", "contains control characters"),
+        ("a,b,1,x\x85y", "contains control characters"),
     ],
 )
-def test_lines_of_a_token_file(line: str, fields: list[str] | str | None) -> None:
+def test_token_file_lines_are_parsed_as_strict_csv(line: str, fields: list[str] | str | None) -> None:
     text = f"\n{line}\nnext,user,2\n"
     if isinstance(fields, str):
         with pytest.raises(LineError, match=f"^line 2: {fields}"):
@@ -123,34 +125,34 @@ def test_lines_of_a_token_file(line: str, fields: list[str] | str | None) -> Non
         assert list(parse_records(text)) == [*([(2, fields)] if fields else []), (3, ["next", "user", "2"])]
 
 
-def test_groups_without_quotes_are_told(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
-    tokens = read_tokens(written(tmp_path, "t,ann,1,dev,ops\n"))
+def test_unquoted_groups_log_a_warning(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    tokens = read_tokens(write_token_file(tmp_path, "t,ann,1,dev,ops\n"))
     assert tokens[b"t"].groups == ("dev", "system:authenticated")
-    assert "line 1: what stands behind the groups is ignored" in caplog.text
+    assert "line 1: extra columns are ignored" in caplog.text
 
 
-def test_a_token_file_that_is_not_there(tmp_path: Path) -> None:
-    for path, why in ((tmp_path / "none", "No such file"), (tmp_path, "Is a directory")):
-        with pytest.raises(TokenFileError, match=why):
+def test_unreadable_token_file_is_an_error(tmp_path: Path) -> None:
+    for path, reason in ((tmp_path / "none", "No such file"), (tmp_path, "Is a directory")):
+        with pytest.raises(TokenFileError, match=reason):
             read_tokens(path)
 
 
-async def test_a_known_token_opens_everything(guarded: Cluster) -> None:
-    for given in ("Bearer root", "bearer root", "Bearer  nobody-token "):
-        assert (await ask(guarded, "/api/v1/nodes", given)).status == 200
+async def test_known_bearer_token_is_accepted(secured: Cluster) -> None:
+    for header in ("Bearer root", "bearer root", "Bearer  nobody-token "):
+        assert (await send(secured, "/api/v1/nodes", header)).status == 200
 
 
 @pytest.mark.parametrize("token", ["wrong", "root2", "roo", "é", "a.b.c", "....", "e30.e30.e30"])
-async def test_an_unknown_token_is_401(guarded: Cluster, token: str) -> None:
+async def test_unknown_token_returns_401(secured: Cluster, token: str) -> None:
     for path in ("/api/v1/nodes", "/healthz", "/nowhere"):
-        answer = await ask(guarded, path, f"Bearer {token}")
-        assert (answer.status, answer.json()["reason"]) == (401, "Unauthorized")
+        response = await send(secured, path, f"Bearer {token}")
+        assert (response.status, response.json()["reason"]) == (401, "Unauthorized")
 
 
 @pytest.mark.parametrize("authorization", ["", "Basic cm9vdDpyb290", "Bearer", "root"])
-async def test_without_a_token_one_may_only_look_at_health_and_version(guarded: Cluster, authorization: str) -> None:
+async def test_anonymous_user_can_read_only_health_and_version(secured: Cluster, authorization: str) -> None:
     for path in ("/healthz", "/readyz", "/livez", "/version"):
-        assert (await ask(guarded, path, authorization)).status == 200
+        assert (await send(secured, path, authorization)).status == 200
     for path in (
         "/api",
         "/apis",
@@ -160,59 +162,59 @@ async def test_without_a_token_one_may_only_look_at_health_and_version(guarded: 
         "/version/../api/v1/secrets",
         "/healthz/../api",
     ):
-        answer = await ask(guarded, path, authorization)
-        assert answer.status == 403, path
-    refused = (await ask(guarded, "/api/v1/namespaces/default/pods/p/log", authorization)).json()
-    who = 'pods "p" is forbidden: User "system:anonymous" cannot get resource "pods/log" in API group ""'
-    assert refused["message"] == f'{who} in the namespace "default"'
-    assert (await ask(guarded, "/api/v1/pods?watch=1", authorization)).status == 403
-    assert (await ask(guarded, "/api/v1/namespaces", authorization, "POST", {})).status == 403
+        response = await send(secured, path, authorization)
+        assert response.status == 403, path
+    denied = (await send(secured, "/api/v1/namespaces/default/pods/p/log", authorization)).json()
+    prefix = 'pods "p" is forbidden: User "system:anonymous" cannot get resource "pods/log" in API group ""'
+    assert denied["message"] == f'{prefix} in the namespace "default"'
+    assert (await send(secured, "/api/v1/pods?watch=1", authorization)).status == 403
+    assert (await send(secured, "/api/v1/namespaces", authorization, "POST", {})).status == 403
 
 
-async def test_a_service_account_may_call_until_its_token_ends(guarded: Cluster) -> None:
-    await guarded.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
+async def test_service_account_token_is_valid_until_it_expires(secured: Cluster) -> None:
+    await secured.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
     path = "/api/v1/namespaces/default/serviceaccounts/robot/token"
-    made = await ask(guarded, path, "Bearer root", "POST", {"spec": {"expirationSeconds": 600}})
-    token = made.json()["status"]["token"]
-    me = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
-    review = await ask(guarded, me, f"Bearer {token}", "POST", {})
+    created = await send(secured, path, "Bearer root", "POST", {"spec": {"expirationSeconds": 600}})
+    token = created.json()["status"]["token"]
+    review_path = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
+    review = await send(secured, review_path, f"Bearer {token}", "POST", {})
     assert review.json()["status"]["userInfo"]["username"] == "system:serviceaccount:default:robot"
-    assert (await ask(guarded, "/api/v1/nodes", f"Bearer {token[:-2]}")).status == 401
+    assert (await send(secured, "/api/v1/nodes", f"Bearer {token[:-2]}")).status == 401
     head, claims, signature = token.split(".")
-    assert (await ask(guarded, "/api/v1/nodes", f"Bearer {head}.{claims}e30.{signature}")).status == 401
-    await guarded.clock.advance(599)  # type: ignore[attr-defined]
-    assert (await ask(guarded, "/api/v1/nodes", f"Bearer {token}")).status == 200
-    await guarded.clock.advance(2)  # type: ignore[attr-defined]
-    assert (await ask(guarded, "/api/v1/nodes", f"Bearer {token}")).status == 401
+    assert (await send(secured, "/api/v1/nodes", f"Bearer {head}.{claims}e30.{signature}")).status == 401
+    await secured.clock.advance(599)  # type: ignore[attr-defined]
+    assert (await send(secured, "/api/v1/nodes", f"Bearer {token}")).status == 200
+    await secured.clock.advance(2)  # type: ignore[attr-defined]
+    assert (await send(secured, "/api/v1/nodes", f"Bearer {token}")).status == 401
 
 
-async def test_a_token_ends_with_its_service_account(guarded: Cluster) -> None:
+async def test_deleting_service_account_invalidates_its_token(secured: Cluster) -> None:
     path = "/api/v1/namespaces/default/serviceaccounts/robot/token"
-    await guarded.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
-    token = (await ask(guarded, path, "Bearer root", "POST", {})).json()["status"]["token"]
-    assert (await ask(guarded, "/api/v1/nodes", f"Bearer {token}")).status == 200
-    await guarded.client.delete(ACCOUNTS, "default", "robot")
-    assert (await ask(guarded, "/api/v1/nodes", f"Bearer {token}")).status == 401
-    await guarded.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
-    assert (await ask(guarded, "/api/v1/nodes", f"Bearer {token}")).status == 401
+    await secured.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
+    token = (await send(secured, path, "Bearer root", "POST", {})).json()["status"]["token"]
+    assert (await send(secured, "/api/v1/nodes", f"Bearer {token}")).status == 200
+    await secured.client.delete(ACCOUNTS, "default", "robot")
+    assert (await send(secured, "/api/v1/nodes", f"Bearer {token}")).status == 401
+    await secured.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
+    assert (await send(secured, "/api/v1/nodes", f"Bearer {token}")).status == 401
 
 
 @pytest.mark.parametrize("kind", ["ServiceAccount", "Namespace", ""])
-async def test_a_token_is_bound_to_nothing_strange(guarded: Cluster, kind: str) -> None:
+async def test_token_cannot_be_bound_to_unsupported_kind(secured: Cluster, kind: str) -> None:
     path = "/api/v1/namespaces/default/serviceaccounts/robot/token"
-    await guarded.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
+    await secured.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
     reference = {"apiVersion": "v1", "kind": kind, "name": "x", "uid": "y"}
     spec = {"boundObjectRef": reference}
-    refused = await ask(guarded, path, "Bearer root", "POST", {"spec": spec})
-    assert (refused.status, refused.json()["message"]) == (400, f"cannot bind token to object of type /v1, Kind={kind}")
+    denied = await send(secured, path, "Bearer root", "POST", {"spec": spec})
+    assert (denied.status, denied.json()["message"]) == (400, f"cannot bind token to object of type /v1, Kind={kind}")
     reference |= {"kind": "Secret", "uid": ""}
-    await guarded.client.create(Resource("", "v1", "secrets"), "default", {"metadata": {"name": "x"}})
-    token = (await ask(guarded, path, "Bearer root", "POST", {"spec": spec})).json()["status"]["token"]
-    assert (await ask(guarded, "/api/v1/nodes", f"Bearer {token}")).status == 200
+    await secured.client.create(Resource("", "v1", "secrets"), "default", {"metadata": {"name": "x"}})
+    token = (await send(secured, path, "Bearer root", "POST", {"spec": spec})).json()["status"]["token"]
+    assert (await send(secured, "/api/v1/nodes", f"Bearer {token}")).status == 200
 
 
 @pytest.mark.parametrize(
-    ("method", "path", "what", "where"),
+    ("method", "path", "action", "scope"),
     [
         ("GET", "/api/v1/namespaces/a", 'namespaces "a": get "namespaces"', ' in the namespace "a"'),
         (
@@ -226,65 +228,67 @@ async def test_a_token_is_bound_to_nothing_strange(guarded: Cluster, kind: str) 
         ("DELETE", "/api/v1/nodes?fieldSelector=x%3Dn", 'nodes: deletecollection "nodes"', " at the cluster scope"),
     ],
 )
-async def test_what_anonymous_callers_are_told(guarded: Cluster, method: str, path: str, what: str, where: str) -> None:
-    about, _, asked = what.partition(": ")
-    verb, _, resource = asked.partition(" ")
-    refused = await ask(guarded, path, "", method)
-    message = f'{about} is forbidden: User "system:anonymous" cannot {verb} resource {resource} in API group ""{where}'
-    assert (refused.status, refused.json()["message"]) == (403, message)
+async def test_anonymous_403_names_verb_resource_and_scope(
+    secured: Cluster, method: str, path: str, action: str, scope: str
+) -> None:
+    target, _, attempt = action.partition(": ")
+    verb, _, resource = attempt.partition(" ")
+    denied = await send(secured, path, "", method)
+    message = f'{target} is forbidden: User "system:anonymous" cannot {verb} resource {resource} in API group ""{scope}'
+    assert (denied.status, denied.json()["message"]) == (403, message)
 
 
-async def test_without_a_token_file_everybody_is_an_administrator(bare: Cluster) -> None:
-    for given in ("", "Bearer whatever", "Basic x"):
-        assert (await ask(bare, "/api/v1/nodes", given)).status == 200
+async def test_any_request_is_allowed_without_token_file(bare: Cluster) -> None:
+    for header in ("", "Bearer whatever", "Basic x"):
+        assert (await send(bare, "/api/v1/nodes", header)).status == 200
 
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "::", "192.0.2.1", "example.org"])
-def test_an_open_server_is_not_offered_to_other_machines(tmp_path: Path, host: str) -> None:
+def test_non_loopback_host_requires_tokens_or_allow_anonymous(tmp_path: Path, host: str) -> None:
     with pytest.raises(OptionError, match="--allow-anonymous"):
         ServeOptions(host=host)
     ServeOptions(host=host, allow_anonymous=True)
-    ServeOptions(host=host, token_file=written(tmp_path, TOKENS))
+    ServeOptions(host=host, token_file=write_token_file(tmp_path, TOKENS))
 
 
 async def whoami(cluster: Cluster, **headers: str) -> dict[str, object]:
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
     async with connected(cluster.port) as wire:
-        answer = await wire("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", review, **headers)
-    info = answer.json()["status"]["userInfo"] if answer.status == 201 else {}
-    return {"code": answer.status, **info}
+        response = await wire("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", review, **headers)
+    info = response.json()["status"]["userInfo"] if response.status == 201 else {}
+    return {"code": response.status, **info}
 
 
-async def test_an_administrator_may_act_as_somebody_else(guarded: Cluster) -> None:
+async def test_admin_can_impersonate_users_and_service_accounts(secured: Cluster) -> None:
     as_ann = {
         "Authorization": "Bearer root",
         "Impersonate-User": "ann",
         "Impersonate-Group": "devs",
         "Impersonate-Extra-team%2Fx": "y",
     }
-    assert await whoami(guarded, **as_ann) == {
+    assert await whoami(secured, **as_ann) == {
         "code": 201,
         "username": "ann",
         "groups": ["devs", "system:authenticated"],
         "extra": {"team/x": ["y"]},
     }
     account = await whoami(
-        guarded, Authorization="Bearer root", **{"Impersonate-User": "system:serviceaccount:kube-system:sa"}
+        secured, Authorization="Bearer root", **{"Impersonate-User": "system:serviceaccount:kube-system:sa"}
     )
     assert account["groups"] == ["system:serviceaccounts", "system:serviceaccounts:kube-system", "system:authenticated"]
 
 
-async def test_who_acts_as_nobody_may_do_nothing(guarded: Cluster) -> None:
-    assert await whoami(guarded, Authorization="Bearer root", **{"Impersonate-User": "system:anonymous"}) == {
+async def test_impersonated_anonymous_user_is_forbidden(secured: Cluster) -> None:
+    assert await whoami(secured, Authorization="Bearer root", **{"Impersonate-User": "system:anonymous"}) == {
         "code": 403
     }
 
 
-async def test_groups_without_a_user_and_strangers_are_refused(guarded: Cluster) -> None:
-    assert await whoami(guarded, Authorization="Bearer root", **{"Impersonate-Group": "devs"}) == {"code": 400}
-    assert await whoami(guarded, **{"Impersonate-User": "admin"}) == {"code": 403}
+async def test_impersonation_needs_a_user_header_and_an_authenticated_caller(secured: Cluster) -> None:
+    assert await whoami(secured, Authorization="Bearer root", **{"Impersonate-Group": "devs"}) == {"code": 400}
+    assert await whoami(secured, **{"Impersonate-User": "admin"}) == {"code": 403}
 
 
 @pytest.mark.parametrize("header", ["Impersonate-Uid", "Impersonate-Extra-team"])
-async def test_parts_of_a_user_without_a_user_are_refused(guarded: Cluster, header: str) -> None:
-    assert await whoami(guarded, Authorization="Bearer root", **{header: "x"}) == {"code": 400}
+async def test_impersonating_uid_or_extra_without_user_returns_400(secured: Cluster, header: str) -> None:
+    assert await whoami(secured, Authorization="Bearer root", **{header: "x"}) == {"code": 400}

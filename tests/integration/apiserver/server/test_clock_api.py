@@ -1,4 +1,4 @@
-"""The clock over HTTP: `clocks/cluster`, and POSTs to its `advance`, long ones and several at once too."""
+"""The `clocks/cluster` resource and its `advance` subresource over HTTP."""
 
 from __future__ import annotations
 
@@ -19,41 +19,37 @@ from kube32_sim.cluster.cluster import Cluster
 from tests.support.loop_time import skip_time
 from tests.support.objects import pod
 from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file
-from tests.support.waiting import NEVER, PATIENCE, eventually
-from tests.support.wire import Answer, Wire, connected
+from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
+from tests.support.wire import RawConnection, RawResponse, connected
 
 GROUP = "/apis/sim.kube32.io/v1alpha1"
 CLOCK = f"{GROUP}/clocks/cluster"
 ADVANCE = f"{CLOCK}/advance"
-FOR_YEARS = "87600h"
-"""Longer than any test waits."""
+TEN_YEARS = "87600h"  # never completes during a test
 
 
-def advance(duration: Any, **more: Any) -> dict[str, Any]:
+def advance(duration: Any, **fields: Any) -> dict[str, Any]:
     return {
         "apiVersion": "sim.kube32.io/v1alpha1",
         "kind": "ClockAdvance",
         "spec": {"duration": duration},
-        **more,
+        **fields,
     }
 
 
 @pytest_asyncio.fixture
-async def virtual(virtual_cluster: Cluster) -> AsyncIterator[Wire]:
-    """A connection to two boards and all loops, whose time stands still."""
+async def virtual(virtual_cluster: Cluster) -> AsyncIterator[RawConnection]:
+    """Connect to a cluster with two nodes, all controllers and a virtual clock."""
     async with connected(virtual_cluster.port) as opened:
         yield opened
 
 
-async def seconds(wire: Wire) -> float:
-    """How far the virtual clock is, over HTTP."""
+async def elapsed_seconds(wire: RawConnection) -> float:
+    """Return the virtual seconds since `EPOCH`, read over HTTP."""
     return parse_time((await wire("GET", CLOCK)).json()["status"]["now"]) - EPOCH
 
 
-# reading
-
-
-async def test_the_clock_is_an_object(virtual: Wire) -> None:
+async def test_clock_supports_get_and_list(virtual: RawConnection) -> None:
     clock = (await virtual("GET", CLOCK)).json()
     assert (clock["apiVersion"], clock["kind"]) == ("sim.kube32.io/v1alpha1", "Clock")
     assert clock["status"] == {"mode": "Virtual", "now": "2026-01-01T00:00:00.000000Z"}
@@ -67,26 +63,26 @@ async def test_the_clock_is_an_object(virtual: Wire) -> None:
     assert (await virtual("GET", f"{GROUP}/clocks?fieldSelector=metadata.name%3Dother")).json()["items"] == []
 
 
-async def test_looking_at_the_clock_changes_nothing(virtual: Wire, virtual_cluster: Cluster) -> None:
+async def test_reading_clock_does_not_change_revision(virtual: RawConnection, virtual_cluster: Cluster) -> None:
     before = virtual_cluster.store.revision
     assert await virtual("GET", CLOCK) == await virtual("GET", CLOCK)
     assert virtual_cluster.store.revision == before
 
 
-async def test_the_clock_is_printed_with_its_mode_and_time(virtual: Wire) -> None:
+async def test_clock_table_shows_mode_and_time(virtual: RawConnection) -> None:
     table = (await virtual("GET", CLOCK, Accept="application/json;as=Table;v=v1;g=meta.k8s.io")).json()
     assert [column["name"] for column in table["columnDefinitions"]] == ["Name", "Mode", "Now"]
     assert [row["cells"] for row in table["rows"]] == [["cluster", "Virtual", "2026-01-01T00:00:00.000000Z"]]
 
 
-async def test_a_real_clock_is_what_the_machine_says(wire: Wire, bare: Cluster) -> None:
+async def test_real_clock_reports_system_time(wire: RawConnection, bare: Cluster) -> None:
     before = bare.clock.now()
     status = (await wire("GET", CLOCK)).json()["status"]
     assert status["mode"] == "Real"
     assert before - 1e-6 <= parse_time(status["now"]) <= bare.clock.now() + 1e-6
 
 
-async def test_clients_find_the_type(wire: Wire) -> None:
+async def test_clock_appears_in_discovery_and_openapi(wire: RawConnection) -> None:
     groups = (await wire("GET", "/apis")).json()["groups"]
     assert groups[-1]["name"] == "sim.kube32.io"
     clocks, advances, *_ = (await wire("GET", GROUP)).json()["resources"]
@@ -96,8 +92,8 @@ async def test_clients_find_the_type(wire: Wire) -> None:
 
     schemas = (await wire("GET", f"/openapi/v3{GROUP}")).json()["components"]["schemas"]
     for kind in ("Clock", "ClockList", "ClockAdvance"):
-        (named,) = schemas[f"io.kube32.sim.v1alpha1.{kind}"]["x-kubernetes-group-version-kind"]
-        assert named == {"group": "sim.kube32.io", "version": "v1alpha1", "kind": kind}
+        (gvk,) = schemas[f"io.kube32.sim.v1alpha1.{kind}"]["x-kubernetes-group-version-kind"]
+        assert gvk == {"group": "sim.kube32.io", "version": "v1alpha1", "kind": kind}
     old = await wire("GET", "/openapi/v2")
     assert "io.kube32.sim.v1alpha1.ClockAdvanceSpec" in old.json()["definitions"]
     assert (await wire("GET", "/openapi/v2", Accept=handler.PROTOBUF)).status == 200
@@ -116,85 +112,90 @@ async def test_clients_find_the_type(wire: Wire) -> None:
         ("GET", f"{GROUP}/clocks?limit=1&continue=x", 400),
     ],
 )
-async def test_what_else_is_asked_of_it_is_refused(wire: Wire, method: str, path: str, status: int) -> None:
-    answer = await wire(method, path, {})
-    assert (answer.status, answer.json()["kind"]) == (status, "Status")
+async def test_unsupported_clock_requests_are_rejected(
+    wire: RawConnection, method: str, path: str, status: int
+) -> None:
+    response = await wire(method, path, {})
+    assert (response.status, response.json()["kind"]) == (status, "Status")
 
 
-async def test_nobody_advances_a_clock_anonymously(tmp_path: Path) -> None:
+async def test_anonymous_user_cannot_advance_clock(tmp_path: Path) -> None:
     options = {"nodes": 0, "controllers": "none", "token_file": admin_token_file(tmp_path)}
     async with Cluster(clock="virtual", **options) as cluster, connected(cluster.port) as wire:
-        answer = await wire("POST", ADVANCE, advance("1s"))
+        response = await wire("POST", ADVANCE, advance("1s"))
         allowed = await wire("POST", ADVANCE, advance("1s"), Authorization=f"Bearer {ADMIN_TOKEN}")
-    assert (answer.status, answer.json()["reason"], allowed.status) == (403, "Forbidden", 201)
-    where = 'resource "clocks/advance" in API group "sim.kube32.io" at the cluster scope'
-    assert answer.json()["message"].endswith(f'User "system:anonymous" cannot create {where}')
+    assert (response.status, response.json()["reason"], allowed.status) == (403, "Forbidden", 201)
+    target = 'resource "clocks/advance" in API group "sim.kube32.io" at the cluster scope'
+    assert response.json()["message"].endswith(f'User "system:anonymous" cannot create {target}')
 
 
-async def test_clients_in_process_have_it_too(virtual_cluster: Cluster) -> None:
+async def test_in_process_client_can_read_and_advance_clock(virtual_cluster: Cluster) -> None:
     client = virtual_cluster.client
-    made = await client.create(CLOCKS, "", advance("90"), subresource="advance", name="cluster")
+    created = await client.create(CLOCKS, "", advance("90"), subresource="advance", name="cluster")
     clock = await client.get(CLOCKS, "", "cluster")
-    assert made["status"] == clock["status"] == {"mode": "Virtual", "now": "2026-01-01T00:01:30.000000Z"}
-    assert [one["status"] for one in (await client.list(CLOCKS)).items] == [clock["status"]]
+    assert created["status"] == clock["status"] == {"mode": "Virtual", "now": "2026-01-01T00:01:30.000000Z"}
+    assert [item["status"] for item in (await client.list(CLOCKS)).items] == [clock["status"]]
 
 
-# advancing
-
-
-async def test_an_advance_answers_when_all_that_is_due_has_run(virtual: Wire, virtual_cluster: Cluster) -> None:
-    answer = await virtual("POST", ADVANCE, advance("1m1.5s"))
-    assert answer.status == 201
-    made = answer.json()
-    assert (made["kind"], made["spec"], made["metadata"]["name"]) == ("ClockAdvance", {"duration": "1m1.5s"}, "cluster")
-    assert made["status"] == {"mode": "Virtual", "now": "2026-01-01T00:01:01.500000Z"}
-    assert await seconds(virtual) == 61.5
+async def test_advance_responds_after_due_timers_have_run(virtual: RawConnection, virtual_cluster: Cluster) -> None:
+    response = await virtual("POST", ADVANCE, advance("1m1.5s"))
+    assert response.status == 201
+    created = response.json()
+    assert (created["kind"], created["spec"], created["metadata"]["name"]) == (
+        "ClockAdvance",
+        {"duration": "1m1.5s"},
+        "cluster",
+    )
+    assert created["status"] == {"mode": "Virtual", "now": "2026-01-01T00:01:01.500000Z"}
+    assert await elapsed_seconds(virtual) == 61.5
     lease = await virtual_cluster.client.get(LEASES, "kube-node-lease", "esp32-0")
     assert parse_time(lease["spec"]["renewTime"]) - EPOCH > 55
 
 
-async def test_a_dry_run_tells_the_time_and_leaves_it(virtual: Wire) -> None:
-    answer = await virtual("POST", f"{ADVANCE}?dryRun=All", advance("1h"))
-    assert (answer.status, answer.json()["status"]["now"]) == (201, "2026-01-01T01:00:00.000000Z")
-    assert await seconds(virtual) == 0
+async def test_dry_run_advance_returns_target_time_without_advancing(virtual: RawConnection) -> None:
+    response = await virtual("POST", f"{ADVANCE}?dryRun=All", advance("1h"))
+    assert (response.status, response.json()["status"]["now"]) == (201, "2026-01-01T01:00:00.000000Z")
+    assert await elapsed_seconds(virtual) == 0
 
 
-async def test_a_real_clock_cannot_be_advanced(wire: Wire) -> None:
-    answer = await wire("POST", ADVANCE, advance("1s"))
-    status = answer.json()
-    assert (answer.status, status["reason"]) == (409, "Conflict")
+async def test_real_clock_cannot_be_advanced(wire: RawConnection) -> None:
+    response = await wire("POST", ADVANCE, advance("1s"))
+    status = response.json()
+    assert (response.status, status["reason"]) == (409, "Conflict")
     assert status["message"] == (
         'Operation cannot be fulfilled on clocks.sim.kube32.io "cluster": '
-        "the clock is real: time moves by itself; only a virtual clock can be advanced"
+        "the clock is real; only a virtual clock can be advanced"
     )
 
 
-END = "the clock goes no further than 9999-12-31T23:59:59Z"
+MAX_TIME_MESSAGE = "the clock cannot advance past 9999-12-31T23:59:59Z"
 
 
 @pytest.mark.parametrize(
-    ("body", "reason", "why"),
+    ("body", "reason", "message"),
     [
         (advance(None), "FieldValueRequired", "Required value: how far to advance, such as 330s"),
         ({"spec": {}}, "FieldValueRequired", "Required value: how far to advance, such as 330s"),
         ({}, "FieldValueRequired", "Required value: how far to advance, such as 330s"),
-        (advance("-5s"), "FieldValueInvalid", "Invalid value: \"-5s\": invalid duration '-5s': write it like"),
-        (advance("soon"), "FieldValueInvalid", "Invalid value: \"soon\": invalid duration 'soon': write it like"),
+        (advance("-5s"), "FieldValueInvalid", "Invalid value: \"-5s\": invalid duration '-5s': use a value"),
+        (advance("soon"), "FieldValueInvalid", "Invalid value: \"soon\": invalid duration 'soon': use a value"),
         (advance("9" * 400), "FieldValueInvalid", "too long"),
-        (advance("90000000h"), "FieldValueInvalid", f'Invalid value: "90000000h": {END}'),
+        (advance("90000000h"), "FieldValueInvalid", f'Invalid value: "90000000h": {MAX_TIME_MESSAGE}'),
     ],
 )
-async def test_what_is_no_duration_is_named(virtual: Wire, body: Any, reason: str, why: str) -> None:
-    answer = await virtual("POST", ADVANCE, body)
-    assert answer.status == 422
-    (cause,) = answer.json()["details"]["causes"]
+async def test_invalid_duration_returns_field_error(
+    virtual: RawConnection, body: Any, reason: str, message: str
+) -> None:
+    response = await virtual("POST", ADVANCE, body)
+    assert response.status == 422
+    (cause,) = response.json()["details"]["causes"]
     assert (cause["field"], cause["reason"]) == ("spec.duration", reason)
-    assert why in cause["message"]
-    assert await seconds(virtual) == 0
+    assert message in cause["message"]
+    assert await elapsed_seconds(virtual) == 0
 
 
 @pytest.mark.parametrize(
-    ("path", "body", "status", "why"),
+    ("path", "body", "status", "message"),
     [
         (ADVANCE, advance(330), 400, "cannot unmarshal number into Go struct field ClockAdvanceSpec.spec.duration"),
         (ADVANCE, advance("1s", kind="Clock"), 400, "Clock in version"),
@@ -205,138 +206,132 @@ async def test_what_is_no_duration_is_named(virtual: Wire, body: Any, reason: st
         (f"{GROUP}/clocks/other/advance", advance("1s"), 404, 'clocks.sim.kube32.io "other" not found'),
     ],
 )
-async def test_other_bodies_are_refused(virtual: Wire, path: str, body: Any, status: int, why: str) -> None:
-    answer = await virtual("POST", path, body)
-    assert answer.status == status
-    assert why in answer.json()["message"]
-    assert await seconds(virtual) == 0
-
-
-async def test_two_advances_come_one_after_the_other(virtual: Wire, virtual_cluster: Cluster) -> None:
-    async with connected(virtual_cluster.port) as second:
-        await virtual.ask("POST", ADVANCE, advance("1h"))
-        await second.ask("POST", ADVANCE, advance("30m"))
-        answers = [(await wire.answer()).json()["status"]["now"] for wire in (virtual, second)]
-    assert sorted(answers)[1] == "2026-01-01T01:30:00.000000Z"
-    assert sorted(answers)[0] in ("2026-01-01T01:00:00.000000Z", "2026-01-01T00:30:00.000000Z")
-
-
-async def test_an_advance_that_another_has_taken_beyond_the_end_is_refused(
-    virtual: Wire, virtual_cluster: Cluster
+async def test_malformed_advance_request_is_rejected(
+    virtual: RawConnection, path: str, body: Any, status: int, message: str
 ) -> None:
-    """Both would have been possible alone."""
+    response = await virtual("POST", path, body)
+    assert response.status == status
+    assert message in response.json()["message"]
+    assert await elapsed_seconds(virtual) == 0
+
+
+async def test_concurrent_advances_are_serialized(virtual: RawConnection, virtual_cluster: Cluster) -> None:
+    async with connected(virtual_cluster.port) as second:
+        await virtual.send_request("POST", ADVANCE, advance("1h"))
+        await second.send_request("POST", ADVANCE, advance("30m"))
+        responses = [(await wire.read_response()).json()["status"]["now"] for wire in (virtual, second)]
+    assert sorted(responses)[1] == "2026-01-01T01:30:00.000000Z"
+    assert sorted(responses)[0] in ("2026-01-01T01:00:00.000000Z", "2026-01-01T00:30:00.000000Z")
+
+
+async def test_queued_advance_past_maximum_time_is_rejected(virtual: RawConnection, virtual_cluster: Cluster) -> None:
+    """Each advance would be valid on its own."""
     virtual_cluster.clock._now = parse_time("9999-12-31T23:50:00Z")  # type: ignore[attr-defined]
     async with connected(virtual_cluster.port) as second:
         for wire in (virtual, second):
-            await wire.ask("POST", ADVANCE, advance("6m"))
-        answers = [await wire.answer() for wire in (virtual, second)]
-    assert sorted(answer.status for answer in answers) == [201, 422]
-    (refused,) = (answer.json() for answer in answers if answer.status == 422)
-    assert END in refused["message"]
+            await wire.send_request("POST", ADVANCE, advance("6m"))
+        responses = [await wire.read_response() for wire in (virtual, second)]
+    assert sorted(response.status for response in responses) == [201, 422]
+    (rejected,) = (response.json() for response in responses if response.status == 422)
+    assert MAX_TIME_MESSAGE in rejected["message"]
 
 
-# long advances
-
-
-async def test_others_are_answered_during_an_advance_which_ends_with_its_asker(
-    virtual: Wire, virtual_cluster: Cluster
+async def test_long_advance_allows_other_requests_and_stops_on_disconnect(
+    virtual: RawConnection, virtual_cluster: Cluster
 ) -> None:
-    asker = await stays(virtual_cluster)
-    first = await seconds(virtual)
+    requester = await start_long_advance(virtual_cluster)
+    first = await elapsed_seconds(virtual)
     await eventually(lambda: virtual_cluster.clock.now() - EPOCH > first + 60, "time passes")
-    made = await virtual("POST", "/api/v1/namespaces/default/pods", pod("p"))
-    assert (made.status, "nodeName" in made.json()["spec"]) == (201, True)
+    created = await virtual("POST", "/api/v1/namespaces/default/pods", pod("p"))
+    assert (created.status, "nodeName" in created.json()["spec"]) == (201, True)
 
-    asker.abort()
-    await eventually(lambda: not advances(), "the advance ends")
+    requester.abort()
+    await eventually(lambda: not advance_tasks(), "the advance ends")
     await virtual_cluster.settle()
-    stands = await seconds(virtual)
+    stopped_at = await elapsed_seconds(virtual)
     assert (await virtual("POST", ADVANCE, advance("1s"))).status == 201
-    assert await seconds(virtual) == stands + 1
+    assert await elapsed_seconds(virtual) == stopped_at + 1
     virtual_cluster.store.check()
 
 
-async def stays(cluster: Cluster) -> Wire:
-    """Who waits for an advance of years, which is under way."""
+async def start_long_advance(cluster: Cluster) -> RawConnection:
+    """Start a years-long advance and return the connection that awaits it."""
     reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
-    wire = Wire(reader, writer)
-    await wire.ask("POST", ADVANCE, advance(FOR_YEARS))
+    wire = RawConnection(reader, writer)
+    await wire.send_request("POST", ADVANCE, advance(TEN_YEARS))
     await eventually(lambda: cluster.clock.now() > EPOCH + 10, "time passes")
     return wire
 
 
-def advances() -> list[asyncio.Task[Any]]:
+def advance_tasks() -> list[asyncio.Task[Any]]:
     return [task for task in asyncio.all_tasks() if task.get_name() == "advance"]
 
 
-async def test_watches_are_told_during_an_advance(virtual: Wire, virtual_cluster: Cluster) -> None:
+async def test_watches_receive_events_during_advance(virtual: RawConnection, virtual_cluster: Cluster) -> None:
     async with connected(virtual_cluster.port) as watcher:
         events = await watcher.watch("/api/v1/namespaces/default/pods?watch=true")
         await virtual("POST", "/api/v1/namespaces/default/pods", pod("p"))
-        asker = await stays(virtual_cluster)
+        requester = await start_long_advance(virtual_cluster)
         phases = set()
         async for event in events:
             phases.add(event["object"]["status"]["phase"])
             if "Running" in phases:
                 break
         assert phases == {"Pending", "Running"}
-        assert advances(), "the advance is still under way"
-        asker.abort()
-        await eventually(lambda: not advances(), "the advance ends")
+        assert advance_tasks(), "the advance is still running"
+        requester.abort()
+        await eventually(lambda: not advance_tasks(), "the advance ends")
 
 
-async def test_watches_live_in_the_time_of_those_who_watch(virtual: Wire, virtual_cluster: Cluster) -> None:
+async def test_watch_timeouts_use_real_time(virtual: RawConnection, virtual_cluster: Cluster) -> None:
     pods = "/api/v1/namespaces/default/pods"
     async with connected(virtual_cluster.port) as short, connected(virtual_cluster.port) as long:
         brief = await short.watch(f"{pods}?watch=true&timeoutSeconds={NEVER}")
-        patient = await long.watch(f"{pods}?watch=true&timeoutSeconds=3600")
+        lasting = await long.watch(f"{pods}?watch=true&timeoutSeconds=3600")
         await virtual("POST", ADVANCE, advance("2h"))
         await virtual("POST", pods, pod("p"))
-        assert (await anext(patient))["type"] == "ADDED"
+        assert (await anext(lasting))["type"] == "ADDED"
         await skip_time(NEVER)
-        assert "ADDED" in [event["type"] async for event in brief], "it ends though time stands still"
-        assert await seconds(virtual) == 7200
+        assert "ADDED" in [event["type"] async for event in brief], "the watch times out in real time"
+        assert await elapsed_seconds(virtual) == 7200
 
 
-async def test_a_server_that_stops_says_where_its_clock_stands() -> None:
+async def test_shutdown_during_advance_reports_clock_time() -> None:
     cluster = Cluster(nodes=1, clock="virtual")
     await cluster.start()
-    asker = await stays(cluster)
-    await asyncio.wait_for(cluster.stop(), PATIENCE)
-    answer: Answer = await asker.answer()
-    await asker.close()
-    assert answer.status == 503
-    told = answer.json()["message"]
-    assert told.startswith("the server is stopping; the clock stands at 2026-")
-    assert parse_time(told.rpartition(" ")[2]) > EPOCH + 10
+    requester = await start_long_advance(cluster)
+    await asyncio.wait_for(cluster.stop(), WAIT_TIMEOUT)
+    response: RawResponse = await requester.read_response()
+    await requester.close()
+    assert response.status == 503
+    message = response.json()["message"]
+    assert message.startswith("the server is stopping; the clock stopped at 2026-")
+    assert parse_time(message.rpartition(" ")[2]) > EPOCH + 10
 
 
-def test_sigterm_during_an_advance_is_a_clean_end(start_server: Callable[..., AbstractContextManager[Server]]) -> None:
+def test_sigterm_during_advance_exits_cleanly(start_server: Callable[..., AbstractContextManager[Server]]) -> None:
     with start_server("--clock", "virtual") as server:
         http, other = server.http(), server.http()
-        body = json.dumps(advance(FOR_YEARS))
+        body = json.dumps(advance(TEN_YEARS))
         http._connection.request("POST", ADVANCE, body, {"Content-Type": "application/json"})
         while other.get(CLOCK)["status"]["now"] < "2026-01-01T00:01":
             pass
-    answer = http._connection.getresponse()
-    assert answer.status == 503
-    assert "the clock stands at" in answer.read().decode()
+    response = http._connection.getresponse()
+    assert response.status == 503
+    assert "the clock stopped at" in response.read().decode()
     http.close()
     other.close()
 
 
-# the same every time
-
-
-async def test_what_a_write_brings_about_at_once_is_there_for_the_next_request(
-    virtual: Wire, virtual_cluster: Cluster
+async def test_immediate_effects_of_write_are_visible_to_next_request(
+    virtual: RawConnection, virtual_cluster: Cluster
 ) -> None:
-    """However quickly it comes: otherwise the same requests would not always find the same."""
-    await virtual.ask("POST", "/api/v1/namespaces/default/pods", pod("p"))
-    await virtual.ask("GET", "/api/v1/namespaces/default/events")
-    assert (await virtual.answer()).status == 201
-    listed = (await virtual.answer()).json()
-    told = [event for event in listed["items"] if event["involvedObject"]["name"] == "p"]
-    assert {event["reason"] for event in told} == {"Scheduled", "Pulled", "Created", "Started"}
-    await virtual_cluster.clock.task_counter.at_rest()
+    """This must hold even for pipelined requests, or runs would not be deterministic."""
+    await virtual.send_request("POST", "/api/v1/namespaces/default/pods", pod("p"))
+    await virtual.send_request("GET", "/api/v1/namespaces/default/events")
+    assert (await virtual.read_response()).status == 201
+    listed = (await virtual.read_response()).json()
+    events = [event for event in listed["items"] if event["involvedObject"]["name"] == "p"]
+    assert {event["reason"] for event in events} == {"Scheduled", "Pulled", "Created", "Started"}
+    await virtual_cluster.clock.task_counter.wait_until_settled()
     assert listed["metadata"]["resourceVersion"] == str(virtual_cluster.store.revision)

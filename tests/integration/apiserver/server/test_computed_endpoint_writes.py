@@ -1,4 +1,4 @@
-"""Endpoints and EndpointSlices are computed: whatever a write of them looks like, it is one that is not allowed."""
+"""Endpoints and EndpointSlices are computed, so every write is rejected regardless of its body."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest_asyncio
 
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from tests.support.wire import Wire, connected
+from tests.support.wire import RawConnection, connected
 
 COLLECTIONS = (
     "/api/v1/namespaces/default/endpoints",
@@ -20,7 +20,7 @@ APPLY = "application/apply-patch+yaml"
 
 
 @pytest_asyncio.fixture
-async def wire() -> AsyncIterator[Wire]:
+async def wire() -> AsyncIterator[RawConnection]:
     async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual")) as cluster, connected(cluster.port) as opened:
         yield opened
 
@@ -41,9 +41,9 @@ async def wire() -> AsyncIterator[Wire]:
         ("DELETE", "", b"no options", {}),
     ],
 )
-async def test_e1_no_write_is_allowed(
-    wire: Wire, collection: str, method: str, name: str, body: bytes, headers: dict[str, Any]
+async def test_e1_every_write_returns_405(
+    wire: RawConnection, collection: str, method: str, name: str, body: bytes, headers: dict[str, Any]
 ) -> None:
-    answer = await wire(method, f"{collection}{name}", body, **headers)
-    assert (answer.status, answer.json()["reason"]) == (405, "MethodNotAllowed")
-    assert answer.json()["message"].endswith(": they are computed from Services and Pods")
+    response = await wire(method, f"{collection}{name}", body, **headers)
+    assert (response.status, response.json()["reason"]) == (405, "MethodNotAllowed")
+    assert response.json()["message"].endswith(": they are computed from Services and Pods")

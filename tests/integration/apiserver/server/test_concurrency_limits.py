@@ -1,4 +1,4 @@
-"""Bounds of what many do together: seats, times, watches, connections, what slow readers leave."""
+"""Limits on in-flight requests, request duration, watches, connections and watch backlogs."""
 
 from __future__ import annotations
 
@@ -14,19 +14,24 @@ from kube32_sim.apiserver.endpoints import watch
 from kube32_sim.apiserver.filters.inflight import ConcurrencyLimiter, parse_timeout
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
-from tests.integration.apiserver.server.helpers import MAPS, bounded, connections_of, filled, handler_of, refused
+from tests.integration.apiserver.server.helpers import (
+    MAPS,
+    assert_error_status,
+    connections_of,
+    handler_of,
+    limited_server,
+    sized_config_map,
+)
 from tests.support.loop_time import pace_event_loop
 from tests.support.objects import MAPS as MAPS_TYPE
 from tests.support.objects import config_map
 from tests.support.waiting import eventually
-from tests.support.wire import Wire, connected, head
+from tests.support.wire import RawConnection, connected, encode_head
 
-SLOW = head(f"POST {MAPS} HTTP/1.1", {"Host": "localhost", "Content-Length": "1000"}) + b"{"
-
-# seats
+INCOMPLETE_REQUEST = encode_head(f"POST {MAPS} HTTP/1.1", {"Host": "localhost", "Content-Length": "1000"}) + b"{"
 
 
-async def test_requests_beyond_the_seats_wait_their_turn() -> None:
+async def test_requests_over_limit_are_queued_in_order() -> None:
     seats = ConcurrencyLimiter(2, wait_seconds=60.0, option="--x")
     seats.free -= 2
     order: list[int] = []
@@ -47,167 +52,165 @@ async def test_requests_beyond_the_seats_wait_their_turn() -> None:
     assert seats.free == 2
 
 
-async def test_who_waits_too_long_or_behind_too_many_is_to_come_again() -> None:
+async def test_queue_timeout_or_overflow_returns_429() -> None:
     seats = ConcurrencyLimiter(1, wait_seconds=0.01, option="--max-requests-inflight")
     seats.free -= 1
-    with pytest.raises(ApiError) as refusal:
+    with pytest.raises(ApiError) as caught:
         await seats.wait()
-    status = refusal.value.status()
+    status = caught.value.status()
     assert (status["code"], status["reason"], status["details"]) == (429, "TooManyRequests", {"retryAfterSeconds": 1})
-    assert "1 are worked on (--max-requests-inflight)" in status["message"]
-    assert refusal.value.headers == (("Retry-After", "1"),)
-    patient = ConcurrencyLimiter(1, wait_seconds=60.0, option="--x")
-    patient.free -= 1
-    waiting = [asyncio.create_task(patient.wait()) for _ in range(25)]
+    assert "1 are in flight (--max-requests-inflight)" in status["message"]
+    assert caught.value.headers == (("Retry-After", "1"),)
+    limiter = ConcurrencyLimiter(1, wait_seconds=60.0, option="--x")
+    limiter.free -= 1
+    waiting = [asyncio.create_task(limiter.wait()) for _ in range(25)]
     await asyncio.sleep(0)
     with pytest.raises(ApiError):
-        await patient.wait()
-    patient.release()
+        await limiter.wait()
+    limiter.release()
     await waiting[0]
     for task in waiting[1:]:
         task.cancel()
     await asyncio.gather(*waiting, return_exceptions=True)
-    patient.release()
-    assert patient.free == 1
+    limiter.release()
+    assert limiter.free == 1
 
 
-async def test_a_seat_that_is_given_back_in_the_moment_in_which_somebody_gives_up_is_there_for_the_next() -> None:
+async def test_seat_is_not_lost_when_release_races_with_cancellation() -> None:
     seats = ConcurrencyLimiter(1, wait_seconds=60.0, option="--x")
     seats.free -= 1
     first = asyncio.create_task(seats.wait())
     await asyncio.sleep(0)
     first.cancel()
-    seats.release()  # before the task that was called off has had a turn
+    seats.release()  # before the cancelled task runs again
     with pytest.raises(asyncio.CancelledError):
         await first
     assert seats.free == 1
 
 
-async def test_bodies_that_do_not_come_keep_no_seat_and_end() -> None:
-    async with bounded(max_mutating_requests_inflight=1, request_timeout=0.4) as (cluster, wire):
+async def test_stalled_request_body_holds_no_seat_and_times_out() -> None:
+    async with limited_server(max_mutating_requests_inflight=1, request_timeout=0.4) as (cluster, wire):
         async with connected(cluster.port) as one, connected(cluster.port) as two:
-            await one.send(SLOW)
-            await two.send(SLOW)
-            await eventually(lambda: len(handler_of(cluster).inflight.deadlines) == 2, "two bodies under way")
-            assert (await wire("POST", MAPS, filled("a", 500))).status == 201
+            await one.send(INCOMPLETE_REQUEST)
+            await two.send(INCOMPLETE_REQUEST)
+            await eventually(lambda: len(handler_of(cluster).inflight.deadlines) == 2, "two bodies in flight")
+            assert (await wire("POST", MAPS, sized_config_map("a", 500))).status == 201
             for late in (one, two):
-                refused(
-                    await late.answer(), 504, "Timeout", "Timeout: request did not complete within the allotted timeout"
+                assert_error_status(
+                    await late.read_response(),
+                    504,
+                    "Timeout",
+                    "Timeout: request did not complete within the allotted timeout",
                 )
         inflight = handler_of(cluster).inflight
         assert (inflight.writes.free, len(inflight.deadlines)) == (1, 0)
 
 
-# times
-
-
-async def test_a_client_may_want_its_answer_sooner() -> None:
-    async with bounded() as (cluster, wire):
+async def test_timeout_parameter_shortens_request_deadline() -> None:
+    async with limited_server() as (cluster, wire):
         for query in ("?timeout=50ms", "?timeout=%2B0.05s"):
             async with connected(cluster.port) as other:
-                await other.send(SLOW.replace(b" HTTP", query.encode() + b" HTTP"))
-                refused(await other.answer(), 504, "Timeout", "within the allotted timeout")
+                await other.send(INCOMPLETE_REQUEST.replace(b" HTTP", query.encode() + b" HTTP"))
+                assert_error_status(await other.read_response(), 504, "Timeout", "within the allotted timeout")
         for query in ("?timeout=1ns", "?timeout=50us"):
-            refused(await wire("GET", MAPS + query), 504, "Timeout", "within the allotted timeout")
+            assert_error_status(await wire("GET", MAPS + query), 504, "Timeout", "within the allotted timeout")
         for query in ("?timeout=", "?timeout=0", "?timeout=-1s", "?timeout=9000h"):
             assert (await wire("GET", MAPS + query)).status == 200
 
 
 @pytest.mark.parametrize(
-    ("text", "why"), [("x", "invalid duration"), ("5", "missing unit in duration"), ("1.5", "missing unit in duration")]
+    ("text", "reason"),
+    [("x", "invalid duration"), ("5", "missing unit in duration"), ("1.5", "missing unit in duration")],
 )
-def test_a_timeout_that_is_none_is_refused(text: str, why: str) -> None:
-    with pytest.raises(ApiError) as refusal:
+def test_invalid_timeout_parameter_is_rejected(text: str, reason: str) -> None:
+    with pytest.raises(ApiError) as caught:
         parse_timeout({"timeout": [text]})
-    assert refusal.value.message == f'invalid timeout specified in the request URL - time: {why} "{text}"'
+    assert caught.value.message == f'invalid timeout specified in the request URL - time: {reason} "{text}"'
 
 
-async def test_who_does_not_read_a_long_list_is_left() -> None:
-    async with bounded(request_timeout=0.4) as (cluster, _):
+async def test_client_that_stops_reading_list_is_disconnected() -> None:
+    async with limited_server(request_timeout=0.4) as (cluster, _):
         for number in range(12):
             await cluster.client.create(MAPS_TYPE, "default", config_map(f"m{number}", k="x" * 900_000))
-        async with connected(cluster.port, room=4096) as lazy:
-            await lazy.ask("GET", MAPS)
-            await eventually(lambda: len(handler_of(cluster).inflight.deadlines) == 1, "a list under way")
-            await eventually(lambda: len(handler_of(cluster).inflight.deadlines) == 0, "its end")
+        async with connected(cluster.port, receive_buffer=4096) as stalled:
+            await stalled.send_request("GET", MAPS)
+            await eventually(lambda: len(handler_of(cluster).inflight.deadlines) == 1, "a list in flight")
+            await eventually(lambda: len(handler_of(cluster).inflight.deadlines) == 0, "the client is disconnected")
             with pytest.raises((ConnectionError, asyncio.IncompleteReadError)):
-                await lazy.answer()
+                await stalled.read_response()
         assert handler_of(cluster).inflight.reads.free == 400
 
 
-async def test_watches_last_longer_than_requests_may() -> None:
-    async with bounded(request_timeout=0.1) as (_, wire):
+async def test_watches_are_exempt_from_request_timeout() -> None:
+    async with limited_server(request_timeout=0.1) as (_, wire):
         events = await wire.watch(f"{MAPS}?watch=true&timeoutSeconds=1&allowWatchBookmarks=true")
         assert [event["type"] async for event in events][-1] == "BOOKMARK"
 
 
-async def test_an_advance_of_the_clock_may_last() -> None:
+async def test_clock_advance_is_exempt_from_request_timeout() -> None:
     pace_event_loop()
     async with Cluster(port=0, nodes=1, clock="virtual", limits=Limits(request_timeout=0.1)) as cluster:
         start = cluster.clock.now()
         async with connected(cluster.port) as wire:
             advance = {"spec": {"duration": "8760000h"}}
-            await wire.ask("POST", "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance", advance)
-            await eventually(lambda: cluster.clock.now() > start + 60, "a minute of a thousand years")
+            await wire.send_request("POST", "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance", advance)
+            await eventually(lambda: cluster.clock.now() > start + 60, "the advance is running")
             assert len(handler_of(cluster).inflight.deadlines) == 0
             async with connected(cluster.port) as other:
                 assert (await other("GET", "/api/v1/nodes")).status == 200
-        await eventually(lambda: not connections_of(cluster), "it is given up")
+        await eventually(lambda: not connections_of(cluster), "all connections are closed")
 
 
-def test_watches_without_a_timeout_end_at_different_times() -> None:
+def test_default_watch_timeouts_are_jittered() -> None:
     streams = watch.StreamTracker(Limits(min_request_timeout=100))
-    lasting = [streams.next_timeout() for _ in range(50)]
-    assert all(100 <= seconds < 200 for seconds in lasting)
-    assert len({int(seconds / 10) for seconds in lasting}) == 10
+    timeouts = [streams.next_timeout() for _ in range(50)]
+    assert all(100 <= seconds < 200 for seconds in timeouts)
+    assert len({int(seconds / 10) for seconds in timeouts}) == 10
 
 
-async def test_heads_have_their_time_and_idle_connections_more() -> None:
-    async with bounded(read_header_timeout=0.3) as (cluster, idle):
+async def test_header_timeout_does_not_close_idle_keepalive_connection() -> None:
+    async with limited_server(read_header_timeout=0.3) as (cluster, idle):
         assert (await idle("GET", "/healthz")).status == 200
         async with connected(cluster.port) as silent, connected(cluster.port) as slow:
             await slow.send(b"GET / HT")
-            answer = await slow.answer()
-            refused(answer, 408, "Timeout", "head of the request did not arrive in time")
-            assert answer.header("connection") == "close"
+            response = await slow.read_response()
+            assert_error_status(response, 408, "Timeout", "timed out reading the request headers")
+            assert response.header("connection") == "close"
             assert await silent.rest() == b""
         await idle.send(b"GET /healthz HTTP/1.1\r\nHost: lo")
         await idle.send(b"calhost\r\n\r\n")
-        assert (await idle.answer()).status == 200
+        assert (await idle.read_response()).status == 200
         await idle.send(b"GET")
-        assert (await idle.answer()).status == 408
+        assert (await idle.read_response()).status == 408
 
 
-# numbers
-
-
-async def test_there_may_be_so_many_watches() -> None:
-    async with bounded(max_watches=2) as (cluster, wire), AsyncExitStack() as stack:
+async def test_watch_over_max_watches_returns_429() -> None:
+    async with limited_server(max_watches=2) as (cluster, wire), AsyncExitStack() as stack:
         wires = [await stack.enter_async_context(connected(cluster.port)) for _ in range(2)]
-        for one in wires:
-            await one.watch(f"{MAPS}?watch=true")
-        answer = await wire("GET", f"{MAPS}?watch=true")
-        refused(answer, 429, "TooManyRequests", "too many watches: 2 are open (--max-watches)")
-        assert answer.header("retry-after") == "1"
+        for connection in wires:
+            await connection.watch(f"{MAPS}?watch=true")
+        response = await wire("GET", f"{MAPS}?watch=true")
+        assert_error_status(response, 429, "TooManyRequests", "too many watches: 2 are open (--max-watches)")
+        assert response.header("retry-after") == "1"
         assert (await wire("GET", MAPS)).status == 200
         wires[0].abort()
         await eventually(lambda: len(handler_of(cluster).streams) == 1, "one watch less")
         await wire.watch(f"{MAPS}?watch=true")
 
 
-async def test_there_may_be_so_many_connections() -> None:
-    async with bounded(max_connections=2) as (cluster, wire), connected(cluster.port) as second:
+async def test_connection_over_max_connections_returns_429() -> None:
+    async with limited_server(max_connections=2) as (cluster, wire), connected(cluster.port) as second:
         assert (await wire("GET", "/healthz")).status == (await second("GET", "/healthz")).status == 200
         async with connected(cluster.port) as third:
-            told = "too many connections: 2 are open (--max-connections)"
-            refused(await third.answer(), 429, "TooManyRequests", told)
+            message = "too many connections: 2 are open (--max-connections)"
+            assert_error_status(await third.read_response(), 429, "TooManyRequests", message)
         second.abort()
         await eventually(lambda: len(connections_of(cluster)) == 1, "one connection less")
         async with connected(cluster.port) as fresh:
             assert (await fresh("GET", "/healthz")).status == 200
 
 
-async def test_the_kernel_asks_whether_silent_peers_are_still_there(wire: Wire, bare: Cluster) -> None:
+async def test_connections_enable_tcp_keepalive(wire: RawConnection, bare: Cluster) -> None:
     assert (await wire("GET", "/healthz")).status == 200
     (connection,) = connections_of(bare)
     peer = connection.transport.get_extra_info("socket")
@@ -216,54 +219,51 @@ async def test_the_kernel_asks_whether_silent_peers_are_still_there(wire: Wire, 
         assert peer.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) == 15
 
 
-# what slow readers leave
-
-
-class Reader:
-    """A stream as `StreamTracker` sees it."""
+class FakeStream:
+    """A fake watch stream for `StreamTracker`."""
 
     group_resource = ("", "configmaps")
 
     def __init__(self, unread: int) -> None:
-        self.left = unread
-        self.was_cut = False
+        self.backlog = unread
+        self.terminated = False
 
     def backlog_bytes(self) -> int:
-        return self.left
+        return self.backlog
 
     def terminate(self) -> None:
-        self.was_cut = True
+        self.terminated = True
 
 
-def test_what_all_leave_unread_has_a_sum_and_the_furthest_behind_go_first() -> None:
+def test_total_backlog_limit_terminates_largest_backlog_first() -> None:
     streams: Any = watch.StreamTracker(Limits(max_total_backlog_bytes=10 << 20))
-    readers = [Reader((number + 1) << 20) for number in range(4)]
+    readers = [FakeStream((number + 1) << 20) for number in range(4)]
     for reader in readers:
-        streams.behind(reader, reader.left)
-    assert not any(reader.was_cut for reader in readers), "10 MiB are allowed"
-    streams.behind(readers[0], (1 << 20) + 1)
-    assert [reader.was_cut for reader in readers] == [False, False, False, True]
-    quick = Reader(9 << 20)
-    streams.behind(quick, 9 << 20)
-    assert quick.was_cut
-    assert not readers[2].was_cut
+        streams.record_backlog(reader, reader.backlog)
+    assert not any(reader.terminated for reader in readers), "10 MiB are allowed"
+    streams.record_backlog(readers[0], (1 << 20) + 1)
+    assert [reader.terminated for reader in readers] == [False, False, False, True]
+    quick = FakeStream(9 << 20)
+    streams.record_backlog(quick, 9 << 20)
+    assert quick.terminated
+    assert not readers[2].terminated
 
 
-def test_who_has_read_meanwhile_does_not_count() -> None:
+def test_drained_backlog_does_not_count_toward_total() -> None:
     streams: Any = watch.StreamTracker(Limits(max_total_backlog_bytes=10 << 20))
-    readers = [Reader(4 << 20) for _ in range(3)]
+    readers = [FakeStream(4 << 20) for _ in range(3)]
     for reader in readers[:2]:
-        streams.behind(reader, reader.left)
-        reader.left = 0
-    streams.behind(readers[2], 4 << 20)
-    assert not any(reader.was_cut for reader in readers)
+        streams.record_backlog(reader, reader.backlog)
+        reader.backlog = 0
+    streams.record_backlog(readers[2], 4 << 20)
+    assert not any(reader.terminated for reader in readers)
     streams.discard(readers[2])
     assert streams._total_backlog == 0
 
 
-async def test_many_slow_readers_are_cut_off_though_none_has_left_too_much() -> None:
-    async with bounded(max_total_backlog_bytes=6 << 20) as (cluster, wire), AsyncExitStack() as stack:
-        slow = [await stack.enter_async_context(connected(cluster.port, room=4096)) for _ in range(6)]
+async def test_slow_watchers_are_terminated_at_total_backlog_limit() -> None:
+    async with limited_server(max_total_backlog_bytes=6 << 20) as (cluster, wire), AsyncExitStack() as stack:
+        slow = [await stack.enter_async_context(connected(cluster.port, receive_buffer=4096)) for _ in range(6)]
         for reader in slow:
             await reader.watch(f"{MAPS}?watch=true&resourceVersion={cluster.store.revision}")
         for number in range(20):
@@ -275,14 +275,14 @@ async def test_many_slow_readers_are_cut_off_though_none_has_left_too_much() -> 
         assert (await wire("GET", "/healthz")).status == 200
 
 
-async def test_who_does_not_read_the_past_is_left(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_client_that_stops_reading_initial_events_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watch, "WRITE_TIMEOUT", 0.2)
-    async with bounded() as (cluster, _):
+    async with limited_server() as (cluster, _):
         for number in range(12):
             await cluster.client.create(MAPS_TYPE, "default", config_map(f"m{number}", k="x" * 900_000))
-        async with connected(cluster.port, room=4096) as lazy:
-            await lazy.ask("GET", f"{MAPS}?watch=true")
+        async with connected(cluster.port, receive_buffer=4096) as stalled:
+            await stalled.send_request("GET", f"{MAPS}?watch=true")
             await eventually(lambda: len(handler_of(cluster).streams) == 1, "an open watch")
-            await eventually(lambda: len(handler_of(cluster).streams) == 0, "its end")
+            await eventually(lambda: len(handler_of(cluster).streams) == 0, "the client is disconnected")
             with pytest.raises((ConnectionError, asyncio.IncompleteReadError)):
-                await lazy.answer()
+                await stalled.read_response()

@@ -1,4 +1,4 @@
-"""Every answer says the cluster's time in its header Date: boards have no clock of their own."""
+"""Every response has the cluster's time in its Date header, because boards have no clock of their own."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ POD = {"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image":
 
 
 @pytest_asyncio.fixture
-async def later() -> AsyncIterator[Cluster]:
-    """A virtual cluster 100,000 s after its start."""
+async def advanced_cluster() -> AsyncIterator[Cluster]:
+    """Start a cluster and advance its virtual clock by 100,000 seconds."""
     async with Cluster(nodes=0, clock="virtual") as cluster:
         await cluster.advance(100_000)
         yield cluster
@@ -45,41 +45,41 @@ async def later() -> AsyncIterator[Cluster]:
         ("GET", "/openapi/v3", None, 200),
     ],
 )
-async def test_every_answer_says_the_clusters_time(
-    later: Cluster, method: str, path: str, body: object, status: int
+async def test_date_header_has_cluster_time(
+    advanced_cluster: Cluster, method: str, path: str, body: object, status: int
 ) -> None:
-    async with connected(later.port) as wire:
-        answer = await wire(method, path, body)
-    assert answer.status == status
-    assert answer.headers["date"] == [formatdate(EPOCH + 100_000, usegmt=True)]
+    async with connected(advanced_cluster.port) as wire:
+        response = await wire(method, path, body)
+    assert response.status == status
+    assert response.headers["date"] == [formatdate(EPOCH + 100_000, usegmt=True)]
 
 
 @pytest.mark.parametrize("query", ["watch=true", "watch=true&resourceVersion=0", "watch=true&sendInitialEvents=oops"])
-async def test_watches_do_too(later: Cluster, query: str) -> None:
-    async with connected(later.port) as wire:
-        await wire.ask("GET", f"{PODS}?{query}&timeoutSeconds=1")
-        begun = await wire.begin()
-    assert begun.headers["date"] == [formatdate(EPOCH + 100_000, usegmt=True)]
+async def test_watch_date_header_has_cluster_time(advanced_cluster: Cluster, query: str) -> None:
+    async with connected(advanced_cluster.port) as wire:
+        await wire.send_request("GET", f"{PODS}?{query}&timeoutSeconds=1")
+        head = await wire.read_head()
+    assert head.headers["date"] == [formatdate(EPOCH + 100_000, usegmt=True)]
 
 
-async def test_what_is_no_http_is_answered_with_the_time(later: Cluster) -> None:
-    async with connected(later.port) as wire:
+async def test_response_to_malformed_http_has_cluster_time(advanced_cluster: Cluster) -> None:
+    async with connected(advanced_cluster.port) as wire:
         await wire.send(b"HELLO\r\n\r\n")
-        answer = await wire.answer()
-    assert (answer.status, answer.header("date")) == (400, formatdate(EPOCH + 100_000, usegmt=True))
+        response = await wire.read_response()
+    assert (response.status, response.header("date")) == (400, formatdate(EPOCH + 100_000, usegmt=True))
 
 
-async def test_the_date_moves_with_the_clock(later: Cluster) -> None:
-    async with connected(later.port) as wire:
+async def test_date_header_follows_clock_advance(advanced_cluster: Cluster) -> None:
+    async with connected(advanced_cluster.port) as wire:
         first = await wire("GET", "/livez")
-        await later.advance("90s")
+        await advanced_cluster.advance("90s")
         second = await wire("GET", "/livez")
     moved = parsedate_to_datetime(second.header("date")) - parsedate_to_datetime(first.header("date"))
     assert moved.total_seconds() == 90
 
 
-async def test_on_a_real_clock_it_is_the_time_of_the_machine(bare: Cluster) -> None:
+async def test_date_header_has_system_time_with_real_clock(bare: Cluster) -> None:
     before = int(RealClock().now())
     async with connected(bare.port) as wire:
-        said = parsedate_to_datetime((await wire("GET", "/livez")).header("date")).timestamp()
-    assert before <= said <= RealClock().now()
+        reported = parsedate_to_datetime((await wire("GET", "/livez")).header("date")).timestamp()
+    assert before <= reported <= RealClock().now()

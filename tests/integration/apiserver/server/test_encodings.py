@@ -1,4 +1,4 @@
-"""Answers in encodings other than plain JSON, and bodies in such."""
+"""Tests for request and response encodings other than plain JSON."""
 
 from __future__ import annotations
 
@@ -17,15 +17,12 @@ from kube32_sim.apiserver.endpoints.responses import to_yaml
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import config_map_manifest
-from tests.support.wire import Wire, connected
+from tests.support.wire import RawConnection, connected
 
 MAPS = Resource("", "v1", "configmaps")
 PATH = "/api/v1/namespaces/default/configmaps"
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 PARTIAL = ";as=PartialObjectMetadata;v=v1;g=meta.k8s.io"
-
-
-# protobuf
 
 
 @pytest.mark.parametrize(
@@ -46,18 +43,18 @@ PARTIAL = ";as=PartialObjectMetadata;v=v1;g=meta.k8s.io"
         "/apis/apps/v1",
     ],
 )
-async def test_protobuf_says_what_json_says(bare: Cluster, wire: Wire, path: str) -> None:
+async def test_protobuf_response_matches_json(bare: Cluster, wire: RawConnection, path: str) -> None:
     await bare.client.create(MAPS, "default", config_map_manifest("a", k="v"))
     plain = await wire("GET", path)
-    answer = await wire("GET", path, Accept=PROTOBUF)
-    assert (answer.status, answer.header("Content-Type")) == (plain.status, PROTOBUF)
-    api_version, kind, obj = decoded(answer.body)
+    response = await wire("GET", path, Accept=PROTOBUF)
+    assert (response.status, response.header("Content-Type")) == (plain.status, PROTOBUF)
+    api_version, kind, obj = decode_response(response.body)
     assert (api_version, kind) == (plain.json().get("apiVersion", ""), plain.json()["kind"])
     assert without_nulls(obj) == without_nulls(plain.json())
 
 
-def decoded(body: bytes) -> tuple[str, str, JsonObject]:
-    """As `protobuf.decode`, also of what names no version."""
+def decode_response(body: bytes) -> tuple[str, str, JsonObject]:
+    """Decode a protobuf response, even if it has no apiVersion."""
     try:
         return protobuf.decode(body)
     except ApiError:
@@ -67,50 +64,50 @@ def decoded(body: bytes) -> tuple[str, str, JsonObject]:
 
 
 def without_nulls(value: Any) -> Any:
-    """What JSON says, without what protobuf cannot: empty lists and nulls."""
+    """Remove the null and zero values that protobuf does not preserve."""
     if isinstance(value, dict):
         return {name: without_nulls(item) for name, item in value.items() if item not in (None, [], "", False)}
     return [without_nulls(item) for item in value] if isinstance(value, list) else value
 
 
-async def test_protobuf_of_writes(wire: Wire) -> None:
+async def test_writes_accept_and_return_protobuf(wire: RawConnection) -> None:
     body = protobuf.encode("v1", "ConfigMap", config_map_manifest("a", k="v"))
-    made = await wire("POST", PATH, body, Content_Type=PROTOBUF, Accept=PROTOBUF)
-    assert (made.status, made.header("Content-Type")) == (201, PROTOBUF)
-    obj = protobuf.decode(made.body)[2]
+    created = await wire("POST", PATH, body, Content_Type=PROTOBUF, Accept=PROTOBUF)
+    assert (created.status, created.header("Content-Type")) == (201, PROTOBUF)
+    obj = protobuf.decode(created.body)[2]
     assert (obj["data"], obj["metadata"]["name"]) == ({"k": "v"}, "a")
-    again = await wire("POST", PATH, body, Content_Type=PROTOBUF, Accept=PROTOBUF)
-    assert (again.status, protobuf.decode(again.body)[2]["reason"]) == (409, "AlreadyExists")
-    gone = await wire("DELETE", f"{PATH}/a", Accept=PROTOBUF)
-    assert (gone.status, protobuf.decode(gone.body)[2]["status"]) == (200, "Success")
+    duplicate = await wire("POST", PATH, body, Content_Type=PROTOBUF, Accept=PROTOBUF)
+    assert (duplicate.status, protobuf.decode(duplicate.body)[2]["reason"]) == (409, "AlreadyExists")
+    deleted = await wire("DELETE", f"{PATH}/a", Accept=PROTOBUF)
+    assert (deleted.status, protobuf.decode(deleted.body)[2]["status"]) == (200, "Success")
 
 
-async def test_aggregated_discovery_in_protobuf(wire: Wire) -> None:
-    form = ";g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
-    plain = (await wire("GET", "/apis", Accept=f"application/json{form}")).json()
-    answer = await wire("GET", "/apis", Accept=f"{PROTOBUF}{form}")
-    assert answer.header("Content-Type") == f"{PROTOBUF}{form}"
-    assert without_nulls(protobuf.decode(answer.body)[2]) == without_nulls(plain)
+async def test_aggregated_discovery_in_protobuf(wire: RawConnection) -> None:
+    variant = ";g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
+    plain = (await wire("GET", "/apis", Accept=f"application/json{variant}")).json()
+    response = await wire("GET", "/apis", Accept=f"{PROTOBUF}{variant}")
+    assert response.header("Content-Type") == f"{PROTOBUF}{variant}"
+    assert without_nulls(protobuf.decode(response.body)[2]) == without_nulls(plain)
 
 
 @pytest.mark.parametrize("accept", [f"{PROTOBUF},application/json", f"{PROTOBUF}, */*", f"{PROTOBUF};q=1,*/*;q=0.1"])
-async def test_who_takes_json_too_gets_json(wire: Wire, accept: str) -> None:
-    answer = await wire("GET", PATH, Accept=accept)
-    assert (answer.header("Content-Type"), answer.json()["kind"]) == ("application/json", "ConfigMapList")
+async def test_json_is_preferred_when_protobuf_and_json_are_accepted(wire: RawConnection, accept: str) -> None:
+    response = await wire("GET", PATH, Accept=accept)
+    assert (response.header("Content-Type"), response.json()["kind"]) == ("application/json", "ConfigMapList")
 
 
-async def test_what_has_no_protobuf_is_not_acceptable(wire: Wire) -> None:
+async def test_types_without_protobuf_support_return_406(wire: RawConnection) -> None:
     for path, accept in (
         (PATH, f"{PROTOBUF};as=Table;v=v1;g=meta.k8s.io"),
         ("/apis/sim.kube32.io/v1alpha1/clocks", PROTOBUF),
     ):
-        answer = await wire("GET", path, Accept=accept)
-        assert answer.status == 406
-        assert b"only the following media types are accepted" in answer.body
+        response = await wire("GET", path, Accept=accept)
+        assert response.status == 406
+        assert b"only the following media types are accepted" in response.body
 
 
-async def frames(wire: Wire) -> AsyncIterator[tuple[str, JsonObject]]:
-    """Type and object of each event of a watch in protobuf."""
+async def read_frames(wire: RawConnection) -> AsyncIterator[tuple[str, JsonObject]]:
+    """Yield the type and object of each event of a protobuf watch."""
     from kube32_sim.apimachinery.serializer.protobuf.messages import META, message_class
 
     rest = b""
@@ -124,13 +121,13 @@ async def frames(wire: Wire) -> AsyncIterator[tuple[str, JsonObject]]:
     assert rest == b""
 
 
-async def test_watches_in_protobuf(bare: Cluster, wire: Wire) -> None:
+async def test_watches_in_protobuf(bare: Cluster, wire: RawConnection) -> None:
     await bare.client.create(MAPS, "default", config_map_manifest("a", k="v"))
     query = "watch=1&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan"
-    await wire.ask("GET", f"{PATH}?{query}", Accept=f"{PROTOBUF};stream=watch")
-    begun = await wire.begin()
-    assert begun.header("Content-Type") == f"{PROTOBUF};stream=watch"
-    events = frames(wire)
+    await wire.send_request("GET", f"{PATH}?{query}", Accept=f"{PROTOBUF};stream=watch")
+    head = await wire.read_head()
+    assert head.header("Content-Type") == f"{PROTOBUF};stream=watch"
+    events = read_frames(wire)
     kind, obj = await anext(events)
     assert (kind, obj["kind"], obj["metadata"]["name"], obj["data"]) == ("ADDED", "ConfigMap", "a", {"k": "v"})
     kind, obj = await anext(events)
@@ -142,26 +139,26 @@ async def test_watches_in_protobuf(bare: Cluster, wire: Wire) -> None:
 
 
 @pytest.mark.parametrize("media", ["application/json", PROTOBUF])
-async def test_bookmarks_have_the_form_of_their_watch(bare: Cluster, media: str) -> None:
+async def test_bookmarks_use_the_format_of_their_watch(bare: Cluster, media: str) -> None:
     query = "watch=1&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan"
-    for form, kind in ((PARTIAL, "PartialObjectMetadata"), (";as=Table;v=v1;g=meta.k8s.io", "Table"), ("", "Pod")):
+    for variant, kind in ((PARTIAL, "PartialObjectMetadata"), (";as=Table;v=v1;g=meta.k8s.io", "Table"), ("", "Pod")):
         if media == PROTOBUF and kind == "Table":
             continue
         async with connected(bare.port) as wire:
-            await wire.ask("GET", f"/api/v1/pods?{query}", Accept=media + form)
-            assert (await wire.begin()).status == 200
+            await wire.send_request("GET", f"/api/v1/pods?{query}", Accept=media + variant)
+            assert (await wire.read_head()).status == 200
             if media == PROTOBUF:
-                event, obj = await anext(frames(wire))
+                event, obj = await anext(read_frames(wire))
             else:
                 event, obj = (await anext(wire.events())).values()
             assert (event, obj["kind"]) == ("BOOKMARK", kind)
             assert obj["metadata"]["resourceVersion"]
 
 
-def test_the_object_of_a_bookmark_is_an_empty_one_as_go_writes_it(bare: Cluster) -> None:
+def test_bookmark_object_is_the_go_zero_value(bare: Cluster) -> None:
     from kube32_sim.apiserver.endpoints.formats import JsonFormat, VersioningCodec
 
-    form, table = JsonFormat(VersioningCodec(bare.registry.table)), bare.registry.table
+    variant, table = JsonFormat(VersioningCodec(bare.registry.table)), bare.registry.table
     template = {"metadata": {}, "spec": {"containers": None}}
     for path, parts in {
         ("", "v1", "pods"): {"spec": {"containers": None}, "status": {}},
@@ -173,23 +170,26 @@ def test_the_object_of_a_bookmark_is_an_empty_one_as_go_writes_it(bare: Cluster)
         ("rbac.authorization.k8s.io", "v1", "roles"): {"rules": None},
         ("networking.k8s.io", "v1", "networkpolicies"): {"spec": {"podSelector": {}}},
     }.items():
-        row = table.by_path(*path)
-        assert row is not None
-        shown = json.loads(form.encode_bookmark(row, {"resourceVersion": "1"}))
-        identity = {"kind": row.kind, "apiVersion": row.api_version, "metadata": {"resourceVersion": "1"}}
-        assert shown == identity | parts
+        resource_type = table.by_path(*path)
+        assert resource_type is not None
+        bookmark = json.loads(variant.encode_bookmark(resource_type, {"resourceVersion": "1"}))
+        identity = {
+            "kind": resource_type.kind,
+            "apiVersion": resource_type.api_version,
+            "metadata": {"resourceVersion": "1"},
+        }
+        assert bookmark == identity | parts
 
 
 async def test_every_table_can_show_a_bookmark(bare: Cluster) -> None:
     from kube32_sim.apiserver.endpoints.formats import TableFormat, VersioningCodec
 
-    form = TableFormat(VersioningCodec(bare.registry.table), bare.clock, "Object", "v1")
-    for row in bare.registry.table:
-        if row.columns is not None:
-            assert b'"kind":"Table"' in form.encode_bookmark(row, {"resourceVersion": "1"}), row.kind
-
-
-# people
+    variant = TableFormat(VersioningCodec(bare.registry.table), bare.clock, "Object", "v1")
+    for resource_type in bare.registry.table:
+        if resource_type.columns is not None:
+            assert b'"kind":"Table"' in variant.encode_bookmark(resource_type, {"resourceVersion": "1"}), (
+                resource_type.kind
+            )
 
 
 @pytest.mark.parametrize(
@@ -208,17 +208,14 @@ async def test_every_table_can_show_a_bookmark(bare: Cluster) -> None:
         ("", {"Accept": "application/json;pretty=1"}, True),
     ],
 )
-async def test_people_get_json_indented(
-    bare: Cluster, wire: Wire, query: str, headers: dict[str, str], indented: bool
+async def test_json_is_indented_for_browsers_curl_and_pretty_requests(
+    bare: Cluster, wire: RawConnection, query: str, headers: dict[str, str], indented: bool
 ) -> None:
     await bare.client.create(MAPS, "default", config_map_manifest("a", k="v"))
     for path in (f"{PATH}/a", PATH, f"{PATH}/none", "/api/v1"):
-        answer = await wire("GET", path + query, **headers)
-        assert answer.body.startswith(b'{\n  "kind": "') == indented, path
-        assert answer.json()["kind"]
-
-
-# YAML
+        response = await wire("GET", path + query, **headers)
+        assert response.body.startswith(b'{\n  "kind": "') == indented, path
+        assert response.json()["kind"]
 
 
 TEXTS = (
@@ -245,14 +242,14 @@ TEXTS = (
 
 
 @pytest.mark.parametrize("text", TEXTS)
-def test_texts_stay_texts(text: str) -> None:
+def test_yaml_strings_round_trip(text: str) -> None:
     data = to_yaml({"k": text, "l": [text]})
     assert yamltext.loads(data) == ({"k": text, "l": [text]}, [])
     assert yaml.safe_load(data) == {"k": text, "l": [text]}
 
 
 @pytest.mark.parametrize(
-    ("text", "written"),
+    ("text", "expected"),
     [
         ("2026-01-02T03:04:05Z", '"2026-01-02T03:04:05Z"'),
         ("2026-01-02T03:04:05.678901+01:00", '"2026-01-02T03:04:05.678901+01:00"'),
@@ -269,28 +266,25 @@ def test_texts_stay_texts(text: str) -> None:
         ("plain text", "plain text"),
     ],
 )
-def test_texts_are_quoted_as_go_quotes_them(text: str, written: str) -> None:
-    assert to_yaml({"k": text}).decode() == f"k: {written}\n"
+def test_yaml_string_quoting_matches_go(text: str, expected: str) -> None:
+    assert to_yaml({"k": text}).decode() == f"k: {expected}\n"
 
 
-async def test_errors_and_missing_paths_in_yaml(wire: Wire) -> None:
+async def test_errors_and_missing_paths_in_yaml(wire: RawConnection) -> None:
     for path, code in ((f"{PATH}/none", 404), ("/api/v1/nothings", 404), (f"{PATH}?watch=1", 406)):
-        answer = await wire("GET", path, Accept="application/yaml")
-        assert (answer.status, answer.header("Content-Type")) == (code, "application/yaml")
-        assert yaml.safe_load(answer.body)["code"] == code
+        response = await wire("GET", path, Accept="application/yaml")
+        assert (response.status, response.header("Content-Type")) == (code, "application/yaml")
+        assert yaml.safe_load(response.body)["code"] == code
 
 
-# bodies
-
-
-async def test_compressed_bodies_are_read_as_they_come(wire: Wire) -> None:
+async def test_request_content_encoding_is_ignored(wire: RawConnection) -> None:
     body = gzip.compress(json.dumps(config_map_manifest("a")).encode())
-    answer = await wire("POST", PATH, body, Content_Encoding="gzip")
-    assert answer.status == 400
-    wanted = (
+    response = await wire("POST", PATH, body, Content_Encoding="gzip")
+    assert response.status == 400
+    expected = (
         "the object provided is unrecognized (must be of type ConfigMap): couldn't get version/kind; json parse error"
     )
-    assert answer.json()["message"].startswith(wanted)
+    assert response.json()["message"].startswith(expected)
     plain = await wire("POST", PATH, config_map_manifest("a"), Content_Encoding="gzip")
     assert plain.status == 201
 
@@ -313,19 +307,18 @@ async def test_compressed_bodies_are_read_as_they_come(wire: Wire) -> None:
         ("PATCH", "application/cbor", "415: Unsupported Media Type"),
     ],
 )
-async def test_cbor_is_refused(bare: Cluster, wire: Wire, method: str, content_type: str, message: str) -> None:
+async def test_cbor_is_rejected(
+    bare: Cluster, wire: RawConnection, method: str, content_type: str, message: str
+) -> None:
     await bare.client.create(MAPS, "default", config_map_manifest("a"))
     path = PATH if method == "POST" else f"{PATH}/a"
-    answer = await wire(method, path, b"\xd9\xd9\xf7\xa0", Content_Type=content_type)
-    assert (answer.status, answer.json()["reason"]) == (415, "UnsupportedMediaType")
-    assert answer.json()["message"].startswith(message)
+    response = await wire(method, path, b"\xd9\xd9\xf7\xa0", Content_Type=content_type)
+    assert (response.status, response.json()["reason"]) == (415, "UnsupportedMediaType")
+    assert response.json()["message"].startswith(message)
     accepted = await wire("GET", PATH, Accept="application/cbor")
     assert (accepted.status, accepted.json()["reason"]) == (406, "NotAcceptable")
     both = await wire("GET", PATH, Accept="application/cbor, application/json")
     assert (both.status, both.header("Content-Type")) == (200, "application/json")
-
-
-# routes
 
 
 @pytest.mark.parametrize(
@@ -343,16 +336,14 @@ async def test_cbor_is_refused(bare: Cluster, wire: Wire, method: str, content_t
         ("/api/v1/namespaces/default/pods/p/log", "application/yaml", 404, 'pods "p" not found'),
     ],
 )
-async def test_who_takes_nothing_that_a_path_gives(
-    wire: Wire, path: str, accept: str, status: int, message: str
+async def test_accept_negotiation_for_discovery_version_and_logs(
+    wire: RawConnection, path: str, accept: str, status: int, message: str
 ) -> None:
-    answer = await wire("GET", path, Accept=accept)
-    assert answer.status == status
+    response = await wire("GET", path, Accept=accept)
+    assert response.status == status
     if status != 200:
-        assert message in yaml.safe_load(answer.body)["message"]
+        assert message in yaml.safe_load(response.body)["message"]
 
-
-# subresources and reviews
 
 TABLE = ";as=Table;v=v1;g=meta.k8s.io"
 REVIEW = {
@@ -362,15 +353,15 @@ REVIEW = {
 }
 
 
-async def test_scales_have_rows_and_metadata(bare: Cluster, wire: Wire) -> None:
+async def test_scale_supports_table_and_partial_metadata(bare: Cluster, wire: RawConnection) -> None:
     pods = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
     spec = {"replicas": 2, "selector": {"matchLabels": {"a": "b"}}, "template": pods}
-    made = await bare.client.create(
+    created = await bare.client.create(
         Resource("apps", "v1", "deployments"), "default", {"metadata": {"name": "d"}, "spec": spec}
     )
     path = "/apis/apps/v1/namespaces/default/deployments/d/scale"
     table = (await wire("GET", path, Accept=f"application/json{TABLE}")).json()
-    assert table["metadata"] == {"resourceVersion": made["metadata"]["resourceVersion"]}
+    assert table["metadata"] == {"resourceVersion": created["metadata"]["resourceVersion"]}
     assert [column["name"] for column in table["columnDefinitions"]] == ["Name", "Desired", "Available", "Age"]
     assert table["rows"][0]["cells"][:3] == ["d", 2, 0]
     assert table["rows"][0]["object"]["metadata"]["name"] == "d"
@@ -380,7 +371,7 @@ async def test_scales_have_rows_and_metadata(bare: Cluster, wire: Wire) -> None:
     assert (metadata["kind"], metadata["metadata"]["name"]) == ("PartialObjectMetadata", "d")
 
 
-async def test_what_is_only_created_has_no_rows(bare: Cluster, wire: Wire) -> None:
+async def test_create_only_resources_do_not_support_tables(bare: Cluster, wire: RawConnection) -> None:
     review = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
     assert (await wire("POST", review, REVIEW, Accept=f"application/json{TABLE}")).status == 406
     either = await wire("POST", review, REVIEW, Accept=f"application/json{TABLE},application/json")
@@ -397,8 +388,8 @@ async def test_what_is_only_created_has_no_rows(bare: Cluster, wire: Wire) -> No
     assert (await wire("POST", path, binding, Accept=f"application/json{TABLE}")).status == 406
 
 
-async def test_a_status_has_no_other_form(bare: Cluster, wire: Wire) -> None:
-    for form in (TABLE, PARTIAL):
+async def test_status_is_not_converted_to_table_or_partial_metadata(bare: Cluster, wire: RawConnection) -> None:
+    for variant in (TABLE, PARTIAL):
         await bare.client.create(MAPS, "default", config_map_manifest("a"))
-        gone = await wire("DELETE", f"{PATH}/a", Accept=f"application/json{form}")
-        assert (gone.status, gone.json()["kind"]) == (200, "Status")
+        deleted = await wire("DELETE", f"{PATH}/a", Accept=f"application/json{variant}")
+        assert (deleted.status, deleted.json()["kind"]) == (200, "Status")

@@ -1,4 +1,4 @@
-"""Faults of the API as a client on the wire meets them: each with Kubernetes' words, and none that nobody asked for."""
+"""Tests for injected API faults as seen by an HTTP client."""
 
 from __future__ import annotations
 
@@ -23,56 +23,53 @@ from tests.support.faults import SCENARIO, SCENARIOS, rule, scenario
 from tests.support.loop_time import skip_time
 from tests.support.objects import MAPS
 from tests.support.waiting import NEVER, Stopwatch, eventually
-from tests.support.wire import Answer, Wire, connected
+from tests.support.wire import RawConnection, RawResponse, connected
 
 MAPS_PATH = "/api/v1/namespaces/default/configmaps"
-HEADER = "Sim-Kube32-Fault"
+FAULT_HEADER = "Sim-Kube32-Fault"
 
 
 @pytest_asyncio.fixture
-async def other(bare: Cluster) -> AsyncIterator[Wire]:
+async def other(bare: Cluster) -> AsyncIterator[RawConnection]:
     """A second connection."""
     async with connected(bare.port) as opened:
         yield opened
 
 
-async def put(wire: Wire, *rules: JsonObject, seed: int = 0) -> JsonObject:
-    answer = await wire("PUT", SCENARIO, scenario(*rules, seed=seed))
-    assert answer.status == 200, answer.body
-    made: JsonObject = answer.json()
-    return made
+async def set_faults(wire: RawConnection, *rules: JsonObject, seed: int = 0) -> JsonObject:
+    response = await wire("PUT", SCENARIO, scenario(*rules, seed=seed))
+    assert response.status == 200, response.body
+    obj: JsonObject = response.json()
+    return obj
 
 
-async def create(wire: Wire, name: str) -> Answer:
+async def create(wire: RawConnection, name: str) -> RawResponse:
     return await wire("POST", MAPS_PATH, {"metadata": {"name": name}})
 
 
 async def exists(cluster: Cluster, name: str) -> bool:
-    return any(one["metadata"]["name"] == name for one in (await cluster.client.list(MAPS, "default")).items)
+    return any(item["metadata"]["name"] == name for item in (await cluster.client.list(MAPS, "default")).items)
 
 
-# the object
-
-
-async def test_there_is_none_until_one_is_set_and_after_it_was_deleted(wire: Wire) -> None:
+async def test_scenario_can_be_created_listed_and_deleted(wire: RawConnection) -> None:
     assert (await wire("GET", SCENARIO)).status == 404
     assert (await wire("GET", SCENARIOS)).json()["items"] == []
     assert (await wire("POST", SCENARIOS, scenario(rule()))).status == 201
-    again = await wire("POST", SCENARIOS, scenario(rule()))
-    assert (again.status, again.json()["reason"]) == (409, "AlreadyExists")
-    (one,) = (await wire("GET", SCENARIOS)).json()["items"]
-    assert one["spec"]["rules"][0]["effect"] == {"status": 503}
+    duplicate = await wire("POST", SCENARIOS, scenario(rule()))
+    assert (duplicate.status, duplicate.json()["reason"]) == (409, "AlreadyExists")
+    (item,) = (await wire("GET", SCENARIOS)).json()["items"]
+    assert item["spec"]["rules"][0]["effect"] == {"status": 503}
     assert (await wire("DELETE", SCENARIO)).json()["status"] == "Success"
     assert (await wire("DELETE", SCENARIO)).status == 404
     assert (await wire("GET", MAPS_PATH)).status == 200
 
 
-async def test_a_patch_changes_it_and_begins_anew(wire: Wire) -> None:
-    await put(wire, rule(effect={"status": 503}))
+async def test_patch_updates_scenario_and_resets_counters(wire: RawConnection) -> None:
+    await set_faults(wire, rule(effect={"status": 503}))
     assert (await wire("GET", MAPS_PATH)).status == 503
     patch = {"spec": {"rules": [rule(effect={"status": 429})]}}
-    answer = await wire("PATCH", SCENARIO, patch, Content_Type="application/merge-patch+json")
-    assert (answer.status, answer.json()["status"]["requests"]) == (200, 0)
+    response = await wire("PATCH", SCENARIO, patch, Content_Type="application/merge-patch+json")
+    assert (response.status, response.json()["status"]["requests"]) == (200, 0)
     assert (await wire("GET", MAPS_PATH)).status == 429
     applied = await wire(
         "PATCH", f"{SCENARIO}?fieldManager=x", scenario(rule()), Content_Type="application/apply-patch+yaml"
@@ -80,44 +77,42 @@ async def test_a_patch_changes_it_and_begins_anew(wire: Wire) -> None:
     assert (applied.status, "server-side apply" in applied.json()["message"]) == (415, True)
 
 
-async def test_a_dry_run_sets_and_deletes_nothing(wire: Wire) -> None:
+async def test_dry_run_does_not_change_scenario(wire: RawConnection) -> None:
     assert (await wire("PUT", f"{SCENARIO}?dryRun=All", scenario(rule()))).status == 200
     assert (await wire("GET", SCENARIO)).status == 404
-    await put(wire, rule())
+    await set_faults(wire, rule())
     assert (await wire("DELETE", f"{SCENARIO}?dryRun=All")).status == 200
     assert (await wire("GET", SCENARIO)).status == 200
 
 
 @pytest.mark.parametrize("method", ["POST", "PUT"])
-async def test_what_cannot_be_is_refused_by_its_field(wire: Wire, method: str) -> None:
+async def test_invalid_scenario_is_rejected_with_field_path(wire: RawConnection, method: str) -> None:
     path = SCENARIOS if method == "POST" else SCENARIO
-    refused = await wire(method, path, scenario(rule("a"), rule("b", {"status": 418})))
-    assert refused.status == 422
-    (cause,) = refused.json()["details"]["causes"]
+    rejected = await wire(method, path, scenario(rule("a"), rule("b", {"status": 418})))
+    assert rejected.status == 422
+    (cause,) = rejected.json()["details"]["causes"]
     assert cause["field"] == "spec.rules[1].effect.status"
     unknown = await wire(method, path, scenario(rule(chance=0.5)))
     assert (unknown.status, 'unknown field "spec.rules[0].chance"' in unknown.json()["message"]) == (400, True)
     assert (await wire("GET", SCENARIO)).status == 404
 
 
-async def test_other_names_are_refused(wire: Wire) -> None:
+async def test_scenario_name_must_be_cluster(wire: RawConnection) -> None:
     body = scenario(rule())
     body["metadata"]["name"] = "mine"
     assert (await wire("POST", SCENARIOS, body)).status == 422
     assert (await wire("PUT", f"{SCENARIOS}/mine", body)).status == 404
 
 
-async def test_it_can_always_be_seen_and_taken_away(wire: Wire) -> None:
-    await put(wire, rule(effect={"reset": True}))
+async def test_simulator_api_health_and_discovery_are_exempt_from_faults(wire: RawConnection) -> None:
+    await set_faults(wire, rule(effect={"reset": True}))
     for path in (SCENARIO, SCENARIOS, "/healthz", "/readyz", "/api", "/apis/sim.kube32.io/v1alpha1/clocks"):
         assert (await wire("GET", path)).status == 200, path
     assert (await wire("GET", MAPS_PATH, User_Agent="kube32-sim/1.0 (kube32-sim)")).status == 200
     assert (await wire("DELETE", SCENARIO)).status == 200
 
 
-# failures
-
-UNABLE = "the server is currently unable to handle the request"
+UNAVAILABLE_MESSAGE = "the server is currently unable to handle the request"
 CONTINUE_TOO_OLD = "The provided continue parameter is too old to display a consistent list result"
 CONFLICT = (
     'Operation cannot be fulfilled on configmaps "a": the object has been modified; please apply your changes to the '
@@ -132,30 +127,30 @@ CONFLICT = (
         ({"status": 429}, "TooManyRequests", "Too many requests, please try again later.", "1"),
         ({"status": 429, "retryAfter": 7}, "TooManyRequests", "Too many requests, please try again later.", "7"),
         ({"status": 500}, "InternalError", "Internal error occurred: etcdserver: leader changed", ""),
-        ({"status": 503}, "ServiceUnavailable", UNABLE, ""),
-        ({"status": 503, "retryAfter": 2}, "ServiceUnavailable", UNABLE, "2"),
+        ({"status": 503}, "ServiceUnavailable", UNAVAILABLE_MESSAGE, ""),
+        ({"status": 503, "retryAfter": 2}, "ServiceUnavailable", UNAVAILABLE_MESSAGE, "2"),
         ({"status": 504}, "Timeout", "Timeout: request did not complete within the allotted timeout", ""),
     ],
 )  # fmt: skip
-async def test_failures_have_kubernetes_words(
-    wire: Wire, bare: Cluster, effect: JsonObject, reason: str, message: str, retry_after: str
+async def test_injected_errors_match_kubernetes(
+    wire: RawConnection, bare: Cluster, effect: JsonObject, reason: str, message: str, retry_after: str
 ) -> None:
     before = (await create(wire, "a")).json()
-    await put(wire, rule("on-purpose", effect))
-    answer = await wire("PUT", f"{MAPS_PATH}/a", {**before, "data": {"led": "on"}})
-    status = answer.json()
-    assert (answer.status, status["code"], status["kind"]) == (effect["status"], effect["status"], "Status")
+    await set_faults(wire, rule("on-purpose", effect))
+    response = await wire("PUT", f"{MAPS_PATH}/a", {**before, "data": {"led": "on"}})
+    status = response.json()
+    assert (response.status, status["code"], status["kind"]) == (effect["status"], effect["status"], "Status")
     assert (status["reason"], status["message"]) == (reason, message)
-    assert answer.header("Retry-After") == retry_after
-    assert answer.header(HEADER) == "on-purpose"
+    assert response.header("Retry-After") == retry_after
+    assert response.header(FAULT_HEADER) == "on-purpose"
     assert (await bare.client.get(MAPS, "default", "a")) == before  # nothing was written
 
 
 @pytest.mark.parametrize("effect", [{"status": 500}, {"status": 503}, {"status": 504}, {"reset": True}])
-async def test_after_it_the_write_has_happened_and_its_answer_is_lost(
-    bare: Cluster, wire: Wire, other: Wire, effect: JsonObject
+async def test_fault_after_write_persists_the_object(
+    bare: Cluster, wire: RawConnection, other: RawConnection, effect: JsonObject
 ) -> None:
-    await put(wire, rule(effect={**effect, "when": "After"}, match={"verbs": ["create"]}))
+    await set_faults(wire, rule(effect={**effect, "when": "After"}, match={"verbs": ["create"]}))
     if "reset" in effect:
         with pytest.raises((ConnectionError, AssertionError)):
             await create(other, "a")
@@ -167,56 +162,54 @@ async def test_after_it_the_write_has_happened_and_its_answer_is_lost(
     bare.store.check()
 
 
-async def test_a_reset_is_told_as_one_and_nothing_is_written(bare: Cluster, wire: Wire, other: Wire) -> None:
-    await put(wire, rule(effect={"reset": True}))
+async def test_reset_closes_connection_without_writing(
+    bare: Cluster, wire: RawConnection, other: RawConnection
+) -> None:
+    await set_faults(wire, rule(effect={"reset": True}))
     with pytest.raises(ConnectionResetError):
         await create(other, "a")
     assert not await exists(bare, "a")
 
 
-async def test_answers_are_late_in_the_client_s_time_whatever_the_cluster_s(virtual_cluster: Cluster) -> None:
-    """Time stands still here, and goes on for who waits."""
+async def test_latency_uses_real_time_with_virtual_clock(virtual_cluster: Cluster) -> None:
     async with connected(virtual_cluster.port) as wire:
-        await put(wire, rule("late", {"latency": "60ms"}, {"verbs": ["get", "create"]}))
-        for answer in (lambda: wire("GET", "/api/v1/nodes/esp32-0"), lambda: create(wire, "a")):
+        await set_faults(wire, rule("late", {"latency": "60ms"}, {"verbs": ["get", "create"]}))
+        for send in (lambda: wire("GET", "/api/v1/nodes/esp32-0"), lambda: create(wire, "a")):
             stopwatch = Stopwatch()
-            got = await answer()
+            response = await send()
             assert stopwatch.reached(0.06)
-            assert (got.status < 300, got.header(HEADER)) == (True, "late")
+            assert (response.status < 300, response.header(FAULT_HEADER)) == (True, "late")
         assert virtual_cluster.clock.now() == pytest.approx(1767225600.0)
 
 
-async def test_who_is_delayed_keeps_nobody_waiting(bare: Cluster, wire: Wire, other: Wire) -> None:
-    await put(wire, rule(effect={"latency": "10m"}, match={"userAgents": ["patient"]}))
-    await other.ask("GET", MAPS_PATH, User_Agent="patient")
+async def test_latency_does_not_block_other_clients(bare: Cluster, wire: RawConnection, other: RawConnection) -> None:
+    await set_faults(wire, rule(effect={"latency": "10m"}, match={"userAgents": ["patient"]}))
+    await other.send_request("GET", MAPS_PATH, User_Agent="patient")
     assert (await wire("GET", MAPS_PATH)).status == 200
     assert (await wire("DELETE", SCENARIO)).status == 200
 
 
-async def test_a_list_that_is_a_stream_tells_its_fault(wire: Wire) -> None:
-    await put(wire, rule("late", {"latency": "1ms"}))
-    answer = await wire("GET", MAPS_PATH)
-    assert (answer.status, answer.header(HEADER)) == (200, "late")
+async def test_list_response_includes_fault_header(wire: RawConnection) -> None:
+    await set_faults(wire, rule("late", {"latency": "1ms"}))
+    response = await wire("GET", MAPS_PATH)
+    assert (response.status, response.header(FAULT_HEADER)) == (200, "late")
 
 
-# the past
-
-
-async def test_a_page_after_a_compaction(wire: Wire) -> None:
+async def test_injected_410_affects_only_historical_lists(wire: RawConnection) -> None:
     for name in ("a", "b", "c"):
         await create(wire, name)
     first = (await wire("GET", f"{MAPS_PATH}?limit=1")).json()
     token = first["metadata"]["continue"]
-    await put(wire, rule("compacted", {"status": 410}))
-    assert (await wire("GET", f"{MAPS_PATH}?limit=1")).status == 200  # it asks for nothing of the past
-    gone = await wire("GET", f"{MAPS_PATH}?limit=1&continue={token}")
-    status = gone.json()
-    assert (gone.status, status["reason"]) == (410, "Expired")
+    await set_faults(wire, rule("compacted", {"status": 410}))
+    assert (await wire("GET", f"{MAPS_PATH}?limit=1")).status == 200  # reads the latest revision
+    expired = await wire("GET", f"{MAPS_PATH}?limit=1&continue={token}")
+    status = expired.json()
+    assert (expired.status, status["reason"]) == (410, "Expired")
     assert status["message"].startswith(
         "The provided continue parameter is too old to display a consistent list result"
     )
     rest = (await wire("GET", f"{MAPS_PATH}?continue={status['metadata']['continue']}")).json()
-    assert [one["metadata"]["name"] for one in rest["items"]] == ["b", "c"]
+    assert [item["metadata"]["name"] for item in rest["items"]] == ["b", "c"]
     exact = await wire(
         "GET", f"{MAPS_PATH}?resourceVersion={first['metadata']['resourceVersion']}&resourceVersionMatch=Exact"
     )
@@ -224,37 +217,34 @@ async def test_a_page_after_a_compaction(wire: Wire) -> None:
     assert (await wire("GET", f"{MAPS_PATH}?continue=nonsense")).status == 400
 
 
-async def test_a_watch_after_a_compaction(wire: Wire, other: Wire) -> None:
+async def test_injected_410_ends_watch_with_error_event(wire: RawConnection, other: RawConnection) -> None:
     revision = (await create(wire, "a")).json()["metadata"]["resourceVersion"]
-    await put(wire, rule("compacted", {"status": 410}, {"verbs": ["watch"]}))
-    answer = await other("GET", f"{MAPS_PATH}?watch=1&resourceVersion={revision}")
-    (event,) = [answer.json()]
-    assert (answer.status, answer.header(HEADER), event["type"]) == (200, "compacted", "ERROR")
+    await set_faults(wire, rule("compacted", {"status": 410}, {"verbs": ["watch"]}))
+    response = await other("GET", f"{MAPS_PATH}?watch=1&resourceVersion={revision}")
+    (event,) = [response.json()]
+    assert (response.status, response.header(FAULT_HEADER), event["type"]) == (200, "compacted", "ERROR")
     assert (event["object"]["code"], event["object"]["reason"]) == (410, "Expired")
     assert event["object"]["message"].startswith("too old resource version: ")
 
 
-# watches
-
-
-async def events(wire: Wire, query: str = "") -> list[JsonObject]:
+async def collect_events(wire: RawConnection, query: str = "") -> list[JsonObject]:
     return [event async for event in await wire.watch(f"{MAPS_PATH}?watch=1{query}")]
 
 
-@pytest.mark.parametrize("form", ["application/json", "application/json;as=Table;g=meta.k8s.io;v=v1"])
-async def test_a_watch_is_closed_after_so_many_events_of_the_past(wire: Wire, other: Wire, form: str) -> None:
+@pytest.mark.parametrize("accept", ["application/json", "application/json;as=Table;g=meta.k8s.io;v=v1"])
+async def test_watch_event_limit_counts_initial_events(wire: RawConnection, other: RawConnection, accept: str) -> None:
     for number in range(5):
         await create(wire, f"a{number}")
-    await put(wire, rule("cut", {"watch": {"afterEvents": 3}}))
-    seen = [event async for event in await other.watch(f"{MAPS_PATH}?watch=1", Accept=form)]
+    await set_faults(wire, rule("cut", {"watch": {"afterEvents": 3}}))
+    seen = [event async for event in await other.watch(f"{MAPS_PATH}?watch=1", Accept=accept)]
     assert [event["type"] for event in seen] == ["ADDED"] * 3
 
 
 @pytest.mark.parametrize(("ending", "last"), [("Close", []), ("Expired", ["ERROR"])])
-async def test_a_watch_ends_after_so_many_events_as_they_come(
-    bare: Cluster, wire: Wire, other: Wire, ending: str, last: list[str]
+async def test_watch_event_limit_counts_live_events(
+    bare: Cluster, wire: RawConnection, other: RawConnection, ending: str, last: list[str]
 ) -> None:
-    await put(wire, rule("cut", {"watch": {"afterEvents": 3, "ending": ending}}))
+    await set_faults(wire, rule("cut", {"watch": {"afterEvents": 3, "ending": ending}}))
     seen = []
     async for event in await other.watch(f"{MAPS_PATH}?watch=1&sendInitialEvents=true&allowWatchBookmarks=true"
                                    "&resourceVersionMatch=NotOlderThan"):  # fmt: skip
@@ -269,8 +259,8 @@ async def test_a_watch_ends_after_so_many_events_as_they_come(
 
 
 @pytest.mark.parametrize("ending", ["Close", "Expired"])
-async def test_watches_and_lost_answers_on_a_store_in_a_file(tmp_path: Path, ending: str) -> None:
-    """There events are told when they are kept, in a turn of their own."""
+async def test_watch_and_after_write_faults_work_with_sqlite(tmp_path: Path, ending: str) -> None:
+    """SQLite delivers events in a later event loop iteration, once they are durable."""
     store = f"sqlite:{tmp_path / 'store'}"
     async with (
         Cluster(nodes=0, controllers="none", store=store) as cluster,
@@ -278,7 +268,7 @@ async def test_watches_and_lost_answers_on_a_store_in_a_file(tmp_path: Path, end
         connected(cluster.port) as other,
     ):
         lost = rule("lost", {"status": 500, "when": "After"}, {"verbs": ["create"]})
-        await put(wire, lost, rule("cut", {"watch": {"afterEvents": 2, "ending": ending}}))
+        await set_faults(wire, lost, rule("cut", {"watch": {"afterEvents": 2, "ending": ending}}))
         watch = await other.watch(f"{MAPS_PATH}?watch=1")
         assert [(await create(wire, name)).status for name in ("a", "b", "c")] == [500] * 3
         seen = [event async for event in watch]
@@ -288,30 +278,32 @@ async def test_watches_and_lost_answers_on_a_store_in_a_file(tmp_path: Path, end
         cluster.store.check()
 
 
-async def test_a_watch_is_reset(wire: Wire, other: Wire) -> None:
+async def test_watch_fault_resets_connection(wire: RawConnection, other: RawConnection) -> None:
     await create(wire, "a")
-    await put(wire, rule("cut", {"watch": {"afterEvents": 1, "ending": "Reset"}}))
+    await set_faults(wire, rule("cut", {"watch": {"afterEvents": 1, "ending": "Reset"}}))
     with pytest.raises((ConnectionError, AssertionError)):
-        await events(other)
+        await collect_events(other)
 
 
-async def test_a_watch_ends_after_so_long(wire: Wire, other: Wire) -> None:
-    await put(wire, rule("cut", {"watch": {"after": "50ms", "ending": "Expired"}}))
-    (event,) = await events(other)
+async def test_watch_fault_ends_stream_after_duration(wire: RawConnection, other: RawConnection) -> None:
+    await set_faults(wire, rule("cut", {"watch": {"after": "50ms", "ending": "Expired"}}))
+    (event,) = await collect_events(other)
     assert event["type"] == "ERROR"
 
 
-async def test_bookmarks_are_dropped_but_for_that_which_ends_the_initial_events(wire: Wire, other: Wire) -> None:
+async def test_drop_bookmarks_keeps_initial_events_end_bookmark(wire: RawConnection, other: RawConnection) -> None:
     await create(wire, "a")
     query = "&allowWatchBookmarks=true&timeoutSeconds=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan"
-    usual = [event["type"] for event in await events(other, query)]
+    usual = [event["type"] for event in await collect_events(other, query)]
     assert (usual[:2], len(usual) > 2) == (["ADDED", "BOOKMARK"], True)
-    await put(wire, rule("quiet", {"watch": {"dropBookmarks": True}}))
-    assert [event["type"] for event in await events(other, query)] == ["ADDED", "BOOKMARK"]
+    await set_faults(wire, rule("quiet", {"watch": {"dropBookmarks": True}}))
+    assert [event["type"] for event in await collect_events(other, query)] == ["ADDED", "BOOKMARK"]
 
 
-async def test_others_who_watch_the_same_are_not_cut(bare: Cluster, wire: Wire, other: Wire) -> None:
-    await put(wire, rule("cut", {"watch": {"afterEvents": 1}}, {"userAgents": ["unlucky"]}))
+async def test_watch_fault_does_not_affect_other_watchers(
+    bare: Cluster, wire: RawConnection, other: RawConnection
+) -> None:
+    await set_faults(wire, rule("cut", {"watch": {"afterEvents": 1}}, {"userAgents": ["unlucky"]}))
     watch = f"{MAPS_PATH}?watch=1&timeoutSeconds={NEVER}"
     cut, whole = await other.watch(watch, User_Agent="unlucky"), await wire.watch(watch)
     for number in range(3):
@@ -321,39 +313,38 @@ async def test_others_who_watch_the_same_are_not_cut(bare: Cluster, wire: Wire, 
     assert len([event async for event in whole]) == 3
 
 
-# whom it meets
+async def test_unauthorized_user_cannot_set_scenario(wire: RawConnection) -> None:
+    rejected = await wire("PUT", SCENARIO, scenario(rule()), Impersonate_User="bob")
+    assert (rejected.status, "faultscenarios.sim.kube32.io" in rejected.json()["message"]) == (403, True)
 
 
-async def test_who_may_not_write_it_is_refused(wire: Wire) -> None:
-    refused = await wire("PUT", SCENARIO, scenario(rule()), Impersonate_User="bob")
-    assert (refused.status, "faultscenarios.sim.kube32.io" in refused.json()["message"]) == (403, True)
-
-
-async def test_whatever_a_client_calls_itself_can_be_told(wire: Wire, other: Wire) -> None:
-    await put(wire, rule(match={"userAgents": ["*"]}))
+async def test_transcript_handles_malformed_user_agents(wire: RawConnection, other: RawConnection) -> None:
+    await set_faults(wire, rule(match={"userAgents": ["*"]}))
     agents = (b"\xff\xfe\x80", "\u00e9".encode(), b"a" * 5000, b'"; drop')
     for agent in agents:
         await other.send(b"GET %b HTTP/1.1\r\nHost: localhost\r\nUser-Agent: %b\r\n\r\n" % (MAPS_PATH.encode(), agent))
-        assert (await other.answer()).status == 503
+        assert (await other.read_response()).status == 503
     await other.send(b"GET %b/%%ff%%00 HTTP/1.1\r\nHost: localhost\r\n\r\n" % MAPS_PATH.encode())
-    assert (await other.answer()).status in (400, 503)
-    found = await wire("GET", SCENARIO)
-    assert (found.status, len(found.json()["status"]["transcript"]) >= 4) == (200, True)
+    assert (await other.read_response()).status in (400, 503)
+    response = await wire("GET", SCENARIO)
+    assert (response.status, len(response.json()["status"]["transcript"]) >= 4) == (200, True)
 
 
-async def test_a_board_over_http_meets_them_and_lives_on() -> None:
+async def test_http_kubelet_recovers_from_faults() -> None:
     async with Cluster(nodes=0, reconcile_interval=0.1) as cluster:
-        only = {"userAgents": ["kubelet/*"]}
+        kubelets_only = {"userAgents": ["kubelet/*"]}
         cluster.faults.set(
             scenario(
-                rule("broken", {"status": 500}, {**only, "verbs": ["create", "update", "patch"]}, times=1),
-                rule("lost", {"status": 504, "when": "After"}, {**only, "verbs": ["create", "patch"]}, times=2),
-                rule("reset", {"reset": True}, {**only, "verbs": ["list"]}, times=1),
-                rule("cut", {"watch": {"afterEvents": 1, "after": "300ms", "ending": "Expired"}}, only),
+                rule("broken", {"status": 500}, {**kubelets_only, "verbs": ["create", "update", "patch"]}, times=1),
+                rule(
+                    "lost", {"status": 504, "when": "After"}, {**kubelets_only, "verbs": ["create", "patch"]}, times=2
+                ),
+                rule("reset", {"reset": True}, {**kubelets_only, "verbs": ["list"]}, times=1),
+                rule("cut", {"watch": {"afterEvents": 1, "after": "300ms", "ending": "Expired"}}, kubelets_only),
             )
         )
         async with HttpClient(cluster.access, program="kubelet") as client:
-            board = Kubelet(
+            kubelet = Kubelet(
                 client,
                 cluster.clock,
                 IdGenerator(1),
@@ -361,22 +352,22 @@ async def test_a_board_over_http_meets_them_and_lives_on() -> None:
                 builtin_node_types()["esp32-s3"],
                 HeartbeatConfig(report_interval=0.5),
             )
-            board.start()
+            kubelet.start()
             pod = {"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
             await cluster.client.create(PODS, "default", pod)
 
-            def runs() -> bool:
+            def is_running() -> bool:
                 stored = cluster.store.get(("", "pods"), "default/p")
                 return stored is not None and stored.object()["status"]["phase"] == "Running"
 
-            await eventually(runs, "the pod runs")
-            await board.stop()
-        counts = {one["name"]: one["hit"] for one in next(iter(cluster.faults.objects()))["status"]["rules"]}
+            await eventually(is_running, "the pod runs")
+            await kubelet.stop()
+        counts = {item["name"]: item["hit"] for item in next(iter(cluster.faults.objects()))["status"]["rules"]}
         assert all(counts[name] for name in ("broken", "lost", "reset")), counts
         cluster.store.check()
 
 
-async def test_the_cluster_s_own_loops_and_boards_meet_nothing() -> None:
+async def test_in_process_controllers_and_kubelets_are_exempt() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
         cluster.faults.set(scenario(rule(effect={"status": 500})))
         pod = {"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
@@ -387,7 +378,7 @@ async def test_the_cluster_s_own_loops_and_boards_meet_nothing() -> None:
         assert status["requests"] == 0
 
 
-async def test_the_library_sets_them_too(bare: Cluster, wire: Wire) -> None:
+async def test_python_api_loads_and_clears_faults(bare: Cluster, wire: RawConnection) -> None:
     with pytest.raises(ApiError, match=r'unknown field "spec.rules\[0\].chance"'):
         bare.faults.load(scenario(rule(chance=0.5)))
     with pytest.raises(ApiError, match="of type float64"):
@@ -399,11 +390,11 @@ async def test_the_library_sets_them_too(bare: Cluster, wire: Wire) -> None:
     assert (await wire("GET", MAPS_PATH)).status == 200
 
 
-async def test_a_file_from_the_start(tmp_path: Any) -> None:
+async def test_faults_option_loads_file_at_startup(tmp_path: Any) -> None:
     file = tmp_path / "faults.yaml"
     file.write_text(json.dumps(scenario(rule("a"))))
     async with Cluster(nodes=0, controllers="none", faults=file) as cluster, connected(cluster.port) as wire:
-        assert (await wire("GET", MAPS_PATH)).header(HEADER) == "a"
+        assert (await wire("GET", MAPS_PATH)).header(FAULT_HEADER) == "a"
     file.write_text(file.read_text().replace("503", "302"))
     with pytest.raises(OptionError, match=r"--faults .*: spec.rules\[0\].effect.status: Unsupported value: 302"):
         await Cluster(nodes=0, controllers="none", faults=file).start()
@@ -411,11 +402,8 @@ async def test_a_file_from_the_start(tmp_path: Any) -> None:
         await Cluster(nodes=0, controllers="none", faults=tmp_path / "missing").start()
 
 
-# the same again
-
-
-async def story(seed: int) -> tuple[list[int], JsonObject]:
-    """Statuses of a run of requests over HTTP, and what the scenario says afterwards."""
+async def run_requests(seed: int) -> tuple[list[int], JsonObject]:
+    """Send a fixed request sequence, and return the status codes and the scenario's status."""
     rules = (
         rule("late", {"latency": "1ms", "latencyMost": "3ms"}, probability=0.2),
         rule("lost", {"status": 500, "when": "After"}, {"resources": ["configmaps"]}, probability=0.3),
@@ -423,7 +411,7 @@ async def story(seed: int) -> tuple[list[int], JsonObject]:
     )
     async with Cluster(nodes=0, controllers="none", clock="virtual", seed=1) as cluster:
         async with connected(cluster.port) as wire:
-            await put(wire, *rules, seed=seed)
+            await set_faults(wire, *rules, seed=seed)
             statuses = []
             for number in range(40):
                 name, method = f"a{number % 7}", ("POST", "GET", "DELETE")[number % 3]
@@ -432,16 +420,16 @@ async def story(seed: int) -> tuple[list[int], JsonObject]:
                 statuses.append((await wire(method, path, body, User_Agent="teller/1.0")).status)
                 if number % 10 == 0:
                     await cluster.advance(1)
-            found = (await wire("GET", SCENARIO)).json()["status"]
+            status = (await wire("GET", SCENARIO)).json()["status"]
         cluster.store.check()
-    return statuses, found
+    return statuses, status
 
 
-async def test_the_same_requests_have_the_same_transcript() -> None:
-    statuses, found = await story(5)
-    assert await story(5) == (statuses, found)
-    assert (await story(6))[1]["transcript"] != found["transcript"]
+async def test_same_seed_produces_same_transcript() -> None:
+    statuses, status = await run_requests(5)
+    assert await run_requests(5) == (statuses, status)
+    assert (await run_requests(6))[1]["transcript"] != status["transcript"]
     assert {429, 500} <= set(statuses)
-    one = next(met for met in found["transcript"] if met["rule"] == "lost")
-    assert one.keys() == {"n", "time", "verb", "path", "userAgent", "rule", "effect"}
-    assert (one["userAgent"], one["effect"]) == ("teller/1.0", "500 after")
+    item = next(entry for entry in status["transcript"] if entry["rule"] == "lost")
+    assert item.keys() == {"n", "time", "verb", "path", "userAgent", "rule", "effect"}
+    assert (item["userAgent"], item["effect"]) == ("teller/1.0", "500 after")

@@ -1,4 +1,4 @@
-"""Thousands of spoiled requests: none makes a 500, an error in the log, a watcher lose its way or a store disagree."""
+"""Fuzz API requests and check for server errors, dropped watchers and store corruption."""
 
 from __future__ import annotations
 
@@ -16,69 +16,67 @@ from kube32_sim.client import NAMESPACES as NAMESPACE_TYPE
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.integration.apiserver.server.helpers import handler_of
-from tests.support.fuzzing import NAMESPACES, Attempt, Fuzzer
+from tests.support.fuzzing import NAMESPACES, Fuzzer, FuzzRequest
 from tests.support.objects import MAPS, config_map
-from tests.support.wire import Answer, Wire, connected, head
+from tests.support.wire import RawConnection, RawResponse, connected, encode_head
 
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 METADATA = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io"
 ADVANCE_EVERY = 50
-FINE = (501, 504)
-"""Not implemented, and a resourceVersion that is still to come: said on purpose."""
+EXPECTED_5XX = (501, 504)  # unimplemented features and future resourceVersions
 
 
-def on_the_wire(made: Attempt) -> bytes:
-    headers = {"Host": "localhost", **made.headers}
-    if made.body is not None:
-        headers["Content-Length"] = str(len(made.body))
+def encode_request(request: FuzzRequest) -> bytes:
+    headers = {"Host": "localhost", **request.headers}
+    if request.body is not None:
+        headers["Content-Length"] = str(len(request.body))
     clean = {name: value.encode().decode("latin-1") for name, value in headers.items()}
-    return head(f"{made.method} {made.path} HTTP/1.1", clean) + (made.body or b"")
+    return encode_head(f"{request.method} {request.path} HTTP/1.1", clean) + (request.body or b"")
 
 
-def check(made: Attempt, answer: Answer) -> None:
-    told = (
-        f"{made.method} {made.path} {made.headers} {(made.body or b'')[:400]!r}: {answer.status} {answer.body[:400]!r}"
-    )
-    assert answer.status < 500 or answer.status in FINE, told
-    if answer.status >= 400 and answer.body and answer.header("content-type") == "application/json":
-        status = json.loads(answer.body)
-        assert (status["kind"], status["code"], status["status"]) == ("Status", answer.status, "Failure"), told
+def check_response(request: FuzzRequest, response: RawResponse) -> None:
+    details = f"{request.method} {request.path} {request.headers} {(request.body or b'')[:400]!r}"
+    details += f": {response.status} {response.body[:400]!r}"
+    assert response.status < 500 or response.status in EXPECTED_5XX, details
+    if response.status >= 400 and response.body and response.header("content-type") == "application/json":
+        status = json.loads(response.body)
+        assert (status["kind"], status["code"], status["status"]) == ("Status", response.status, "Failure"), details
 
 
-class Talk:
-    """A conversation that goes on whatever happens to its connection."""
+class ReconnectingClient:
+    """A raw HTTP client that reconnects when its connection closes."""
 
     def __init__(self, port: int) -> None:
         self._port = port
         self._stack = AsyncExitStack()
-        self._wire: Wire | None = None
+        self._wire: RawConnection | None = None
 
-    async def ask(self, made: Attempt) -> Answer | None:
-        """None where the server has hung up (it may, on what is no HTTP)."""
+    async def send_fuzz_request(self, request: FuzzRequest) -> RawResponse | None:
+        """Send a request. Return None if the server closes the connection, as it may for malformed HTTP."""
         if self._wire is None:
             self._wire = await self._stack.enter_async_context(connected(self._port))
         try:
-            await self._wire.send(on_the_wire(made))
-            answer = await self._wire.begin()
-            while answer.status == 100:
-                answer = await self._wire.begin()
-            await self._finish(made, answer)
+            await self._wire.send(encode_request(request))
+            response = await self._wire.read_head()
+            while response.status == 100:
+                response = await self._wire.read_head()
+            await self._finish(request, response)
         except (ConnectionError, asyncio.IncompleteReadError):
             await self.close()
             return None
-        return answer
+        return response
 
-    async def _finish(self, made: Attempt, answer: Answer) -> None:
-        chunked = answer.header("transfer-encoding") == "chunked"
-        if chunked and made.watches and answer.status == 200:
+    async def _finish(self, request: FuzzRequest, response: RawResponse) -> None:
+        chunked = response.header("transfer-encoding") == "chunked"
+        if chunked and request.is_watch and response.status == 200:
             return await self.close()
         if chunked:
             assert self._wire is not None
-            answer.body = b"".join([chunk async for chunk in self._wire.chunks()])
-        elif made.method != "HEAD" and answer.status not in (204, 304):
+            response.body = b"".join([chunk async for chunk in self._wire.chunks()])
+        elif request.method != "HEAD" and response.status not in (204, 304):
             assert self._wire is not None
-            answer.body = await self._wire._exactly(int(answer.header("content-length")))
-        if answer.header("connection") == "close":
+            response.body = await self._wire._read_exactly(int(response.header("content-length")))
+        if response.header("connection") == "close":
             await self.close()
         return None
 
@@ -88,25 +86,29 @@ class Talk:
 
 
 @asynccontextmanager
-async def watched(cluster: Cluster) -> AsyncIterator[list[Wire]]:
-    """Every type with objects of its own is watched in each form by somebody who reads all of it."""
+async def watch_all_resources(cluster: Cluster) -> AsyncIterator[list[RawConnection]]:
+    """Watch every watchable resource in a mix of response formats."""
     async with AsyncExitStack() as stack:
-        wires: list[Wire] = []
-        for row in cluster.registry.table:
-            if "watch" not in row.verbs:
+        wires: list[RawConnection] = []
+        for resource_type in cluster.registry.table:
+            if "watch" not in resource_type.verbs:
                 continue
-            prefix = f"/apis/{row.group}/{row.version}" if row.group else f"/api/{row.version}"
+            prefix = (
+                f"/apis/{resource_type.group}/{resource_type.version}"
+                if resource_type.group
+                else f"/api/{resource_type.version}"
+            )
             accept = ("application/json", TABLE, METADATA)[len(wires) % 3]
-            for form in {accept, TABLE}:
+            for media_type in {accept, TABLE}:
                 wire = await stack.enter_async_context(connected(cluster.port))
-                await wire.ask("GET", f"{prefix}/{row.plural}?watch=true", Accept=form)
-                assert (await wire.begin()).status == 200
+                await wire.send_request("GET", f"{prefix}/{resource_type.plural}?watch=true", Accept=media_type)
+                assert (await wire.read_head()).status == 200
                 wires.append(wire)
         yield wires
 
 
-async def drain(wire: Wire, counts: dict[str, int]) -> None:
-    wire.patience = None  # many types are quiet for long
+async def drain(wire: RawConnection, counts: dict[str, int]) -> None:
+    wire.timeout = None  # many resources have no events for a long time
     async for event in wire.events():
         counts[event["type"]] = counts.get(event["type"], 0) + 1
 
@@ -115,33 +117,33 @@ async def fuzz(seed: int, count: int, controllers: str, caplog: Any) -> None:
     caplog.set_level(logging.ERROR)
     nodes = 0 if controllers == "none" else 1
     options = ServeOptions(port=0, nodes=nodes, controllers=controllers, clock="virtual", seed=seed)
-    async with Cluster(options) as cluster, watched(cluster) as wires:
+    async with Cluster(options) as cluster, watch_all_resources(cluster) as wires:
         assert isinstance(cluster.clock, VirtualClock)
         for name in NAMESPACES:
             await cluster.client.create(NAMESPACE_TYPE, "", {"metadata": {"name": name}})
             await cluster.client.create(MAPS, name, config_map("kept", k="v"))
         counts: dict[str, int] = {}
         readers = [asyncio.create_task(drain(wire, counts)) for wire in wires]
-        fuzzer, talk, unanswered = Fuzzer(seed), Talk(cluster.port), 0
+        fuzzer, client, disconnects = Fuzzer(seed), ReconnectingClient(cluster.port), 0
         for number in range(count):
-            made = fuzzer.attempt()
-            answer = await talk.ask(made)
-            if answer is None:
-                unanswered += 1
+            request = fuzzer.next_request()
+            response = await client.send_fuzz_request(request)
+            if response is None:
+                disconnects += 1
             else:
-                check(made, answer)
+                check_response(request, response)
             if number % ADVANCE_EVERY == 0:
                 await cluster.clock.advance(1.0)
-        await talk.close()
+        await client.close()
         await cluster.clock.advance(60.0)
         cluster.store.check()
         inflight = handler_of(cluster).inflight
         assert (inflight.reads.free, inflight.writes.free, len(inflight.deadlines)) == (400, 200, 0)
-        assert cluster.hub.count() >= len(wires), "a watcher was cut off"
+        assert cluster.broadcaster.count() >= len(wires), "a watcher was cut off"
         assert not any(reader.done() for reader in readers)
         await cluster.stop()
         await asyncio.gather(*readers)
-    assert unanswered < count / 20
+    assert disconnects < count / 20
     assert counts["ADDED"] > count / 50
     errors = [record for record in caplog.records if record.levelno >= logging.ERROR]
     assert not errors, "\n".join(logging.Formatter().format(record) for record in errors[:3])
@@ -149,11 +151,11 @@ async def fuzz(seed: int, count: int, controllers: str, caplog: Any) -> None:
 
 @pytest.mark.parametrize(("seed", "controllers"), [(1, "none"), (3, "*")])
 @pytest.mark.slow
-async def test_spoiled_requests_are_answered(seed: int, controllers: str, caplog: Any) -> None:
+async def test_fuzzed_requests_cause_no_server_errors(seed: int, controllers: str, caplog: Any) -> None:
     await fuzz(seed, 1800, controllers, caplog)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(100, 110))
-async def test_many_spoiled_requests_are_answered(seed: int, caplog: Any) -> None:
+async def test_long_fuzz_run_causes_no_server_errors(seed: int, caplog: Any) -> None:
     await fuzz(seed, 10_000, "none" if seed % 2 else "*", caplog)

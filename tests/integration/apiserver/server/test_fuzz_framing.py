@@ -1,4 +1,4 @@
-"""HTTP that is framed wrongly, cut anywhere, sent in any pieces: answered or refused, no 500, and nothing stays."""
+"""Fuzz HTTP framing and check for server errors and leaked connections or tasks."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from kube32_sim.options import Limits
 from tests.integration.apiserver.server.helpers import connections_of, handler_of
 from tests.support.loop_time import pace_event_loop
 from tests.support.waiting import eventually
-from tests.support.wire import connected, head
+from tests.support.wire import connected, encode_head
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 BODY = b'{"metadata":{"generateName":"m"}}'
@@ -54,28 +54,27 @@ CHUNKS = (
     b"-1\r\n",
     b"5;x=y\r\nabc",
 )
-ENDS = (b"\r\n", b"\r\n", b"\r\n", b"\n", b"\r", b"\r\r\n")
+LINE_ENDINGS = (b"\r\n", b"\r\n", b"\r\n", b"\n", b"\r", b"\r\r\n")
 WELL_FRAMED = (
-    head(
+    encode_head(
         f"POST {MAPS} HTTP/1.1",
         {"Host": "localhost", "Content-Type": "application/json", "Content-Length": str(len(BODY))},
     )
     + BODY
 )
-LONGEST = 1.5
-"""Seconds after which heads and bodies are overdue, and watches have ended."""
-FINE = (501, 504, 505)
+READ_TIMEOUT = 1.5  # seconds; longer than all request and watch timeouts here
+EXPECTED_5XX = (501, 504, 505)
 
 
-class Talker:
-    """What is sent over one connection."""
+class FramingFuzzer:
+    """Generator of the malformed bytes for one connection."""
 
     def __init__(self, seed: int) -> None:
         self._rng = random.Random(seed)
 
-    def _likely(self, options: Any, chance: float) -> Any:
-        """The first of them by that chance, else any."""
-        return options[0] if self._rng.random() < chance else self._rng.choice(options)
+    def _likely(self, options: Any, probability: float) -> Any:
+        """Return the first option with the given probability, and otherwise a random one."""
+        return options[0] if self._rng.random() < probability else self._rng.choice(options)
 
     def request(self) -> bytes:
         rng = self._rng
@@ -85,13 +84,13 @@ class Talker:
         headers = ["Host: localhost", "Content-Type: application/json"] if rng.random() < 0.9 else []
         headers += [self._likely(HEADERS, 0.4)] if rng.random() < 0.9 else []
         headers += rng.sample(HEADERS, rng.choice((0, 0, 1, 2)))
-        end = self._likely(ENDS, 0.9)
+        end = self._likely(LINE_ENDINGS, 0.9)
         lines = end.join(part.encode("latin-1") for part in (line, *headers, "", ""))
         body = rng.choice((BODY, BODY, b"", *CHUNKS, rng.randbytes(rng.choice((5, 500)))))
         return lines + body
 
     def pieces(self) -> list[bytes]:
-        """Some requests, perhaps cut short or spoiled, in pieces."""
+        """Return a few requests, possibly corrupted or truncated, split into random pieces."""
         rng = self._rng
         data = bytearray(b"".join(self.request() for _ in range(rng.choice((1, 1, 2, 5)))))
         for _ in range(rng.choice((0, 0, 1, 3))):
@@ -106,26 +105,26 @@ class Talker:
         return self._rng.random() < 0.3
 
 
-async def talk(port: int, seed: int) -> list[int]:
-    """The codes of the answers until the server hangs up or waits for more: whatever is overdue by then has ended."""
-    talker = Talker(seed)
+async def fuzz_connection(port: int, seed: int) -> list[int]:
+    """Fuzz one connection and return the status codes received until it closes or goes idle."""
+    fuzzer = FramingFuzzer(seed)
     async with connected(port) as wire:
         try:
-            for piece in talker.pieces():
+            for piece in fuzzer.pieces():
                 await wire.send(piece)
                 await asyncio.sleep(0)
-            if talker.hangs_up:
+            if fuzzer.hangs_up:
                 wire.abort()
                 return []
-            answered = b""
-            async with asyncio.timeout(LONGEST):
+            received = b""
+            async with asyncio.timeout(READ_TIMEOUT):
                 while data := await wire._reader.read(1 << 16):
-                    answered += data
+                    received += data
         except ConnectionError:
             return []
         except TimeoutError:
-            pass  # it waits for another request
-    return [int(code) for code in re.findall(rb"HTTP/1\.[01] (\d{3}) ", answered)]
+            pass  # the server is waiting for another request
+    return [int(code) for code in re.findall(rb"HTTP/1\.[01] (\d{3}) ", received)]
 
 
 async def fuzz(seeds: range, caplog: Any) -> None:
@@ -137,26 +136,26 @@ async def fuzz(seeds: range, caplog: Any) -> None:
         await asyncio.sleep(0)
         tasks, seen = len(asyncio.all_tasks()), set()
         for start in range(seeds.start, seeds.stop, 200):
-            batch = [talk(cluster.port, seed) for seed in range(start, min(start + 200, seeds.stop))]
+            batch = [fuzz_connection(cluster.port, seed) for seed in range(start, min(start + 200, seeds.stop))]
             for codes in await asyncio.gather(*batch):
                 seen |= set(codes)
-                assert not [code for code in codes if code >= 500 and code not in FINE], codes
+                assert not [code for code in codes if code >= 500 and code not in EXPECTED_5XX], codes
         handler = handler_of(cluster)
         await eventually(lambda: not connections_of(cluster), "no connection left")
         await eventually(lambda: len(asyncio.all_tasks()) <= tasks, "no task left")
         inflight = handler.inflight
-        assert (len(handler.streams), len(inflight.deadlines), cluster.hub.count()) == (0, 0, 0)
+        assert (len(handler.streams), len(inflight.deadlines), cluster.broadcaster.count()) == (0, 0, 0)
         assert (inflight.reads.free, inflight.writes.free, inflight.body_budget.free) == (400, 200, 256 << 20)
     assert {200, 201, 400} <= seen
     assert not [record.getMessage() for record in caplog.records if record.levelno >= logging.ERROR]
 
 
 @pytest.mark.slow
-async def test_what_is_framed_wrongly_leaves_nothing_behind(caplog: Any) -> None:
+async def test_malformed_framing_leaks_nothing(caplog: Any) -> None:
     await fuzz(range(400), caplog)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("start", range(1000, 21_000, 5000))
-async def test_much_that_is_framed_wrongly_leaves_nothing_behind(start: int, caplog: Any) -> None:
+async def test_long_framing_fuzz_run_leaks_nothing(start: int, caplog: Any) -> None:
     await fuzz(range(start, start + 5000), caplog)

@@ -1,4 +1,4 @@
-"""A log that is followed stays open while its run goes on, and no longer; and logs as answers of HTTP."""
+"""Tests for reading and following container logs over HTTP."""
 
 from __future__ import annotations
 
@@ -12,25 +12,25 @@ from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import node, pod
 from tests.support.waiting import eventually
-from tests.support.wire import Wire, connected
+from tests.support.wire import RawConnection, connected
 
 PATH = "/api/v1/namespaces/default/pods/p"
 RUNNING = {"running": {"startedAt": "2026-01-01T00:00:30Z"}}
-ENDED = {"terminated": {"exitCode": 0, "startedAt": "2026-01-01T00:00:10Z", "finishedAt": "2026-01-01T00:00:20Z"}}
+TERMINATED = {"terminated": {"exitCode": 0, "startedAt": "2026-01-01T00:00:10Z", "finishedAt": "2026-01-01T00:00:20Z"}}
 
 End = Callable[[Cluster], Coroutine[Any, Any, Any]]
 
 
-async def tell(cluster: Cluster, state: dict[str, Any], restarts: int = 0) -> None:
+async def set_container_state(cluster: Cluster, state: dict[str, Any], restarts: int = 0) -> None:
     status = {"name": "c", "image": "i", "imageID": "", "ready": True, "restartCount": restarts, "state": state}
     await cluster.client.patch(PODS, "default", "p", {"status": {"containerStatuses": [status]}}, subresource="status")
 
 
 async def run_pod(cluster: Cluster, text: str = "on\n") -> None:
-    made = pod("p", spec={"nodeName": "n"}, annotations={"sim.kube32.io/log": text})
+    manifest = pod("p", spec={"nodeName": "n"}, annotations={"sim.kube32.io/log": text})
     await cluster.client.create(NODES, "", node("n"))
-    await cluster.client.create(PODS, "default", made)
-    await tell(cluster, RUNNING)
+    await cluster.client.create(PODS, "default", manifest)
+    await set_container_state(cluster, RUNNING)
 
 
 async def delete(cluster: Cluster) -> None:
@@ -39,13 +39,18 @@ async def delete(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize(
     "end",
-    [lambda cluster: tell(cluster, ENDED), lambda cluster: tell(cluster, RUNNING, 1), delete, Cluster.stop],
+    [
+        lambda cluster: set_container_state(cluster, TERMINATED),
+        lambda cluster: set_container_state(cluster, RUNNING, 1),
+        delete,
+        Cluster.stop,
+    ],
     ids=["ended", "restarted", "deleted", "server stopped"],
 )
-async def test_it_ends_with_the_run(bare: Cluster, wire: Wire, end: End) -> None:
+async def test_followed_log_ends_with_the_container_run(bare: Cluster, wire: RawConnection, end: End) -> None:
     await run_pod(bare)
-    await wire.ask("GET", f"{PATH}/log?follow=true")
-    assert (await wire.begin()).status == 200
+    await wire.send_request("GET", f"{PATH}/log?follow=true")
+    assert (await wire.read_head()).status == 200
     chunks = wire.chunks()
     assert await anext(chunks) == b"on\n"
     label = {"metadata": {"labels": {"a": "b"}}}
@@ -53,35 +58,35 @@ async def test_it_ends_with_the_run(bare: Cluster, wire: Wire, end: End) -> None
     rest = asyncio.create_task(anext(chunks, None))
     async with connected(bare.port) as other:
         await other("GET", "/healthz")
-    assert not rest.done(), "another change of the pod is no end"
+    assert not rest.done(), "an unrelated pod update must not end the stream"
     await end(bare)
     assert await rest is None
 
 
-async def test_a_silent_log_can_be_followed(bare: Cluster, wire: Wire) -> None:
+async def test_empty_log_can_be_followed(bare: Cluster, wire: RawConnection) -> None:
     await run_pod(bare, text="")
-    await wire.ask("GET", f"{PATH}/log?follow=true")
-    assert (await wire.begin()).status == 200
-    await tell(bare, ENDED)
+    await wire.send_request("GET", f"{PATH}/log?follow=true")
+    assert (await wire.read_head()).status == 200
+    await set_container_state(bare, TERMINATED)
     assert [chunk async for chunk in wire.chunks()] == []
 
 
-async def test_who_goes_away_leaves_nothing_behind(bare: Cluster) -> None:
+async def test_client_disconnect_removes_watcher(bare: Cluster) -> None:
     await run_pod(bare)
-    before = bare.hub.count()
+    before = bare.broadcaster.count()
     async with connected(bare.port) as wire:
-        await wire.ask("GET", f"{PATH}/log?follow=true")
-        await wire.begin()
-        assert bare.hub.count() == before + 1
-    await eventually(lambda: bare.hub.count() == before, "nobody watches")
+        await wire.send_request("GET", f"{PATH}/log?follow=true")
+        await wire.read_head()
+        assert bare.broadcaster.count() == before + 1
+    await eventually(lambda: bare.broadcaster.count() == before, "the watcher is removed")
 
 
-async def test_what_has_ended_is_answered_at_once(bare: Cluster, wire: Wire) -> None:
+async def test_terminated_container_log_returns_immediately(bare: Cluster, wire: RawConnection) -> None:
     await run_pod(bare)
-    await tell(bare, ENDED)
+    await set_container_state(bare, TERMINATED)
     for query in ("follow=true", ""):
-        answer = await wire("GET", f"{PATH}/log?{query}")
-        assert (answer.status, answer.body) == (200, b"on\n")
-        assert answer.header("content-type") == "text/plain; charset=utf-8"
+        response = await wire("GET", f"{PATH}/log?{query}")
+        assert (response.status, response.body) == (200, b"on\n")
+        assert response.header("content-type") == "text/plain; charset=utf-8"
     assert (await wire("GET", f"{PATH}/log?tailLines=0")).status == 200
     assert (await wire("GET", f"{PATH}/log?sinceTime=noon")).status == 400

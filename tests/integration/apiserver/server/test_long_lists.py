@@ -1,4 +1,4 @@
-"""Long lists: sent in pieces, which together are what a short list would be."""
+"""Tests for streaming large list responses in chunks."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.serializer import protobuf
 from kube32_sim.apiserver.endpoints.list_stream import CHUNK_BYTES, STREAMING_THRESHOLD, join_in_chunks, joined_size
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.wire import Wire
+from tests.support.wire import RawConnection
 
 MAPS = Resource("", "v1", "configmaps")
 LIST = "/api/v1/namespaces/default/configmaps"
@@ -33,7 +33,7 @@ LIST = "/api/v1/namespaces/default/configmaps"
         [b"a" * 3 * CHUNK_BYTES, b"", b"c"],
     ],
 )
-def test_pieces_are_the_whole(parts: list[bytes]) -> None:
+def test_chunks_concatenate_to_the_joined_parts(parts: list[bytes]) -> None:
     sent = list(join_in_chunks(parts))
     whole = b",".join(parts)
     assert b"".join(sent) == whole
@@ -41,14 +41,14 @@ def test_pieces_are_the_whole(parts: list[bytes]) -> None:
     assert all(len(piece) >= CHUNK_BYTES for piece, _ in pairwise(sent))
 
 
-async def fill(cluster: Cluster, count: int) -> None:
+async def create_config_maps(cluster: Cluster, count: int) -> None:
     for number in range(count):
         obj = {"metadata": {"name": f"map-{number:03}"}, "data": {"text": "a long list, " * 400}}
         await cluster.client.create(MAPS, "default", obj)
 
 
-async def test_a_long_list_is_whole_and_the_connection_goes_on(bare: Cluster, wire: Wire) -> None:
-    await fill(bare, 300)
+async def test_streamed_list_is_complete_and_connection_is_reusable(bare: Cluster, wire: RawConnection) -> None:
+    await create_config_maps(bare, 300)
     long = await wire("GET", LIST)
     assert long.status == 200
     assert int(long.header("Content-Length")) == len(long.body) >= STREAMING_THRESHOLD
@@ -60,25 +60,25 @@ async def test_a_long_list_is_whole_and_the_connection_goes_on(bare: Cluster, wi
     assert page.json()["items"] == long.json()["items"][:299]
 
 
-async def test_streamed_lists_end_with_one_newline_unless_indented(bare: Cluster, wire: Wire) -> None:
-    await fill(bare, 300)
+async def test_streamed_lists_end_with_one_newline_unless_indented(bare: Cluster, wire: RawConnection) -> None:
+    await create_config_maps(bare, 300)
     assert (await wire("GET", LIST)).body.endswith(b"]}\n")
     assert gzip.decompress((await wire("GET", LIST, Accept_Encoding="gzip")).body).endswith(b"]}\n")
     assert (await wire("GET", LIST, Accept="application/json;as=Table;g=meta.k8s.io;v=v1")).body.endswith(b"]}\n")
     assert (await wire("GET", f"{LIST}?pretty=true")).body.endswith(b"]\n}")
 
 
-async def test_a_long_list_shows_the_moment_it_was_asked_for(bare: Cluster, wire: Wire) -> None:
-    await fill(bare, 300)
-    await wire.ask("GET", LIST, Connection="close")
-    begun = await wire.begin()
+async def test_streamed_list_is_a_consistent_snapshot(bare: Cluster, wire: RawConnection) -> None:
+    await create_config_maps(bare, 300)
+    await wire.send_request("GET", LIST, Connection="close")
+    head = await wire.read_head()
     await bare.client.delete(MAPS, "default", "map-299")
     rest = await wire.rest()
-    assert len(rest) == int(begun.header("Content-Length"))
+    assert len(rest) == int(head.header("Content-Length"))
     assert b'"name":"map-299"' in rest
 
 
-FORMS = {
+FORMATS = {
     "json": {},
     "pretty": {"User_Agent": "curl/8"},
     "yaml": {"Accept": "application/yaml"},
@@ -96,27 +96,29 @@ FORMS = {
 }
 
 
-def read(form: str, body: bytes) -> Any:
-    if "protobuf" in form:
+def decode_body(format_name: str, body: bytes) -> Any:
+    if "protobuf" in format_name:
         return protobuf.decode(body)[2]
-    return yaml.load(body, getattr(yaml, "CSafeLoader", yaml.SafeLoader)) if "yaml" in form else json.loads(body)
+    return yaml.load(body, getattr(yaml, "CSafeLoader", yaml.SafeLoader)) if "yaml" in format_name else json.loads(body)
 
 
 @pytest.mark.parametrize("compressed", [False, True], ids=["plain", "gzip"])
-@pytest.mark.parametrize("form", FORMS)
-async def test_a_long_list_says_in_pieces_what_short_lists_say(
-    bare: Cluster, wire: Wire, form: str, compressed: bool
+@pytest.mark.parametrize("format_name", FORMATS)
+async def test_streamed_list_matches_paginated_list(
+    bare: Cluster, wire: RawConnection, format_name: str, compressed: bool
 ) -> None:
-    await fill(bare, 230)
-    headers = FORMS[form] | ({"Accept_Encoding": "gzip"} if compressed else {})
+    await create_config_maps(bare, 230)
+    headers = FORMATS[format_name] | ({"Accept_Encoding": "gzip"} if compressed else {})
     long = await wire("GET", LIST, **headers)
     assert (long.status, long.header("Content-Encoding")) == (200, "gzip" if compressed else "")
-    assert (form == "json" and not compressed) == (long.header("Transfer-Encoding") != "chunked")
-    whole = read(form, gzip.decompress(long.body) if compressed else long.body)
-    pages = [read(form, (await wire("GET", f"{LIST}?limit=115", **FORMS[form])).body)]
+    assert (format_name == "json" and not compressed) == (long.header("Transfer-Encoding") != "chunked")
+    whole = decode_body(format_name, gzip.decompress(long.body) if compressed else long.body)
+    pages = [decode_body(format_name, (await wire("GET", f"{LIST}?limit=115", **FORMATS[format_name])).body)]
     token = pages[0]["metadata"]["continue"]
-    pages.append(read(form, (await wire("GET", f"{LIST}?limit=115&continue={token}", **FORMS[form])).body))
-    array = "rows" if "table" in form else "items"
+    pages.append(
+        decode_body(format_name, (await wire("GET", f"{LIST}?limit=115&continue={token}", **FORMATS[format_name])).body)
+    )
+    array = "rows" if "table" in format_name else "items"
     for page in pages:
         page["metadata"].pop("continue", None)
         page["metadata"].pop("remainingItemCount", None)
@@ -134,19 +136,19 @@ def without_ages(items: Any) -> Any:
     return items
 
 
-async def test_a_long_list_over_http_1_0(bare: Cluster, wire: Wire) -> None:
-    await fill(bare, 230)
+async def test_streamed_list_is_not_chunked_over_http_1_0(bare: Cluster, wire: RawConnection) -> None:
+    await create_config_maps(bare, 230)
     await wire.send(f"GET {LIST} HTTP/1.0\r\nAccept: application/yaml\r\n\r\n".encode())
-    begun = await wire.begin()
-    assert begun.header("Transfer-Encoding") == ""
-    assert len(read("yaml", await wire.rest())["items"]) == 230
+    head = await wire.read_head()
+    assert head.header("Transfer-Encoding") == ""
+    assert len(decode_body("yaml", await wire.rest())["items"]) == 230
 
 
 @pytest.mark.parametrize("error", [RuntimeError("broken"), errors.bad_request("broken")])
 @pytest.mark.parametrize("sent", [0, 1])
 async def test_failure_in_a_streamed_list_closes_the_connection(
     bare: Cluster,
-    wire: Wire,
+    wire: RawConnection,
     monkeypatch: pytest.MonkeyPatch,
     caplog: pytest.LogCaptureFixture,
     error: Exception,
@@ -158,8 +160,8 @@ async def test_failure_in_a_streamed_list_closes_the_connection(
 
     monkeypatch.setattr("kube32_sim.apiserver.endpoints.list_stream.STREAMING_THRESHOLD", 0)
     monkeypatch.setattr("kube32_sim.apiserver.endpoints.responses.encode_chunks", fail)
-    await wire.ask("GET", f"{LIST}?pretty=true", Connection="close")
-    assert (await wire.begin()).status == 200
+    await wire.send_request("GET", f"{LIST}?pretty=true", Connection="close")
+    assert (await wire.read_head()).status == 200
     body = await wire.rest()
     assert b"HTTP/1.1" not in body
     assert not body.endswith(b"0\r\n\r\n")

@@ -1,4 +1,4 @@
-"""Admission policies as their users meet them: stored, bound, and from then on in the way of every write."""
+"""Test validating and mutating admission policies over HTTP."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NAMESPACES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from tests.support.crds import CRDS, custom, definition, object_schema, served, version
+from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
 from tests.support.objects import MAPS, config_map
 from tests.support.policies import binding, deployment, mutating_policy, params_of, policy
-from tests.support.wire import Answer, Wire
+from tests.support.wire import RawConnection, RawResponse
 
 GROUP = "admissionregistration.k8s.io"
 VALIDATING = (
@@ -26,21 +26,23 @@ PATH = "/apis/apps/v1/namespaces/default/deployments"
 
 
 def rules(plural: str, group: str = "apps", *operations: str) -> list[JsonObject]:
-    wanted = list(operations or ("CREATE", "UPDATE"))
-    return [{"operations": wanted, "apiGroups": [group], "apiVersions": ["*"], "resources": [plural]}]
+    selected = list(operations or ("CREATE", "UPDATE"))
+    return [{"operations": selected, "apiGroups": [group], "apiVersions": ["*"], "resources": [plural]}]
 
 
-async def put(cluster: Cluster, of: JsonObject, *bindings: JsonObject, kind: tuple[Resource, Resource]) -> None:
-    for one in bindings:
-        await cluster.client.create(kind[1], "", one)
-    await cluster.client.create(kind[0], "", of)
+async def install_policy(
+    cluster: Cluster, manifest: JsonObject, *bindings: JsonObject, kind: tuple[Resource, Resource]
+) -> None:
+    for policy_binding in bindings:
+        await cluster.client.create(kind[1], "", policy_binding)
+    await cluster.client.create(kind[0], "", manifest)
 
 
-async def post(wire: Wire, obj: JsonObject, path: str = PATH) -> Answer:
+async def post(wire: RawConnection, obj: JsonObject, path: str = PATH) -> RawResponse:
     return await wire("POST", path, obj)
 
 
-async def test_a_limit_from_a_config_map_is_held(bare: Cluster, wire: Wire) -> None:
+async def test_policy_enforces_limit_from_config_map_param(bare: Cluster, wire: RawConnection) -> None:
     limit = policy(
         {
             "expression": "object.spec.replicas <= int(params.data.most)",
@@ -50,15 +52,15 @@ async def test_a_limit_from_a_config_map_is_held(bare: Cluster, wire: Wire) -> N
         paramKind={"apiVersion": "v1", "kind": "ConfigMap"},
         rules=rules("deployments"),
     )
-    await put(bare, limit, binding(paramRef=params_of("limit")), kind=VALIDATING)
-    refused = await post(wire, deployment(replicas=3))
-    assert refused.status == 422
-    assert "no params found for policy binding" in refused.json()["message"]
+    await install_policy(bare, limit, binding(paramRef=params_of("limit")), kind=VALIDATING)
+    denied = await post(wire, deployment(replicas=3))
+    assert denied.status == 422
+    assert "no params found for policy binding" in denied.json()["message"]
     await bare.client.create(MAPS, "default", config_map("limit", most="2"))
-    refused = await post(wire, deployment(replicas=3))
+    denied = await post(wire, deployment(replicas=3))
     message = "ValidatingAdmissionPolicy 'p' with binding 'b' denied request: at most 2"
-    assert (refused.status, refused.json()["reason"]) == (403, "Forbidden")
-    assert refused.json()["message"] == f'deployments.apps "web" is forbidden: {message}'
+    assert (denied.status, denied.json()["reason"]) == (403, "Forbidden")
+    assert denied.json()["message"] == f'deployments.apps "web" is forbidden: {message}'
     assert (await post(wire, deployment(replicas=2))).status == 201
     patch = {"spec": {"replicas": 5}}
     changed = await wire("PATCH", f"{PATH}/web", patch, Content_Type="application/merge-patch+json")
@@ -66,47 +68,51 @@ async def test_a_limit_from_a_config_map_is_held(bare: Cluster, wire: Wire) -> N
     assert (await bare.client.get(DEPLOYMENTS, "default", "web"))["spec"]["replicas"] == 2
 
 
-async def test_a_limit_from_a_custom_resource_is_held_for_custom_resources(bare: Cluster, wire: Wire) -> None:
+async def test_policy_validates_custom_resource_with_custom_resource_param(bare: Cluster, wire: RawConnection) -> None:
     sized = version(schema=object_schema(spec=object_schema(size={"type": "integer"})))
     limits = definition("limits", "Limit", sized, scope="Cluster")
-    for each in (limits, definition("widgets", "Widget", sized)):
-        await bare.client.create(CRDS, "", each)
-    await bare.client.create(served("limits"), "", custom("small", "Limit", spec={"size": 3}))
-    of = policy(
+    for crd in (limits, definition("widgets", "Widget", sized)):
+        await bare.client.create(CRDS, "", crd)
+    await bare.client.create(crd_resource("limits"), "", custom_object("small", "Limit", spec={"size": 3}))
+    manifest = policy(
         "object.spec.size <= params.spec.size && params.kind == 'Limit'",
         paramKind={"apiVersion": "example.com/v1", "kind": "Limit"},
         rules=rules("widgets", "example.com"),
     )
-    await put(bare, of, binding(paramRef=params_of("small")), kind=VALIDATING)
+    await install_policy(bare, manifest, binding(paramRef=params_of("small")), kind=VALIDATING)
     path = "/apis/example.com/v1/namespaces/default/widgets"
-    assert (await post(wire, custom("a", spec={"size": 3}), path)).status == 201
-    assert (await post(wire, custom("b", spec={"size": 4}), path)).status == 422
+    assert (await post(wire, custom_object("a", spec={"size": 3}), path)).status == 201
+    assert (await post(wire, custom_object("b", spec={"size": 4}), path)).status == 422
 
 
-async def test_warnings_come_with_what_is_stored(bare: Cluster, wire: Wire) -> None:
-    of = policy({"expression": "has(object.metadata.labels)", "message": "unlabelled"}, rules=rules("deployments"))
-    await put(bare, of, binding(actions=["Warn"]), kind=VALIDATING)
-    answer = await post(wire, deployment())
-    assert answer.status == 201
+async def test_warn_action_admits_object_with_warning(bare: Cluster, wire: RawConnection) -> None:
+    manifest = policy(
+        {"expression": "has(object.metadata.labels)", "message": "unlabelled"}, rules=rules("deployments")
+    )
+    await install_policy(bare, manifest, binding(actions=["Warn"]), kind=VALIDATING)
+    response = await post(wire, deployment())
+    assert response.status == 201
     text = "Validation failed for ValidatingAdmissionPolicy 'p' with binding 'b': unlabelled"
-    assert answer.headers["warning"] == [f'299 - "{text}"']
+    assert response.headers["warning"] == [f'299 - "{text}"']
 
 
-async def test_a_deletion_is_seen_without_an_object(bare: Cluster, wire: Wire) -> None:
+async def test_policy_sees_only_old_object_on_delete(bare: Cluster, wire: RawConnection) -> None:
     guarded = policy(
         "!('keep' in oldObject.metadata.?labels.orValue({}))", "object == null", rules=rules("*", "*", "DELETE")
     )
-    await put(bare, guarded, binding(), kind=VALIDATING)
+    await install_policy(bare, guarded, binding(), kind=VALIDATING)
     await bare.client.create(DEPLOYMENTS, "default", deployment(labels={"keep": "1"}))
     await bare.client.create(DEPLOYMENTS, "default", deployment("other"))
     assert (await wire("DELETE", f"{PATH}/web")).status == 422
     assert (await wire("DELETE", f"{PATH}/other")).status == 200
-    assert [one["metadata"]["name"] for one in (await bare.client.list(DEPLOYMENTS, "default")).items] == ["web"]
+    assert [item["metadata"]["name"] for item in (await bare.client.list(DEPLOYMENTS, "default")).items] == ["web"]
 
 
-async def test_the_label_of_a_namespace_decides(bare: Cluster, wire: Wire) -> None:
+async def test_binding_honors_namespace_selector(bare: Cluster, wire: RawConnection) -> None:
     match = {"matchPolicy": "Equivalent", "namespaceSelector": {"matchLabels": {"frozen": "yes"}}, "objectSelector": {}}
-    await put(bare, policy("false", rules=rules("deployments")), binding(matchResources=match), kind=VALIDATING)
+    await install_policy(
+        bare, policy("false", rules=rules("deployments")), binding(matchResources=match), kind=VALIDATING
+    )
     for name, labels in (("ice", {"frozen": "yes"}), ("water", {})):
         await bare.client.create(NAMESPACES, "", {"metadata": {"name": name, "labels": labels}})
         obj = deployment()
@@ -115,53 +121,58 @@ async def test_the_label_of_a_namespace_decides(bare: Cluster, wire: Wire) -> No
         assert status == (422 if labels else 201)
 
 
-async def test_objects_are_changed_as_they_are_written(bare: Cluster, wire: Wire) -> None:
+async def test_mutating_policy_changes_created_and_dry_run_objects(bare: Cluster, wire: RawConnection) -> None:
     labelling = mutating_policy(
         "Object{metadata: Object.metadata{labels: {'by': request.userInfo.username.replace(':', '.')}}}",
         "[JSONPatch{op: 'add', path: '/spec/template/spec/containers/-', value: "
         "Object.spec.template.spec.containers{name: 'side', image: 'envoy'}}]",
         rules=rules("deployments", "apps", "CREATE"),
     )
-    await put(bare, labelling, binding(), kind=MUTATING)
-    made = (await post(wire, deployment())).json()
-    assert made["metadata"]["labels"] == {"by": "system.admin"}
-    assert [one["name"] for one in made["spec"]["template"]["spec"]["containers"]] == ["main", "side"]
-    assert made["spec"]["template"]["spec"]["containers"][1]["terminationMessagePolicy"] == "File"
-    managed = {entry["manager"] for entry in made["metadata"]["managedFields"]}
+    await install_policy(bare, labelling, binding(), kind=MUTATING)
+    created = (await post(wire, deployment())).json()
+    assert created["metadata"]["labels"] == {"by": "system.admin"}
+    assert [item["name"] for item in created["spec"]["template"]["spec"]["containers"]] == ["main", "side"]
+    assert created["spec"]["template"]["spec"]["containers"][1]["terminationMessagePolicy"] == "File"
+    managed = {entry["manager"] for entry in created["metadata"]["managedFields"]}
     assert len(managed) == 1
     dry = await post(wire, deployment("dry"), f"{PATH}?dryRun=All")
     assert dry.json()["metadata"]["labels"] == {"by": "system.admin"}
 
 
-async def test_a_custom_resource_is_merged_by_its_schema(bare: Cluster, wire: Wire) -> None:
+async def test_mutation_merges_custom_resource_lists_by_schema(bare: Cluster, wire: RawConnection) -> None:
     part = object_schema(name={"type": "string"}, n={"type": "integer"}) | {"required": ["name"]}
     parts = {"type": "array", "items": part, "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["name"]}
     schema = object_schema(spec=object_schema(parts=parts))
     await bare.client.create(CRDS, "", definition("widgets", "Widget", version(schema=schema)))
-    of = mutating_policy(
+    manifest = mutating_policy(
         "Object{spec: Object.spec{parts: [Object.spec.parts{name: 'b', n: 2}]}}", rules=rules("widgets", "example.com")
     )
-    await put(bare, of, binding(), kind=MUTATING)
-    obj = custom("a", spec={"parts": [{"name": "a", "n": 1}, {"name": "b", "n": 1}]})
-    answer = await post(wire, obj, "/apis/example.com/v1/namespaces/default/widgets")
-    assert answer.json()["spec"]["parts"] == [{"name": "a", "n": 1}, {"name": "b", "n": 2}]
+    await install_policy(bare, manifest, binding(), kind=MUTATING)
+    obj = custom_object("a", spec={"parts": [{"name": "a", "n": 1}, {"name": "b", "n": 1}]})
+    response = await post(wire, obj, "/apis/example.com/v1/namespaces/default/widgets")
+    assert response.json()["spec"]["parts"] == [{"name": "a", "n": 1}, {"name": "b", "n": 2}]
 
 
-async def test_what_a_mutation_makes_is_validated(bare: Cluster, wire: Wire) -> None:
+async def test_validating_policy_sees_mutated_object(bare: Cluster, wire: RawConnection) -> None:
     growing = mutating_policy(
-        "Object{spec: Object.spec{replicas: 9}}", rules=rules("deployments"), name="grow", again="IfNeeded"
+        "Object{spec: Object.spec{replicas: 9}}",
+        rules=rules("deployments"),
+        name="grow",
+        reinvocation_policy="IfNeeded",
     )
-    await put(bare, growing, binding("grow"), kind=MUTATING)
-    await put(bare, policy("object.spec.replicas < 9", rules=rules("deployments")), binding(), kind=VALIDATING)
-    answer = await post(wire, deployment())
-    assert (answer.status, answer.json()["message"].rpartition(": ")[2]) == (422, "object.spec.replicas < 9")
+    await install_policy(bare, growing, binding("grow"), kind=MUTATING)
+    await install_policy(
+        bare, policy("object.spec.replicas < 9", rules=rules("deployments")), binding(), kind=VALIDATING
+    )
+    response = await post(wire, deployment())
+    assert (response.status, response.json()["message"].rpartition(": ")[2]) == (422, "object.spec.replicas < 9")
     assert not (await bare.client.list(DEPLOYMENTS, "default")).items
 
 
-async def test_a_status_and_a_scale_are_subresources(bare: Cluster, wire: Wire) -> None:
+async def test_policies_match_scale_and_status_subresources(bare: Cluster, wire: RawConnection) -> None:
     await bare.client.create(DEPLOYMENTS, "default", deployment())
-    of = policy("object.spec.replicas < 3 && object.kind == 'Scale'", rules=rules("deployments/scale"))
-    await put(bare, of, binding(), kind=VALIDATING)
+    manifest = policy("object.spec.replicas < 3 && object.kind == 'Scale'", rules=rules("deployments/scale"))
+    await install_policy(bare, manifest, binding(), kind=VALIDATING)
     merge = "application/merge-patch+json"
     for replicas, status in ((2, 200), (4, 422)):
         patch = {"spec": {"replicas": replicas}}
@@ -169,23 +180,23 @@ async def test_a_status_and_a_scale_are_subresources(bare: Cluster, wire: Wire) 
     plain = await wire("PATCH", f"{PATH}/web", {"spec": {"replicas": 5}}, Content_Type=merge)
     assert plain.status == 200
     frozen = policy("object.status == oldObject.status", name="s", rules=rules("deployments/status"))
-    await put(bare, frozen, binding("s", "s"), kind=VALIDATING)
+    await install_policy(bare, frozen, binding("s", "s"), kind=VALIDATING)
     patch = {"status": {"replicas": 5}}
     assert (await wire("PATCH", f"{PATH}/web/status", patch, Content_Type=merge)).status == 422
 
 
-@pytest.mark.parametrize("what", ["policy", "binding"])
-async def test_nothing_is_asked_once_it_is_gone(bare: Cluster, wire: Wire, what: str) -> None:
-    await put(bare, policy("false", rules=rules("deployments")), binding(), kind=VALIDATING)
+@pytest.mark.parametrize("deleted", ["policy", "binding"])
+async def test_deleting_policy_or_binding_stops_enforcement(bare: Cluster, wire: RawConnection, deleted: str) -> None:
+    await install_policy(bare, policy("false", rules=rules("deployments")), binding(), kind=VALIDATING)
     assert (await post(wire, deployment())).status == 422
-    gone, name = (VALIDATING[0], "p") if what == "policy" else (VALIDATING[1], "b")
-    await bare.client.delete(gone, "", name)
+    resource, name = (VALIDATING[0], "p") if deleted == "policy" else (VALIDATING[1], "b")
+    await bare.client.delete(resource, "", name)
     assert (await post(wire, deployment())).status == 201
 
 
-async def test_a_policy_can_be_repaired_whatever_it_says(bare: Cluster, wire: Wire) -> None:
-    everything = policy("false")
-    await put(bare, everything, binding(), kind=VALIDATING)
+async def test_deny_all_policy_can_still_be_updated(bare: Cluster, wire: RawConnection) -> None:
+    deny_all = policy("false")
+    await install_policy(bare, deny_all, binding(), kind=VALIDATING)
     assert (await post(wire, deployment())).status == 422
     path = f"/apis/{GROUP}/v1/validatingadmissionpolicies/p"
     patch = {"spec": {"validations": [{"expression": "true"}]}}
@@ -193,11 +204,10 @@ async def test_a_policy_can_be_repaired_whatever_it_says(bare: Cluster, wire: Wi
     assert (await post(wire, deployment())).status == 201
 
 
-async def test_pods_are_created_by_nobody_past_a_policy() -> None:
-    """The loops of the cluster itself are refused like everybody else, and go on."""
+async def test_policy_blocks_controller_writes_until_unbound() -> None:
     async with Cluster(ServeOptions(port=0, nodes=1, clock="virtual")) as cluster:
-        of = policy("request.userInfo.username == 'nobody'", rules=rules("pods", "", "CREATE"))
-        await put(cluster, of, binding(), kind=VALIDATING)
+        manifest = policy("request.userInfo.username == 'nobody'", rules=rules("pods", "", "CREATE"))
+        await install_policy(cluster, manifest, binding(), kind=VALIDATING)
         status = (await cluster.client.get(VALIDATING[0], "", "p"))["status"]
         assert status == {"observedGeneration": 1, "typeChecking": {}}
         await cluster.client.create(DEPLOYMENTS, "default", deployment())
@@ -208,18 +218,18 @@ async def test_pods_are_created_by_nobody_past_a_policy() -> None:
         assert (await cluster.client.list(PODS, "default")).items
 
 
-async def test_the_status_tells_what_expressions_get_wrong() -> None:
+async def test_policy_status_reports_type_errors() -> None:
     async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual")) as cluster:
         sized = version(schema=object_schema(spec=object_schema(size={"type": "integer"})))
         await cluster.client.create(CRDS, "", definition("widgets", "Widget", sized))
-        of = policy("object.spec.size > 1", "object.spec.sise > 1", rules=rules("widgets", "example.com"))
-        of["spec"]["matchConstraints"]["resourceRules"][0]["apiVersions"] = ["v1"]
-        made = await cluster.client.create(VALIDATING[0], "", of)
+        manifest = policy("object.spec.size > 1", "object.spec.sise > 1", rules=rules("widgets", "example.com"))
+        manifest["spec"]["matchConstraints"]["resourceRules"][0]["apiVersions"] = ["v1"]
+        created = await cluster.client.create(VALIDATING[0], "", manifest)
         stored = await cluster.client.get(VALIDATING[0], "", "p")
         (warning,) = stored["status"]["typeChecking"]["expressionWarnings"]
         assert warning["fieldRef"] == "spec.validations[1].expression"
         assert warning["warning"].startswith("example.com/v1, Kind=Widget: ERROR: <input>:1:12: undefined field 'sise'")
-        assert stored["metadata"]["resourceVersion"] != made["metadata"]["resourceVersion"]
+        assert stored["metadata"]["resourceVersion"] != created["metadata"]["resourceVersion"]
         stored["spec"]["validations"] = [{"expression": "object.spec.size > 1"}]
         await cluster.client.update(VALIDATING[0], "", stored)
         status = (await cluster.client.get(VALIDATING[0], "", "p"))["status"]
@@ -242,9 +252,11 @@ async def test_the_status_tells_what_expressions_get_wrong() -> None:
         "{op: 'replace', path: '/apiVersion', value: 'v2'}",
     ],
 )
-async def test_no_mutation_breaks_the_server(bare: Cluster, wire: Wire, operation: str) -> None:
+async def test_malformed_mutation_causes_no_server_error(bare: Cluster, wire: RawConnection, operation: str) -> None:
     await bare.client.create(DEPLOYMENTS, "default", deployment("before"))
-    await put(bare, mutating_policy(f"[JSONPatch{operation}]", rules=rules("deployments")), binding(), kind=MUTATING)
+    await install_policy(
+        bare, mutating_policy(f"[JSONPatch{operation}]", rules=rules("deployments")), binding(), kind=MUTATING
+    )
     created = await post(wire, deployment())
     patch = {"spec": {"replicas": 2}}
     changed = await wire("PATCH", f"{PATH}/before", patch, Content_Type="application/merge-patch+json")
@@ -255,4 +267,4 @@ async def test_no_mutation_breaks_the_server(bare: Cluster, wire: Wire, operatio
         {"apiVersion": "apps/v1", "kind": "Deployment", **deployment("before")},
         Content_Type="application/apply-patch+yaml",
     )
-    assert max(answer.status for answer in (created, changed, applied)) < 500
+    assert max(response.status for response in (created, changed, applied)) < 500

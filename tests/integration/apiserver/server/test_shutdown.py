@@ -1,4 +1,4 @@
-"""How a server ends: at once, whoever is connected, and with what was promised."""
+"""Test that the server shuts down promptly and completes responses in progress."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.integration.apiserver.server.helpers import handler_of
 from tests.support.servers import start_command
-from tests.support.waiting import NEVER, PATIENCE, eventually
+from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
 from tests.support.wire import connected
 
 MAPS = Resource("", "v1", "configmaps")
@@ -23,22 +23,22 @@ LARGE = '{"metadata":{"generateName":"m-"},"data":{"x":"%s"}}' % ("x" * 900_000)
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 async def test_signal_stops_a_process_with_open_connections(tmp_path: Path, number: signal.Signals) -> None:
-    """Whether they are idle, not read at all, idle connections, or half a request."""
+    """Cover an idle watch, an unread watch and a partially sent request."""
     process = start_command(
         ["serve", "--port", "0", f"--request-timeout={NEVER}s", "--kubeconfig", str(tmp_path / "k")], tmp_path / "log"
     )
     assert process.stdout is not None
     with process.stdout as stdout:
         port = int(stdout.readline().rpartition(":")[2])
-        async with connected(port) as idle, connected(port, room=4096) as lazy, connected(port) as half:
+        async with connected(port) as idle, connected(port, receive_buffer=4096) as stalled, connected(port) as half:
             for _ in range(8):
                 assert (await half("POST", PATH, LARGE.encode())).status == 201
             events = await idle.watch("/api/v1/nodes?watch=true")
-            await lazy.watch(f"{PATH}?watch=true")
+            await stalled.watch(f"{PATH}?watch=true")
             await half.send(b"POST /api/v1/namespaces HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\n{")
             process.send_signal(number)
             seen = [event["type"] async for event in events]
-            code = await asyncio.to_thread(process.wait, PATIENCE)
+            code = await asyncio.to_thread(process.wait, WAIT_TIMEOUT)
     assert code == 0
     assert set(seen) <= {"ADDED", "MODIFIED"}
     assert "Traceback" not in (tmp_path / "log").read_text()
@@ -46,7 +46,7 @@ async def test_signal_stops_a_process_with_open_connections(tmp_path: Path, numb
 
 async def test_incomplete_request_delays_shutdown_by_less_than_two_seconds(bare: Cluster) -> None:
     async with connected(bare.port) as wire:
-        await wire.ask("POST", PATH, b"{", Content_Length="100")
+        await wire.send_request("POST", PATH, b"{", Content_Length="100")
         await eventually(lambda: len(handler_of(bare).inflight.deadlines) == 1, "the request is in flight")
         async with asyncio.timeout(2):  # On the paced clock of `bare`.
             await bare.stop()
@@ -58,19 +58,19 @@ def no_shutdown_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("no_shutdown_timeout")
-async def test_an_answer_under_way_is_finished(bare: Cluster) -> None:
+async def test_shutdown_completes_response_in_progress(bare: Cluster) -> None:
     for number in range(8):
         await bare.client.create(MAPS, "default", {"metadata": {"name": f"m{number}"}, "data": {"x": "x" * 900_000}})
-    async with connected(bare.port, room=4096) as wire:
-        await wire.ask("GET", PATH)
-        answer = await wire.begin()
+    async with connected(bare.port, receive_buffer=4096) as wire:
+        await wire.send_request("GET", PATH)
+        response = await wire.read_head()
         stopping = asyncio.create_task(bare.stop())
         body = await wire.rest()
         await stopping
-    assert len(body) == int(answer.header("content-length"))
+    assert len(body) == int(response.header("content-length"))
 
 
-async def test_a_stopped_cluster_takes_no_connections(bare: Cluster) -> None:
+async def test_stopped_cluster_refuses_connections(bare: Cluster) -> None:
     async with connected(bare.port) as wire:
         assert (await wire("GET", "/readyz")).body == b"ok"
         await bare.stop()

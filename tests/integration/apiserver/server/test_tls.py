@@ -1,4 +1,4 @@
-"""TLS as users meet it: with what the kubeconfig says the server is reached and trusted, and with nothing else."""
+"""Test TLS serving, certificate trust and handshake errors."""
 
 from __future__ import annotations
 
@@ -33,19 +33,19 @@ from kube32_sim.options import OptionError, ServeOptions
 from tests.support.certificates import certificates_for
 from tests.support.kubectl import Kubectl
 from tests.support.servers import Server
-from tests.support.waiting import NEVER, PATIENCE
+from tests.support.waiting import NEVER, WAIT_TIMEOUT
 
 
 def fetch(url: str, authority: bytes | None, token: str = "") -> Any:
     context = ssl.create_default_context(cadata=authority.decode() if authority is not None else None)
     context.verify_flags |= ssl.VERIFY_X509_STRICT  # The default since Python 3.13.
     request = urllib.request.Request(url, headers={"Authorization": f"Bearer {token}"} if token else {})
-    with urllib.request.urlopen(request, context=context, timeout=PATIENCE) as answer:
-        return json.load(answer)
+    with urllib.request.urlopen(request, context=context, timeout=WAIT_TIMEOUT) as response:
+        return json.load(response)
 
 
 def certificate_files(directory: Path) -> tuple[Path, Path, bytes]:
-    """A certificate for 127.0.0.1 as somebody else would have made it, its key, and its authority."""
+    """Write a certificate and key for 127.0.0.1, and return their paths and the CA certificate."""
     authority, chain, key = certificates_for("127.0.0.1")
     (directory / "cert.pem").write_bytes(chain)
     (directory / "key.pem").write_bytes(key)
@@ -74,7 +74,7 @@ def test_a_self_signed_server_is_trusted_by_its_kubeconfig(
         assert kubectl("auth", "whoami", "-o", "jsonpath={.status.userInfo.username}") == "system:admin"
 
 
-async def test_another_authority_is_not_trusted(tmp_path: Path) -> None:
+async def test_client_with_wrong_ca_cannot_connect(tmp_path: Path) -> None:
     _, _, other = certificate_files(tmp_path)
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True)) as cluster:
         for authority in (other, None):
@@ -86,14 +86,14 @@ async def test_another_authority_is_not_trusted(tmp_path: Path) -> None:
             assert (await client.list(NODES)).items == []
 
 
-async def test_the_certificate_is_good_today_whatever_the_virtual_clock_says() -> None:
+async def test_certificate_validity_uses_real_time() -> None:
     options = ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True, clock="virtual")
     async with Cluster(options) as cluster, HttpClient(cluster.access) as client:
         assert (await client.list(NODES)).items == []
-        listening = cluster.access.ca
-    assert listening is not None
-    made = x509.load_pem_x509_certificate(listening).not_valid_before_utc
-    assert abs(datetime.now(UTC) - made) < timedelta(hours=2)
+        ca = cluster.access.ca
+    assert ca is not None
+    not_before = x509.load_pem_x509_certificate(ca).not_valid_before_utc
+    assert abs(datetime.now(UTC) - not_before) < timedelta(hours=2)
 
 
 async def test_client_accepts_a_ca_without_key_usage(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -111,7 +111,7 @@ async def test_client_accepts_a_ca_without_key_usage(tmp_path: Path, monkeypatch
         assert (await client.list(NODES)).items == []
 
 
-async def test_given_files_are_used(tmp_path: Path) -> None:
+async def test_server_uses_provided_certificate_and_key(tmp_path: Path) -> None:
     cert, key, authority = certificate_files(tmp_path)
     options = ServeOptions(port=0, nodes=0, controllers="none", tls_cert=cert, tls_key=key)
     async with Cluster(options) as cluster:
@@ -124,34 +124,36 @@ async def test_given_files_are_used(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("cert", "key", "complaint"),
+    ("cert", "key", "message"),
     [
         ("none.pem", "key.pem", "--tls-cert {cert}: No such file or directory"),
         ("cert.pem", "none.pem", "--tls-key {key}: No such file or directory"),
         (".", "key.pem", "--tls-cert {cert}: Is a directory"),
-        ("key.pem", "cert.pem", "--tls-cert {cert}: no certificate in it (PEM)"),
-        ("cert.pem", "cert.pem", "--tls-key {key}: no private key in it (PEM)"),
-        ("cert.pem", "other.pem", "--tls-cert {cert}, --tls-key {key}: the key is of another certificate"),
-        ("damaged.pem", "key.pem", "--tls-cert {cert}, --tls-key {key}: they are damaged"),
-        ("cert.pem", "encrypted.pem", "--tls-key {key}: it is encrypted, which is not supported"),
+        ("key.pem", "cert.pem", "--tls-cert {cert}: no PEM-encoded certificate found"),
+        ("cert.pem", "cert.pem", "--tls-key {key}: no PEM-encoded private key found"),
+        ("cert.pem", "other.pem", "--tls-cert {cert}, --tls-key {key}: the key does not match the certificate"),
+        ("damaged.pem", "key.pem", "--tls-cert {cert}, --tls-key {key}: the certificate or key is malformed"),
+        ("cert.pem", "encrypted.pem", "--tls-key {key}: encrypted keys are not supported"),
     ],
 )
-async def test_files_that_cannot_be_used_are_named(tmp_path: Path, cert: str, key: str, complaint: str) -> None:
+async def test_invalid_certificate_or_key_error_names_the_file(
+    tmp_path: Path, cert: str, key: str, message: str
+) -> None:
     _, _, other = certificates_for("127.0.0.1")
     _, private, _ = certificate_files(tmp_path)
     (tmp_path / "other.pem").write_bytes(other)
     (tmp_path / "damaged.pem").write_text("-----BEGIN CERTIFICATE-----\nx\n-----END CERTIFICATE-----\n")
     loaded = serialization.load_pem_private_key(private.read_bytes(), None)
-    locked = serialization.BestAvailableEncryption(b"secret")
+    encryption = serialization.BestAvailableEncryption(b"secret")
     form = (serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8)
-    (tmp_path / "encrypted.pem").write_bytes(loaded.private_bytes(*form, locked))
+    (tmp_path / "encrypted.pem").write_bytes(loaded.private_bytes(*form, encryption))
     options = ServeOptions(port=0, nodes=0, tls_cert=tmp_path / cert, tls_key=tmp_path / key)
     with pytest.raises(OptionError) as caught:
         await Cluster(options).start()
-    assert str(caught.value) == complaint.format(cert=tmp_path / cert, key=tmp_path / key)
+    assert str(caught.value) == message.format(cert=tmp_path / cert, key=tmp_path / key)
 
 
-async def test_a_cluster_writes_the_kubeconfig_it_is_asked_for(tmp_path: Path) -> None:
+async def test_cluster_writes_private_kubeconfig_to_requested_path(tmp_path: Path) -> None:
     path = tmp_path / "deep" / "kubeconfig"
     options = ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True, kubeconfig=path)
     async with Cluster(options):
@@ -170,13 +172,13 @@ def no_handshake_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("loop", LOOPS, ids=["asyncio", "uvloop"])
-def test_plain_http_on_a_tls_port_is_told_so(loop: Any, caplog: Any) -> None:
+def test_plain_http_on_tls_port_returns_explanation(loop: Any, caplog: Any) -> None:
     async def run() -> None:
         async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True)) as cluster:
             for _ in range(2):
                 reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
                 writer.write(b"GET /api HTTP/1.1\r\nHost: localhost\r\n\r\n")
-                async with asyncio.timeout(PATIENCE):
+                async with asyncio.timeout(WAIT_TIMEOUT):
                     assert await reader.read() == PLAIN_HTTP_RESPONSE
                 writer.close()
             async with HttpClient(cluster.access) as client:
@@ -184,13 +186,15 @@ def test_plain_http_on_a_tls_port_is_told_so(loop: Any, caplog: Any) -> None:
 
     with asyncio.Runner(loop_factory=loop) as runner:
         runner.run(run())
-    (told,) = (record.getMessage() for record in caplog.records if record.levelname == "WARNING")
-    assert re.fullmatch(r"no TLS with 127\.0\.0\.1:\d+: it speaks plain HTTP; .*https://", told)
+    (logged,) = (record.getMessage() for record in caplog.records if record.levelname == "WARNING")
+    assert re.fullmatch(
+        r"TLS handshake error from 127\.0\.0\.1:\d+: the client sent plain HTTP; .*https:// URL", logged
+    )
 
 
 @pytest.mark.parametrize("loop", LOOPS, ids=["asyncio", "uvloop"])
-def test_who_fails_at_tls_is_told_of(loop: Any, caplog: Any, tmp_path: Path) -> None:
-    """And who only looks whether the port is open is not; who says nothing keeps nothing from ending."""
+def test_failed_handshakes_are_logged(loop: Any, caplog: Any, tmp_path: Path) -> None:
+    """Port probes are not logged, and a silent connection does not block shutdown."""
     _, _, other = certificate_files(tmp_path)
 
     async def run() -> None:
@@ -201,30 +205,30 @@ def test_who_fails_at_tls_is_told_of(loop: Any, caplog: Any, tmp_path: Path) -> 
                 await asyncio.to_thread(fetch, cluster.url, other)
             reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
             writer.write(b"\x00" * 20)
-            async with asyncio.timeout(PATIENCE):
+            async with asyncio.timeout(WAIT_TIMEOUT):
                 with suppress(ConnectionError):
                     await reader.read()
             writer.close()
             reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
             async with HttpClient(cluster.access) as client:
                 assert (await client.list(NODES)).items == []
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(WAIT_TIMEOUT):
             with suppress(ConnectionError):
                 assert await reader.read() == b""
         writer.close()
 
     with asyncio.Runner(loop_factory=loop) as runner:
         runner.run(run())
-    told = [record.getMessage().partition(": ")[2] for record in caplog.records if record.levelno >= logging.WARNING]
-    assert told[0] == "it does not trust the certificate of this server"
-    assert len(told) == 2, told
+    logged = [record.getMessage().partition(": ")[2] for record in caplog.records if record.levelno >= logging.WARNING]
+    assert logged[0] == "the client does not trust the server certificate"
+    assert len(logged) == 2, logged
 
 
-async def test_plain_http_on_a_tls_port_harms_nobody(caplog: Any) -> None:
+async def test_plain_http_on_tls_port_logs_no_error(caplog: Any) -> None:
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True)) as cluster:
         reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
         writer.write(b"GET /api HTTP/1.1\r\nHost: localhost\r\n\r\n")
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(WAIT_TIMEOUT):
             with suppress(ConnectionError):
                 await reader.read()
         writer.close()

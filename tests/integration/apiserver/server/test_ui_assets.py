@@ -1,4 +1,4 @@
-"""The files of the page at /ui/: who gets them, how, and what they may not do."""
+"""Test how the web UI's static files are served and secured."""
 
 from __future__ import annotations
 
@@ -11,43 +11,43 @@ from kube32_sim.apiserver import ui
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.servers import admin_token_file
-from tests.support.wire import Wire, connected
+from tests.support.wire import RawConnection, connected
 
 FILES = sorted(path for path in ui.STATIC_DIR.iterdir() if path.is_file() and path.suffix != ".py")
-MOST_LINES = 400
+MAX_LINES = 400
 
 
 @pytest.mark.parametrize("path", sorted(ui.load_files()))
-async def test_every_file_is_served_with_the_policy_of_a_page(wire: Wire, path: str) -> None:
-    answer = await wire("GET", path)
-    assert (answer.status, answer.body) == (200, ui.load_files()[path].content)
-    assert answer.header("Content-Security-Policy") == ui.CONTENT_SECURITY_POLICY
-    assert answer.header("X-Content-Type-Options") == "nosniff"
+async def test_assets_are_served_with_content_security_policy(wire: RawConnection, path: str) -> None:
+    response = await wire("GET", path)
+    assert (response.status, response.body) == (200, ui.load_files()[path].content)
+    assert response.header("Content-Security-Policy") == ui.CONTENT_SECURITY_POLICY
+    assert response.header("X-Content-Type-Options") == "nosniff"
     assert "unsafe" not in ui.CONTENT_SECURITY_POLICY
 
 
-async def test_a_browser_keeps_a_file_until_it_is_another_one(wire: Wire) -> None:
+async def test_assets_are_revalidated_by_etag(wire: RawConnection) -> None:
     first = await wire("GET", "/ui/main.js")
     assert first.header("Cache-Control") == "no-cache"
-    again = await wire("GET", "/ui/main.js", If_None_Match=f'"other", W/{first.header("ETag")}')
-    assert (again.status, again.body, again.header("ETag")) == (304, b"", first.header("ETag"))
+    cached = await wire("GET", "/ui/main.js", If_None_Match=f'"other", W/{first.header("ETag")}')
+    assert (cached.status, cached.body, cached.header("ETag")) == (304, b"", first.header("ETag"))
     assert (await wire("GET", "/ui/main.js", If_None_Match='"other"')).status == 200
 
 
-async def test_head_answers_without_a_body(wire: Wire) -> None:
-    answer = await wire("HEAD", "/ui/")
-    assert answer.status == 200
-    assert int(answer.header("Content-Length")) == len(ui.load_files()["/ui/"].content)
+async def test_head_returns_content_length(wire: RawConnection) -> None:
+    response = await wire("HEAD", "/ui/")
+    assert response.status == 200
+    assert int(response.header("Content-Length")) == len(ui.load_files()["/ui/"].content)
 
 
 @pytest.mark.parametrize("path", ["/ui", "/ui?x=1"])
-async def test_the_path_without_a_slash_leads_to_the_page(wire: Wire, path: str) -> None:
-    answer = await wire("GET", path)
-    assert (answer.status, answer.header("Location")) == (308, "ui/")
+async def test_path_without_trailing_slash_redirects(wire: RawConnection, path: str) -> None:
+    response = await wire("GET", path)
+    assert (response.status, response.header("Location")) == (308, "ui/")
 
 
 @pytest.mark.parametrize("method", ["POST", "PUT", "PATCH", "DELETE", "OPTIONS"])
-async def test_it_is_read_only(wire: Wire, method: str) -> None:
+async def test_non_read_methods_return_405(wire: RawConnection, method: str) -> None:
     assert (await wire(method, "/ui/", b"")).status == 405
 
 
@@ -59,11 +59,11 @@ async def test_it_is_read_only(wire: Wire, method: str) -> None:
         "/ui/main.js%00", "/ui//etc/passwd", "/ui/" + "../" * 30 + "etc/passwd", "/uix", "/UI/",
     ],
 )  # fmt: skip
-async def test_no_other_path_leads_to_a_file(wire: Wire, path: str) -> None:
+async def test_unknown_and_traversal_paths_return_404(wire: RawConnection, path: str) -> None:
     assert (await wire("GET", path)).status == 404
 
 
-async def test_it_is_public_where_the_api_asks_for_tokens(tmp_path: Path) -> None:
+async def test_assets_require_no_authentication(tmp_path: Path) -> None:
     options = ServeOptions(port=0, nodes=0, controllers="none", token_file=admin_token_file(tmp_path))
     async with Cluster(options) as cluster, connected(cluster.port) as wire:
         assert (await wire("GET", "/ui/")).status == 200
@@ -71,7 +71,7 @@ async def test_it_is_public_where_the_api_asks_for_tokens(tmp_path: Path) -> Non
         assert (await wire("GET", "/api/v1/nodes")).status == 403
 
 
-async def test_pages_of_others_get_none_of_it(wire: Wire) -> None:
+async def test_cross_site_requests_are_rejected_except_navigation(wire: RawConnection) -> None:
     assert (await wire("GET", "/ui/", Host="evil.example")).status == 403
     assert (await wire("GET", "/ui/main.js", Origin="http://evil.example")).status == 403
     assert (await wire("GET", "/ui/main.js", Sec_Fetch_Site="cross-site", Sec_Fetch_Mode="no-cors")).status == 403
@@ -79,15 +79,15 @@ async def test_pages_of_others_get_none_of_it(wire: Wire) -> None:
     assert (await wire("GET", "/ui/", **link)).status == 200
 
 
-async def test_answers_of_the_api_are_no_page_still(bare: Cluster, wire: Wire) -> None:
-    answer = await wire("GET", "/api/v1/nodes")
-    assert answer.header("Content-Security-Policy") == "default-src 'none'; frame-ancestors 'none'"
+async def test_api_responses_use_deny_all_content_security_policy(bare: Cluster, wire: RawConnection) -> None:
+    response = await wire("GET", "/api/v1/nodes")
+    assert response.header("Content-Security-Policy") == "default-src 'none'; frame-ancestors 'none'"
 
 
-def test_no_text_becomes_markup_and_nothing_comes_from_elsewhere() -> None:
+def test_assets_contain_no_html_injection_or_external_urls() -> None:
     for path in FILES:
         text = path.read_text(encoding="utf-8")
-        assert text.count("\n") <= MOST_LINES, path.name
+        assert text.count("\n") <= MAX_LINES, path.name
         assert not re.search(r"innerHTML|outerHTML|insertAdjacent|document\.write|\beval\b|new Function", text), (
             path.name
         )
@@ -97,6 +97,6 @@ def test_no_text_becomes_markup_and_nothing_comes_from_elsewhere() -> None:
     assert not re.search(r"\son\w+=|\sstyle=|<style|<script(?![^>]* src=)", page)
 
 
-def test_all_files_there_are_served_and_packed() -> None:
+def test_all_assets_are_served_and_imports_resolve() -> None:
     assert len(ui.load_files()) == len(FILES)
     assert all(set(re.findall(r'from "\./([\w.]+)"', path.read_text())) <= {p.name for p in FILES} for path in FILES)

@@ -1,4 +1,4 @@
-"""A watcher who cannot be told something is cut off rather than left in the belief that nothing happened."""
+"""Check that a watcher is disconnected instead of silently missing events."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ MAPS = ("", "configmaps")
 
 
 class Encoder:
-    """Encodes names, but for one it cannot."""
+    """Encoder that emits object names, and raises for `failing_name`."""
 
-    def __init__(self, key: str, unspeakable: str = "") -> None:
+    def __init__(self, key: str, failing_name: str = "") -> None:
         self.key: Any = key
-        self._unspeakable = unspeakable
+        self._failing_name = failing_name
 
     def encode(self, kind: str, stored: Any) -> str:
-        if stored.name == self._unspeakable:
+        if stored.name == self._failing_name:
             raise ValueError(stored.name)
         return str(stored.name)
 
@@ -30,81 +30,82 @@ class Encoder:
         return list(frames)
 
 
-class Rig:
+class WatchHarness:
     def __init__(self) -> None:
         self.clock = VirtualClock()
         self.store = MemoryStore(builtin_table(), self.clock)
-        self.hub = WatchBroadcaster(self.store, self.clock.task_counter)
-        self.cuts: list[str] = []
+        self.broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
+        self.disconnected: list[str] = []
 
-    def watch(self, encoder: Encoder, deliver: Any, who: str, limit: int = 100, live: bool = True) -> None:
-        member = self.hub.add_watcher(MAPS, Selection(), encoder, deliver, lambda: self.cuts.append(who), limit)
+    def watch(self, encoder: Encoder, deliver: Any, name: str, limit: int = 100, live: bool = True) -> None:
+        watcher = self.broadcaster.add_watcher(
+            MAPS, Selection(), encoder, deliver, lambda: self.disconnected.append(name), limit
+        )
         if live:
-            member.go_live()
+            watcher.go_live()
 
     async def create(self, *names: str) -> None:
         for name in names:
             obj = {"metadata": {"name": name, "namespace": "a", "uid": name}}
             await self.store.create(MAPS, f"a/{name}", obj)
 
-    async def rest(self) -> None:
-        await self.clock.task_counter.at_rest()
+    async def settle(self) -> None:
+        await self.clock.task_counter.wait_until_settled()
 
 
 @pytest.fixture
-def rig() -> Rig:
-    return Rig()
+def harness() -> WatchHarness:
+    return WatchHarness()
 
 
-async def test_a_change_that_cannot_be_encoded_cuts_who_wanted_it_so(rig: Rig, caplog: Any) -> None:
+async def test_encoding_error_disconnects_only_watchers_of_that_encoding(harness: WatchHarness, caplog: Any) -> None:
     seen: list[str] = []
-    for who in ("one", "two"):
-        rig.watch(Encoder("odd", unspeakable="b"), lambda _: None, who)
-    rig.watch(Encoder("plain"), seen.extend, "three")
-    await rig.create("a", "b", "c")
-    await rig.rest()
-    assert rig.cuts == ["one", "two"]
+    for name in ("one", "two"):
+        harness.watch(Encoder("odd", failing_name="b"), lambda _: None, name)
+    harness.watch(Encoder("plain"), seen.extend, "three")
+    await harness.create("a", "b", "c")
+    await harness.settle()
+    assert harness.disconnected == ["one", "two"]
     assert seen == ["a", "b", "c"]
-    assert rig.hub.count() == 1
-    assert "configmaps a/b cannot be told" in caplog.text
+    assert harness.broadcaster.count() == 1
+    assert "failed to encode a watch event for configmaps a/b" in caplog.text
 
 
-async def test_who_fails_to_take_it_is_cut_and_nobody_else(rig: Rig, caplog: Any) -> None:
+async def test_delivery_error_disconnects_only_that_watcher(harness: WatchHarness, caplog: Any) -> None:
     seen: list[str] = []
 
     def failing(_: Any) -> None:
         raise RuntimeError("no")
 
-    rig.watch(Encoder("plain"), failing, "one")
-    rig.watch(Encoder("plain"), seen.extend, "two")
-    await rig.create("a")
-    await rig.rest()
-    await rig.create("b")
-    await rig.rest()
-    assert (rig.cuts, seen) == (["one"], ["a", "b"])
+    harness.watch(Encoder("plain"), failing, "one")
+    harness.watch(Encoder("plain"), seen.extend, "two")
+    await harness.create("a")
+    await harness.settle()
+    await harness.create("b")
+    await harness.settle()
+    assert (harness.disconnected, seen) == (["one"], ["a", "b"])
     assert "a watcher of configmaps failed" in caplog.text
 
 
-async def test_what_may_wait_is_bounded_by_its_size(rig: Rig) -> None:
-    """Many changes of one turn are one payload: their number counts, not that of the turns."""
-    rig.watch(Encoder("plain"), lambda _: None, "one", limit=5, live=False)
-    await rig.create(*"abcde")
-    await rig.rest()
-    assert rig.cuts == []
-    await rig.create("f")
-    await rig.rest()
-    assert rig.cuts == ["one"]
+async def test_backlog_limit_counts_events_not_batches(harness: WatchHarness) -> None:
+    harness.watch(Encoder("plain"), lambda _: None, "one", limit=5, live=False)
+    await harness.create(*"abcde")
+    await harness.settle()
+    assert harness.disconnected == []
+    await harness.create("f")
+    await harness.settle()
+    assert harness.disconnected == ["one"]
 
 
-async def test_history_counts_all_that_it_keeps_alive(rig: Rig) -> None:
-    """A deleted object is kept twice: as it was, and as the event of its end shows it."""
-    store = MemoryStore(builtin_table(), rig.clock, history_bytes=10_000)
+async def test_history_size_limit_counts_deleted_objects(harness: WatchHarness) -> None:
+    """The history retains two copies of a deleted object: its last version and the one in the event."""
+    store = MemoryStore(builtin_table(), harness.clock, history_bytes=10_000)
     for number in range(40):
         obj = {"metadata": {"name": "a", "namespace": "a", "uid": str(number)}, "data": {"k": "x" * 1000}}
         await store.create(MAPS, "a/a", obj)
         await store.delete(MAPS, "a/a", lambda _: None)
         store.check()
-    kept = {
+    retained = {
         id(s): len(s.raw) for e in store.events_since(MAPS, store.oldest(MAPS)) for s in (e.stored, e.previous) if s
     }
-    assert sum(kept.values()) < 12_500
+    assert sum(retained.values()) < 12_500

@@ -1,4 +1,4 @@
-"""Webhooks that cannot be asked, answer nonsense, or take part in what they are asked about."""
+"""Test unreachable webhooks, invalid responses, and writes that race with webhook calls."""
 
 from __future__ import annotations
 
@@ -24,8 +24,18 @@ from kube32_sim.options import ServeOptions
 from tests.support.loop_time import pace_event_loop
 from tests.support.objects import MAPS, config_map
 from tests.support.ports import reserve_port
-from tests.support.webhook import ALLOWED, MUTATING, VALIDATING, Hook, certificates, labelled, patched, refused, rule
-from tests.support.wire import Wire
+from tests.support.webhook import (
+    ALLOWED,
+    MUTATING,
+    VALIDATING,
+    WebhookServer,
+    certificates,
+    expect_api_error,
+    label_response,
+    patch_response,
+    rule,
+)
+from tests.support.wire import RawConnection
 
 CREATE_MAPS = rule(["configmaps"], ["CREATE"])
 ALL_MAPS = rule(["configmaps"], ["*"])
@@ -33,59 +43,59 @@ EVERYTHING = rule(["*/*"], ["*"], "*", "*")
 
 
 @pytest_asyncio.fixture
-async def hook() -> AsyncIterator[Hook]:
-    async with Hook().serving() as serving:
+async def hook() -> AsyncIterator[WebhookServer]:
+    async with WebhookServer().serving() as serving:
         yield serving
 
 
-async def fails(cluster: Cluster, name: str = "a") -> str:
-    """What a webhook that does not work makes of a create, without `Internal error occurred: `."""
-    error = await refused(cluster.client.create(MAPS, "default", config_map(name)))
+async def create_error(cluster: Cluster, name: str = "a") -> str:
+    """Assert that a create fails with an internal error, and return the message without its prefix."""
+    error = await expect_api_error(cluster.client.create(MAPS, "default", config_map(name)))
     assert (error.code, error.reason) == (500, "InternalError")
     assert error.details == {"causes": [{"message": error.message.removeprefix("Internal error occurred: ")}]}
     assert cluster.store.get(("", "configmaps"), f"default/{name}") is None
     return error.message.removeprefix("Internal error occurred: ")
 
 
-async def configure(cluster: Cluster, client: JsonObject, kind: Resource = VALIDATING, **more: Any) -> None:
+async def configure(cluster: Cluster, client: JsonObject, kind: Resource = VALIDATING, **overrides: Any) -> None:
     webhook = {
         "name": "v.example.com",
         "clientConfig": client,
         "sideEffects": "None",
         "admissionReviewVersions": ["v1"],
         "rules": [CREATE_MAPS],
-        **more,
+        **overrides,
     }
     await cluster.client.create(kind, "", {"metadata": {"name": "v"}, "webhooks": [webhook]})
 
 
-async def test_who_is_not_reached(bare: Cluster, hook: Hook) -> None:
-    async def tried(client: JsonObject) -> str:
+async def test_connection_errors_match_upstream(bare: Cluster, hook: WebhookServer) -> None:
+    async def connection_error(client: JsonObject) -> str:
         await configure(bare, client)
-        said = await fails(bare)
+        message = await create_error(bare)
         await bare.client.delete(VALIDATING, "", "v")
-        return said
+        return message
 
     client = hook.client("v")
     other = base64.b64encode(certificates("other.example.com")[0]).decode()
     port = reserve_port()
     down = f"https://127.0.0.1:{port}/v"
-    assert await tried({"url": down}) == (
+    assert await connection_error({"url": down}) == (
         f'failed calling webhook "v.example.com": failed to call webhook: Post "{down}?timeout=10s": '
         f"dial tcp 127.0.0.1:{port}: connect: connection refused"
     )
     untrusted = "tls: failed to verify certificate: x509: certificate signed by unknown authority"
-    assert (await tried({**client, "caBundle": other})).endswith(untrusted)
-    assert (await tried({"url": client["url"]})).endswith(untrusted)
-    assert (await tried({**client, "caBundle": base64.b64encode(b"x").decode()})).endswith(
+    assert (await connection_error({**client, "caBundle": other})).endswith(untrusted)
+    assert (await connection_error({"url": client["url"]})).endswith(untrusted)
+    assert (await connection_error({**client, "caBundle": base64.b64encode(b"x").decode()})).endswith(
         "could not get REST client: unable to load root certificates: unable to parse bytes as PEM block"
     )
     plain = f"https://127.0.0.1:{bare.port}/v"
-    assert (await tried({"url": plain})).endswith("http: server gave HTTP response to HTTPS client")
+    assert (await connection_error({"url": plain})).endswith("http: server gave HTTP response to HTTPS client")
     assert hook.called == []
 
 
-ANSWERS: dict[str, tuple[Any, str]] = {
+INVALID_RESPONSES: dict[str, tuple[Any, str]] = {
     "no JSON": (b"oh", "failed to call webhook: couldn't get version/kind; json parse error: invalid character 'o'"),
     "nothing": (b"", "failed to call webhook: 0-length response with status code: 200"),
     "a list": (b"[]", "failed to call webhook: couldn't get version/kind; json parse error: json: cannot unmarshal"),
@@ -93,7 +103,7 @@ ANSWERS: dict[str, tuple[Any, str]] = {
     "another kind": ({"kind": "Pod", "apiVersion": "v1"}, 'failed to call webhook: no kind "Pod" is registered'),
     "no response": ({"response": None}, "received invalid webhook response: webhook response was absent"),
     "another uid": ({"response": {"uid": "x"}}, "received invalid webhook response: expected response.uid="),
-    "a word for truth": (
+    "allowed is a string": (
         {"response": {"allowed": "yes"}},
         "failed to call webhook: json: cannot unmarshal string into",
     ),
@@ -105,85 +115,85 @@ ANSWERS: dict[str, tuple[Any, str]] = {
     "500": (500, 'failed to call webhook: an error on the server ("broken") has prevented the request from succeeding'),
     "404": (404, "failed to call webhook: the server could not find the requested resource"),
     "302": (302, "failed to call webhook: the server responded with the status code 302"),
-    "huge": (b"[" + b" " * (MAX_RESPONSE_BYTES + 1), f"the answer has more than {MAX_RESPONSE_BYTES} bytes"),
+    "huge": (b"[" + b" " * (MAX_RESPONSE_BYTES + 1), f"the response is larger than {MAX_RESPONSE_BYTES} bytes"),
 }
 
 
-def answering(answer: Any) -> Any:
-    """An answer of the table as a webhook gives it."""
+def respond_with(content: Any) -> Any:
+    """Build a webhook handler that returns an entry of INVALID_RESPONSES."""
 
-    def given(request: JsonObject) -> web.Response:
-        if isinstance(answer, int):
-            return web.Response(status=answer, text="broken", headers={"Location": "/v"})
-        if isinstance(answer, bytes):
-            return web.Response(body=answer)
-        response = {"uid": request["uid"], "allowed": True, **(answer.get("response") or {})}
-        whole = {"kind": "AdmissionReview", "apiVersion": "admission.k8s.io/v1", **answer}
-        return web.json_response({**whole, "response": response if answer.get("response", 1) is not None else None})
+    def handle(request: JsonObject) -> web.Response:
+        if isinstance(content, int):
+            return web.Response(status=content, text="broken", headers={"Location": "/v"})
+        if isinstance(content, bytes):
+            return web.Response(body=content)
+        response = {"uid": request["uid"], "allowed": True, **(content.get("response") or {})}
+        review = {"kind": "AdmissionReview", "apiVersion": "admission.k8s.io/v1", **content}
+        return web.json_response({**review, "response": response if content.get("response", 1) is not None else None})
 
-    return given
+    return handle
 
 
 @pytest.mark.parametrize("kind", [MUTATING, VALIDATING], ids=["mutating", "validating"])
-async def test_answers_that_make_no_sense(bare: Cluster, hook: Hook, kind: Resource) -> None:
-    """They fail the request, or with failurePolicy Ignore do not matter."""
+async def test_invalid_responses_follow_failure_policy(bare: Cluster, hook: WebhookServer, kind: Resource) -> None:
     await hook.configure(bare, kind, "v", CREATE_MAPS)
-    for name, (answer, why) in ANSWERS.items():
-        hook.answers["v"] = answering(answer)
-        assert why in await fails(bare), name
+    for name, (response, message) in INVALID_RESPONSES.items():
+        hook.handlers["v"] = respond_with(response)
+        assert message in await create_error(bare), name
     await bare.client.delete(kind, "", "v")
     await hook.configure(bare, kind, "v", CREATE_MAPS, failurePolicy="Ignore")
-    for number, (answer, _) in enumerate(ANSWERS.values()):
-        hook.answers["v"] = answering(answer)
+    for number, (response, _) in enumerate(INVALID_RESPONSES.values()):
+        hook.handlers["v"] = respond_with(response)
         await bare.client.create(MAPS, "default", config_map(f"a{number}"))
-    hook.answers["v"] = lambda _: {"allowed": False}  # that is no failure
-    assert (await refused(bare.client.create(MAPS, "default", config_map("b")))).code == 400
+    hook.handlers["v"] = lambda _: {"allowed": False}  # Ignore does not apply to denials.
+    assert (await expect_api_error(bare.client.create(MAPS, "default", config_map("b")))).code == 400
 
 
-async def test_patches_that_cannot_be_applied(bare: Cluster, hook: Hook) -> None:
-    """They fail the request whatever the failurePolicy says, as upstream."""
+async def test_invalid_patch_fails_regardless_of_failure_policy(bare: Cluster, hook: WebhookServer) -> None:
     await hook.configure(bare, MUTATING, "m", ALL_MAPS, failurePolicy="Ignore")
-    hook.answers["m"] = lambda _: patched({"op": "remove", "path": "/nothing"})
+    hook.handlers["m"] = lambda _: patch_response({"op": "remove", "path": "/nothing"})
     key = "error in remove for path: '/nothing': Unable to remove nonexistent key: nothing: missing value"
-    assert await fails(bare) == key
-    hook.answers["m"] = lambda _: patched({"op": "add", "path": "/metadata/annotations/a", "value": "b"})
+    assert await create_error(bare) == key
+    hook.handlers["m"] = lambda _: patch_response({"op": "add", "path": "/metadata/annotations/a", "value": "b"})
     path = 'add operation does not apply: doc is missing path: "/metadata/annotations/a": missing value'
-    assert await fails(bare) == path
-    hook.answers["m"] = lambda _: patched({"op": "add", "path": "/data", "value": 3})
-    assert "cannot unmarshal number" in await fails(bare)
-    hook.answers["m"] = lambda _: ALLOWED
+    assert await create_error(bare) == path
+    hook.handlers["m"] = lambda _: patch_response({"op": "add", "path": "/data", "value": 3})
+    assert "cannot unmarshal number" in await create_error(bare)
+    hook.handlers["m"] = lambda _: ALLOWED
     await bare.client.create(MAPS, "default", config_map("a"))
-    hook.answers["m"] = lambda _: labelled("m")
-    error = await refused(bare.client.delete(MAPS, "default", "a"))
+    hook.handlers["m"] = lambda _: label_response("m")
+    error = await expect_api_error(bare.client.delete(MAPS, "default", "a"))
     assert error.message.endswith("attempted to modify the object, which is not supported for this operation")
 
 
-async def test_identity_and_managers_are_not_a_webhooks_to_change(bare: Cluster, wire: Wire, hook: Hook) -> None:
+async def test_webhook_cannot_corrupt_identity_or_managed_fields(
+    bare: Cluster, wire: RawConnection, hook: WebhookServer
+) -> None:
     await hook.configure(bare, MUTATING, "m", ALL_MAPS)
     path = "/api/v1/namespaces/default/configmaps"
     entry = [{"manager": "m", "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1", "fieldsV1": 1}]
-    garbled = patched(
+    garbled = patch_response(
         {"op": "replace", "path": "/metadata/managedFields", "value": [{**entry[0], "fieldsV1": {"x": {}}}]}
     )
-    hook.answers["m"] = lambda _: garbled
-    answer = await wire("POST", path, config_map("a", k="v"))
-    assert answer.json()["metadata"]["managedFields"][0]["fieldsV1"]["f:data"] == {".": {}, "f:k": {}}
-    assert "managedFields was in an invalid state after admission" in answer.header("warning")
+    hook.handlers["m"] = lambda _: garbled
+    response = await wire("POST", path, config_map("a", k="v"))
+    assert response.json()["metadata"]["managedFields"][0]["fieldsV1"]["f:data"] == {".": {}, "f:k": {}}
+    assert "managedFields was in an invalid state after admission" in response.header("warning")
     for field, value, code in (("namespace", "other", 400), ("uid", "x", 201), ("resourceVersion", "1", 201)):
         operation = {"op": "add", "path": f"/metadata/{field}", "value": value}
-        hook.answers["m"] = lambda _, one=operation: patched(one)
-        made = await wire("POST", path, config_map(field.lower()))
-        assert made.status == code
-        assert made.json()["metadata"].get(field) != value
-    hook.answers["m"] = lambda _: patched({"op": "replace", "path": "/metadata/name", "value": "other"})
+        hook.handlers["m"] = lambda _, one=operation: patch_response(one)
+        created = await wire("POST", path, config_map(field.lower()))
+        assert created.status == code
+        assert created.json()["metadata"].get(field) != value
+    hook.handlers["m"] = lambda _: patch_response({"op": "replace", "path": "/metadata/name", "value": "other"})
     assert (await wire("PUT", f"{path}/a", config_map("a", k="w"))).status == 422
     assert (await wire("POST", path, config_map("b"))).json()["metadata"]["name"] == "other"
 
 
-async def test_who_does_not_answer_in_time(bare: Cluster, hook: Hook) -> None:
+async def test_webhook_times_out_without_blocking_other_writes(bare: Cluster, hook: WebhookServer) -> None:
     await hook.configure(bare, VALIDATING, "v", CREATE_MAPS, timeoutSeconds=1)
-    hook.answers["v"] = lambda _: asyncio.Event().wait()
-    waiting = asyncio.create_task(fails(bare))
+    hook.handlers["v"] = lambda _: asyncio.Event().wait()
+    waiting = asyncio.create_task(create_error(bare))
     await bare.client.create(NAMESPACES, "", {"metadata": {"name": "meanwhile"}})
     assert not waiting.done()
     url = f"{hook.client('v')['url']}?timeout=1s"
@@ -192,74 +202,70 @@ async def test_who_does_not_answer_in_time(bare: Cluster, hook: Hook) -> None:
     )
 
 
-async def test_the_old_version_of_reviews(bare: Cluster, hook: Hook) -> None:
-    """It is spoken with whom knows nothing else; uid and patchType are not looked at then."""
+async def test_v1beta1_review_skips_uid_and_patch_type_checks(bare: Cluster, hook: WebhookServer) -> None:
     await hook.configure(bare, MUTATING, "m", CREATE_MAPS, admissionReviewVersions=["v2", "v1beta1"])
-    hook.answers["m"] = lambda _: {**labelled("m"), "patchType": None, "uid": "x"}
-    made = await bare.client.create(MAPS, "default", config_map("a"))
-    assert made["metadata"]["labels"] == {"m": "1"}
+    hook.handlers["m"] = lambda _: {**label_response("m"), "patchType": None, "uid": "x"}
+    created = await bare.client.create(MAPS, "default", config_map("a"))
+    assert created["metadata"]["labels"] == {"m": "1"}
     assert hook.bodies[0]["apiVersion"] == "admission.k8s.io/v1beta1"
 
 
-async def test_validating_webhooks_are_asked_at_the_same_time(bare: Cluster, hook: Hook) -> None:
+async def test_validating_webhooks_are_called_concurrently(bare: Cluster, hook: WebhookServer) -> None:
     both = asyncio.Barrier(2)
 
-    async def answer(request: JsonObject) -> JsonObject:
+    async def handle(request: JsonObject) -> JsonObject:
         await both.wait()
         return ALLOWED
 
     for name in ("v", "w"):
-        await hook.configure(bare, VALIDATING, name, CREATE_MAPS, answer=answer)
+        await hook.configure(bare, VALIDATING, name, CREATE_MAPS, handler=handle)
     await bare.client.create(MAPS, "default", config_map("a"))
     assert sorted(hook.called) == ["v", "w"]
 
 
-# what goes on meanwhile
-
-
-async def test_a_webhook_asks_the_server_itself(hook: Hook) -> None:
-    """On a virtual clock too, where requests wait for what others brought about: also when a loop is the one asking."""
+async def test_webhook_can_call_api_server_on_virtual_clock(hook: WebhookServer) -> None:
+    """This must not deadlock, even if a controller made the original request."""
     pace_event_loop()
     options = ServeOptions(port=0, nodes=0, controllers="deployment", clock="virtual")
     async with Cluster(options) as cluster, HttpClient(cluster.access) as client:
 
-        async def answer(request: JsonObject) -> JsonObject:
+        async def handle(request: JsonObject) -> JsonObject:
             name = request["object"]["metadata"].get("generateName") or request["name"]
             await client.create(MAPS, "default", config_map(f"made-for-{name.strip('-')}"))
             return ALLOWED
 
         rules = (rule(["pods"], ["CREATE"]), rule(["deployments"], ["CREATE"], "apps"))
-        await hook.configure(cluster, MUTATING, "m", *rules, answer=answer)
+        await hook.configure(cluster, MUTATING, "m", *rules, handler=handle)
         template = {"metadata": {"labels": {"app": "d"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
         spec = {"selector": {"matchLabels": {"app": "d"}}, "template": template}
         await client.create(DEPLOYMENTS, "default", {"metadata": {"name": "d"}, "spec": spec})
         await cluster.advance("10s")
-        names = [each["metadata"]["name"] for each in (await client.list(MAPS, "default")).items]
+        names = [item["metadata"]["name"] for item in (await client.list(MAPS, "default")).items]
         assert [name.rpartition("-")[0] for name in names] == ["made-for", "made-for-d"]
         assert hook.called == ["m", "m"]
 
 
-async def test_an_object_that_changes_while_webhooks_are_asked(bare: Cluster, hook: Hook) -> None:
-    """The write begins anew with what there is then; one that names its revision is a conflict."""
+async def test_concurrent_change_during_admission_restarts_write(bare: Cluster, hook: WebhookServer) -> None:
+    """A write that specifies a resourceVersion gets a conflict instead."""
     await bare.client.create(MAPS, "default", config_map("a", k="v"))
     others = [{"data": {"other": "1"}}]
 
-    async def answer(request: JsonObject) -> JsonObject:
+    async def handle(request: JsonObject) -> JsonObject:
         if others and request["userInfo"]["username"] == "system:admin":
             await bare.client.patch(MAPS, "default", "a", others.pop())
         return ALLOWED
 
-    await hook.configure(bare, VALIDATING, "v", rule(["configmaps"], ["UPDATE", "DELETE"]), answer=answer)
+    await hook.configure(bare, VALIDATING, "v", rule(["configmaps"], ["UPDATE", "DELETE"]), handler=handle)
     await bare.client.patch(MAPS, "default", "a", {"data": {"mine": "1"}})
-    assert [each["object"]["data"] for each in hook.reviews] == [
+    assert [item["object"]["data"] for item in hook.reviews] == [
         {"k": "v", "mine": "1"},
         {"k": "v", "other": "1"},
         {"k": "v", "other": "1", "mine": "1"},
     ]
-    there = await bare.client.get(MAPS, "default", "a")
-    assert there["data"] == {"k": "v", "other": "1", "mine": "1"}
+    current = await bare.client.get(MAPS, "default", "a")
+    assert current["data"] == {"k": "v", "other": "1", "mine": "1"}
     others.append({"data": {"other": "2"}})
-    error = await refused(bare.client.update(MAPS, "default", {**there, "data": {}}))
+    error = await expect_api_error(bare.client.update(MAPS, "default", {**current, "data": {}}))
     assert error.code == 409
     others.append({"data": {"other": "3"}})
     put = await bare.client.update(MAPS, "default", config_map("a", k="w"))
@@ -269,27 +275,27 @@ async def test_an_object_that_changes_while_webhooks_are_asked(bare: Cluster, ho
     assert hook.reviews[-1]["oldObject"]["data"]["other"] == "4"
 
 
-async def test_one_that_changes_every_time_ends_as_a_conflict(bare: Cluster, hook: Hook) -> None:
+async def test_repeated_concurrent_changes_end_in_conflict(bare: Cluster, hook: WebhookServer) -> None:
     await bare.client.create(MAPS, "default", config_map("a"))
     count = iter(range(1000))
 
-    def answer(request: JsonObject) -> JsonObject:
+    def handle(request: JsonObject) -> JsonObject:
         stored = bare.store.get(("", "configmaps"), "default/a")
         assert stored is not None
         obj = {**stored.copy(), "data": {"n": str(next(count))}}
         asyncio.get_running_loop().create_task(bare.store.update(stored.group_resource, stored.key, lambda _: obj))
         return ALLOWED
 
-    await hook.configure(bare, VALIDATING, "v", rule(["configmaps"], ["UPDATE"]), answer=answer)
-    error = await refused(bare.client.patch(MAPS, "default", "a", {"data": {"mine": "1"}}))
+    await hook.configure(bare, VALIDATING, "v", rule(["configmaps"], ["UPDATE"]), handler=handle)
+    error = await expect_api_error(bare.client.patch(MAPS, "default", "a", {"data": {"mine": "1"}}))
     assert (error.code, len(hook.reviews)) == (409, MAX_ATTEMPTS)
 
 
-async def test_what_went_while_webhooks_were_asked(bare: Cluster, hook: Hook) -> None:
+async def test_concurrent_delete_or_create_during_admission_fails_write(bare: Cluster, hook: WebhookServer) -> None:
     await bare.client.create(NAMESPACES, "", {"metadata": {"name": "n"}})
     await bare.client.create(MAPS, "n", config_map("a"))
 
-    async def answer(request: JsonObject) -> JsonObject:
+    async def handle(request: JsonObject) -> JsonObject:
         if request["operation"] == "UPDATE":
             await bare.client.delete(MAPS, "n", "a")
         elif request["name"] == "twice":
@@ -300,49 +306,50 @@ async def test_what_went_while_webhooks_were_asked(bare: Cluster, hook: Hook) ->
             await bare.client.delete(NAMESPACES, "", "n")
         return ALLOWED
 
-    await hook.configure(bare, VALIDATING, "v", ALL_MAPS, answer=answer)
-    assert (await refused(bare.client.patch(MAPS, "n", "a", {"data": {"k": "v"}}))).code == 404
-    assert (await refused(bare.client.create(MAPS, "n", config_map("twice")))).reason == "AlreadyExists"
-    assert (await refused(bare.client.create(MAPS, "n", config_map("c")))).code in (403, 404)
+    await hook.configure(bare, VALIDATING, "v", ALL_MAPS, handler=handle)
+    assert (await expect_api_error(bare.client.patch(MAPS, "n", "a", {"data": {"k": "v"}}))).code == 404
+    assert (await expect_api_error(bare.client.create(MAPS, "n", config_map("twice")))).reason == "AlreadyExists"
+    assert (await expect_api_error(bare.client.create(MAPS, "n", config_map("c")))).code in (403, 404)
     assert bare.store.get(("", "configmaps"), "n/c") is None
 
 
-async def test_a_webhook_for_everything_that_is_down_can_be_deleted(bare: Cluster) -> None:
+async def test_unreachable_catch_all_webhook_can_be_deleted(bare: Cluster) -> None:
     for kind in (MUTATING, VALIDATING):
         await configure(bare, {"url": f"https://127.0.0.1:{reserve_port()}"}, kind, rules=[EVERYTHING])
-    assert "connection refused" in await fails(bare)
+    assert "connection refused" in await create_error(bare)
     for kind in (MUTATING, VALIDATING):
         await bare.client.patch(kind, "", "v", {"metadata": {"labels": {"a": "b"}}})
         await bare.client.delete(kind, "", "v")
     await bare.client.create(MAPS, "default", config_map("a"))
 
 
-async def test_deleting_many_asks_about_each(bare: Cluster, wire: Wire, hook: Hook) -> None:
+async def test_delete_collection_calls_webhook_per_object(
+    bare: Cluster, wire: RawConnection, hook: WebhookServer
+) -> None:
     for name in ("a", "b"):
         await bare.client.create(MAPS, "default", config_map(name))
     await hook.configure(bare, VALIDATING, "v", rule(["configmaps"], ["DELETE"]))
-    hook.answers["v"] = lambda request: {"allowed": request["name"] != "b"}
-    answer = await wire("DELETE", "/api/v1/namespaces/default/configmaps?fieldSelector=metadata.name!=kube-root-ca.crt")
-    assert (answer.status, [each["name"] for each in hook.reviews]) == (400, ["a", "b"])
-    assert [each.name for each in bare.store.list(("", "configmaps"), "default")] == ["b"]
+    hook.handlers["v"] = lambda request: {"allowed": request["name"] != "b"}
+    response = await wire(
+        "DELETE", "/api/v1/namespaces/default/configmaps?fieldSelector=metadata.name!=kube-root-ca.crt"
+    )
+    assert (response.status, [item["name"] for item in hook.reviews]) == (400, ["a", "b"])
+    assert [item.name for item in bare.store.list(("", "configmaps"), "default")] == ["b"]
 
 
-# Services
-
-
-async def test_services_that_lead_somewhere_real(bare: Cluster) -> None:
-    """The certificate is the Service's, wherever it leads."""
-    async with Hook("hook.default.svc").serving() as hook:
+async def test_webhook_is_reachable_through_external_name_service(bare: Cluster) -> None:
+    """The certificate is verified against the Service's name."""
+    async with WebhookServer("hook.default.svc").serving() as hook:
         bundle = base64.b64encode(hook.bundle).decode()
         service = {"name": "hook", "namespace": "default", "path": "/v", "port": hook.port}
-        hook.answers["v"] = lambda _: ALLOWED
+        hook.handlers["v"] = lambda _: ALLOWED
         await configure(bare, {"service": service, "caBundle": bundle})
-        where = f'failed calling webhook "v.example.com": failed to call webhook: Post "https://hook.default.svc:{hook.port}/v'
-        assert await fails(bare) == f'{where}?timeout=10s": service "hook" not found'
+        prefix = f'failed calling webhook "v.example.com": failed to call webhook: Post "https://hook.default.svc:{hook.port}/v'
+        assert await create_error(bare) == f'{prefix}?timeout=10s": service "hook" not found'
         ports = [{"port": hook.port, "targetPort": 1}]
         spec = {"ports": ports, "selector": {"app": "x"}}
         await bare.client.create(SERVICES, "default", {"metadata": {"name": "hook"}, "spec": spec})
-        assert "nothing listens in them" in await fails(bare)
+        assert "simulated pods do not accept connections" in await create_error(bare)
         await bare.client.delete(SERVICES, "default", "hook")
         external = {"type": "ExternalName", "externalName": "localhost"}
         await bare.client.create(SERVICES, "default", {"metadata": {"name": "hook"}, "spec": external})
@@ -353,10 +360,10 @@ async def test_services_that_lead_somewhere_real(bare: Cluster) -> None:
         await bare.client.delete(VALIDATING, "", "v")
         await configure(bare, {"service": {**service, "name": "other"}, "caBundle": bundle})
         name = "x509: certificate is valid for other names, not other.default.svc"
-        assert (await fails(bare, "b")).endswith(f"tls: failed to verify certificate: {name}")
+        assert (await create_error(bare, "b")).endswith(f"tls: failed to verify certificate: {name}")
 
 
-async def test_services_whose_endpoints_somebody_has_written() -> None:
+async def test_service_resolver_uses_manual_endpoints() -> None:
     stored: JsonObject = {
         "services": {"spec": {"ports": [{"name": "a", "port": 1}, {"name": "b", "port": 443}]}},
         "endpoints": {
@@ -368,14 +375,14 @@ async def test_services_whose_endpoints_somebody_has_written() -> None:
     }
 
     class Cluster:
-        def get(self, storage: tuple[str, str], namespace: str, name: str) -> JsonObject | None:
-            return stored[storage[1]] if (namespace, name) == ("default", "hook") else None
+        def get(self, group_resource: tuple[str, str], namespace: str, name: str) -> JsonObject | None:
+            return stored[group_resource[1]] if (namespace, name) == ("default", "hook") else None
 
-        def list(self, storage: tuple[str, str], namespace: str = "") -> list[JsonObject]:
+        def list(self, group_resource: tuple[str, str], namespace: str = "") -> list[JsonObject]:
             return []
 
-    [found] = await ServiceResolver(Cluster()).resolve("hook.default.svc", 443)
-    assert (found["hostname"], found["host"], found["port"]) == ("hook.default.svc", "127.0.0.3", 8)
+    [address] = await ServiceResolver(Cluster()).resolve("hook.default.svc", 443)
+    assert (address["hostname"], address["host"], address["port"]) == ("hook.default.svc", "127.0.0.3", 8)
     with pytest.raises(WebhookUnreachableError, match='no service port 8443 found for service "hook"'):
         await ServiceResolver(Cluster()).resolve("hook.default.svc", 8443)
     stored["endpoints"] = {}

@@ -1,4 +1,4 @@
-"""Admission webhooks, called over HTTPS: who is asked what, and what becomes of the answers."""
+"""Test admission webhook matching, requests and responses over HTTPS."""
 
 from __future__ import annotations
 
@@ -12,31 +12,41 @@ from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.objects import MAPS, config_map, node, pod
-from tests.support.webhook import MUTATING, VALIDATING, Hook, labelled, patched, refused, rule
-from tests.support.wire import Wire
+from tests.support.webhook import (
+    MUTATING,
+    VALIDATING,
+    WebhookServer,
+    expect_api_error,
+    label_response,
+    patch_response,
+    rule,
+)
+from tests.support.wire import RawConnection
 
 CREATE_MAPS = rule(["configmaps"], ["CREATE"])
 ALL_MAPS = rule(["configmaps"], ["*"])
 
 
 @pytest_asyncio.fixture
-async def hook() -> AsyncIterator[Hook]:
-    async with Hook().serving() as serving:
+async def hook() -> AsyncIterator[WebhookServer]:
+    async with WebhookServer().serving() as serving:
         yield serving
 
 
-async def make(cluster: Cluster, name: str = "a", **labels: str) -> JsonObject:
+async def create_config_map(cluster: Cluster, name: str = "a", **labels: str) -> JsonObject:
     return await cluster.client.create(
         MAPS, "default", {**config_map(name), "metadata": {"name": name, "labels": labels}}
     )
 
 
-async def test_what_is_sent(bare: Cluster, wire: Wire, hook: Hook) -> None:
+async def test_admission_review_describes_create_request(
+    bare: Cluster, wire: RawConnection, hook: WebhookServer
+) -> None:
     await hook.configure(bare, VALIDATING, "v", ALL_MAPS)
-    answer = await wire(
+    response = await wire(
         "POST", "/api/v1/namespaces/default/configmaps?fieldManager=me&fieldValidation=Strict", config_map("a", k="v")
     )
-    assert answer.status == 201
+    assert response.status == 201
     [review], [body] = hook.reviews, hook.bodies
     assert (body["kind"], body["apiVersion"]) == ("AdmissionReview", "admission.k8s.io/v1")
     assert review["path"] == "/v?timeout=10s"
@@ -51,22 +61,22 @@ async def test_what_is_sent(bare: Cluster, wire: Wire, hook: Hook) -> None:
         "fieldManager": "me",
         "fieldValidation": "Strict",
     }
-    made = review["object"]
-    assert (made["kind"], made["apiVersion"], made["data"]) == ("ConfigMap", "v1", {"k": "v"})
-    assert made["metadata"]["uid"] == answer.json()["metadata"]["uid"]
+    created = review["object"]
+    assert (created["kind"], created["apiVersion"], created["data"]) == ("ConfigMap", "v1", {"k": "v"})
+    assert created["metadata"]["uid"] == response.json()["metadata"]["uid"]
 
 
-async def test_updates_and_deletes_tell_of_both_objects(bare: Cluster, hook: Hook) -> None:
-    await make(bare)
+async def test_update_and_delete_reviews_include_old_object(bare: Cluster, hook: WebhookServer) -> None:
+    await create_config_map(bare)
     await hook.configure(bare, VALIDATING, "v", ALL_MAPS)
     await bare.client.update(MAPS, "default", config_map("a", k="v"))
     await bare.client.patch(MAPS, "default", "a", {"data": {"k": "w"}})
     await bare.client.delete(MAPS, "default", "a", options={"propagationPolicy": "Background"})
-    told = [
-        (each["operation"], each["options"]["kind"], (each["object"] or {}).get("data"), each["oldObject"].get("data"))
-        for each in hook.reviews
+    actual = [
+        (item["operation"], item["options"]["kind"], (item["object"] or {}).get("data"), item["oldObject"].get("data"))
+        for item in hook.reviews
     ]
-    assert told == [
+    assert actual == [
         ("UPDATE", "UpdateOptions", {"k": "v"}, None),
         ("UPDATE", "PatchOptions", {"k": "w"}, {"k": "v"}),
         ("DELETE", "DeleteOptions", None, {"k": "w"}),
@@ -74,8 +84,8 @@ async def test_updates_and_deletes_tell_of_both_objects(bare: Cluster, hook: Hoo
     assert hook.reviews[2]["options"]["propagationPolicy"] == "Background"
 
 
-REFUSALS = {
-    "nothing said": ({}, 400, "", "denied the request without explanation"),
+DENIALS = {
+    "no status": ({}, 400, "", "denied the request without explanation"),
     "a message": ({"status": {"message": "no"}}, 400, "", "denied the request: no"),
     "a reason": ({"status": {"reason": "NotNow"}}, 400, "NotNow", "denied the request: NotNow"),
     "a code": (
@@ -89,90 +99,87 @@ REFUSALS = {
 
 
 @pytest.mark.parametrize("kind", [MUTATING, VALIDATING], ids=["mutating", "validating"])
-async def test_refusals(bare: Cluster, hook: Hook, kind: Resource) -> None:
+async def test_denial_status_is_returned_to_client(bare: Cluster, hook: WebhookServer, kind: Resource) -> None:
     await hook.configure(bare, kind, "v", CREATE_MAPS)
-    for response, code, reason, text in REFUSALS.values():
-        hook.answers["v"] = lambda _, said=response: {"allowed": False, **said}
-        error = await refused(make(bare))
+    for response, code, reason, text in DENIALS.values():
+        hook.handlers["v"] = lambda _, denial=response: {"allowed": False, **denial}
+        error = await expect_api_error(create_config_map(bare))
         assert (error.code, error.reason, error.message) == (code, reason, f'admission webhook "v.example.com" {text}')
     assert bare.store.get(("", "configmaps"), "default/a") is None
 
 
-async def test_warnings_reach_the_client_with_an_answer_and_with_a_refusal(
-    bare: Cluster, wire: Wire, hook: Hook
+async def test_warnings_are_returned_on_success_and_denial(
+    bare: Cluster, wire: RawConnection, hook: WebhookServer
 ) -> None:
-    await hook.configure(bare, MUTATING, "m", CREATE_MAPS, answer=lambda _: {"allowed": True, "warnings": ["careful"]})
+    await hook.configure(bare, MUTATING, "m", CREATE_MAPS, handler=lambda _: {"allowed": True, "warnings": ["careful"]})
     await hook.configure(
-        bare, VALIDATING, "v", CREATE_MAPS, answer=lambda _: {"allowed": True, "warnings": ["hm", "hm"]}
+        bare, VALIDATING, "v", CREATE_MAPS, handler=lambda _: {"allowed": True, "warnings": ["hm", "hm"]}
     )
     path = "/api/v1/namespaces/default/configmaps"
     assert (await wire("POST", path, config_map("a"))).headers["warning"] == ['299 - "careful"', '299 - "hm"']
-    hook.answers["v"] = lambda _: {"allowed": False, "warnings": ["mind"]}
-    answer = await wire("POST", path, config_map("b"))
-    assert (answer.status, answer.headers["warning"]) == (400, ['299 - "careful"', '299 - "mind"'])
+    hook.handlers["v"] = lambda _: {"allowed": False, "warnings": ["mind"]}
+    response = await wire("POST", path, config_map("b"))
+    assert (response.status, response.headers["warning"]) == (400, ['299 - "careful"', '299 - "mind"'])
 
 
-async def test_warnings_about_one_of_many_that_are_deleted_reach_the_client(
-    bare: Cluster, wire: Wire, hook: Hook
-) -> None:
-    await make(bare, "a")
-    await make(bare, "b")
+async def test_delete_collection_returns_warnings(bare: Cluster, wire: RawConnection, hook: WebhookServer) -> None:
+    await create_config_map(bare, "a")
+    await create_config_map(bare, "b")
     rules = rule(["configmaps"], ["DELETE"])
-    await hook.configure(bare, VALIDATING, "v", rules, answer=lambda _: {"allowed": True, "warnings": ["mind"]})
-    answer = await wire("DELETE", "/api/v1/namespaces/default/configmaps")
-    assert (answer.status, answer.headers["warning"]) == (200, ['299 - "mind"'])
+    await hook.configure(bare, VALIDATING, "v", rules, handler=lambda _: {"allowed": True, "warnings": ["mind"]})
+    response = await wire("DELETE", "/api/v1/namespaces/default/configmaps")
+    assert (response.status, response.headers["warning"]) == (200, ['299 - "mind"'])
 
 
-async def test_a_patch_changes_the_object_before_defaults_and_validation(bare: Cluster, hook: Hook) -> None:
+async def test_patch_is_applied_before_defaulting_and_validation(bare: Cluster, hook: WebhookServer) -> None:
     container = {"name": "sidecar", "image": "i", "unknown": 1}
     await hook.configure(
         bare,
         MUTATING,
         "m",
         rule(["pods"], ["CREATE"]),
-        answer=lambda _: patched({"op": "add", "path": "/spec/containers/-", "value": container}),
+        handler=lambda _: patch_response({"op": "add", "path": "/spec/containers/-", "value": container}),
     )
-    made = await bare.client.create(PODS, "default", pod("p"))
-    added = made["spec"]["containers"][1]
+    created = await bare.client.create(PODS, "default", pod("p"))
+    added = created["spec"]["containers"][1]
     assert added["name"] == "sidecar"
     assert added["terminationMessagePath"] == "/dev/termination-log"
     assert "unknown" not in added
-    owned = {entry["manager"] for entry in made["metadata"]["managedFields"]}
+    owned = {entry["manager"] for entry in created["metadata"]["managedFields"]}
     assert owned == {"kube32-sim"}
-    assert "sidecar" not in str(made["metadata"]["managedFields"])  # what admission adds is nobody's
+    assert "sidecar" not in str(created["metadata"]["managedFields"])  # Fields added by admission have no manager.
     container["name"] = "No Name"
-    error = await refused(bare.client.create(PODS, "default", pod("q")))
+    error = await expect_api_error(bare.client.create(PODS, "default", pod("q")))
     assert (error.code, "spec.containers[1].name" in error.message) == (422, True)
 
 
-async def test_order_of_all(bare: Cluster, hook: Hook) -> None:
-    """Mutating before validating, by the names of configurations, then as they stand in these."""
+async def test_mutating_webhooks_run_in_order_before_validating(bare: Cluster, hook: WebhookServer) -> None:
+    """Configurations are ordered by name, and their webhooks by position."""
     hooks: dict[str, JsonObject] = {path: {"rules": [CREATE_MAPS]} for path in ("z", "c", "d")}
     await hook.configure(bare, VALIDATING, "v", CREATE_MAPS)
     await hook.configure(bare, MUTATING, "y", CREATE_MAPS)
     await hook.configure_all(bare, MUTATING, "x", hooks)
-    hook.answers |= dict.fromkeys(hooks, lambda _: {"allowed": True})
-    await make(bare)
+    hook.handlers |= dict.fromkeys(hooks, lambda _: {"allowed": True})
+    await create_config_map(bare)
     assert hook.called == ["z", "c", "d", "y", "v"]
 
 
-async def test_who_is_asked_again(bare: Cluster, hook: Hook) -> None:
-    """Those before the change who want it, once; and they see what has become of the object."""
-    again = {"rules": [CREATE_MAPS], "reinvocationPolicy": "IfNeeded"}
-    hooks: dict[str, JsonObject] = {"a": again, "b": {"rules": [CREATE_MAPS]}, "c": again, "d": again}
+async def test_earlier_if_needed_webhooks_are_reinvoked_once_after_mutation(bare: Cluster, hook: WebhookServer) -> None:
+    reinvoked = {"rules": [CREATE_MAPS], "reinvocationPolicy": "IfNeeded"}
+    hooks: dict[str, JsonObject] = {"a": reinvoked, "b": {"rules": [CREATE_MAPS]}, "c": reinvoked, "d": reinvoked}
     await hook.configure_all(bare, MUTATING, "m", hooks)
-    hook.answers |= dict.fromkeys(hooks, lambda _: {"allowed": True})
-    hook.answers["c"] = lambda _: labelled("c")
-    made = await make(bare)
+    hook.handlers |= dict.fromkeys(hooks, lambda _: {"allowed": True})
+    hook.handlers["c"] = lambda _: label_response("c")
+    created = await create_config_map(bare)
     assert hook.called == ["a", "b", "c", "d", "a"]
-    assert hook.reviews[-1]["object"]["metadata"]["labels"] == made["metadata"]["labels"] == {"c": "1"}
+    assert hook.reviews[-1]["object"]["metadata"]["labels"] == created["metadata"]["labels"] == {"c": "1"}
     hook.reviews.clear()
-    hook.answers["c"] = lambda _: {"allowed": True}
-    await make(bare, "b")
+    hook.handlers["c"] = lambda _: {"allowed": True}
+    await create_config_map(bare, "b")
     assert hook.called == ["a", "b", "c", "d"]
 
 
-async def test_whom_a_request_concerns(bare: Cluster, hook: Hook) -> None:
+async def test_webhooks_match_by_rules_selectors_and_conditions(bare: Cluster, hook: WebhookServer) -> None:
     await hook.configure(bare, VALIDATING, "namespaces", CREATE_MAPS, namespaceSelector={"matchLabels": {"x": "y"}})
     await hook.configure(bare, VALIDATING, "objects", ALL_MAPS, objectSelector={"matchLabels": {"app": "a"}})
     await hook.configure(bare, VALIDATING, "others", rule(["secrets", "pods"], ["*"]))
@@ -186,32 +193,32 @@ async def test_whom_a_request_concerns(bare: Cluster, hook: Hook) -> None:
             {"name": "two", "expression": "object.metadata.name == 'm'"},
         ],
     )
-    await make(bare)
-    await make(bare, "m")
+    await create_config_map(bare)
+    await create_config_map(bare, "m")
     assert hook.called == ["conditions"]
     await bare.client.patch(Resource("", "v1", "namespaces"), "", "default", {"metadata": {"labels": {"x": "y"}}})
     hook.reviews.clear()
-    await make(bare, "b", app="a")
-    await bare.client.update(MAPS, "default", config_map("b"))  # the old object had the label
+    await create_config_map(bare, "b", app="a")
+    await bare.client.update(MAPS, "default", config_map("b"))  # The old object matches the selector.
     await bare.client.delete(MAPS, "default", "b")
     assert sorted(hook.called) == ["namespaces", "objects", "objects"]
 
 
-async def test_a_condition_that_goes_wrong_goes_by_the_failure_policy(bare: Cluster, hook: Hook) -> None:
-    wrong = [{"name": "c", "expression": "object.data.missing == 'x'"}]
-    await hook.configure(bare, VALIDATING, "v", CREATE_MAPS, matchConditions=wrong, failurePolicy="Ignore")
-    await make(bare)
-    await hook.configure(bare, VALIDATING, "w", CREATE_MAPS, matchConditions=wrong)
-    error = await refused(make(bare, "b"))
+async def test_match_condition_error_follows_failure_policy(bare: Cluster, hook: WebhookServer) -> None:
+    failing = [{"name": "c", "expression": "object.data.missing == 'x'"}]
+    await hook.configure(bare, VALIDATING, "v", CREATE_MAPS, matchConditions=failing, failurePolicy="Ignore")
+    await create_config_map(bare)
+    await hook.configure(bare, VALIDATING, "w", CREATE_MAPS, matchConditions=failing)
+    error = await expect_api_error(create_config_map(bare, "b"))
     assert (error.code, error.reason) == (403, "Forbidden")
     assert error.message.startswith('configmaps "b" is forbidden: ')
     assert hook.called == []
 
 
-async def test_an_equivalent_version_is_converted_there_and_back(bare: Cluster, hook: Hook) -> None:
+async def test_equivalent_match_policy_converts_versions(bare: Cluster, hook: WebhookServer) -> None:
     scalers = rule(["horizontalpodautoscalers"], ["CREATE"], "autoscaling")
-    cpu = patched({"op": "replace", "path": "/spec/targetCPUUtilizationPercentage", "value": 70})
-    await hook.configure(bare, MUTATING, "m", scalers, answer=lambda _: cpu)
+    cpu = patch_response({"op": "replace", "path": "/spec/targetCPUUtilizationPercentage", "value": 70})
+    await hook.configure(bare, MUTATING, "m", scalers, handler=lambda _: cpu)
     await hook.configure(bare, VALIDATING, "exact", scalers, matchPolicy="Exact")
     target = {"kind": "Deployment", "name": "d", "apiVersion": "apps/v1"}
     metric = {
@@ -219,16 +226,16 @@ async def test_an_equivalent_version_is_converted_there_and_back(bare: Cluster, 
         "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}},
     }
     spec = {"scaleTargetRef": target, "maxReplicas": 3, "metrics": [metric]}
-    made = await bare.client.create(
+    created = await bare.client.create(
         Resource("autoscaling", "v2", "horizontalpodautoscalers"), "default", {"metadata": {"name": "h"}, "spec": spec}
     )
-    assert made["spec"]["metrics"][0]["resource"]["target"]["averageUtilization"] == 70
+    assert created["spec"]["metrics"][0]["resource"]["target"]["averageUtilization"] == 70
     [review] = hook.reviews
     assert (review["resource"]["version"], review["requestResource"]["version"]) == ("v1", "v2")
     assert review["object"]["spec"]["targetCPUUtilizationPercentage"] == 50
 
 
-async def test_status_and_other_subresources_have_rules_of_their_own(bare: Cluster, hook: Hook) -> None:
+async def test_subresources_match_their_own_rules(bare: Cluster, hook: WebhookServer) -> None:
     await bare.client.create(NODES, "", node("n"))
     await hook.configure(bare, VALIDATING, "status", rule(["nodes/status", "pods/*"], ["*"]))
     await hook.configure(bare, VALIDATING, "whole", rule(["nodes", "pods"], ["*"]))
@@ -237,36 +244,40 @@ async def test_status_and_other_subresources_have_rules_of_their_own(bare: Clust
     await bare.client.create(PODS, "default", pod("p"))
     hook.reviews.clear()
     binding = {"metadata": {"name": "p"}, "target": {"kind": "Node", "name": "n"}}
-    hook.answers["status"] = lambda _: {"allowed": False}
-    error = await refused(bare.client.create(PODS, "default", binding, subresource="binding", name="p"))
+    hook.handlers["status"] = lambda _: {"allowed": False}
+    error = await expect_api_error(bare.client.create(PODS, "default", binding, subresource="binding", name="p"))
     assert error.message == 'admission webhook "status.example.com" denied the request without explanation'
     [review] = hook.reviews
     assert (review["kind"]["kind"], review["operation"], review["subResource"]) == ("Binding", "CREATE", "binding")
     assert review["object"]["target"]["name"] == "n"
 
 
-async def test_a_scale_is_shown_and_changed_as_a_scale(bare: Cluster, hook: Hook) -> None:
+async def test_scale_webhook_receives_and_mutates_scale_object(bare: Cluster, hook: WebhookServer) -> None:
     template = {"metadata": {"labels": {"app": "d"}}, "spec": pod()["spec"]}
     spec = {"selector": {"matchLabels": {"app": "d"}}, "template": template}
     await bare.client.create(DEPLOYMENTS, "default", {"metadata": {"name": "d"}, "spec": spec})
-    less = patched({"op": "replace", "path": "/spec/replicas", "value": 2})
-    await hook.configure(bare, MUTATING, "m", rule(["deployments/scale"], ["UPDATE"], "apps"), answer=lambda _: less)
+    scale_down = patch_response({"op": "replace", "path": "/spec/replicas", "value": 2})
+    await hook.configure(
+        bare, MUTATING, "m", rule(["deployments/scale"], ["UPDATE"], "apps"), handler=lambda _: scale_down
+    )
     await hook.configure(bare, VALIDATING, "v", rule(["deployments"], ["UPDATE"], "apps"))
-    answered = await bare.client.patch(DEPLOYMENTS, "default", "d", {"spec": {"replicas": 9}}, subresource="scale")
-    assert answered["spec"]["replicas"] == 2
+    scale = await bare.client.patch(DEPLOYMENTS, "default", "d", {"spec": {"replicas": 9}}, subresource="scale")
+    assert scale["spec"]["replicas"] == 2
     [review] = hook.reviews
     assert review["kind"] == {"group": "autoscaling", "version": "v1", "kind": "Scale"}
     assert (review["object"]["spec"]["replicas"], review["oldObject"]["spec"]["replicas"]) == (9, 1)
 
 
-async def test_evictions_are_asked_about_as_such_and_connections_too(bare: Cluster, wire: Wire, hook: Hook) -> None:
+async def test_webhook_is_called_for_exec_and_eviction(bare: Cluster, wire: RawConnection, hook: WebhookServer) -> None:
     await bare.client.create(PODS, "default", pod("p"))
     await hook.configure(
         bare, VALIDATING, "v", rule(["pods/eviction", "pods/exec", "pods"], ["CREATE", "CONNECT", "DELETE"])
     )
-    hook.answers["v"] = lambda request: {"allowed": request["operation"] == "CREATE"}
-    answer = await wire("POST", "/api/v1/namespaces/default/pods/p/exec?command=ls&command=-l&container=c&stdout=true")
-    assert (answer.status, hook.reviews[0]["operation"]) == (400, "CONNECT")
+    hook.handlers["v"] = lambda request: {"allowed": request["operation"] == "CREATE"}
+    response = await wire(
+        "POST", "/api/v1/namespaces/default/pods/p/exec?command=ls&command=-l&container=c&stdout=true"
+    )
+    assert (response.status, hook.reviews[0]["operation"]) == (400, "CONNECT")
     assert hook.reviews[0]["object"] == {
         "kind": "PodExecOptions",
         "apiVersion": "v1",
@@ -276,28 +287,32 @@ async def test_evictions_are_asked_about_as_such_and_connections_too(bare: Clust
     }
     eviction = {"metadata": {"name": "p"}}
     await bare.client.create(PODS, "default", eviction, subresource="eviction", name="p")
-    assert hook.called == ["v", "v"]  # not about the deletion that follows
+    assert hook.called == ["v", "v"]  # The eviction's deletion is not reviewed separately.
     assert hook.reviews[1]["kind"]["kind"] == "Eviction"
 
 
-async def test_in_a_dry_run(bare: Cluster, wire: Wire, hook: Hook) -> None:
+async def test_dry_run_requires_webhook_without_side_effects(
+    bare: Cluster, wire: RawConnection, hook: WebhookServer
+) -> None:
     path = "/api/v1/namespaces/default/configmaps?dryRun=All"
-    await hook.configure(bare, MUTATING, "m", CREATE_MAPS, answer=lambda _: labelled("m"), sideEffects="NoneOnDryRun")
-    answer = await wire("POST", path, config_map("a"))
-    assert (answer.status, answer.json()["metadata"]["labels"]) == (201, {"m": "1"})
+    await hook.configure(
+        bare, MUTATING, "m", CREATE_MAPS, handler=lambda _: label_response("m"), sideEffects="NoneOnDryRun"
+    )
+    response = await wire("POST", path, config_map("a"))
+    assert (response.status, response.json()["metadata"]["labels"]) == (201, {"m": "1"})
     assert (hook.reviews[0]["dryRun"], hook.reviews[0]["options"]["dryRun"]) == (True, ["All"])
     assert bare.store.get(("", "configmaps"), "default/a") is None
-    hook_row = bare.store.get(("admissionregistration.k8s.io", "mutatingwebhookconfigurations"), "m")
-    assert hook_row is not None
-    obj = hook_row.copy()
+    stored = bare.store.get(("admissionregistration.k8s.io", "mutatingwebhookconfigurations"), "m")
+    assert stored is not None
+    obj = stored.copy()
     obj["webhooks"][0]["sideEffects"] = "Some"
-    await bare.store.update(hook_row.group_resource, "m", lambda _: obj)  # as a v1beta1 client could once
-    answer = await wire("POST", path, config_map("a"))
-    assert answer.status == 400
-    assert answer.json()["message"] == 'admission webhook "m.example.com" does not support dry run'
+    await bare.store.update(stored.group_resource, "m", lambda _: obj)  # Only v1beta1 accepted this value.
+    response = await wire("POST", path, config_map("a"))
+    assert response.status == 400
+    assert response.json()["message"] == 'admission webhook "m.example.com" does not support dry run'
 
 
-async def test_heartbeats_are_told_of(hook: Hook) -> None:
+async def test_lease_renewals_pass_through_webhooks(hook: WebhookServer) -> None:
     async with Cluster(ServeOptions(port=0, nodes=1, clock="virtual")) as cluster:
         await cluster.advance("60s")
         await hook.configure(cluster, VALIDATING, "v", rule(["leases"], ["UPDATE"], "coordination.k8s.io"))
@@ -308,8 +323,10 @@ async def test_heartbeats_are_told_of(hook: Hook) -> None:
         assert after["spec"]["renewTime"] > before["spec"]["renewTime"]
 
 
-async def test_custom_resources_in_the_version_that_a_webhook_knows(bare: Cluster, wire: Wire, hook: Hook) -> None:
-    """What it adds is pruned, gets defaults and is validated by the schema of the type."""
+async def test_custom_resource_is_converted_to_webhook_version(
+    bare: Cluster, wire: RawConnection, hook: WebhookServer
+) -> None:
+    """The mutated object is pruned, defaulted and validated against the schema."""
     fields = {"size": {"type": "integer", "maximum": 5}, "color": {"type": "string", "default": "red"}}
     spec = {"type": "object", "properties": {"spec": {"type": "object", "properties": fields}}}
     version = {"served": True, "schema": {"openAPIV3Schema": spec}, "subresources": {"status": {}}}
@@ -324,41 +341,40 @@ async def test_custom_resources_in_the_version_that_a_webhook_knows(bare: Cluste
     await bare.client.create(definitions, "", {"metadata": {"name": "widgets.example.com"}, "spec": definition})
     await hook.configure(bare, MUTATING, "m", rule(["widgets"], ["CREATE"], "example.com", "v2"))
     value: JsonObject = {"size": 3, "more": 1}
-    hook.answers["m"] = lambda _: patched({"op": "add", "path": "/spec", "value": value})
+    hook.handlers["m"] = lambda _: patch_response({"op": "add", "path": "/spec", "value": value})
     path = "/apis/example.com/v1/namespaces/default/widgets"
     widget = {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "w"}}
-    made = (await wire("POST", path, widget)).json()
-    assert (made["apiVersion"], made["spec"]) == ("example.com/v1", {"size": 3, "color": "red"})
+    created = (await wire("POST", path, widget)).json()
+    assert (created["apiVersion"], created["spec"]) == ("example.com/v1", {"size": 3, "color": "red"})
     [review] = hook.reviews
     assert (review["object"]["apiVersion"], review["kind"]["version"]) == ("example.com/v2", "v2")
     assert review["requestKind"] == {"group": "example.com", "version": "v1", "kind": "Widget"}
     value["size"] = 9
-    answer = await wire("POST", path, {**widget, "metadata": {"name": "x"}})
-    assert (answer.status, "spec.size" in answer.json()["message"]) == (422, True)
+    response = await wire("POST", path, {**widget, "metadata": {"name": "x"}})
+    assert (response.status, "spec.size" in response.json()["message"]) == (422, True)
     await wire("DELETE", f"{path}/w")
     assert bare.store.list(("example.com", "widgets")) == []
 
 
-async def test_a_name_that_is_yet_to_be_made(bare: Cluster, hook: Hook) -> None:
-    """Mutating webhooks do not know it, validating ones do; and the first may give it."""
+async def test_name_is_generated_between_mutating_and_validating_webhooks(bare: Cluster, hook: WebhookServer) -> None:
     await hook.configure(bare, MUTATING, "m", CREATE_MAPS)
     await hook.configure(bare, VALIDATING, "v", CREATE_MAPS)
-    made = await bare.client.create(MAPS, "default", {"metadata": {"generateName": "a-"}})
-    assert [review.get("name") for review in hook.reviews] == [None, made["metadata"]["name"]]
-    hook.answers["m"] = lambda _: patched({"op": "add", "path": "/metadata/name", "value": "mine"})
-    made = await bare.client.create(MAPS, "default", {"metadata": {"generateName": "a-"}})
-    assert made["metadata"]["name"] == "mine"
+    created = await bare.client.create(MAPS, "default", {"metadata": {"generateName": "a-"}})
+    assert [review.get("name") for review in hook.reviews] == [None, created["metadata"]["name"]]
+    hook.handlers["m"] = lambda _: patch_response({"op": "add", "path": "/metadata/name", "value": "mine"})
+    created = await bare.client.create(MAPS, "default", {"metadata": {"generateName": "a-"}})
+    assert created["metadata"]["name"] == "mine"
 
 
-async def test_configurations_count_from_the_next_write_on(bare: Cluster, hook: Hook) -> None:
+async def test_configuration_change_applies_to_next_write(bare: Cluster, hook: WebhookServer) -> None:
     await hook.configure(bare, VALIDATING, "v", CREATE_MAPS)
-    await make(bare)
+    await create_config_map(bare)
     await bare.client.patch(VALIDATING, "", "v", {"webhooks": None})
-    await make(bare, "b")
+    await create_config_map(bare, "b")
     assert len(hook.reviews) == 1
 
 
-async def test_who_asks_is_told(bare: Cluster, wire: Wire, hook: Hook) -> None:
+async def test_review_includes_impersonated_user(bare: Cluster, wire: RawConnection, hook: WebhookServer) -> None:
     await hook.configure(bare, VALIDATING, "v", CREATE_MAPS)
     await wire(
         "POST",
@@ -370,24 +386,24 @@ async def test_who_asks_is_told(bare: Cluster, wire: Wire, hook: Hook) -> None:
     assert hook.reviews[0]["userInfo"] == {"username": "jane", "groups": ["system:masters", "system:authenticated"]}
 
 
-async def test_a_connection_serves_many_calls_of_webhooks_with_the_same_certificates(bare: Cluster) -> None:
-    async with Hook().serving() as hook:
+async def test_webhooks_with_same_ca_share_one_connection(bare: Cluster) -> None:
+    async with WebhookServer().serving() as hook:
         for name in ("v", "w"):
             await hook.configure(bare, MUTATING, name, CREATE_MAPS)
         for name in ("a", "b", "c"):
-            await make(bare, name)
+            await create_config_map(bare, name)
     assert (len(hook.reviews), hook.connections) == (6, 1)
 
 
-async def test_the_namespace_of_a_namespace_is_itself(bare: Cluster, hook: Hook) -> None:
+async def test_namespace_review_uses_its_name_as_namespace(bare: Cluster, hook: WebhookServer) -> None:
     await hook.configure(bare, VALIDATING, "v", rule(["namespaces"], ["*"]))
     namespaces = Resource("", "v1", "namespaces")
     await bare.client.create(namespaces, "", {"metadata": {"name": "n"}})
     await bare.client.patch(namespaces, "", "n", {"metadata": {"labels": {"a": "b"}}})
-    assert [(each["namespace"], each["name"]) for each in hook.reviews] == [("n", "n"), ("n", "n")]
+    assert [(item["namespace"], item["name"]) for item in hook.reviews] == [("n", "n"), ("n", "n")]
 
 
-async def test_loops_and_boards_write_as_who_they_are_in_kubernetes(hook: Hook) -> None:
+async def test_controllers_and_kubelets_use_upstream_identities(hook: WebhookServer) -> None:
     options = ServeOptions(port=0, nodes=1, clock="virtual")
     async with Cluster(options) as cluster:
         named = [("pods", ["CREATE", "DELETE"]), ("pods/status", ["*"]), ("serviceaccounts", ["CREATE"])]
@@ -406,9 +422,11 @@ async def test_loops_and_boards_write_as_who_they_are_in_kubernetes(hook: Hook) 
         await cluster.advance("10s")
         await cluster.client.delete(DEPLOYMENTS, "default", "d")
         await cluster.advance("60s")
-    found = {(each["operation"], each["resource"]["resource"], each.get("subResource")): each for each in hook.reviews}
+    reviews = {
+        (item["operation"], item["resource"]["resource"], item.get("subResource")): item for item in hook.reviews
+    }
     accounts = ["system:serviceaccounts", "system:serviceaccounts:kube-system", "system:authenticated"]
-    assert {what: (each["userInfo"]["username"], each["userInfo"]["groups"]) for what, each in found.items()} == {
+    assert {key: (item["userInfo"]["username"], item["userInfo"]["groups"]) for key, item in reviews.items()} == {
         ("CREATE", "pods", None): ("system:serviceaccount:kube-system:deployment-controller", accounts),
         ("UPDATE", "pods", "status"): ("system:node:esp32-0", ["system:nodes", "system:authenticated"]),
         ("DELETE", "pods", None): ("system:node:esp32-0", ["system:nodes", "system:authenticated"]),
@@ -421,5 +439,5 @@ async def test_loops_and_boards_write_as_who_they_are_in_kubernetes(hook: Hook) 
             accounts,
         ),
     }
-    first = next(each for each in hook.reviews if each["operation"] == "DELETE")
+    first = next(item for item in hook.reviews if item["operation"] == "DELETE")
     assert first["userInfo"]["username"] == "system:serviceaccount:kube-system:generic-garbage-collector"

@@ -1,4 +1,4 @@
-"""A crowd of writers keeps nobody from reading: only some writes begin in each turn of the event loop."""
+"""Check that writes are limited per event loop iteration so that they cannot starve reads."""
 
 from __future__ import annotations
 
@@ -12,41 +12,41 @@ from tests.support.waiting import eventually
 from tests.support.wire import connected
 
 MAPS = "/api/v1/namespaces/default/configmaps"
-CROWD = 150
+WRITERS = 150
 
 
-async def test_some_begin_in_each_turn_in_the_order_in_which_they_came() -> None:
-    turns, begun = WriteThrottle(3), []
+async def test_throttle_admits_limited_writes_per_iteration_in_order() -> None:
+    throttle, started = WriteThrottle(3), []
 
     async def write(number: int) -> None:
-        await turns.take()
-        begun.append(number)
+        await throttle.take()
+        started.append(number)
 
     waiting = [asyncio.create_task(write(number)) for number in range(10)]
     await asyncio.sleep(0)
-    assert begun == [0, 1, 2]
+    assert started == [0, 1, 2]
     waiting[4].cancel()
     for _ in range(10):
-        before = len(begun)
+        before = len(started)
         await asyncio.sleep(0)
-        assert len(begun) - before <= 3
-    assert begun == [0, 1, 2, 3, 5, 6, 7, 8, 9]
+        assert len(started) - before <= 3
+    assert started == [0, 1, 2, 3, 5, 6, 7, 8, 9]
     await write(10)
-    assert begun[-1] == 10, "nobody waits where nobody else writes"
+    assert started[-1] == 10, "an uncontended write must not wait"
 
 
-async def test_who_reads_overtakes_a_crowd_that_writes() -> None:
+async def test_read_overtakes_queued_writes() -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster, AsyncExitStack() as stack:
-        writers = [await stack.enter_async_context(connected(cluster.port)) for _ in range(CROWD)]
+        writers = [await stack.enter_async_context(connected(cluster.port)) for _ in range(WRITERS)]
         reader = await stack.enter_async_context(connected(cluster.port))
         await reader("GET", "/api/v1/namespaces/default")
         written: list[str] = []
         cluster.store.subscribe(lambda event: written.append(event.stored.name), [("", "configmaps")])
         for number, wire in enumerate(writers):
-            await wire.ask("POST", MAPS, config_map(f"m{number}"))
-        answer = await reader("GET", "/api/v1/namespaces/default")
-        assert answer.status == 200
-        assert len(written) < CROWD / 2, "it came when the writes had begun to wait, and did not wait for them"
-        await eventually(lambda: len(written) == CROWD, "all writes")
+            await wire.send_request("POST", MAPS, config_map(f"m{number}"))
+        response = await reader("GET", "/api/v1/namespaces/default")
+        assert response.status == 200
+        assert len(written) < WRITERS / 2, "the read waited for the queued writes"
+        await eventually(lambda: len(written) == WRITERS, "all writes")
         for wire in writers:
-            assert (await wire.answer()).status == 201
+            assert (await wire.read_response()).status == 201

@@ -1,4 +1,4 @@
-"""Forks together with what else the simulator does: causes, faults of the API, advances, many at once."""
+"""Test how forks interact with the journal, API faults, clock advances and concurrent requests."""
 
 from __future__ import annotations
 
@@ -22,61 +22,61 @@ from tests.support.wire import connected
 EXPLANATIONS = Resource("sim.kube32.io", "v1alpha1", "explanations")
 
 
-def access_of(cluster: Cluster, made: JsonObject) -> Access:
-    return Access(made["status"]["server"], cluster.access.token, cluster.access.ca)
+def access_of(cluster: Cluster, created: JsonObject) -> Access:
+    return Access(created["status"]["server"], cluster.access.token, cluster.access.ca)
 
 
-async def causes(cluster: Cluster, pod: str) -> list[tuple[str, str]]:
-    answer = await cluster.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": pod}}})
-    return [(cause["reason"], cause["source"]) for cause in answer["status"]["causes"]]
+async def get_causes(cluster: Cluster, pod: str) -> list[tuple[str, str]]:
+    explanation = await cluster.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": pod}}})
+    return [(cause["reason"], cause["source"]) for cause in explanation["status"]["causes"]]
 
 
-async def test_a_fork_knows_causes_from_before_it_and_the_original_none_of_the_forks() -> None:
+async def test_fork_inherits_journal_without_writing_to_parent() -> None:
     async with Cluster(nodes=2, clock="virtual") as cluster:
         await cluster.client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=1))
         await cluster.advance("10s")
         name = (await cluster.client.list(PODS, "default")).items[0]["metadata"]["name"]
-        before, since = await causes(cluster, name), len(cluster.journal)
+        before, journal_size = await get_causes(cluster, name), len(cluster.journal)
         assert [reason for reason, _ in before] == ["Created", "ScaledUp", "Scheduled"]
         async with cluster.fork() as fork:
-            assert await causes(fork, name) == before
+            assert await get_causes(fork, name) == before
             await fork.client.delete(PODS, "default", name)
             await fork.advance("10s")
-            made = (await fork.client.list(PODS, "default")).items[0]["metadata"]["name"]
-            assert (await causes(fork, made))[:2] == [("Deleted", "Recorded"), ("Missing", "Recorded")]
-            async with fork.fork() as again:
-                assert await causes(again, made) == await causes(fork, made)
-        assert len(cluster.journal) == since
+            replacement = (await fork.client.list(PODS, "default")).items[0]["metadata"]["name"]
+            assert (await get_causes(fork, replacement))[:2] == [("Deleted", "Recorded"), ("Missing", "Recorded")]
+            async with fork.fork() as nested:
+                assert await get_causes(nested, replacement) == await get_causes(fork, replacement)
+        assert len(cluster.journal) == journal_size
 
 
-async def test_a_fork_begins_without_faults_of_the_api_whatever_became_of_their_file(tmp_path: Path) -> None:
+async def test_fork_does_not_inherit_api_faults(tmp_path: Path) -> None:
     file = tmp_path / "faults.json"
     file.write_bytes(orjson.dumps(scenario(rule(effect={"status": 503}))))
     async with Cluster(nodes=0, clock="virtual", faults=file) as cluster, cluster.fork() as fork:
         file.unlink()
-        async with connected(cluster.port) as wire, connected(fork.port) as there:
+        async with connected(cluster.port) as wire, connected(fork.port) as fork_wire:
             assert (await wire("GET", "/api/v1/nodes")).status == 503
-            assert (await there("GET", "/api/v1/nodes")).status == 200
-            assert (await there("GET", SCENARIOS)).json()["items"] == []
+            assert (await fork_wire("GET", "/api/v1/nodes")).status == 200
+            assert (await fork_wire("GET", SCENARIOS)).json()["items"] == []
 
 
-async def test_a_fork_that_ends_tells_who_waits_for_its_clock() -> None:
+async def test_deleting_fork_fails_pending_advance() -> None:
     async with Cluster(nodes=2, clock="virtual") as cluster, HttpClient(cluster.access) as client:
-        made = await client.create(FORKS, "", {"metadata": {"name": "one"}})
-        async with HttpClient(access_of(cluster, made)) as there:
+        created = await client.create(FORKS, "", {"metadata": {"name": "one"}})
+        async with HttpClient(access_of(cluster, created)) as fork_client:
             advance = {"spec": {"duration": "8760h"}}
-            work = asyncio.create_task(there.create(CLOCKS, "", advance, name="cluster", subresource="advance"))
-            branch = cluster._forks._forks.get_handle("one")
-            clock = (await branch.ensure_started()).clock
-            await eventually(lambda: clock.now() > branch.forked_at, "the clock of the fork moves")
+            task = asyncio.create_task(fork_client.create(CLOCKS, "", advance, name="cluster", subresource="advance"))
+            handle = cluster._forks._forks.get_handle("one")
+            clock = (await handle.ensure_started()).clock
+            await eventually(lambda: clock.now() > handle.forked_at, "the clock of the fork moves")
             await client.delete(FORKS, "", "one")
-            (told,) = await asyncio.gather(work, return_exceptions=True)
-            assert isinstance(told, ApiError)
-            assert "the server is stopping; the clock stands at" in told.message
+            (error,) = await asyncio.gather(task, return_exceptions=True)
+            assert isinstance(error, ApiError)
+            assert "the server is stopping; the clock stopped at" in error.message
 
 
-class Sleeper:
-    """A cluster whose start never comes to an end."""
+class HangingCluster:
+    """A cluster whose `start` never returns."""
 
     async def start(self) -> None:
         await asyncio.Event().wait()
@@ -85,24 +85,24 @@ class Sleeper:
         return
 
 
-async def test_who_wakes_a_fork_that_ends_is_told_so() -> None:
+async def test_request_to_starting_fork_gets_503_if_fork_is_deleted() -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster:
-        made = await cluster.client.create(FORKS, "", {"metadata": {"name": "one"}})
-        branch = cluster._forks._forks.get_handle("one")
-        branch._cluster = Sleeper()  # type: ignore[assignment]
-        async with HttpClient(access_of(cluster, made)) as there:
-            asked = asyncio.create_task(there.list(PODS))
-            await eventually(lambda: branch._start_task is not None, "the request has woken it")
+        created = await cluster.client.create(FORKS, "", {"metadata": {"name": "one"}})
+        handle = cluster._forks._forks.get_handle("one")
+        handle._cluster = HangingCluster()  # type: ignore[assignment]
+        async with HttpClient(access_of(cluster, created)) as fork_client:
+            request = asyncio.create_task(fork_client.list(PODS))
+            await eventually(lambda: handle._start_task is not None, "the request starts the fork")
             await cluster.client.delete(FORKS, "", "one")
-            for waits in (asked, branch.ensure_started()):
-                (told,) = await asyncio.gather(waits, return_exceptions=True)
-                assert isinstance(told, ApiError)
-                assert (told.code, told.message) == (503, "the fork is ending")
+            for pending in (request, handle.ensure_started()):
+                (error,) = await asyncio.gather(pending, return_exceptions=True)
+                assert isinstance(error, ApiError)
+                assert (error.code, error.message) == (503, "the fork is stopping")
         assert cluster._forks.quota.remaining == MAX_FORKS
 
 
-async def test_generated_names_of_forks_that_are_made_at_once_are_their_own() -> None:
+async def test_concurrent_creates_generate_unique_names() -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster, HttpClient(cluster.access) as client:
-        wanted = {"metadata": {"generateName": "f-"}}
-        made = await asyncio.gather(*(client.create(FORKS, "", wanted) for _ in range(8)))
-        assert sorted(one["metadata"]["name"] for one in made) == [f"f-{number}" for number in range(1, 9)]
+        manifest = {"metadata": {"generateName": "f-"}}
+        created = await asyncio.gather(*(client.create(FORKS, "", manifest) for _ in range(8)))
+        assert sorted(obj["metadata"]["name"] for obj in created) == [f"f-{number}" for number in range(1, 9)]

@@ -1,4 +1,4 @@
-"""What lives in a fork: boards and loops go on where the original's were, whatever that ran on."""
+"""Test that a fork's kubelets and controllers resume from the parent's state."""
 
 from __future__ import annotations
 
@@ -18,41 +18,45 @@ from tests.support.objects import MAPS, config_map, node, pod
 from tests.support.scenario import FAULT, template, workload
 from tests.support.waiting import eventually
 
-OWN = ("services", "endpoints", "endpointslices")
+PORT_DEPENDENT_RESOURCES = ("services", "endpoints", "endpointslices")
 
 
-async def places(client: Client) -> dict[str, str]:
-    return {each["metadata"]["name"]: each["spec"].get("nodeName", "") for each in (await client.list(PODS)).items}
+async def get_placements(client: Client) -> dict[str, str]:
+    return {item["metadata"]["name"]: item["spec"].get("nodeName", "") for item in (await client.list(PODS)).items}
 
 
-async def break_board(client: Client, name: str, fault: str = "stopped") -> None:
+async def set_node_fault(client: Client, name: str, fault: str = "stopped") -> None:
     await client.patch(NODES, "", name, {"metadata": {"annotations": {FAULT: fault}}})
 
 
-def written(cluster: Cluster, since: int) -> list[str]:
-    """What was written after a revision, but for where the server itself is, and heartbeats."""
+def keys_written_since(cluster: Cluster, since: int) -> list[str]:
+    """Return the keys written after a revision, ignoring heartbeats and the API server's own address."""
     events = (event for event in cluster.store._log if event.revision > since)  # type: ignore[attr-defined]
-    return [event.stored.key for event in events if event.stored.group_resource[1] not in OWN and not event.heartbeat]
+    return [
+        event.stored.key
+        for event in events
+        if event.stored.group_resource[1] not in PORT_DEPENDENT_RESOURCES and not event.heartbeat
+    ]
 
 
-async def test_a_board_dies_in_the_fork_only() -> None:
+async def test_node_failure_in_fork_does_not_affect_parent() -> None:
     async with Cluster(nodes=4, clock="virtual") as cluster:
         await cluster.client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=6))
         await cluster.advance("33s")
-        before = await places(cluster.client)
+        before = await get_placements(cluster.client)
         async with cluster.fork() as fork:
-            assert await places(fork.client) == before
-            await break_board(fork.client, "esp32-1")
+            assert await get_placements(fork.client) == before
+            await set_node_fault(fork.client, "esp32-1")
             await fork.advance("345s")
-            after = await places(fork.client)
+            after = await get_placements(fork.client)
             moved = {name for name in before if before[name] != after[name]}
-            assert moved == {name for name, where in before.items() if where == "esp32-1"} != set()
+            assert moved == {name for name, node_name in before.items() if node_name == "esp32-1"} != set()
             assert all(after.values())
         await cluster.advance("345s")
-        assert await places(cluster.client) == before
+        assert await get_placements(cluster.client) == before
 
 
-async def test_nothing_is_written_for_going_on() -> None:
+async def test_resuming_components_writes_nothing() -> None:
     async with Cluster(nodes=3, clock="virtual") as cluster:
         for number in range(9):
             await cluster.client.create(PODS, "default", pod(f"p{number}"))
@@ -61,19 +65,17 @@ async def test_nothing_is_written_for_going_on() -> None:
         await cluster.advance("61s")
         async with cluster.fork() as fork:
             await fork.settle()
-            assert written(fork, cluster.store.revision) == []
+            assert keys_written_since(fork, cluster.store.revision) == []
             await fork.advance("0.001s")
-            assert written(fork, cluster.store.revision) == []
+            assert keys_written_since(fork, cluster.store.revision) == []
 
 
-@pytest.mark.parametrize("seconds", ["47s", "61.7s", "10m"])
-async def test_a_fork_goes_on_as_its_original_does(seconds: str) -> None:
-    """Heartbeats, restarts and deletions come when they would have."""
-
-    async def seen(cluster: Cluster) -> JsonObject:
-        pods = {each["metadata"]["name"]: each["status"] for each in (await cluster.client.list(PODS)).items}
+@pytest.mark.parametrize("duration", ["47s", "61.7s", "10m"])
+async def test_fork_keeps_timing_of_heartbeats_restarts_and_deletions(duration: str) -> None:
+    async def observe(cluster: Cluster) -> JsonObject:
+        pods = {item["metadata"]["name"]: item["status"] for item in (await cluster.client.list(PODS)).items}
         leases = (await cluster.client.list(LEASES, "kube-node-lease")).items
-        return pods | {each["metadata"]["name"]: each["spec"]["renewTime"] for each in leases}
+        return pods | {item["metadata"]["name"]: item["spec"]["renewTime"] for item in leases}
 
     async with Cluster(nodes=2, clock="virtual") as cluster:
         crashes = {"sim.kube32.io/run-seconds": "7", "sim.kube32.io/exit-code": "1"}
@@ -83,60 +85,61 @@ async def test_a_fork_goes_on_as_its_original_does(seconds: str) -> None:
         await cluster.advance("31.3s")
         await cluster.client.delete(PODS, "default", "goes")
         async with cluster.fork() as fork:
-            await fork.advance(seconds)
-            await cluster.advance(seconds)
-            assert await seen(fork) == await seen(cluster)
+            await fork.advance(duration)
+            await cluster.advance(duration)
+            assert await observe(fork) == await observe(cluster)
 
 
-async def test_faults_come_along() -> None:
+async def test_fork_inherits_node_faults() -> None:
     async with Cluster(nodes=2, clock="virtual") as cluster:
         await cluster.client.create(PODS, "default", pod("p"))
         await cluster.advance("20s")
-        where = (await places(cluster.client))["p"]
-        await break_board(cluster.client, where, "partitioned")
+        node_name = (await get_placements(cluster.client))["p"]
+        await set_node_fault(cluster.client, node_name, "partitioned")
         await cluster.advance("60s")
         async with cluster.fork() as fork:
             await fork.advance("300s")
-            assert (await places(fork.client))["p"] not in ("", where)
-            await break_board(fork.client, where, "")
+            assert (await get_placements(fork.client))["p"] not in ("", node_name)
+            await set_node_fault(fork.client, node_name, "")
             await fork.advance("30s")
-            ready = (await fork.client.get(NODES, "", where))["status"]["conditions"]
-            assert [one["status"] for one in ready if one["type"] == "Ready"] == ["True"]
+            ready = (await fork.client.get(NODES, "", node_name))["status"]["conditions"]
+            assert [condition["status"] for condition in ready if condition["type"] == "Ready"] == ["True"]
 
 
-async def test_a_node_that_nobody_runs_stays_lost() -> None:
+async def test_node_without_kubelet_gets_none_in_fork() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
         await cluster.client.create(NODES, "", node("by-hand"))
         await cluster.advance("60s")
         async with cluster.fork() as fork:
             await fork.advance("60s")
-            assert {each.name for each in fork.store.list(("coordination.k8s.io", "leases"))} == {"esp32-0"}
+            assert {item.name for item in fork.store.list(("coordination.k8s.io", "leases"))} == {"esp32-0"}
 
 
-async def test_boards_of_other_processes_are_played_on() -> None:
-    """Over HTTP, by the real clock; in the fork they go by its own."""
+async def test_fork_takes_over_nodes_of_remote_kubelets() -> None:
     async with Cluster(nodes=0) as cluster, HttpClient(cluster.access) as http:
-        boards = KubeletGroup(lambda _: http, RealClock(), IdGenerator(), [("far", "esp32-c3")])
-        await boards.start()
+        kubelets = KubeletGroup(lambda _: http, RealClock(), IdGenerator(), [("far", "esp32-c3")])
+        await kubelets.start()
         await cluster.client.create(PODS, "default", pod("p"))
 
-        def runs() -> bool:
+        def is_running() -> bool:
             stored = cluster.store.get(("", "pods"), "default/p")
             return stored is not None and stored.object()["status"]["phase"] == "Running"
 
-        await eventually(runs, "the pod runs")
+        await eventually(is_running, "the pod runs")
         async with cluster.fork() as fork:
             assert isinstance(fork.clock, VirtualClock)
-            await boards.stop()
+            await kubelets.stop()
             await fork.advance("600s")
-            far = await fork.client.get(NODES, "", "far")
-            assert [one["status"] for one in far["status"]["conditions"] if one["type"] == "Ready"] == ["True"]
+            remote_node = await fork.client.get(NODES, "", "far")
+            assert [
+                condition["status"] for condition in remote_node["status"]["conditions"] if condition["type"] == "Ready"
+            ] == ["True"]
             await fork.client.create(PODS, "default", pod("later"))
             await fork.advance("30s")
             assert (await fork.client.get(PODS, "default", "later"))["status"]["phase"] == "Running"
 
 
-async def test_the_clock_of_a_fork_begins_with_the_originals_time() -> None:
+async def test_fork_clock_starts_at_parent_time() -> None:
     async with Cluster(nodes=0) as cluster:
         earlier = cluster.clock.now()
         async with cluster.fork() as fork:
@@ -147,7 +150,7 @@ async def test_the_clock_of_a_fork_begins_with_the_originals_time() -> None:
             assert fork.clock.now() == pytest.approx(now + 3600, abs=1e-5)
 
 
-async def test_a_fork_of_a_file_is_in_memory(tmp_path: Path) -> None:
+async def test_fork_of_sqlite_cluster_is_not_persisted(tmp_path: Path) -> None:
     file = tmp_path / "cluster.db"
     async with Cluster(nodes=1, clock="virtual", store=f"sqlite:{file}") as cluster:
         await cluster.client.create(MAPS, "default", config_map("before"))
@@ -156,41 +159,41 @@ async def test_a_fork_of_a_file_is_in_memory(tmp_path: Path) -> None:
             await fork.client.create(MAPS, "default", config_map("after"))
             await fork.advance("1h")
             assert not fork.store.deferred
-    async with Cluster(nodes=1, clock="virtual", store=f"sqlite:{file}") as again:
-        names = {each["metadata"]["name"] for each in (await again.client.list(MAPS, "default")).items}
+    async with Cluster(nodes=1, clock="virtual", store=f"sqlite:{file}") as restarted:
+        names = {item["metadata"]["name"] for item in (await restarted.client.list(MAPS, "default")).items}
         assert "before" in names
         assert "after" not in names
 
 
-async def test_events_of_the_original_are_not_told_again() -> None:
+async def test_fork_does_not_repeat_parent_events() -> None:
     async with Cluster(nodes=2, clock="virtual") as cluster:
         await cluster.client.create(PODS, "default", pod("p"))
         await cluster.advance("30s")
         async with cluster.fork() as fork:
             await fork.advance("30s")
-            there = [each["reason"] for each in (await fork.client.list(EVENTS)).items]
-        assert there == [each["reason"] for each in (await cluster.client.list(EVENTS)).items]
+            fork_reasons = [item["reason"] for item in (await fork.client.list(EVENTS)).items]
+        assert fork_reasons == [item["reason"] for item in (await cluster.client.list(EVENTS)).items]
 
 
-async def test_forks_of_forks() -> None:
+async def test_nested_fork_is_independent_of_its_parent() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster, cluster.fork() as fork:
         await fork.advance("30s")
         await fork.client.create(MAPS, "default", config_map("of-the-fork"))
-        async with fork.fork() as deeper:
-            assert deeper.clock.now() == fork.clock.now() > cluster.clock.now()
-            await deeper.client.delete(MAPS, "default", "of-the-fork")
-            await deeper.advance("30s")
+        async with fork.fork() as nested:
+            assert nested.clock.now() == fork.clock.now() > cluster.clock.now()
+            await nested.client.delete(MAPS, "default", "of-the-fork")
+            await nested.advance("30s")
         assert (await fork.client.get(MAPS, "default", "of-the-fork"))["metadata"]["name"] == "of-the-fork"
 
 
-async def test_a_fork_of_a_replica_on_etcd_is_alone_and_in_memory(etcd: Etcd) -> None:
+async def test_fork_of_etcd_replica_runs_standalone_in_memory(etcd: Etcd) -> None:
     store = f"{etcd.url}{fresh_prefix()}"
     async with Cluster(nodes=1, store=store) as cluster, HttpClient(cluster.access) as client:
 
-        def runs() -> bool:
+        def is_registered() -> bool:
             return cluster.store.get(("coordination.k8s.io", "leases"), "kube-node-lease/esp32-0") is not None
 
-        await eventually(runs, "the leader's board has registered")
+        await eventually(is_registered, "the leader's board has registered")
         await client.create(MAPS, "default", config_map("before"))
         async with cluster.fork() as fork:
             assert not fork.store.optimistic
@@ -202,12 +205,14 @@ async def test_a_fork_of_a_replica_on_etcd_is_alone_and_in_memory(etcd: Etcd) ->
         assert cluster.store.get(("", "pods"), "default/p") is None
 
 
-async def test_a_node_that_is_loaded_into_a_fork_before_anything_runs_is_played() -> None:
+async def test_node_imported_into_idle_fork_gets_kubelet() -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster, cluster.fork() as fork:
         loaded = node("came")
         loaded["metadata"]["annotations"] = {"sim.kube32.io/runs-as": "esp32-c3"}
         await fork.client.create(NODES, "", loaded)
         await fork.advance("60s")
-        came = await fork.client.get(NODES, "", "came")
-        assert [one["status"] for one in came["status"]["conditions"] if one["type"] == "Ready"] == ["True"]
+        imported = await fork.client.get(NODES, "", "came")
+        assert [
+            condition["status"] for condition in imported["status"]["conditions"] if condition["type"] == "Ready"
+        ] == ["True"]
         assert fork.store.get(("coordination.k8s.io", "leases"), "kube-node-lease/came") is not None

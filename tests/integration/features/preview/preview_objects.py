@@ -1,4 +1,4 @@
-"""Manifests and what a cluster has, as a preview reads them, and what it makes of them."""
+"""Build manifests and cluster states for preview tests, and expand them into pods."""
 
 import pytest
 
@@ -21,7 +21,7 @@ def template(labels=None, **spec):
 
 
 def workload(kind, name="web", namespace="default", pod=None, **spec):
-    """pod: fields of the pods' spec."""
+    """Build a workload manifest. `pod` holds extra pod spec fields."""
     group, selector = ("batch/v1", {}) if kind == "Job" else ("apps/v1", {"selector": {"matchLabels": {"app": "web"}}})
     pod = {"restartPolicy": "Never"} | (pod or {}) if kind == "Job" else pod or {}
     return manifest(group, kind, name, namespace, spec={**selector, "template": template(**pod), **spec})
@@ -35,12 +35,12 @@ def node(name, **labels):
     return {"metadata": {"name": name, "labels": labels}}
 
 
-def there(name, owner=None, labels=None, phase="Running"):
-    """A pod of the cluster.  owner: kind and name."""
+def existing_pod(name, owner=None, labels=None, phase="Running"):
+    """Build a pod that is already bound. `owner` is a (kind, name) pair."""
     metadata = {"name": name, "namespace": "default", "labels": labels or {}}
     if owner:
-        about = {"apiVersion": "apps/v1", "kind": owner[0], "name": owner[1], "uid": "1", "controller": True}
-        metadata["ownerReferences"] = [about]
+        reference = {"apiVersion": "apps/v1", "kind": owner[0], "name": owner[1], "uid": "1", "controller": True}
+        metadata["ownerReferences"] = [reference]
     return {"metadata": metadata, "spec": {"nodeName": "a"}, "status": {"phase": phase}}
 
 
@@ -48,8 +48,8 @@ def state(nodes=(), pods=(), classes=(), ranges=(), namespaces=None):
     return ClusterState(nodes, pods, classes, ranges, ["from the start"], namespaces=namespaces)
 
 
-def priority_class(name, value, **more):
-    return {"metadata": {"name": name}, "value": value, "preemptionPolicy": "PreemptLowerPriority", **more}
+def priority_class(name, value, **fields):
+    return {"metadata": {"name": name}, "value": value, "preemptionPolicy": "PreemptLowerPriority", **fields}
 
 
 def limit_range(namespace="default", **limit):
@@ -57,25 +57,25 @@ def limit_range(namespace="default", **limit):
     return {"metadata": metadata, "spec": {"limits": [{"type": "Container", **limit}]}}
 
 
-def wanted(*manifests, **given):
-    return expand_manifests(manifests, state(**given))
+def expand(*manifests, **state_args):
+    return expand_manifests(manifests, state(**state_args))
 
 
-def names(*manifests, **given):
-    return [each.name for each in wanted(*manifests, **given)[0]]
+def names(*manifests, **state_args):
+    return [candidate.name for candidate in expand(*manifests, **state_args)[0]]
 
 
-def spec_of(*manifests, **given):
-    return wanted(*manifests, **given)[0][0].obj["spec"]
+def spec_of(*manifests, **state_args):
+    return expand(*manifests, **state_args)[0][0].obj["spec"]
 
 
-def warnings(*manifests, **given):
-    first, *others = wanted(*manifests, **given)[1].warnings
+def warnings(*manifests, **state_args):
+    first, *others = expand(*manifests, **state_args)[1].warnings
     assert first == "from the start"
     return others
 
 
-def problems(*manifests, **given):
+def problems(*manifests, **state_args):
     with pytest.raises(PreviewError) as caught:
-        wanted(*manifests, **given)
+        expand(*manifests, **state_args)
     return [line.removeprefix("app.yaml, document 1 ") for line in str(caught.value).splitlines()]

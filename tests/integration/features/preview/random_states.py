@@ -1,4 +1,4 @@
-"""Small random clusters in Kubernetes' objects, on which promises about previews are tried."""
+"""Generate small random cluster states for property tests of previews."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
-class Draw:
-    """Nodes, pods that are on them and wanted pods, of one seed.  boards: real ones now and then, with their pins."""
+class StateGenerator:
+    """A seeded generator of nodes, bound pods and candidate pods."""
 
     def __init__(self, seed: int) -> None:
         self.rng = random.Random(seed)
@@ -21,7 +21,11 @@ class Draw:
     def node(self, name: str) -> JsonObject:
         rng = self.rng
         labels = {HOSTNAME_LABEL: name, ZONE_LABEL: rng.choice("ab"), "board": rng.choice(("s3", "c3"))}
-        room = {"memory": f"{rng.choice((60, 100, 140))}Ki", "esp32.io/gpio": str(rng.choice((4, 8))), "cpu": "240m"}
+        allocatable = {
+            "memory": f"{rng.choice((60, 100, 140))}Ki",
+            "esp32.io/gpio": str(rng.choice((4, 8))),
+            "cpu": "240m",
+        }
         ready = "True" if rng.random() < 0.85 else "Unknown"
         spec: JsonObject = {"unschedulable": True} if rng.random() < 0.15 else {}
         if rng.random() < 0.2:
@@ -34,13 +38,13 @@ class Draw:
             "spec": spec,
             "status": {
                 "conditions": [{"type": "Ready", "status": ready}],
-                "allocatable": room,
+                "allocatable": allocatable,
                 "capacity": {"memory": "200Ki", "esp32.io/gpio": "10", "cpu": "240m"},
             },
         }
 
     def pod(self, name: str = "", *, kestrel: bool, hard: bool = False) -> JsonObject:
-        """hard: one that asks for much and names conditions."""
+        """Generate a pod. A `hard` pod has larger requests and is more likely to have a node selector."""
         rng = self.rng
         self._pods += 1
         name = name or f"p{self._pods}"
@@ -59,25 +63,25 @@ class Draw:
 
     def _container(self, number: int, kestrel: bool, hard: bool) -> JsonObject:
         rng = self.rng
-        asked = {"memory": f"{rng.choice((7, 20, 45, 90) if hard else (7, 13, 20))}Ki"}
+        requests = {"memory": f"{rng.choice((7, 20, 45, 90) if hard else (7, 13, 20))}Ki"}
         if kestrel:
-            asked["cpu"] = f"{rng.choice((20, 130, 300) if hard else (20, 50))}m"
+            requests["cpu"] = f"{rng.choice((20, 130, 300) if hard else (20, 50))}m"
         elif rng.random() < 0.5:
-            asked["esp32.io/gpio"] = str(rng.randrange(1, 7 if hard else 3))
+            requests["esp32.io/gpio"] = str(rng.randrange(1, 7 if hard else 3))
         if not kestrel and rng.random() < 0.15:
-            asked[f"esp32.io/gpio-{rng.choice((4, 5))}"] = "1"
-        resources = {"requests": asked, "limits": {name: one for name, one in asked.items() if "/" in name}}
+            requests[f"esp32.io/gpio-{rng.choice((4, 5))}"] = "1"
+        resources = {"requests": requests, "limits": {name: amount for name, amount in requests.items() if "/" in name}}
         return {"name": f"c{number}", "image": "i", "resources": resources}
 
     def state(self, *, kestrel: bool, nodes: int, pods: int) -> ClusterState:
-        made = [self.node(f"n{number}") for number in range(nodes)]
-        there = []
+        node_objects = [self.node(f"n{number}") for number in range(nodes)]
+        bound_pods = []
         for _ in range(pods):
             pod = self.pod(kestrel=kestrel)
-            pod["spec"]["nodeName"] = self.rng.choice(made)["metadata"]["name"]
+            pod["spec"]["nodeName"] = self.rng.choice(node_objects)["metadata"]["name"]
             phase = self.rng.choice(("Pending", "Running"))
-            there.append({**pod, "status": {"phase": phase}})
-        return ClusterState(made, there)
+            bound_pods.append({**pod, "status": {"phase": phase}})
+        return ClusterState(node_objects, bound_pods)
 
-    def wanted(self, name: str = "new", *, kestrel: bool) -> CandidatePod:
+    def candidate(self, name: str = "new", *, kestrel: bool) -> CandidatePod:
         return CandidatePod(self.pod(name, kestrel=kestrel, hard=True))

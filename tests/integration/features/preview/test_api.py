@@ -1,4 +1,4 @@
-"""SchedulingPreview over the API: what it answers, that it leaves no trace, and how it refuses."""
+"""Test the results, side effects, validation and authorization of the SchedulingPreview API."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS, Resource
 from kube32_sim.features.preview.placer import create_placer, place_all
-from kube32_sim.features.preview.printer import document
+from kube32_sim.features.preview.printer import build_document
 from kube32_sim.features.preview.state import read_cluster
 from kube32_sim.features.preview.workloads import expand_manifests
-from tests.integration.features.preview.worlds import ONLY_SCHEDULER, World, refusal
+from tests.integration.features.preview.worlds import ONLY_SCHEDULER, RandomCluster, unschedulable_message
 from tests.support import objects
 from tests.support.rbac import binding, rule
 from tests.support.seeds import seeds
-from tests.support.wire import Answer, connected
+from tests.support.wire import RawResponse, connected
 
 PREVIEWS = Resource("sim.kube32.io", "v1alpha1", "schedulingpreviews")
 PATH = "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"
@@ -44,210 +44,202 @@ async def preview(cluster: Cluster, **spec: Any) -> JsonObject:
     return (await cluster.client.create(PREVIEWS, "", {"spec": spec}))["status"]
 
 
-def placed(status: JsonObject) -> dict[str, str | None]:
+def nodes_by_pod(status: JsonObject) -> dict[str, str | None]:
     return {placement["pod"]: placement["node"] for placement in status["placements"]}
 
 
 async def add_node(cluster: Cluster, name: str, memory: str = "100Ki") -> None:
     ready = {"type": "Ready", "status": "True"}
-    room = {"memory": memory, "esp32.io/gpio": "8", "cpu": "2"}
-    status = {"conditions": [ready], "allocatable": room, "capacity": room}
+    resources = {"memory": memory, "esp32.io/gpio": "8", "cpu": "2"}
+    status = {"conditions": [ready], "allocatable": resources, "capacity": resources}
     await cluster.client.create(NODES, "", {"metadata": {"name": name}, "status": status})
     await cluster.client.patch(NODES, "", name, {"status": status}, subresource="status")
 
 
 @pytest_asyncio.fixture
 async def cluster() -> AsyncIterator[Cluster]:
-    """Two nodes, and nothing that moves."""
-    async with Cluster(ONLY_SCHEDULER) as made:
+    """Start a cluster with two nodes and no controller except the scheduler."""
+    async with Cluster(ONLY_SCHEDULER) as running:
         for name in ("a", "b"):
-            await add_node(made, name)
-        yield made
+            await add_node(running, name)
+        yield running
 
 
-def traces(cluster: Cluster) -> bytes:
-    """Everything that a preview could have changed: what is stored, and what the scheduler believes."""
+def fingerprint(cluster: Cluster) -> bytes:
+    """Serialize the store revision and the scheduler cache, which a preview must not change."""
     cluster.store.check()
     scheduler: Any = cluster.hooks._binder._scheduler
     nodes = {name: (node.free, node.capacity, node.barred) for name, node in scheduler.cache.table.nodes.items()}
     return orjson.dumps([cluster.store.revision, nodes])
 
 
-# the same answer everywhere
-
-
-async def commanded(cluster: Cluster, pods: list[JsonObject], profile: str, limit: int = 0) -> JsonObject:
-    """What the command answers at this state."""
+async def cli_preview(cluster: Cluster, pods: list[JsonObject], profile: str, limit: int = 0) -> JsonObject:
+    """Compute the status as the `preview` command would."""
     from kube32_sim.client.manifests import parse_manifests
 
-    values = [({"apiVersion": "v1", "kind": "Pod", **one}, f"spec.pods[{index}]") for index, one in enumerate(pods)]
-    wanted, state = expand_manifests(
+    values = [({"apiVersion": "v1", "kind": "Pod", **item}, f"spec.pods[{index}]") for index, item in enumerate(pods)]
+    candidates, state = expand_manifests(
         parse_manifests(values), await read_cluster(cluster.access), upstream=profile == "kestrel"
     )
-    placer = create_placer(profile, state, wanted)
-    return document(place_all(placer, wanted, details=True, limit=limit), profile)["status"]
+    placer = create_placer(profile, state, candidates)
+    return build_document(place_all(placer, candidates, details=True, limit=limit), profile)["status"]
 
 
 @pytest.mark.parametrize("seed", seeds(range(25)))
-async def test_api_command_and_creates_agree(seed: int) -> None:
+async def test_api_preview_matches_cli_and_actual_placement(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
-        world = World(cluster, seed)
+        world = RandomCluster(cluster, seed)
         await world.populate()
         await cluster.clock.settle()
         pods = [manifest.obj for manifest in world.manifests()]
-        before = traces(cluster)
-        answer = await preview(cluster, pods=pods)
-        assert traces(cluster) == before
-        assert answer["placements"] == (await commanded(cluster, pods, "kube32"))["placements"]
-        assert await preview(cluster, pods=pods) == answer, "the first one has left no trace in the picture"
-        for placement, obj in zip(answer["placements"], pods, strict=True):
-            made = await cluster.client.create(PODS, "default", obj)
-            assert made["spec"].get("nodeName") == placement["node"]
+        before = fingerprint(cluster)
+        result = await preview(cluster, pods=pods)
+        assert fingerprint(cluster) == before
+        assert result["placements"] == (await cli_preview(cluster, pods, "kube32"))["placements"]
+        assert await preview(cluster, pods=pods) == result, "a preview must not change the cache"
+        for placement, obj in zip(result["placements"], pods, strict=True):
+            created = await cluster.client.create(PODS, "default", obj)
+            assert created["spec"].get("nodeName") == placement["node"]
             if placement["node"] is None:
-                assert refusal(made) == placement["message"]
+                assert unschedulable_message(created) == placement["message"]
 
 
 @pytest.mark.parametrize("seed", seeds(range(25, 45)))
-async def test_what_is_there_is_replaced_as_the_command_has_it(seed: int) -> None:
-    """Of pods that run their board's report is relieved; that, too, is undone."""
+async def test_replacing_existing_pods_matches_cli_and_is_rolled_back(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
-        world = World(cluster, seed)
+        world = RandomCluster(cluster, seed)
         await world.populate()
         await cluster.clock.settle()
-        there = [one["metadata"]["name"] for one in (await cluster.client.list(PODS, namespace="default")).items]
-        chosen = random.Random(seed).sample(there, min(3, len(there)))
+        existing = [item["metadata"]["name"] for item in (await cluster.client.list(PODS, namespace="default")).items]
+        chosen = random.Random(seed).sample(existing, min(3, len(existing)))
         pods = [{"metadata": {"name": name}, "spec": world.spec()} for name in chosen] + [pod("new")]
-        before = traces(cluster)
-        answer = await preview(cluster, pods=pods)
-        assert traces(cluster) == before
-        assert answer == {**(await commanded(cluster, pods, "kube32")), **warned(answer)}
-        assert await preview(cluster, pods=pods) == answer
+        before = fingerprint(cluster)
+        result = await preview(cluster, pods=pods)
+        assert fingerprint(cluster) == before
+        assert result == {**(await cli_preview(cluster, pods, "kube32")), **warnings_of(result)}
+        assert await preview(cluster, pods=pods) == result
 
 
-def warned(status: JsonObject) -> JsonObject:
+def warnings_of(status: JsonObject) -> JsonObject:
     return {"warnings": status["warnings"]} if "warnings" in status else {}
 
 
 @pytest.mark.parametrize("seed", seeds(range(10)))
-async def test_the_other_profile_agrees_with_the_command(seed: int) -> None:
+async def test_kestrel_profile_matches_cli(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
-        world = World(cluster, seed)
+        world = RandomCluster(cluster, seed)
         await world.populate()
         await cluster.clock.settle()
         pods = [pod(f"new-{number}", f"{10 + number}Ki") for number in range(4)]
-        before = traces(cluster)
+        before = fingerprint(cluster)
         for _ in range(2):
-            answer = await preview(cluster, profile="kestrel", pods=pods)
-            assert answer["placements"] == (await commanded(cluster, pods, "kestrel"))["placements"]
-        assert traces(cluster) == before
+            result = await preview(cluster, profile="kestrel", pods=pods)
+            assert result["placements"] == (await cli_preview(cluster, pods, "kestrel"))["placements"]
+        assert fingerprint(cluster) == before
 
 
-async def test_a_server_that_schedules_by_kestrels_rules_previews_by_both() -> None:
+async def test_kestrel_server_previews_with_both_profiles() -> None:
     async with Cluster(replace(ONLY_SCHEDULER, scheduler_profile="kestrel")) as cluster:
         await add_node(cluster, "a")
         for profile in ("kube32", "kestrel"):
             pods = [pod("one", "60Ki"), pod("two", "60Ki")]
-            answer = await preview(cluster, profile=profile, pods=pods)
-            assert answer == await commanded(cluster, pods, profile)
-            assert profile == "kestrel" or placed(answer) == {"one": "a", "two": None}
+            result = await preview(cluster, profile=profile, pods=pods)
+            assert result == await cli_preview(cluster, pods, profile)
+            assert profile == "kestrel" or nodes_by_pod(result) == {"one": "a", "two": None}
 
 
 @pytest.mark.parametrize("seed", seeds(range(10, 16)))
-async def test_what_kestrel_remembers_follows_every_change(seed: int) -> None:
-    """Pods come, run and go, boards report: each answer is the one that somebody who knows nothing comes to."""
+async def test_translation_cache_tracks_cluster_changes(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
-        world = World(cluster, seed)
+        world = RandomCluster(cluster, seed)
         await world.populate()
         for number in range(12):
-            chance = world.rng.random()
-            there = (await cluster.client.list(PODS, namespace="default")).items
-            if chance < 0.4:
-                await world.live(f"more-{number}")
-            elif chance < 0.7:
+            roll = world.rng.random()
+            existing = (await cluster.client.list(PODS, namespace="default")).items
+            if roll < 0.4:
+                await world.add_pod(f"more-{number}")
+            elif roll < 0.7:
                 await world.report(f"n{world.rng.randrange(6)}")
-            elif there:
-                await cluster.client.delete(PODS, "default", world.rng.choice(there)["metadata"]["name"])
+            elif existing:
+                await cluster.client.delete(PODS, "default", world.rng.choice(existing)["metadata"]["name"])
             await cluster.clock.settle()
             pods = [pod("x", f"{10 + number}Ki"), pod("old-0", "12Ki")]
-            answer = await preview(cluster, profile="kestrel", pods=pods)
-            assert answer["placements"] == (await commanded(cluster, pods, "kestrel"))["placements"]
+            result = await preview(cluster, profile="kestrel", pods=pods)
+            assert result["placements"] == (await cli_preview(cluster, pods, "kestrel"))["placements"]
 
 
-async def test_what_kestrel_remembers_is_bounded(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_translation_cache_is_dropped_above_size_limit(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     from kube32_sim.features.preview import live, resource
 
-    made = []
-    monkeypatch.setattr(resource, "TranslationCache", lambda store: made.append(1) or live.TranslationCache(store))
-    for kept, times in ((1, 2), (100, 1)):
-        monkeypatch.setattr(resource, "MAX_CACHED_OBJECTS", kept)
-        made.clear()
+    created = []
+    monkeypatch.setattr(resource, "TranslationCache", lambda store: created.append(1) or live.TranslationCache(store))
+    for limit, expected in ((1, 2), (100, 1)):
+        monkeypatch.setattr(resource, "MAX_CACHED_OBJECTS", limit)
+        created.clear()
         for _ in range(2):
             tolerating = pod(tolerations=[{"operator": "Exists"}])
-            assert placed(await preview(cluster, profile="kestrel", pods=[tolerating])) == {"web": "a"}
-        assert len(made) == times
+            assert nodes_by_pod(await preview(cluster, profile="kestrel", pods=[tolerating])) == {"web": "a"}
+        assert len(created) == expected
 
 
-async def test_without_a_scheduler_the_store_is_asked() -> None:
+async def test_preview_works_without_scheduler() -> None:
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", clock="virtual")) as cluster:
         await add_node(cluster, "a")
-        answer = await preview(cluster, pods=[pod("x", "60Ki"), pod("y", "60Ki")])
-        assert placed(answer) == {"x": "a", "y": None}
+        result = await preview(cluster, pods=[pod("x", "60Ki"), pod("y", "60Ki")])
+        assert nodes_by_pod(result) == {"x": "a", "y": None}
 
 
-# what is asked
+async def test_workload_pods_are_placed_after_standalone_pods(cluster: Cluster) -> None:
+    result = await preview(cluster, objects=[deployment(3)], pods=[pod("first", "90Ki")])
+    assert nodes_by_pod(result) == {"first": "a", "web-0": "b", "web-1": "b", "web-2": "b"}
+    assert {item.get("owner") for item in result["placements"]} == {None, "Deployment/web"}
 
 
-async def test_workloads_come_after_pods(cluster: Cluster) -> None:
-    answer = await preview(cluster, objects=[deployment(3)], pods=[pod("first", "90Ki")])
-    assert placed(answer) == {"first": "a", "web-0": "b", "web-1": "b", "web-2": "b"}
-    assert {one.get("owner") for one in answer["placements"]} == {None, "Deployment/web"}
-
-
-async def test_pods_of_a_workload_that_is_there_are_replaced(virtual_cluster: Cluster) -> None:
+async def test_pods_of_existing_workload_are_replaced(virtual_cluster: Cluster) -> None:
     client = virtual_cluster.client
     obj = deployment(4, "70Ki")
     del obj["apiVersion"], obj["kind"]
     await client.create(DEPLOYMENTS, "default", obj)
     await virtual_cluster.advance("30s")
     assert len((await client.list(PODS, namespace="default")).items) == 4
-    answer = await preview(virtual_cluster, objects=[deployment(4, "70Ki")])
-    assert sorted(filter(None, placed(answer).values())) == ["esp32-0", "esp32-0", "esp32-1", "esp32-1"]
-    assert "with 4 pods, which count as replaced" in answer["warnings"][0]
+    result = await preview(virtual_cluster, objects=[deployment(4, "70Ki")])
+    assert sorted(filter(None, nodes_by_pod(result).values())) == ["esp32-0", "esp32-0", "esp32-1", "esp32-1"]
+    assert "with 4 pods; the preview replaces" in result["warnings"][0]
     again = await preview(virtual_cluster, objects=[deployment(4, "70Ki"), deployment(1) | {"metadata": {"name": "x"}}])
-    assert again["placements"][:4] == answer["placements"]
+    assert again["placements"][:4] == result["placements"]
 
 
-async def test_nodes_on_paper_count_and_are_forgotten(cluster: Cluster) -> None:
-    room = {"memory": "500Ki", "esp32.io/gpio": "8"}
+async def test_hypothetical_node_applies_to_one_request_only(cluster: Cluster) -> None:
+    resources = {"memory": "500Ki", "esp32.io/gpio": "8"}
     ready = {"type": "Ready", "status": "True"}
-    more = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "paper"}}
-    more["status"] = {"capacity": room, "allocatable": room, "conditions": [ready]}
-    before = traces(cluster)
-    assert placed(await preview(cluster, objects=[more], pods=[pod("x", "300Ki")])) == {"x": "paper"}
-    assert placed(await preview(cluster, pods=[pod("x", "300Ki")])) == {"x": None}
-    assert traces(cluster) == before
+    extra_node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "paper"}}
+    extra_node["status"] = {"capacity": resources, "allocatable": resources, "conditions": [ready]}
+    before = fingerprint(cluster)
+    assert nodes_by_pod(await preview(cluster, objects=[extra_node], pods=[pod("x", "300Ki")])) == {"x": "paper"}
+    assert nodes_by_pod(await preview(cluster, pods=[pod("x", "300Ki")])) == {"x": None}
+    assert fingerprint(cluster) == before
 
 
-async def test_the_best_nodes_alone(cluster: Cluster) -> None:
+async def test_limit_returns_only_best_nodes(cluster: Cluster) -> None:
     await add_node(cluster, "c", "10Ki")
-    answer = await preview(cluster, pods=[pod(), pod("large", "200Ki")], limit=1)
-    assert [[one["name"] for one in each["nodes"]] for each in answer["placements"]] == [["a"], ["a"]]
-    assert [each["nodesOmitted"] for each in answer["placements"]] == [2, 2]
-    whole = await preview(cluster, pods=[pod()], limit=3)
-    assert [one["name"] for one in whole["placements"][0]["nodes"]] == ["a", "b", "c"]
-    assert "nodesOmitted" not in whole["placements"][0]
+    result = await preview(cluster, pods=[pod(), pod("large", "200Ki")], limit=1)
+    assert [[item["name"] for item in placement["nodes"]] for placement in result["placements"]] == [["a"], ["a"]]
+    assert [placement["nodesOmitted"] for placement in result["placements"]] == [2, 2]
+    unlimited = await preview(cluster, pods=[pod()], limit=3)
+    assert [item["name"] for item in unlimited["placements"][0]["nodes"]] == ["a", "b", "c"]
+    assert "nodesOmitted" not in unlimited["placements"][0]
 
 
-async def test_the_whole_object_is_answered(cluster: Cluster) -> None:
-    given = {
+async def test_response_contains_metadata_spec_and_status(cluster: Cluster) -> None:
+    request = {
         "metadata": {"name": "mine"},
         "spec": {"pods": [{"metadata": {"generateName": "w-"}, "spec": pod()["spec"]}]},
     }
-    answer = await cluster.client.create(PREVIEWS, "", given)
-    assert (answer["apiVersion"], answer["kind"]) == ("sim.kube32.io/v1alpha1", "SchedulingPreview")
-    assert answer["metadata"] == {"name": "mine"}
-    assert answer["spec"] == {"profile": "kube32", "pods": [{**given["spec"]["pods"][0], "status": {}}]}
-    (placement,) = answer["status"]["placements"]
+    result = await cluster.client.create(PREVIEWS, "", request)
+    assert (result["apiVersion"], result["kind"]) == ("sim.kube32.io/v1alpha1", "SchedulingPreview")
+    assert result["metadata"] == {"name": "mine"}
+    assert result["spec"] == {"profile": "kube32", "pods": [{**request["spec"]["pods"][0], "status": {}}]}
+    (placement,) = result["status"]["placements"]
     nodes = placement.pop("nodes")
     assert placement == {
         "pod": "w-0",
@@ -257,26 +249,22 @@ async def test_the_whole_object_is_answered(cluster: Cluster) -> None:
         "message": "Successfully assigned default/w-0 to a",
         "tieBreak": ["a", "b"],
     }
-    left = {"memory": 80, "esp32.io/gpio": 100}
-    assert nodes[0] == {"name": "a", "feasible": True, "reason": "", "score": 90, "percentages": left}
+    percentages = {"memory": 80, "esp32.io/gpio": 100}
+    assert nodes[0] == {"name": "a", "feasible": True, "reason": "", "score": 90, "percentages": percentages}
 
 
-async def test_a_preview_is_no_news_to_the_retry_loop(cluster: Cluster) -> None:
-    """It changes figures and changes them back: pods that wait are not tried again for that."""
+async def test_preview_with_pending_pod_causes_no_writes(cluster: Cluster) -> None:
     await cluster.client.create(PODS, "default", pod("hopeless", "900Ki"))
     await cluster.advance("5s")
     revision = cluster.store.revision
     for _ in range(3):
-        answer = await preview(cluster, pods=[pod("x"), pod("y")])
-    assert any("default/hopeless" in warning for warning in answer["warnings"])
+        result = await preview(cluster, pods=[pod("x"), pod("y")])
+    assert any("default/hopeless" in warning for warning in result["warnings"])
     assert cluster.store.revision == revision
 
 
-# refusals
-
-
-async def refused(cluster: Cluster, **spec: Any) -> dict[str, str]:
-    """Messages by field."""
+async def preview_errors(cluster: Cluster, **spec: Any) -> dict[str, str]:
+    """Expect a 422 response and return its messages by field."""
     with pytest.raises(ApiError) as caught:
         await preview(cluster, **spec)
     assert caught.value.code == 422, caught.value
@@ -284,7 +272,7 @@ async def refused(cluster: Cluster, **spec: Any) -> dict[str, str]:
     return {cause["field"]: cause["message"] for cause in causes}
 
 
-WRONG: list[tuple[JsonObject, str, str]] = [
+INVALID_SPECS: list[tuple[JsonObject, str, str]] = [
     ({}, "spec.pods", "Required value"),
     ({"profile": "fast", "pods": [pod()]}, "spec.profile", 'supported values: "kestrel", "kube32"'),
     ({"limit": -1, "pods": [pod()]}, "spec.limit", "greater than or equal to 0"),
@@ -292,7 +280,7 @@ WRONG: list[tuple[JsonObject, str, str]] = [
     ({"pods": [pod(), {**pod(), "kind": "Node"}]}, "spec.pods[1].kind", "Unsupported value"),
     ({"pods": [{"metadata": {"name": "x"}}]}, "spec.pods[0].spec.containers", "Required value"),
     ({"pods": [pod("No Name")]}, "spec.pods[0].metadata.name", "RFC 1123"),
-    ({"pods": [pod(), pod()]}, "spec.pods[1]", "the same object as in spec.pods[0]"),
+    ({"pods": [pod(), pod()]}, "spec.pods[1]", "duplicate of the object in spec.pods[0]"),
     ({"pods": [pod(priorityClassName="none")]}, "spec.pods[0]", "no PriorityClass with name none was found"),
     ({"objects": [{"kind": "Pod"}]}, "spec.objects[0].apiVersion", "not set"),
     ({"objects": [{"apiVersion": "v1", "kind": "Pod"}]}, "spec.objects[0].metadata.name", "not set"),
@@ -306,8 +294,8 @@ WRONG: list[tuple[JsonObject, str, str]] = [
         "spec.objects[0]",
         "no match",
     ),
-    ({"objects": [deployment(0)]}, "spec.objects[0]", "makes no pods: spec.replicas is 0"),
-    ({"objects": [deployment(2_000_000_000)]}, "spec.objects[0]", "a preview places 5000 at most"),
+    ({"objects": [deployment(0)]}, "spec.objects[0]", "creates no pods: spec.replicas is 0"),
+    ({"objects": [deployment(2_000_000_000)]}, "spec.objects[0]", "the limit for a preview is 5000"),
     ({"objects": [deployment(1) | {"spec": {}}]}, "spec.objects[0].spec.selector", "Required value"),
     (
         {"profile": "kestrel", "pods": [pod(topologySpreadConstraints=[])], "objects": [deployment(-1)]},
@@ -318,60 +306,58 @@ WRONG: list[tuple[JsonObject, str, str]] = [
 ]
 
 
-@pytest.mark.parametrize(("spec", "field", "message"), WRONG)
-async def test_a_refusal_names_the_field(cluster: Cluster, spec: JsonObject, field: str, message: str) -> None:
-    before = traces(cluster)
-    found = await refused(cluster, **spec)
-    assert message in found.get(field, ""), found
-    assert traces(cluster) == before
+@pytest.mark.parametrize(("spec", "field", "message"), INVALID_SPECS)
+async def test_invalid_spec_is_rejected_with_field_path(
+    cluster: Cluster, spec: JsonObject, field: str, message: str
+) -> None:
+    before = fingerprint(cluster)
+    messages = await preview_errors(cluster, **spec)
+    assert message in messages.get(field, ""), messages
+    assert fingerprint(cluster) == before
 
 
-async def test_names_of_any_letters_are_quoted_and_do_no_harm(cluster: Cluster) -> None:
+async def test_names_that_mimic_error_syntax_are_rejected(cluster: Cluster) -> None:
     for name in ("a (Pod b): spec.x: y", "a\nspec.pods[7]: b", "\x1b[2J"):
-        assert await refused(cluster, pods=[pod(name)])
+        assert await preview_errors(cluster, pods=[pod(name)])
 
 
-async def test_an_answer_is_bounded(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_node_result_limit_caps_pod_count(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     from kube32_sim.features.preview import resource
 
     monkeypatch.setattr(resource, "MAX_NODE_RESULTS", 6)
     assert len((await preview(cluster, objects=[deployment(3)]))["placements"]) == 3
-    assert "places 3 at most" in (await refused(cluster, objects=[deployment(4)]))["spec.objects[0]"]
+    assert "limit for a preview is 3" in (await preview_errors(cluster, objects=[deployment(4)]))["spec.objects[0]"]
 
 
-async def test_strange_values_are_never_an_accident(cluster: Cluster) -> None:
-    """Any value in any place of a good request: a 4xx or an answer."""
+async def test_fuzzed_request_causes_no_server_error(cluster: Cluster) -> None:
     rng = random.Random(8)
-    strange = [None, 0, -1, 2**40, 1.5, True, "", "x", [], {}, [None], {"a": None}, [[]], "\ud800"]
+    odd_values = [None, 0, -1, 2**40, 1.5, True, "", "x", [], {}, [None], {"a": None}, [[]], "\ud800"]
     good = {"spec": {"profile": "kube32", "limit": 1, "pods": [pod()], "objects": [deployment(2)]}}
     async with connected(cluster.port) as wire:
         for _ in range(400):
             obj = orjson.loads(orjson.dumps(good))
-            spoil(obj, rng, strange)
-            answer = await wire("POST", PATH, obj)
-            assert answer.status == 201 or 400 <= answer.status < 500, (obj, answer.body)
+            mutate_randomly(obj, rng, odd_values)
+            result = await wire("POST", PATH, obj)
+            assert result.status == 201 or 400 <= result.status < 500, (obj, result.body)
         assert (await wire("POST", PATH, good)).status == 201
 
 
-def spoil(obj: Any, rng: random.Random, strange: list[Any]) -> None:
-    """Put a strange value somewhere."""
+def mutate_randomly(obj: Any, rng: random.Random, odd_values: list[Any]) -> None:
+    """Replace a randomly chosen nested value in place."""
     while True:
-        place = rng.choice(list(obj) if isinstance(obj, dict) else range(len(obj)))
-        below = obj[place]
-        if not isinstance(below, dict | list) or not below or rng.random() < 0.15:
-            obj[place] = rng.choice(strange)
+        key = rng.choice(list(obj) if isinstance(obj, dict) else range(len(obj)))
+        child = obj[key]
+        if not isinstance(child, dict | list) or not child or rng.random() < 0.15:
+            obj[key] = rng.choice(odd_values)
             return
-        obj = below
+        obj = child
 
 
-# who may ask
-
-
-async def test_who_asks_has_to_be_allowed_to_see_what_is_shown(tmp_path: Path) -> None:
+async def test_preview_requires_create_and_list_permissions(tmp_path: Path) -> None:
     (tmp_path / "tokens.csv").write_text('admin,admin,1,"system:masters"\nann,ann,2\n')
     options = ServeOptions(port=0, nodes=0, controllers="none", clock="virtual", authorization_mode="RBAC")
     async with Cluster(options, token_file=tmp_path / "tokens.csv") as cluster:
-        assert (await ask(cluster, "admin")).status == 201
+        assert (await post_preview(cluster, "admin")).status == 201
         for name, granted, missing in (
             (
                 "first",
@@ -381,18 +367,18 @@ async def test_who_asks_has_to_be_allowed_to_see_what_is_shown(tmp_path: Path) -
             ("second", rule("list", "nodes"), 'cannot list resource "nodes"'),
             ("third", rule("list", "pods"), 'cannot list resource "pods"'),
         ):
-            answer = await ask(cluster, "ann")
-            assert answer.status == 403
-            assert missing in answer.json()["message"]
+            result = await post_preview(cluster, "ann")
+            assert result.status == 403
+            assert missing in result.json()["message"]
             await cluster.client.create(
                 Resource(ROLES, "v1", "clusterroles"), "", {"metadata": {"name": name}, "rules": [granted]}
             )
             await cluster.client.create(
                 Resource(ROLES, "v1", "clusterrolebindings"), "", binding(name, name, "User:ann")
             )
-        assert (await ask(cluster, "ann")).status == 201
+        assert (await post_preview(cluster, "ann")).status == 201
 
 
-async def ask(cluster: Cluster, who: str) -> Answer:
+async def post_preview(cluster: Cluster, token: str) -> RawResponse:
     async with connected(cluster.port) as wire:
-        return await wire("POST", PATH, {"spec": {"pods": [pod()]}}, Authorization=f"Bearer {who}")
+        return await wire("POST", PATH, {"spec": {"pods": [pod()]}}, Authorization=f"Bearer {token}")

@@ -59,10 +59,10 @@ async def test_preview_and_verify_produce_the_selectors_that_the_server_stores(
         stored = await cluster.client.create(resource, "default", manifest)
         await cluster.advance(2)
         expected = [get_selectors(pod) for pod in (await cluster.client.list(PODS)).items]
-    wanted, state = expand_manifests(read_manifests([write(tmp_path, stored if exported else manifest)]), state)
-    placements = place_all(create_placer("kube32", state, wanted), wanted, details=False)
+    candidates, state = expand_manifests(read_manifests([write(tmp_path, stored if exported else manifest)]), state)
+    placements = place_all(create_placer("kube32", state, candidates), candidates, details=False)
     assert await find_mismatches(placements, state) == []
-    assert [get_selectors(pod.obj) for pod in wanted] == expected
+    assert [get_selectors(pod.obj) for pod in candidates] == expected
 
 
 def test_preview_rejects_a_new_pod_whose_selector_repeats_a_label_key(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""What is told to make a pod fit does, and amounts are the smallest ones."""
+"""Tests that suggested changes make a pod fit and are minimal."""
 
 from __future__ import annotations
 
@@ -10,38 +10,41 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.features.preview.explain import apply_changes, build_explanation, would_run
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.placer import create_placer
-from kube32_sim.features.preview.pod_changes import KINDS
-from tests.integration.features.preview.random_states import Draw
+from kube32_sim.features.preview.pod_changes import CHANGE_KINDS
+from tests.integration.features.preview.random_states import StateGenerator
 
 PROFILES = ("kube32", "kestrel")
 
 
-def places(state: ClusterState, wanted: CandidatePod, profile: str) -> bool:
+def can_place(state: ClusterState, candidate: CandidatePod, profile: str) -> bool:
     try:
-        return would_run(create_placer(profile, state, [wanted]).place(wanted, details=False))
+        return would_run(create_placer(profile, state, [candidate]).place(candidate, details=False))
     except PreviewError:
         return False
 
 
-def drawn(seed: int, profile: str) -> tuple[ClusterState, CandidatePod]:
-    draw, kestrel = Draw(seed), profile == "kestrel"
+def random_case(seed: int, profile: str) -> tuple[ClusterState, CandidatePod]:
+    draw, kestrel = StateGenerator(seed), profile == "kestrel"
     state = draw.state(kestrel=kestrel, nodes=draw.rng.randrange(1, 6), pods=draw.rng.randrange(10))
-    return state, draw.wanted(kestrel=kestrel)
+    return state, draw.candidate(kestrel=kestrel)
 
 
 @pytest.mark.parametrize("profile", PROFILES)
-def test_every_change_that_is_told_makes_the_pod_fit(profile: str) -> None:
+def test_every_suggested_change_makes_pod_fit(profile: str) -> None:
     kinds: Counter[str] = Counter()
     for seed in range(250):
-        state, wanted = drawn(seed, profile)
-        found = build_explanation(state, wanted, profile)
-        assert found.fits == places(state, wanted, profile)
-        assert not (found.fits and found.changes)
-        for told in (*((change,) for change in found.changes), *([found.pair] if found.pair else [])):
-            assert places(*apply_changes(told, state, wanted), profile), (seed, told)
-            assert told[-1].nodes
-        kinds.update(change.kind for change in found.changes)
-        kinds["pair"] += bool(found.pair)
+        state, candidate = random_case(seed, profile)
+        explanation = build_explanation(state, candidate, profile)
+        assert explanation.fits == can_place(state, candidate, profile)
+        assert not (explanation.fits and explanation.changes)
+        for changes in (
+            *((change,) for change in explanation.changes),
+            *([explanation.pair] if explanation.pair else []),
+        ):
+            assert can_place(*apply_changes(changes, state, candidate), profile), (seed, changes)
+            assert changes[-1].nodes
+        kinds.update(change.kind for change in explanation.changes)
+        kinds["pair"] += bool(explanation.pair)
     expected = {"request", "selector", "uncordon", "delete", "board", "pair"}
     expected |= {"affinity", "toleration", "priority"} if profile == "kestrel" else {"ready"}
     assert expected <= {kind for kind, count in kinds.items() if count}, kinds
@@ -49,56 +52,56 @@ def test_every_change_that_is_told_makes_the_pod_fit(profile: str) -> None:
 
 @pytest.mark.parametrize("profile", PROFILES)
 @pytest.mark.slow
-def test_of_a_resource_one_unit_less_would_not_do(profile: str) -> None:
-    looked_at = 0
+def test_suggested_request_reduction_is_minimal(profile: str) -> None:
+    checked = 0
     for seed in range(250):
-        state, wanted = drawn(seed, profile)
-        for change in build_explanation(state, wanted, profile).changes:
+        state, candidate = random_case(seed, profile)
+        for change in build_explanation(state, candidate, profile).changes:
             if change.kind != "request" or change.after is None:
                 continue
             container = change.field.partition(".resources")[0].removeprefix("spec.")
             kind, index = container[:-1].split("[")
             resource = change.field.partition("requests[")[2][:-1]
             unit = quantity.NANO // 1000 if resource == "cpu" else quantity.NANO
-            more = quantity.from_nanos(quantity.parse(change.after).nanos + unit).text
-            obj = change.edit(state, wanted.obj)[1]
+            larger = quantity.from_nanos(quantity.parse(change.after).nanos + unit).text
+            obj = change.edit(state, candidate.obj)[1]
             resources = obj["spec"][kind][int(index)]["resources"]
             for part in ("requests", "limits"):
                 if resource in resources.get(part, {}):
-                    resources[part][resource] = more
-            assert not places(state, CandidatePod(obj), profile), (seed, change)
-            looked_at += 1
-    assert looked_at > 25
+                    resources[part][resource] = larger
+            assert not can_place(state, CandidatePod(obj), profile), (seed, change)
+            checked += 1
+    assert checked > 25
 
 
 @pytest.mark.parametrize("profile", PROFILES)
-def test_nothing_given_is_changed_and_the_order_is_that_of_size(profile: str) -> None:
+def test_explanation_sorts_changes_and_does_not_mutate_inputs(profile: str) -> None:
     for seed in range(60):
-        state, wanted = drawn(seed, profile)
-        before = repr((state, wanted))
-        changes = build_explanation(state, wanted, profile).changes
-        assert repr((state, wanted)) == before
-        ranks = [KINDS.index(change.kind) for change in changes]
+        state, candidate = random_case(seed, profile)
+        before = repr((state, candidate))
+        changes = build_explanation(state, candidate, profile).changes
+        assert repr((state, candidate)) == before
+        ranks = [CHANGE_KINDS.index(change.kind) for change in changes]
         assert ranks == sorted(ranks)
 
 
 @pytest.mark.parametrize("profile", PROFILES)
-def test_a_limit_is_the_most_that_still_fits(profile: str) -> None:
-    looked_at = 0
+def test_reported_limit_is_largest_request_that_fits(profile: str) -> None:
+    checked = 0
     for seed in range(150):
-        state, wanted = drawn(seed, profile)
-        for limit in build_explanation(state, wanted, profile).limits:
+        state, candidate = random_case(seed, profile)
+        for limit in build_explanation(state, candidate, profile).limits:
             kind, index = limit.field.partition(".resources")[0].removeprefix("spec.")[:-1].split("[")
             unit = quantity.NANO // 1000 if limit.resource == "cpu" else quantity.NANO
             for extra, fits in ((0, True), (unit, False)):
                 amount = quantity.from_nanos(quantity.parse(limit.maximum).nanos + extra).text
-                containers = [dict(one) for one in wanted.obj["spec"][kind]]
+                containers = [dict(container) for container in candidate.obj["spec"][kind]]
                 resources = dict(containers[int(index)].get("resources") or {})
                 resources["requests"] = {**(resources.get("requests") or {}), limit.resource: amount}
                 containers[int(index)]["resources"] = resources
-                obj = {**wanted.obj, "spec": {**wanted.obj["spec"], kind: containers}}
+                obj = {**candidate.obj, "spec": {**candidate.obj["spec"], kind: containers}}
                 if fits and profile == "kube32":
-                    continue  # the scheduler may prefer another board then, which refuses the pod
-                assert places(state, CandidatePod(obj), profile) == fits, (seed, limit)
-                looked_at += 1
-    assert looked_at > 25
+                    continue  # the scheduler may then pick a board whose kubelet rejects the pod
+                assert can_place(state, CandidatePod(obj), profile) == fits, (seed, limit)
+                checked += 1
+    assert checked > 25

@@ -1,4 +1,4 @@
-"""The guarantee: pods that are previewed and then really created, at the same state, land where the preview said."""
+"""Tests that pods are scheduled to the nodes that the preview predicted."""
 
 from __future__ import annotations
 
@@ -17,55 +17,54 @@ from kube32_sim.features.preview.placements import Placement
 from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.features.preview.state import read_cluster
 from kube32_sim.features.preview.workloads import expand_manifests
-from tests.integration.features.preview.worlds import ONLY_SCHEDULER, World, refusal
+from tests.integration.features.preview.worlds import ONLY_SCHEDULER, RandomCluster, unschedulable_message
 from tests.support.seeds import seeds
 
 
-async def previewed(cluster: Cluster, manifests: list[Manifest]) -> tuple[list[Placement], Any]:
-    wanted, state = expand_manifests(manifests, await read_cluster(cluster.access))
+async def run_preview(cluster: Cluster, manifests: list[Manifest]) -> tuple[list[Placement], Any]:
+    candidates, state = expand_manifests(manifests, await read_cluster(cluster.access))
     placer = create_placer("kube32", state)
-    return [placer.place(pod, details=False) for pod in wanted], state
+    return [placer.place(pod, details=False) for pod in candidates], state
 
 
 @pytest.mark.parametrize("seed", seeds(range(30)))
-async def test_pods_land_where_the_preview_says(seed: int) -> None:
+async def test_pods_are_scheduled_as_previewed(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
-        world = World(cluster, seed)
+        world = RandomCluster(cluster, seed)
         await world.populate()
         await cluster.clock.settle()
         manifests = world.manifests()
         revision = cluster.store.revision
-        placements, state = await previewed(cluster, manifests)
+        placements, state = await run_preview(cluster, manifests)
         assert cluster.store.revision == revision, "a preview writes nothing"
         assert await find_mismatches(placements, state) == []
         for manifest, placement in zip(manifests, placements, strict=True):
-            made = await cluster.client.create(PODS, "default", manifest.obj)
-            assert made["spec"].get("nodeName", "") == placement.node
+            created = await cluster.client.create(PODS, "default", manifest.obj)
+            assert created["spec"].get("nodeName", "") == placement.node
             if not placement.node:
-                assert refusal(made) == placement.message
+                assert unschedulable_message(created) == placement.message
 
 
-async def test_verification_tells_of_every_difference() -> None:
+async def test_find_mismatches_reports_every_difference() -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
         for name in ("a", "b"):
             await cluster.client.create(NODES, "", {"metadata": {"name": name}})
             status = {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": {"memory": "100Ki"}}
             await cluster.client.patch(NODES, "", name, {"status": status}, subresource="status")
-        asked = {"containers": [{"name": "c", "image": "i", "resources": {"requests": {"memory": "90Ki"}}}]}
-        pods = [{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": n}, "spec": asked} for n in ("x", "y", "z")]
-        placements, state = await previewed(cluster, [Manifest(pod, "test", "default") for pod in pods])
+        spec = {"containers": [{"name": "c", "image": "i", "resources": {"requests": {"memory": "90Ki"}}}]}
+        pods = [{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": n}, "spec": spec} for n in ("x", "y", "z")]
+        placements, state = await run_preview(cluster, [Manifest(pod, "test", "default") for pod in pods])
     assert [placement.node for placement in placements] == ["a", "b", ""]
     x, y, z = placements
     wrong = [Placement(x.pod, "b", 1, ""), Placement(y.pod, "", None, ""), Placement(z.pod, "", None, "no")]
     assert await find_mismatches(wrong, state) == [
-        "default/x: previewed on b, went to a",
-        "default/y: previewed on <none>, went to b",
-        "default/z: previewed with 'no', refused with '0/2 nodes are available: 2 Insufficient memory.'",
+        "default/x: previewed on b, scheduled on a",
+        "default/y: previewed on <none>, scheduled on b",
+        "default/z: previewed with 'no', rejected with '0/2 nodes are available: 2 Insufficient memory.'",
     ]
 
 
-async def test_a_deployment_goes_where_the_preview_says() -> None:
-    """Made by the controllers, on boards that are at rest."""
+async def test_deployment_pods_are_scheduled_as_previewed() -> None:
     template = {
         "metadata": {"labels": {"app": "web"}},
         "spec": {
@@ -78,64 +77,64 @@ async def test_a_deployment_goes_where_the_preview_says() -> None:
     deployment = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec}
     async with Cluster(ServeOptions(port=0, nodes=4, clock="virtual")) as cluster:
         await cluster.clock.advance(60)
-        placements, state = await previewed(cluster, [Manifest(deployment, "test", "default")])
+        placements, state = await run_preview(cluster, [Manifest(deployment, "test", "default")])
         assert await find_mismatches(placements, state) == []
         await cluster.client.create(DEPLOYMENTS, "default", deployment)
         await cluster.clock.advance(1)
-        made = (await cluster.client.list(PODS, "default")).items
+        created = (await cluster.client.list(PODS, "default")).items
         await cluster.clock.advance(60)
-        again, state = await previewed(cluster, [Manifest(deployment, "test", "default")])
+        again, state = await run_preview(cluster, [Manifest(deployment, "test", "default")])
         assert await find_mismatches(again, state) == []
-    assert Counter(pod["spec"].get("nodeName", "") for pod in made) == Counter(p.node for p in placements)
+    assert Counter(pod["spec"].get("nodeName", "") for pod in created) == Counter(p.node for p in placements)
     assert len({placement.node for placement in placements}) == 4
-    assert again == placements, "its own pods are replaced, and the boards have again what they take"
-    assert "with 11 pods, which count as replaced" in state.warnings[0]
+    assert again == placements, "the resources of the replaced pods are released"
+    assert "with 11 pods; the preview replaces" in state.warnings[0]
 
 
-def mix(rng: random.Random) -> list[Manifest]:
-    """Pods and workloads of all kinds that kube32 has controllers for, in some order."""
+def random_workloads(rng: random.Random) -> list[Manifest]:
+    """Generate a random mix of Pods, Deployments, DaemonSets and Jobs."""
 
-    def template(**more: Any) -> JsonObject:
-        asked = {"memory": f"{rng.randrange(5, 60)}Ki", "esp32.io/gpio": str(rng.randrange(6))}
-        containers = [{"name": "c", "image": "i", "resources": {"requests": asked}}]
-        return {"metadata": {"labels": {"app": "a"}}, "spec": {"containers": containers, **more}}
+    def template(**fields: Any) -> JsonObject:
+        requests = {"memory": f"{rng.randrange(5, 60)}Ki", "esp32.io/gpio": str(rng.randrange(6))}
+        containers = [{"name": "c", "image": "i", "resources": {"requests": requests}}]
+        return {"metadata": {"labels": {"app": "a"}}, "spec": {"containers": containers, **fields}}
 
     def workload(kind: str, name: str, **spec: Any) -> JsonObject:
         group = "batch/v1" if kind == "Job" else "apps/v1"
         selector = {} if kind == "Job" else {"selector": {"matchLabels": {"app": "a"}}}
         return {"apiVersion": group, "kind": kind, "metadata": {"name": name}, "spec": {**selector, **spec}}
 
-    made = []
+    objects = []
     for number in range(rng.randrange(2, 6)):
         name = f"w{number}"
         kind = rng.choice(("Pod", "Deployment", "DaemonSet", "Job"))
         if kind == "Pod":
-            made.append({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": template()["spec"]})
+            objects.append({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": template()["spec"]})
         elif kind == "Job":
             job = template(restartPolicy="Never")
-            made.append(workload(kind, name, template=job, parallelism=rng.randrange(1, 4), completions=5))
+            objects.append(workload(kind, name, template=job, parallelism=rng.randrange(1, 4), completions=5))
         elif kind == "Deployment":
-            made.append(workload(kind, name, template=template(), replicas=rng.randrange(1, 8)))
+            objects.append(workload(kind, name, template=template(), replicas=rng.randrange(1, 8)))
         else:
-            made.append(workload(kind, name, template=template()))
-    return [Manifest(obj, f"w{number}.yaml", "default") for number, obj in enumerate(made)]
+            objects.append(workload(kind, name, template=template()))
+    return [Manifest(obj, f"w{number}.yaml", "default") for number, obj in enumerate(objects)]
 
 
 RESOURCES = {"Pod": PODS, "Deployment": DEPLOYMENTS, "DaemonSet": DAEMONSETS, "Job": JOBS}
 
 
 @pytest.mark.parametrize("seed", seeds(range(12)))
-async def test_workloads_of_all_kinds_go_where_the_preview_says(seed: int) -> None:
-    manifests = mix(random.Random(seed))
+async def test_mixed_workloads_are_scheduled_as_previewed(seed: int) -> None:
+    manifests = random_workloads(random.Random(seed))
     async with Cluster(ServeOptions(port=0, nodes=4, clock="virtual")) as cluster:
         await cluster.clock.advance(60)
-        placements, _ = await previewed(cluster, manifests)
+        placements, _ = await run_preview(cluster, manifests)
         for manifest in manifests:
             await cluster.client.create(RESOURCES[manifest.kind], "default", manifest.obj)
         await cluster.clock.advance(1)
-        made = (await cluster.client.list(PODS, "default")).items
-    expected = Counter((one.pod.owner.partition("/")[2] or one.pod.name, one.node) for one in placements)
-    assert Counter((owner_of(pod), pod["spec"].get("nodeName", "")) for pod in made) == expected
+        created = (await cluster.client.list(PODS, "default")).items
+    expected = Counter((item.pod.owner.partition("/")[2] or item.pod.name, item.node) for item in placements)
+    assert Counter((owner_of(pod), pod["spec"].get("nodeName", "")) for pod in created) == expected
 
 
 def owner_of(pod: JsonObject) -> str:

@@ -1,4 +1,4 @@
-"""The preview by Kestrel's rules: the same answers as Kestrel's own, for the same nodes and pods said in Kubernetes."""
+"""Tests that the kestrel preview profile matches Kestrel on equivalent Kubernetes objects."""
 
 from contextlib import suppress
 from dataclasses import replace
@@ -16,15 +16,15 @@ from tests.integration.features.preview.translated import (
     on_node,
     placements,
     pod_object,
-    previewed,
+    preview_operations,
     state_of,
-    wanted_of,
+    submitted_pods,
 )
 from tests.unit.kestrel.sequences import sequence
 from tests.unit.kestrel.shorthand import node, pod, term
 
 GPU = [{"key": "hw", "value": "gpu", "effect": "NoSchedule"}]
-WORKED = [
+EXAMPLE = [
     ["add_node", "n-b", {"cpu": 4000, "mem": 8192, "zone": "a"}],
     ["add_node", "n-a", {"cpu": 4000, "mem": 8192, "zone": "b"}],
     ["add_node", "gpu-1", {"cpu": 8000, "mem": 16384, "zone": "a", "labels": {"hw": "gpu"}, "taints": GPU}],
@@ -43,24 +43,21 @@ WORKED = [
 ]
 
 
-def nodes_of(found):
-    return [placement.node for placement in found]
+def nodes_of(actual):
+    return [placement.node for placement in actual]
 
 
-# the worked examples
-
-
-def test_filter_and_score():
-    found = previewed(WORKED)
-    assert nodes_of(found) == ["n-a", "n-b", "gpu-1", ""]
-    assert [placement.score for placement in found] == [81, 81, 50, None]
-    assert [placement.tied for placement in found] == [("n-a", "n-b"), (), (), ()]
-    assert found[0].message == "Successfully assigned default/api-1 to n-a"
+def test_filter_and_score_example_matches_kestrel():
+    actual = preview_operations(EXAMPLE)
+    assert nodes_of(actual) == ["n-a", "n-b", "gpu-1", ""]
+    assert [placement.score for placement in actual] == [81, 81, 50, None]
+    assert [placement.tied for placement in actual] == [("n-a", "n-b"), (), (), ()]
+    assert actual[0].message == "Successfully assigned default/api-1 to n-a"
     reasons = "2 node(s) didn't match Pod's node affinity/selector"
-    assert found[3].message == f"0/3 nodes are available: 1 node(s) had untolerated taint(s), {reasons}."
+    assert actual[3].message == f"0/3 nodes are available: 1 node(s) had untolerated taint(s), {reasons}."
 
 
-def test_affinity():
+def test_affinity_example_matches_kestrel():
     apart = {"pod_anti_affinity": [{"match": {"app": "db"}, "topology": "zone"}]}
     near = {"pod_affinity": [{"match": {"app": "db"}, "topology": "zone"}]}
     together = {"pod_affinity": [{"match": {"app": "web"}, "topology": "node"}]}
@@ -72,14 +69,14 @@ def test_affinity():
         ["submit", "cache-1", {"requests": small, "labels": {"app": "cache"}, "affinity": near}],
         ["submit", "web-1", {"requests": small, "labels": {"app": "web"}, "affinity": together}],
     ]
-    assert nodes_of(previewed(operations)) == ["a1", "b1", "", "a2", "a1"]
-    # All four running: each of the three nodes has a db in its zone, which keeps others away.
-    assert previewed(operations)[2].message == (
+    assert nodes_of(preview_operations(operations)) == ["a1", "b1", "", "a2", "a1"]
+    # Both zones already contain a db pod.
+    assert preview_operations(operations)[2].message == (
         "0/3 nodes are available: 3 node(s) didn't match pod anti-affinity rules."
     )
 
 
-def test_preemption_of_pods_of_the_cluster():
+def test_high_priority_pod_preempts_existing_pod():
     old, new = ({"requests": {"cpu": cpu, "mem": 512}} for cpu in (2500, 500))
     state = ClusterState(
         [
@@ -95,16 +92,16 @@ def test_preemption_of_pods_of_the_cluster():
         ],
     )
     urgent = pod_object("urgent", {"requests": {"cpu": 2000, "mem": 512}, "priority": 100})
-    [found] = placements(state, urgent, details=True)
-    assert (found.node, found.score, found.victims) == ("n1", None, (Victim("default/old", 0),))
-    assert found.message == "Successfully assigned default/urgent to n1 after evicting 1 pod"
-    assert found.node_results == (
-        NodeResult("n1", "Insufficient cpu", detail="2 asked, 1 free of 4"),
+    [actual] = placements(state, urgent, details=True)
+    assert (actual.node, actual.score, actual.victims) == ("n1", None, (Victim("default/old", 0),))
+    assert actual.message == "Successfully assigned default/urgent to n1 after evicting 1 pod"
+    assert actual.node_results == (
+        NodeResult("n1", "Insufficient cpu", detail="2 requested, 1 free of 4"),
         NodeResult("n2", "node(s) had untolerated taint(s)", detail="dedicated=:NoSchedule"),
     )
 
 
-def test_victims_are_in_the_order_of_their_eviction():
+def test_victims_are_listed_in_eviction_order():
     operations = [
         node("n1", 10, 10),
         node("n2", 2, 10),
@@ -114,60 +111,54 @@ def test_victims_are_in_the_order_of_their_eviction():
         pod("big", 10, priority=5, preemption="Never"),
         pod("bigger", 10, priority=9),
     ]
-    found = previewed(operations)
-    assert nodes_of(found) == ["n1", "n1", "n2", "", "n1"]
-    assert found[-1].victims == (Victim("default/two", 0), Victim("default/one", 1))
-    assert found[-1].message.endswith("after evicting 2 pods")
+    actual = preview_operations(operations)
+    assert nodes_of(actual) == ["n1", "n1", "n2", "", "n1"]
+    assert actual[-1].victims == (Victim("default/two", 0), Victim("default/one", 1))
+    assert actual[-1].message.endswith("after evicting 2 pods")
 
 
-def test_a_victim_that_finds_a_place():
+def test_victim_is_rescheduled_to_other_node():
     moved = {"requests": {"cpu": 3, "mem": 0}}
     state = ClusterState(
         [node_object("n1", {"cpu": 10, "mem": 10, "zone": "a"}), node_object("n2", {"cpu": 4, "mem": 10, "zone": "a"})],
         [on_node(pod_object("moved", moved), "n1")],
     )
-    [found] = placements(state, pod_object("big", {"requests": {"cpu": 9, "mem": 0}, "priority": 7}))
-    assert (found.node, found.victims) == ("n1", (Victim("default/moved", 0, "n2"),))
+    [actual] = placements(state, pod_object("big", {"requests": {"cpu": 9, "mem": 0}, "priority": 7}))
+    assert (actual.node, actual.victims) == ("n1", (Victim("default/moved", 0, "n2"),))
 
 
-# what each node says
-
-
-def test_verdicts():
+def test_node_results_give_reason_or_score_per_node():
     spec = {"requests": {"cpu": 1500, "mem": 3000}, "labels": {"app": "web"}, "selector": {"disk": "ssd"}}
     spec["affinity"] = {"pod_anti_affinity": [{"match": {"app": "db"}, "topology": "node"}]}
-    room, ssd = {"cpu": 4000, "mem": 8192, "zone": "a"}, {"disk": "ssd"}
+    capacity, ssd = {"cpu": 4000, "mem": 8192, "zone": "a"}, {"disk": "ssd"}
     state = ClusterState(
         [
-            node_object("small", {**room, "cpu": 1000, "labels": ssd}),
-            node_object("thin", {**room, "mem": 1536, "labels": ssd}),
-            node_object("free", {**room, "labels": ssd}),
-            node_object("plain", room),
-            node_object("taken", {**room, "labels": ssd}),
+            node_object("small", {**capacity, "cpu": 1000, "labels": ssd}),
+            node_object("thin", {**capacity, "mem": 1536, "labels": ssd}),
+            node_object("free", {**capacity, "labels": ssd}),
+            node_object("plain", capacity),
+            node_object("taken", {**capacity, "labels": ssd}),
         ],
         [on_node(pod_object("db", {"requests": {"cpu": 0, "mem": 0}, "labels": {"app": "db"}}), "taken")],
     )
-    [found] = placements(state, pod_object("web", spec), details=True)
-    assert found.node_results == (
+    [actual] = placements(state, pod_object("web", spec), details=True)
+    assert actual.node_results == (
         NodeResult("free", score=62, percentages=(("cpu", 62), ("memory", 63))),
         NodeResult("plain", "node(s) didn't match Pod's node affinity/selector", detail="disk=ssd"),
-        NodeResult("small", "Insufficient cpu", detail="1500m asked, 1 free of 1"),
+        NodeResult("small", "Insufficient cpu", detail="1500m requested, 1 free of 1"),
         NodeResult("taken", "node(s) didn't match pod anti-affinity rules"),
-        NodeResult("thin", "Insufficient memory", detail="3000Mi asked, 1536Mi free of 1536Mi"),
+        NodeResult("thin", "Insufficient memory", detail="3000Mi requested, 1536Mi free of 1536Mi"),
     )
-    assert (found.node, found.score, found.tied) == ("free", 62, ())
+    assert (actual.node, actual.score, actual.tied) == ("free", 62, ())
 
 
-def test_no_nodes():
-    [found] = placements(ClusterState([], []), pod_object("p", {"requests": {"cpu": 1, "mem": 1}}))
-    assert (found.node, found.message) == ("", "no nodes available to schedule pods")
+def test_empty_cluster_reports_no_nodes_available():
+    [actual] = placements(ClusterState([], []), pod_object("p", {"requests": {"cpu": 1, "mem": 1}}))
+    assert (actual.node, actual.message) == ("", "no nodes available to schedule pods")
 
 
-# the same answers as Kestrel's
-
-
-def runs(flavour: str, seed: int):
-    """The nodes of a random sequence, and one submit for each name, of what is valid."""
+def random_operations(flavour: str, seed: int):
+    """Return the valid add_node and submit operations of a random sequence, one per name."""
     nodes, pods = {}, {}
     for operation in sequence(flavour, seed):
         with suppress(InvalidSpecError):
@@ -179,41 +170,42 @@ def runs(flavour: str, seed: int):
     return [*nodes.values()], [*pods.values()]
 
 
-def fates(placement):
+def victim_outcomes(placement):
     return [f"{victim.pod.partition('/')[2]} {victim.node or 'pending'}" for victim in placement.victims]
 
 
-def expected_fates(events):
-    """What became of the victims of one submit, in the order of their evictions."""
-    happened = [event.split(" ") for event in events]
-    evicted = [name for what, name, *_ in happened if what == "evict"]
-    ends = {name: rest[0] if rest else "pending" for what, name, *rest in happened if what in ("bind", "pending")}
-    return [f"{name} {ends[name]}" for name in evicted]
+def expected_outcomes(events):
+    """Return the final placement of each victim in Kestrel's log, in eviction order."""
+    entries = [event.split(" ") for event in events]
+    evicted = [name for action, name, *_ in entries if action == "evict"]
+    outcomes = {
+        name: rest[0] if rest else "pending" for action, name, *rest in entries if action in ("bind", "pending")
+    }
+    return [f"{name} {outcomes[name]}" for name in evicted]
 
 
 FLAVOURS = ("preemption", "affinity", "repelled", "stacks", "lonely", "static")
 
 
 @pytest.mark.parametrize("flavour", FLAVOURS)
-def test_random_specs_have_the_same_answers_as_kubernetes_objects(flavour):
+def test_random_sequences_match_kestrel(flavour):
     placed = evicted = 0
     for seed in range(25):
-        nodes, pods = runs(flavour, seed)
+        nodes, pods = random_operations(flavour, seed)
         results = run([*nodes, *pods])[len(nodes) :]
-        found = previewed([*nodes, *pods])
-        assert [placement.node or "error: unschedulable" for placement in found] == results, seed
-        placed += sum(bool(placement.node) for placement in found)
-        evicted += sum(len(placement.victims) for placement in found)
+        actual = preview_operations([*nodes, *pods])
+        assert [placement.node or "error: unschedulable" for placement in actual] == results, seed
+        placed += sum(bool(placement.node) for placement in actual)
+        evicted += sum(len(placement.victims) for placement in actual)
     assert placed > 100
     assert evicted or flavour not in ("preemption", "stacks")
 
 
 @pytest.mark.parametrize("flavour", FLAVOURS)
-def test_a_preview_may_start_anywhere(flavour):
-    """Part of the pods are in the cluster already: those after them go where they would have gone."""
+def test_preview_from_partially_filled_cluster_matches_kestrel(flavour):
     evicted = 0
     for seed in range(25):
-        nodes, pods = runs(flavour, seed)
+        nodes, pods = random_operations(flavour, seed)
         cluster = Cluster()
         for _, name, spec in nodes:
             cluster.add_node(parse_node(name, spec))
@@ -221,42 +213,39 @@ def test_a_preview_may_start_anywhere(flavour):
         for _, name, spec in pods[:half]:
             cluster.submit(name, parse_pod(spec))
         bound = [
-            on_node(pod_object(name, spec), there.node.name, f"2026-01-01T00:00:{there.seq:02d}Z")
+            on_node(pod_object(name, spec), existing.node.name, f"2026-01-01T00:00:{existing.seq:02d}Z")
             for _, name, spec in pods[:half]
-            if (there := cluster.pods.get(name)) is not None and there.node is not None
+            if (existing := cluster.pods.get(name)) is not None and existing.node is not None
         ]
-        wanted = wanted_of(pods[half:])
-        placer = create_placer("kestrel", state_of(nodes, *bound[::-1]), wanted)
-        for (_, name, spec), pod_wanted in zip(pods[half:], wanted, strict=True):
+        candidates = submitted_pods(pods[half:])
+        placer = create_placer("kestrel", state_of(nodes, *bound[::-1]), candidates)
+        for (_, name, spec), candidate in zip(pods[half:], candidates, strict=True):
             before = len(cluster.log)
             bound = cluster.submit(name, parse_pod(spec))
-            node_found = bound.node if bound is not None else None
-            placement = placer.place(pod_wanted, details=False)
-            assert placement.node == (node_found.name if node_found else ""), (seed, name)
-            assert fates(placement) == expected_fates(cluster.log[before:]), (seed, name)
+            expected_node = bound.node if bound is not None else None
+            placement = placer.place(candidate, details=False)
+            assert placement.node == (expected_node.name if expected_node else ""), (seed, name)
+            assert victim_outcomes(placement) == expected_outcomes(cluster.log[before:]), (seed, name)
             evicted += len(placement.victims)
     assert evicted or flavour not in ("preemption", "stacks")
 
 
-def test_ties_and_scores_are_those_of_the_verdicts():
-    """Also for equal pods one after the other, whose answers are kept."""
+def test_ties_and_scores_match_node_results():
+    """Consecutive equal pods also exercise the result cache."""
     operations = [node(f"n{number}", 10, 10) for number in range(4)]
     operations += [pod(f"p{number}", 1 + (number // 3) % 2, 1) for number in range(24)]
-    with_details = placements(state_of(operations), *(one.obj for one in wanted_of(operations)), details=True)
+    with_details = placements(state_of(operations), *(item.obj for item in submitted_pods(operations)), details=True)
     assert any(placement.tied for placement in with_details)
-    for placement, plain in zip(with_details, previewed(operations), strict=True):
-        best = max((verdict.score for verdict in placement.node_results if verdict.feasible), default=None)
-        names = tuple(verdict.node for verdict in placement.node_results if verdict.feasible and verdict.score == best)
+    for placement, plain in zip(with_details, preview_operations(operations), strict=True):
+        best = max((result.score for result in placement.node_results if result.feasible), default=None)
+        names = tuple(result.node for result in placement.node_results if result.feasible and result.score == best)
         assert placement.score == best
         assert placement.tied == (names if len(names) > 1 else ())
         assert (plain.node, plain.score, plain.tied) == (placement.node, placement.score, placement.tied)
 
 
-# pods that are there
-
-
-def seq_order(*pods):
-    """Names of pods of one priority on a full node, the newest first: each preemptor evicts one."""
+def eviction_order(*pods):
+    """Return the order in which pods of equal priority are evicted from a full node."""
     size = len(pods)
     state = ClusterState([node_object("n", {"cpu": size, "mem": 1, "zone": "a"})], pods)
     urgent = [
@@ -265,107 +254,107 @@ def seq_order(*pods):
     return [placement.victims[0].pod for placement in placements(state, *urgent)]
 
 
-def there(name, namespace="default", created="", scheduled="", started=""):
-    found = on_node(pod_object(name, {"requests": {"cpu": 1, "mem": 0}}, namespace=namespace), "n", started)
+def bound_pod(name, namespace="default", created="", scheduled="", started=""):
+    obj = on_node(pod_object(name, {"requests": {"cpu": 1, "mem": 0}}, namespace=namespace), "n", started)
     if created:
-        found["metadata"]["creationTimestamp"] = created
+        obj["metadata"]["creationTimestamp"] = created
     if scheduled:
         condition = {"type": "PodScheduled", "status": "True", "lastTransitionTime": scheduled}
-        found["status"]["conditions"] = [{"type": "Ready", "lastTransitionTime": "2020-01-01T00:00:00Z"}, condition]
-    return found
+        obj["status"]["conditions"] = [{"type": "Ready", "lastTransitionTime": "2020-01-01T00:00:00Z"}, condition]
+    return obj
 
 
-def test_pods_are_as_old_as_their_start_or_else_their_binding_or_else_their_creation():
-    found = seq_order(
-        there("untimed"),
-        there("created", created="2026-01-03T00:00:00Z"),
-        there("scheduled", created="2026-01-09T00:00:00Z", scheduled="2026-01-02T00:00:00Z"),
-        there(
+def test_pod_age_uses_start_then_binding_then_creation_time():
+    actual = eviction_order(
+        bound_pod("untimed"),
+        bound_pod("created", created="2026-01-03T00:00:00Z"),
+        bound_pod("scheduled", created="2026-01-09T00:00:00Z", scheduled="2026-01-02T00:00:00Z"),
+        bound_pod(
             "started",
             created="2026-01-09T00:00:00Z",
             scheduled="2026-01-08T00:00:00Z",
             started="2026-01-01T00:00:00Z",
         ),
     )
-    assert found == ["default/untimed", "default/created", "default/scheduled", "default/started"]
+    assert actual == ["default/untimed", "default/created", "default/scheduled", "default/started"]
 
 
-def test_pods_of_one_moment_are_ordered_by_name():
+def test_pods_of_equal_age_are_ordered_by_name():
     at = "2026-01-01T00:00:00Z"
-    found = seq_order(there("b", started=at), there("c", "a-space", started=at), there("a", started=at))
-    assert found == ["default/b", "default/a", "a-space/c"]
+    actual = eviction_order(
+        bound_pod("b", started=at), bound_pod("c", "a-space", started=at), bound_pod("a", started=at)
+    )
+    assert actual == ["default/b", "default/a", "a-space/c"]
 
 
-def test_only_bound_pods_that_run_or_will_run_take_room():
+def test_only_bound_unfinished_pods_use_resources():
     full = {"requests": {"cpu": 4, "mem": 0}}
-    ended = [on_node(pod_object(phase.lower(), full), "n") for phase in ("Succeeded", "Failed")]
-    for one, phase in zip(ended, ("Succeeded", "Failed"), strict=True):
-        one["status"]["phase"] = phase
-    state = state_of([node("n", 4)], *ended, pod_object("pending", full))
+    finished = [on_node(pod_object(phase.lower(), full), "n") for phase in ("Succeeded", "Failed")]
+    for item, phase in zip(finished, ("Succeeded", "Failed"), strict=True):
+        item["status"]["phase"] = phase
+    state = state_of([node("n", 4)], *finished, pod_object("pending", full))
     assert nodes_of(placements(state, pod_object("p", full))) == ["n"]
-    going = on_node(pod_object("going", full, deletionTimestamp="2026-01-01T00:00:00Z"), "n")
-    assert nodes_of(placements(state_of([node("n", 4)], going), pod_object("p", full))) == [""]
+    terminating = on_node(pod_object("going", full, deletionTimestamp="2026-01-01T00:00:00Z"), "n")
+    assert nodes_of(placements(state_of([node("n", 4)], terminating), pod_object("p", full))) == [""]
 
 
-def test_a_node_may_have_more_than_fits():
+def test_overcommitted_node_reports_negative_free_amount():
     state = state_of(
         [node("n1", 4, 8), node("n2", 4, 8)], on_node(pod_object("p", {"requests": {"cpu": 9, "mem": 1}}), "n1")
     )
-    [found] = placements(state, pod_object("q", {"requests": {"cpu": 1, "mem": 1}}), details=True)
-    assert found.node_results[0] == NodeResult("n1", "Insufficient cpu", detail="1m asked, -5m free of 4m")
-    assert found.node == "n2"
+    [actual] = placements(state, pod_object("q", {"requests": {"cpu": 1, "mem": 1}}), details=True)
+    assert actual.node_results[0] == NodeResult("n1", "Insufficient cpu", detail="1m requested, -5m free of 4m")
+    assert actual.node == "n2"
 
 
-# warnings
-
-
-def placer_of(state, *pods):
-    wanted = [CandidatePod(one) for one in pods]
-    placer = create_placer("kestrel", state, wanted)
-    return placer, [placer.place(one, details=False) for one in wanted]
+def place_pods(state, *pods):
+    candidates = [CandidatePod(item) for item in pods]
+    placer = create_placer("kestrel", state, candidates)
+    return placer, [placer.place(item, details=False) for item in candidates]
 
 
 def warnings_of(state, *pods):
-    return list(placer_of(state, *pods)[0].warnings)
+    return list(place_pods(state, *pods)[0].warnings)
 
 
 TINY = {"requests": {"cpu": 1, "mem": 1}}
 
 
-def test_nothing_to_warn_of():
+def test_supported_pods_produce_no_warnings():
     assert warnings_of(state_of([node("n1"), node("n2")]), pod_object("a", TINY), pod_object("b", TINY)) == []
 
 
-def test_a_node_that_gets_more_pods_than_it_allows():
+def test_exceeding_node_pod_limit_warns():
     state = state_of([node("n1"), node("n2")], on_node(pod_object("there", TINY), "n1"))
     state.nodes[0]["status"]["allocatable"]["pods"] = 2
     state.nodes[1]["status"]["allocatable"]["pods"] = "110"
     pods = [pod_object(f"p{number}", {**TINY, "selector": {"kubernetes.io/hostname": "n1"}}) for number in range(3)]
     assert warnings_of(state, *pods[:1]) == []
-    expected = ["node n1 gets more pods than the 2 that it allows: Kestrel does not count pods"]
+    expected = ["node n1 would exceed its pod limit of 2, which Kestrel does not enforce"]
     assert warnings_of(state, *pods) == expected
     crowd = [pod_object(f"p{number}", {**TINY, "selector": {"kubernetes.io/hostname": "n2"}}) for number in range(2)]
     urgent = pod_object("urgent", {"requests": {"cpu": 10, "mem": 0}, "priority": 1})
     state.nodes[1]["status"]["allocatable"]["pods"] = 2
-    placer, found = placer_of(state, *crowd, urgent)
-    assert found[-1].victims == (Victim("default/there", 0, "n2"),)
-    assert "node n2 gets more pods than the 2 that it allows: Kestrel does not count pods" in placer.warnings
+    placer, actual = place_pods(state, *crowd, urgent)
+    assert actual[-1].victims == (Victim("default/there", 0, "n2"),)
+    assert "node n2 would exceed its pod limit of 2, which Kestrel does not enforce" in placer.warnings
 
 
-def test_what_only_matters_for_a_victim_is_told_when_there_is_one():
-    hopeful = on_node(pod_object("hopeful", {"requests": {"cpu": 6, "mem": 0}}), "n1")
-    hopeful["spec"]["topologySpreadConstraints"] = [{"topologyKey": "zone"}]
-    hopeful["spec"]["affinity"] = {"podAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1}]}}
-    state = state_of([node("n1")], hopeful)
+def test_unsupported_fields_of_bound_pod_warn_only_on_eviction():
+    victim = on_node(pod_object("hopeful", {"requests": {"cpu": 6, "mem": 0}}), "n1")
+    victim["spec"]["topologySpreadConstraints"] = [{"topologyKey": "zone"}]
+    victim["spec"]["affinity"] = {"podAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1}]}}
+    state = state_of([node("n1")], victim)
     assert warnings_of(state, pod_object("p", TINY), pod_object("q", {"requests": {"cpu": 9, "mem": 0}})) == []
-    placer, [found] = placer_of(state, pod_object("p", {"requests": {"cpu": 9, "mem": 0}, "priority": 1}))
-    assert found.victims == (Victim("default/hopeful", 0),)
+    placer, [actual] = place_pods(state, pod_object("p", {"requests": {"cpu": 9, "mem": 0}, "priority": 1}))
+    assert actual.victims == (Victim("default/hopeful", 0),)
     assert list(placer.warnings) == [
-        "there are evictions: Kestrel does not look at PodDisruptionBudgets",
-        "pod default/hopeful is evicted, and its new place is found without spec.topologySpreadConstraints: "
+        "pods would be preempted, and Kestrel ignores PodDisruptionBudgets",
+        "pod default/hopeful is evicted, and rescheduling it ignores spec.topologySpreadConstraints: "
         "Kestrel does not spread pods",
-        "pod default/hopeful is evicted, and its new place is found without "
-        "spec.affinity.podAffinity.preferredDuringSchedulingIgnoredDuringExecution: Kestrel has required terms only",
+        "pod default/hopeful is evicted, and rescheduling it ignores "
+        "spec.affinity.podAffinity.preferredDuringSchedulingIgnoredDuringExecution: "
+        "Kestrel supports only required terms",
     ]
 
 
@@ -374,100 +363,98 @@ def expression_term(key, *values):
     return {"labelSelector": selector, "topologyKey": "kubernetes.io/hostname"}
 
 
-def test_terms_of_pods_that_stay_and_are_about_none_of_the_wanted():
-    """They are no problem, until one is about a victim that is placed again."""
+def test_unsupported_anti_affinity_matters_only_for_pods_it_selects():
     loner = on_node(pod_object("loner", TINY), "n2")
     loner["spec"]["affinity"] = {"podAntiAffinity": {REQUIRED: [expression_term("app", "db")]}}
     database = on_node(pod_object("db", {"requests": {"cpu": 6, "mem": 0}, "labels": {"app": "db"}}), "n1")
     state = state_of([node("n1"), node("n2", 8)], loner, database)
     assert warnings_of(state, pod_object("p", TINY)) == []
-    placer, [found] = placer_of(state, pod_object("p", {"requests": {"cpu": 10, "mem": 0}, "priority": 1}))
-    assert found.victims == (Victim("default/db", 0, "n2"),)
+    placer, [actual] = place_pods(state, pod_object("p", {"requests": {"cpu": 10, "mem": 0}, "priority": 1}))
+    assert actual.victims == (Victim("default/db", 0, "n2"),)
     field = f"spec.affinity.podAntiAffinity.{REQUIRED}[0].labelSelector.matchExpressions of pod default/loner"
-    text = f"pod default/db is evicted, and its new place is found without {field}"
+    text = f"pod default/db is evicted, and rescheduling it ignores {field}"
     assert text in placer.warnings
     state.nodes[1]["spec"]["unschedulable"] = True
-    placer, [found] = placer_of(state, pod_object("p", {"requests": {"cpu": 10, "mem": 0}, "priority": 1}))
-    assert found.victims == (Victim("default/db", 0),)
+    placer, [actual] = place_pods(state, pod_object("p", {"requests": {"cpu": 10, "mem": 0}, "priority": 1}))
+    assert actual.victims == (Victim("default/db", 0),)
     assert text not in placer.warnings
     state.nodes[1]["spec"]["unschedulable"] = False
-    about = pod_object("p", {**TINY, "labels": {"app": "db"}})
+    selected = pod_object("p", {**TINY, "labels": {"app": "db"}})
     with pytest.raises(PreviewError, match=r"^pod default/loner on node n2: spec\.affinity\.podAntiAffinity"):
-        create_placer("kestrel", state, [CandidatePod(about)])
+        create_placer("kestrel", state, [CandidatePod(selected)])
 
 
-def test_pods_of_one_name_count_each():
+def test_pods_with_duplicate_names_are_all_counted():
     state = state_of([node("n1", 4)], on_node(pod_object("web-0", {"requests": {"cpu": 2, "mem": 0}}), "n1"))
-    again = pod_object("web-0", {"requests": {"cpu": 2, "mem": 0}})
-    placer, found = placer_of(state, again, pod_object("web-1", {"requests": {"cpu": 1, "mem": 0}}))
-    assert nodes_of(found) == ["n1", ""]
-    assert list(placer.warnings) == ["there are several pods default/web-0: each counts"]
+    duplicate = pod_object("web-0", {"requests": {"cpu": 2, "mem": 0}})
+    placer, actual = place_pods(state, duplicate, pod_object("web-1", {"requests": {"cpu": 1, "mem": 0}}))
+    assert nodes_of(actual) == ["n1", ""]
+    assert list(placer.warnings) == ["multiple pods are named default/web-0; all of them are counted"]
     urgent = pod_object("urgent", {"requests": {"cpu": 4, "mem": 0}, "priority": 1})
-    assert {victim.pod for victim in placer_of(state, again, urgent)[1][-1].victims} == {"default/web-0"}
+    assert {victim.pod for victim in place_pods(state, duplicate, urgent)[1][-1].victims} == {"default/web-0"}
 
 
-def test_placers_agree_with_the_protocol():
+def test_new_placer_has_profile_name_and_no_warnings():
     placer = create_placer("kestrel", ClusterState([], []), [])
     assert (placer.profile, list(placer.warnings)) == ("kestrel", [])
 
 
-def test_terms_in_shorthand_mean_what_they_say():
-    """The helpers of these tests: a term is a Kubernetes term and back."""
+def test_anti_affinity_shorthand_separates_pods():
     operations = [node("n1"), node("n2"), pod("a", app="x", apart=[term("node", app="x")]), pod("b", app="x")]
-    assert nodes_of(previewed(operations)) == ["n1", "n2"]
+    assert nodes_of(preview_operations(operations)) == ["n1", "n2"]
 
 
-def test_a_pod_that_a_later_one_evicts_is_shown_where_it_is_in_the_end():
-    low, high = bound_less("low", "3"), bound_less("high", "3")
+def test_finalize_shows_evicted_pod_as_pending():
+    low, high = unbound_pod("low", "3"), unbound_pod("high", "3")
     high["spec"]["priority"] = 10
-    nodes = [paper_node("n1", 4000)]
-    wanted = [CandidatePod(low), CandidatePod(high)]
-    placer = create_placer("kestrel", ClusterState(nodes, []), wanted)
-    placed = [placer.place(one, details=False) for one in wanted]
+    nodes = [simple_node("n1", 4000)]
+    candidates = [CandidatePod(low), CandidatePod(high)]
+    placer = create_placer("kestrel", ClusterState(nodes, []), candidates)
+    placed = [placer.place(item, details=False) for item in candidates]
     assert [placement.node for placement in placed] == ["n1", "n1"]
     first, second = placer.finalize(placed)
-    assert (first.node, first.score, first.note) == ("", None, "evicted from n1 for default/high, and pending")
+    assert (first.node, first.score, first.note) == ("", None, "evicted from n1 for default/high, now pending")
     assert first.message == "Preempted by default/high on node n1"
     assert second == placed[1]
 
 
-def test_an_evicted_pod_that_finds_a_place_is_shown_there():
-    low, high = bound_less("low", "3"), bound_less("high", "4")
+def test_finalize_shows_evicted_pod_on_its_new_node():
+    low, high = unbound_pod("low", "3"), unbound_pod("high", "4")
     high["spec"] |= {"priority": 10, "nodeSelector": {"kubernetes.io/hostname": "n1"}}
-    nodes = [paper_node("n1", 4000), paper_node("n2", 3000)]
-    wanted = [CandidatePod(low), CandidatePod(high)]
-    placer = create_placer("kestrel", ClusterState(nodes, []), wanted)
-    first, _ = placer.finalize([placer.place(one, details=False) for one in wanted])
+    nodes = [simple_node("n1", 4000), simple_node("n2", 3000)]
+    candidates = [CandidatePod(low), CandidatePod(high)]
+    placer = create_placer("kestrel", ClusterState(nodes, []), candidates)
+    first, _ = placer.finalize([placer.place(item, details=False) for item in candidates])
     assert (first.node, first.note) == ("n2", "evicted from n1 for default/high")
     assert first.message == "Successfully assigned default/low to n2"
 
 
-def test_the_class_gives_the_priority_of_a_pod_in_a_file():
-    resident = {**bound_less("old", "3"), "status": {"phase": "Running"}}
-    resident["spec"] |= {"nodeName": "n1", "priorityClassName": "low"}
-    wanted = bound_less("new", "3")
-    wanted["spec"]["priority"] = 5
-    state = ClusterState([paper_node("n1", 4000)], [resident])
-    with pytest.raises(PreviewError, match="what priority is 'low'"):
-        create_placer("kestrel", state, [CandidatePod(wanted)])
+def test_priority_class_resolves_priority_of_existing_pod():
+    existing = {**unbound_pod("old", "3"), "status": {"phase": "Running"}}
+    existing["spec"] |= {"nodeName": "n1", "priorityClassName": "low"}
+    candidate = unbound_pod("new", "3")
+    candidate["spec"]["priority"] = 5
+    state = ClusterState([simple_node("n1", 4000)], [existing])
+    with pytest.raises(PreviewError, match="unknown PriorityClass 'low'"):
+        create_placer("kestrel", state, [CandidatePod(candidate)])
     placer = create_placer("kestrel", replace(state, priority_classes=[{"metadata": {"name": "low"}, "value": 4}]), [])
-    assert placer.place(CandidatePod(wanted), details=False).victims == (Victim("default/old", 4),)
+    assert placer.place(CandidatePod(candidate), details=False).victims == (Victim("default/old", 4),)
 
 
-def test_nodes_that_are_not_ready_and_pods_that_wait_are_told_of():
-    gone = paper_node("n1", 4000)
-    gone["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
-    warnings = create_placer("kestrel", ClusterState([gone], [bound_less("w", "1")]), []).warnings
-    assert "node n1 is not Ready: Kestrel looks at taints only, and places pods there all the same" in warnings
-    assert "default/w: without a node, and left out, but may take a place first" in warnings
-    gone["spec"] = {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]}
-    assert create_placer("kestrel", ClusterState([gone], []), []).warnings == ()
+def test_unready_nodes_and_pending_pods_warn():
+    unready = simple_node("n1", 4000)
+    unready["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
+    warnings = create_placer("kestrel", ClusterState([unready], [unbound_pod("w", "1")]), []).warnings
+    assert "node n1 is not Ready: Kestrel checks only taints and may still place pods there" in warnings
+    assert "pending pods are ignored but may be scheduled first: default/w" in warnings
+    unready["spec"] = {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]}
+    assert create_placer("kestrel", ClusterState([unready], []), []).warnings == ()
 
 
-def bound_less(name, cpu):
+def unbound_pod(name, cpu):
     container = {"name": "c", "image": "i", "resources": {"requests": {"cpu": cpu}}}
     return {"metadata": {"name": name, "namespace": "default"}, "spec": {"containers": [container]}}
 
 
-def paper_node(name, cpu):
+def simple_node(name, cpu):
     return node_object(name, {"cpu": cpu, "mem": 4096, "zone": "z"})

@@ -1,4 +1,4 @@
-"""Reading manifests: what kubectl takes is taken, and everything that is wrong is said, with its place."""
+"""Tests for reading manifests and reporting their errors."""
 
 import io
 import json
@@ -16,9 +16,9 @@ def write(directory, name, text):
     return str(path)
 
 
-def problems(*paths, **how):
+def problems(*paths, **options):
     with pytest.raises(ManifestError) as caught:
-        read_manifests(paths, **how)
+        read_manifests(paths, **options)
     return str(caught.value).splitlines()
 
 
@@ -30,22 +30,19 @@ def names(manifests):
     return [manifest.name for manifest in manifests]
 
 
-def wrong(tmp_path, text):
-    """What is said about a file, without the directory."""
+def file_errors(tmp_path, text):
+    """Return the errors for a file with this content, without the directory prefix."""
     return [line.removeprefix(f"{tmp_path}/") for line in problems(write(tmp_path, "app.yaml", text))]
-
-
-# where manifests come from
 
 
 def test_files_are_read_in_the_order_given(tmp_path):
     paths = [write(tmp_path, name, POD.format(name)) for name in ("b", "a.txt")]
-    found = read_manifests(paths)
-    assert names(found) == ["b", "a.txt"]
-    assert [manifest.source for manifest in found] == [f"{path}, document 1" for path in paths]
+    manifests = read_manifests(paths)
+    assert names(manifests) == ["b", "a.txt"]
+    assert [manifest.source for manifest in manifests] == [f"{path}, document 1" for path in paths]
 
 
-def test_a_directory_stands_for_its_manifests_by_name(tmp_path):
+def test_directory_expands_to_sorted_manifest_files(tmp_path):
     for name in ("b.yaml", "a.yml", "c.json", "d.txt", "e.yaml.bak"):
         text = json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}})
         write(tmp_path, name, text)
@@ -57,37 +54,34 @@ def test_a_directory_stands_for_its_manifests_by_name(tmp_path):
 def test_a_directory_without_manifests_is_an_error(tmp_path):
     write(tmp_path, "notes.txt", "")
     assert problems(str(tmp_path)) == [
-        f"{tmp_path}: no manifests in this directory, none that end in .json, .yaml, .yml"
+        f"{tmp_path}: no manifests in this directory; expected files ending in .json, .yaml, .yml"
     ]
 
 
-def test_a_dash_is_standard_input(tmp_path):
-    (found,) = read_manifests(["-"], stdin=io.BytesIO(POD.format("a").encode()))
-    assert found.source == "standard input, document 1"
+def test_dash_reads_standard_input_once(tmp_path):
+    (manifest,) = read_manifests(["-"], stdin=io.BytesIO(POD.format("a").encode()))
+    assert manifest.source == "standard input, document 1"
     assert problems("-", "-", stdin=io.BytesIO(b"")) == ["standard input: can be read only once"]
 
 
-def test_everything_that_is_wrong_is_said_at_once(tmp_path):
+def test_all_errors_are_reported_together(tmp_path):
     missing, broken = str(tmp_path / "missing.yaml"), write(tmp_path, "broken.yaml", "a: [")
-    found = problems(missing, broken, "https://example.com/app.yaml", "nul\0")
-    assert found[0] == f"{missing}: No such file or directory"
-    assert found[1].startswith(f"{broken}, document 1: yaml: line 2: ")
-    assert found[2].startswith("https://example.com/app.yaml: nothing is fetched; ")
-    assert found[3] == "nul\0: embedded null byte"
+    errors = problems(missing, broken, "https://example.com/app.yaml", "nul\0")
+    assert errors[0] == f"{missing}: No such file or directory"
+    assert errors[1].startswith(f"{broken}, document 1: yaml: line 2: ")
+    assert errors[2].startswith("https://example.com/app.yaml: URLs are not supported; ")
+    assert errors[3] == "nul\0: embedded null byte"
 
 
-# documents
-
-
-def test_documents_without_content_are_no_documents(tmp_path):
+def test_empty_documents_are_skipped(tmp_path):
     text = f"# first\n---\n---\n{POD.format('a')}--- # and more\n\n---\nnull\n---\n{POD.format('b')}---\n"
-    assert [(each.name, each.source.rpartition(", ")[2]) for each in read(tmp_path, text)] == [
+    assert [(item.name, item.source.rpartition(", ")[2]) for item in read(tmp_path, text)] == [
         ("a", "document 1"),
         ("b", "document 2"),
     ]
 
 
-def test_the_marks_between_documents_are_those_of_yaml(tmp_path):
+def test_yaml_document_markers_split_stream(tmp_path):
     text = (
         "%YAML 1.1\n---\n"
         + POD.format("a")
@@ -101,59 +95,58 @@ def test_the_marks_between_documents_are_those_of_yaml(tmp_path):
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_byte_order_marks_are_no_content(tmp_path, encoding):
+def test_byte_order_marks_are_ignored(tmp_path, encoding):
     text = f"{POD.format('a')}---\n{POD.format('b')}"
     assert names(read(tmp_path, text.encode(encoding))) == ["a", "b"]
 
 
-def test_a_broken_document_does_not_hide_another(tmp_path):
-    found = wrong(tmp_path, f"a: b: c\n---\n{POD.format('a')}---\n\t- x\n---\napiVersion: v1\n")
-    assert found[0] == "app.yaml, document 1: yaml: line 1: mapping values are not allowed in this context"
-    assert found[1].startswith("app.yaml, document 3: yaml: line 8: ")
-    assert found[2:] == ["app.yaml, document 4: kind not set"]
+def test_invalid_document_does_not_hide_later_errors(tmp_path):
+    errors = file_errors(tmp_path, f"a: b: c\n---\n{POD.format('a')}---\n\t- x\n---\napiVersion: v1\n")
+    assert errors[0] == "app.yaml, document 1: yaml: line 1: mapping values are not allowed in this context"
+    assert errors[1].startswith("app.yaml, document 3: yaml: line 8: ")
+    assert errors[2:] == ["app.yaml, document 4: kind not set"]
 
 
-def test_json_texts_may_follow_each_other(tmp_path):
+def test_concatenated_json_objects_are_read(tmp_path):
     pods = [json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}}, indent=1) for name in "ab"]
     assert names(read(tmp_path, "\n".join(pods), "app.json")) == ["a", "b"]
 
 
-def test_braces_do_not_make_json(tmp_path):
+def test_yaml_flow_mapping_is_not_mistaken_for_json(tmp_path):
     assert names(read(tmp_path, "{apiVersion: v1, kind: Pod, metadata: {name: a}}\n")) == ["a"]
 
 
-def test_values_are_those_of_json(tmp_path):
+def test_yaml_values_are_converted_to_json_types(tmp_path):
     text = POD.format("a") + "spec:\n  day: 2024-01-01\n  time: 1:30\n  1: yes\n  set: !!set {a, b}\n"
-    (found,) = read(tmp_path, text)
-    assert found.obj["spec"] == {"day": "2024-01-01", "time": "1:30", "1": True, "set": {"a": None, "b": None}}
+    (manifest,) = read(tmp_path, text)
+    assert manifest.obj["spec"] == {"day": "2024-01-01", "time": "1:30", "1": True, "set": {"a": None, "b": None}}
 
 
-def test_aliases_cannot_expand_without_end(tmp_path):
+def test_yaml_alias_bomb_is_rejected(tmp_path):
     lines = ["a0: &a0 [x, x, x, x, x, x, x, x, x, x]"]
     lines += [f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 10)}]" for n in range(1, 12)]
-    assert wrong(tmp_path, "\n".join(lines)) == ["app.yaml, document 1: yaml: document contains excessive aliasing"]
+    assert file_errors(tmp_path, "\n".join(lines)) == [
+        "app.yaml, document 1: yaml: document contains excessive aliasing"
+    ]
 
 
 @pytest.mark.parametrize("text", ["[" * 100_000, '{"a":' * 100_000, "a: " + "{b: " * 5_000])
-def test_nesting_has_its_limit(tmp_path, text):
-    (found,) = wrong(tmp_path, text)
-    assert "nested more than 250 levels" in found or "exceeded maximum nesting depth" in found
+def test_nesting_depth_is_limited(tmp_path, text):
+    (error,) = file_errors(tmp_path, text)
+    assert "nested more than 250 levels" in error or "exceeded maximum nesting depth" in error
 
 
-def test_repeated_keys_are_warned_of(tmp_path):
-    (first, found) = read(tmp_path, f"{POD.format('a')}---\n{POD.format('b')}kind: Pod\n")
+def test_duplicate_keys_produce_warnings(tmp_path):
+    (first, manifest) = read(tmp_path, f"{POD.format('a')}---\n{POD.format('b')}kind: Pod\n")
     assert first.warnings == ()
-    assert found.warnings == ('line 10: key "kind" already set in map; the last one counts',)
+    assert manifest.warnings == ('line 10: key "kind" already set in map; the last value is used',)
     text = '{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a", "name": "b"}}'
-    (found,) = read(tmp_path, text, "app.json")
-    assert (found.name, found.warnings) == ("b", ('duplicate field "metadata.name"; the last one counts',))
-
-
-# objects
+    (manifest,) = read(tmp_path, text, "app.json")
+    assert (manifest.name, manifest.warnings) == ("b", ('duplicate field "metadata.name"; the last value is used',))
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "expected"),
     [
         ("- 1", ["must be an object, not an array"]),
         ("just words", ["must be an object, not a string"]),
@@ -170,44 +163,44 @@ def test_repeated_keys_are_warned_of(tmp_path):
         ("apiVersion: v1\nkind: List\nitems: x", ["items must be an array, not a string"]),
         (
             "apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization",
-            ["a Kustomization is no manifest; try kubectl kustomize DIRECTORY | kube32-sim preview -f -"],
+            ["a Kustomization is not a manifest; try kubectl kustomize DIRECTORY | kube32-sim preview -f -"],
         ),
     ],
 )
-def test_what_no_object_is_is_refused(tmp_path, text, said):
-    assert wrong(tmp_path, text) == [f"app.yaml, document 1: {each}" for each in said]
+def test_invalid_objects_are_rejected(tmp_path, text, expected):
+    assert file_errors(tmp_path, text) == [f"app.yaml, document 1: {item}" for item in expected]
 
 
-def test_a_generated_name_is_a_name(tmp_path):
-    (found,) = read(tmp_path, "apiVersion: v1\nkind: Pod\nmetadata: {generateName: a-}")
-    assert found.title == f"{tmp_path}/app.yaml, document 1 (Pod a-)"
+def test_generate_name_substitutes_for_name(tmp_path):
+    (manifest,) = read(tmp_path, "apiVersion: v1\nkind: Pod\nmetadata: {generateName: a-}")
+    assert manifest.title == f"{tmp_path}/app.yaml, document 1 (Pod a-)"
 
 
-def test_an_object_has_its_own_namespace_or_the_default_one(tmp_path):
+def test_missing_namespace_uses_default(tmp_path):
     text = "apiVersion: v1\nkind: Pod\nmetadata: {{name: {}, namespace: {}}}\n---\n"
     path = write(tmp_path, "app.yaml", text.format("a", "mine") + text.format("b", "''") + POD.format("c"))
-    assert [each.namespace for each in read_manifests([path], "other")] == ["mine", "other", "other"]
+    assert [item.namespace for item in read_manifests([path], "other")] == ["mine", "other", "other"]
     assert read_manifests([path])[2].namespace == "default"
 
 
-def test_lists_are_taken_apart(tmp_path):
+def test_lists_are_flattened(tmp_path):
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}}
     inner = {"apiVersion": "v1", "kind": "List", "items": [{**pod, "metadata": {"name": "b"}}]}
     text = json.dumps({"apiVersion": "v1", "kind": "List", "metadata": {}, "items": [pod, inner]})
-    assert [(each.name, each.source.partition(", ")[2]) for each in read(tmp_path, text)] == [
+    assert [(item.name, item.source.partition(", ")[2]) for item in read(tmp_path, text)] == [
         ("a", "document 1, items[0]"),
         ("b", "document 1, items[1], items[0]"),
     ]
     assert read(tmp_path, "apiVersion: v1\nkind: List\nitems:\n") == []
 
 
-def test_items_of_a_kinds_list_are_of_that_kind(tmp_path):
+def test_typed_list_items_inherit_kind(tmp_path):
     text = "apiVersion: apps/v1\nkind: DeploymentList\nitems: [{metadata: {name: a}}, {kind: Pod, metadata: {name: b}}]"
-    assert wrong(tmp_path, text) == ["app.yaml, document 1, items[1]: apiVersion not set"]
-    (found,) = read(tmp_path, text.partition(", {kind")[0] + "]")
-    assert (found.kind, found.group, found.version) == ("Deployment", "apps", "v1")
+    assert file_errors(tmp_path, text) == ["app.yaml, document 1, items[1]: apiVersion not set"]
+    (manifest,) = read(tmp_path, text.partition(", {kind")[0] + "]")
+    assert (manifest.kind, manifest.group, manifest.version) == ("Deployment", "apps", "v1")
 
 
-def test_a_kind_may_end_like_a_list(tmp_path):
-    (found,) = read(tmp_path, "apiVersion: example.com/v1\nkind: ToDoList\nmetadata: {name: a}")
-    assert (found.kind, found.name) == ("ToDoList", "a")
+def test_kind_ending_in_list_without_items_is_an_object(tmp_path):
+    (manifest,) = read(tmp_path, "apiVersion: example.com/v1\nkind: ToDoList\nmetadata: {name: a}")
+    assert (manifest.kind, manifest.name) == ("ToDoList", "a")

@@ -38,7 +38,7 @@ def write(path: Path, *objects: Any) -> str:
     return str(path)
 
 
-RESIDENT = make_pod("resident", "10Gi", "linux-0")
+RUNNING_POD = make_pod("resident", "10Gi", "linux-0")
 
 
 @pytest.mark.parametrize(
@@ -69,7 +69,7 @@ def test_boards_are_recognized(labels: dict[str, str], resources: dict[str, str]
         ("resident", "15Gi", ["--verify", "-o", "json"], '"node": "linux-0"'),
         ("new", "10Gi", ["--explain", "new"], "2 Insufficient memory"),
         ("new", "2Gi", ["--how-many"], "pod/new    4\n"),
-        ("new", "1Gi", ["--survive", "node"], "2 of 2 are not"),
+        ("new", "1Gi", ["--survive", "node"], "2 of 2 node failures would leave pods pending"),
     ],
 )
 def test_preview_of_a_file_subtracts_running_pods(
@@ -81,7 +81,9 @@ def test_preview_of_a_file_subtracts_running_pods(
     options: list[str],
     expected: str,
 ) -> None:
-    nodes = write(tmp_path / "nodes.yaml", make_node(), RESIDENT, make_node("other"), make_pod("peer", "10Gi", "other"))
+    nodes = write(
+        tmp_path / "nodes.yaml", make_node(), RUNNING_POD, make_node("other"), make_pod("peer", "10Gi", "other")
+    )
     manifest = write(tmp_path / "pod.yaml", make_pod(name, memory))
     assert main.run(["preview", "-f", manifest, "--nodes", nodes, "--profile", profile, *options]) == 0
     assert expected in capsys.readouterr().out
@@ -94,11 +96,11 @@ async def test_live_scheduler_and_previews_subtract_running_pods(tmp_path: Path,
     async with Cluster(nodes=count, board="linux", clock="virtual", scheduler_profile=profile) as cluster:
         client = cluster.client
         if source == "imported":
-            await load_files(cluster, write(tmp_path / "state.yaml", make_node(), RESIDENT))
+            await load_files(cluster, write(tmp_path / "state.yaml", make_node(), RUNNING_POD))
         else:
-            await client.create(PODS, "default", RESIDENT)
+            await client.create(PODS, "default", RUNNING_POD)
         if source == "hand-written":
-            await client.patch(PODS, "default", "resident", {"status": RESIDENT["status"]}, subresource="status")
+            await client.patch(PODS, "default", "resident", {"status": RUNNING_POD["status"]}, subresource="status")
             await client.create(NODES, "", make_node())
         await cluster.advance(12)
         node = await client.get(NODES, "", "linux-0")
@@ -120,7 +122,7 @@ def test_pods_are_recounted_when_a_board_becomes_an_ordinary_node(
     profile: str, memory_index: int, deleted: bool
 ) -> None:
     cache = SchedulerCache(load_plugin_set(profile).model)
-    cache.put_pod(RESIDENT, 1)
+    cache.put_pod(RUNNING_POD, 1)
     cache.put_node(make_node(**{"esp32.io/gpio": "1"}), 2)
     assert cache.table.nodes["linux-0"].free[memory_index] == 15 << 30
     if deleted:

@@ -1,4 +1,4 @@
-"""Tables as kubectl prints them, the verdicts below them, and the object that programs read."""
+"""Tests for the table, wide, JSON and YAML output of previews."""
 
 import json
 from collections.abc import Sequence
@@ -14,7 +14,7 @@ SCORED = ("memory", "esp32.io/gpio")
 TAINT = NodeResult("s3", "node(s) had untolerated taint(s)", detail="board=s3:NoSchedule")
 
 
-def wanted(name: str, namespace: str = "default", owner: str = "") -> CandidatePod:
+def candidate(name: str, namespace: str = "default", owner: str = "") -> CandidatePod:
     return CandidatePod({"metadata": {"name": name, "namespace": namespace}}, owner)
 
 
@@ -27,22 +27,22 @@ def placed(
     owner: str = "",
     tied: tuple[str, ...] = (),
     victims: tuple[Victim, ...] = (),
-    verdicts: tuple[NodeResult, ...] = (),
+    node_results: tuple[NodeResult, ...] = (),
 ) -> Placement:
-    pod = wanted(name, namespace, owner)
+    pod = candidate(name, namespace, owner)
     message = f"Successfully assigned {namespace}/{name} to {node}"
-    return Placement(pod, node, score, message, tied, victims, verdicts)
+    return Placement(pod, node, score, message, tied, victims, node_results)
 
 
-def unplaced(name: str, message: str, verdicts: tuple[NodeResult, ...] = ()) -> Placement:
-    return Placement(wanted(name), "", None, message, node_results=verdicts)
+def unplaced(name: str, message: str, node_results: tuple[NodeResult, ...] = ()) -> Placement:
+    return Placement(candidate(name), "", None, message, node_results=node_results)
 
 
-def feasible(node: str, score: int, *left: int) -> NodeResult:
-    return NodeResult(node, score=score, percentages=tuple(zip(SCORED, left, strict=True)))
+def feasible(node: str, score: int, *percentages: int) -> NodeResult:
+    return NodeResult(node, score=score, percentages=tuple(zip(SCORED, percentages, strict=True)))
 
 
-def lines(placements: Sequence[Placement], output: str = "table") -> list[str]:
+def render_lines(placements: Sequence[Placement], output: str = "table") -> list[str]:
     text = render(placements, "kube32", output)
     assert text.endswith("\n")
     assert not text.endswith("\n\n")
@@ -50,13 +50,13 @@ def lines(placements: Sequence[Placement], output: str = "table") -> list[str]:
 
 
 def message_of(placement: Placement) -> str:
-    """The last column of the only row."""
-    heading, row = lines([placement])
+    """Return the MESSAGE column for a single placement."""
+    heading, row = render_lines([placement])
     return row[heading.index("MESSAGE") :]
 
 
-def test_a_row_a_pod_aligned_three_spaces_apart() -> None:
-    assert lines(
+def test_table_has_one_aligned_row_per_pod() -> None:
+    assert render_lines(
         [
             placed("web-0", "esp32-kitchen", tied=("esp32-kitchen", "esp32-porch")),
             placed("web-10", "esp32-porch", 7),
@@ -70,30 +70,30 @@ def test_a_row_a_pod_aligned_three_spaces_apart() -> None:
     ]
 
 
-def test_the_namespace_comes_first_where_there_are_several() -> None:
-    assert lines([placed("a", "n1"), placed("b", "n1", namespace="kube-system")]) == [
+def test_namespace_column_appears_for_multiple_namespaces() -> None:
+    assert render_lines([placed("a", "n1"), placed("b", "n1", namespace="kube-system")]) == [
         "NAMESPACE     POD   NODE   SCORE   MESSAGE",
         "default       a     n1     81",
         "kube-system   b     n1     81",
     ]
 
 
-def test_every_pod_of_many_has_its_row() -> None:
-    assert len(lines([placed(f"web-{i}", "n1") for i in range(200)])) == 201
+def test_long_table_is_not_truncated() -> None:
+    assert len(render_lines([placed(f"web-{i}", "n1") for i in range(200)])) == 201
 
 
-def test_no_pods_are_headings_alone() -> None:
-    assert lines([]) == lines([], "wide") == ["POD   NODE   SCORE   MESSAGE"]
+def test_empty_table_has_only_headers() -> None:
+    assert render_lines([]) == render_lines([], "wide") == ["POD   NODE   SCORE   MESSAGE"]
 
 
-def test_a_node_freed_by_evictions_has_no_score_and_tells_where_the_victims_go() -> None:
+def test_preemption_row_lists_victims_and_has_no_score() -> None:
     victims = (Victim("default/low-a", 0, "n2"), Victim("default/low-b", -5))
-    assert lines([placed("urgent", "n1", None, victims=victims)])[1] == (
+    assert render_lines([placed("urgent", "n1", None, victims=victims)])[1] == (
         "urgent   n1     <none>   evicts 2: default/low-a (to n2), default/low-b (pending)"
     )
 
 
-def test_a_message_names_a_few_and_counts_the_rest() -> None:
+def test_long_name_lists_are_abbreviated() -> None:
     nodes = tuple(f"n{i}" for i in range(1, 41))
     assert message_of(placed("web", "n1", tied=nodes)) == "tied with n2, n3, n4 and 36 more, first by name"
     assert message_of(placed("web", "n1", tied=nodes[:5])) == "tied with n2, n3, n4, n5, first by name"
@@ -103,19 +103,19 @@ def test_a_message_names_a_few_and_counts_the_rest() -> None:
     )
 
 
-def test_what_is_special_about_a_placed_pod_is_told() -> None:
-    assert message_of(Placement(wanted("web"), "n1", None, "spec.nodeName is set")) == "spec.nodeName is set"
-    assert message_of(Placement(wanted("web"), "n1", 1, "", ("n1", "n2"))) == "tied with n2, first by name"
+def test_message_shows_preset_node_name_or_tie() -> None:
+    assert message_of(Placement(candidate("web"), "n1", None, "spec.nodeName is set")) == "spec.nodeName is set"
+    assert message_of(Placement(candidate("web"), "n1", 1, "", ("n1", "n2"))) == "tied with n2, first by name"
 
 
-def test_wide_has_a_block_a_pod_with_the_chosen_node_marked() -> None:
+def test_wide_output_marks_chosen_node_for_each_pod() -> None:
     first = (feasible("esp32-1", 88, 93, 84), feasible("esp32-2", 88, 93, 84), feasible("esp32-3", 9, 9, 10), TAINT)
     short = NodeResult("esp32-1", "Insufficient memory", detail="1Mi asked, 12Ki free")
-    printed = lines(
+    printed = render_lines(
         [
-            placed("web-0", "esp32-1", 88, owner="Deployment/web", tied=("esp32-1", "esp32-2"), verdicts=first),
+            placed("web-0", "esp32-1", 88, owner="Deployment/web", tied=("esp32-1", "esp32-2"), node_results=first),
             unplaced("big", "0/2 nodes are available.", (short, TAINT)),
-            Placement(wanted("pinned"), "esp32-1", None, "spec.nodeName is set"),
+            Placement(candidate("pinned"), "esp32-1", None, "spec.nodeName is set"),
         ],
         "wide",
     )
@@ -141,10 +141,13 @@ def test_wide_has_a_block_a_pod_with_the_chosen_node_marked() -> None:
     ]
 
 
-def test_wide_tells_of_victims_and_of_the_node_they_free() -> None:
+def test_wide_output_lists_victims() -> None:
     victims = (Victim("default/low-a", 0, "n2"), Victim("default/low-b", -5))
-    verdicts = (NodeResult("n1", "Insufficient cpu", detail="500m asked, 0 free"), NodeResult("n2", "Insufficient cpu"))
-    assert lines([placed("urgent", "n1", None, victims=victims, verdicts=verdicts)], "wide")[3:] == [
+    node_results = (
+        NodeResult("n1", "Insufficient cpu", detail="500m asked, 0 free"),
+        NodeResult("n2", "Insufficient cpu"),
+    )
+    assert render_lines([placed("urgent", "n1", None, victims=victims, node_results=node_results)], "wide")[3:] == [
         "default/urgent: n1",
         "  NODE   SCORE   REASON",
         "* n1     -       Insufficient cpu: 500m asked, 0 free; fits after evicting 2",
@@ -159,31 +162,31 @@ HOSTILE = "a\nb\r\t\x00\x1b[2J\x9b31m\x7f\u202e\u2028\ud800"
 ESCAPED = r"a\nb\r\t\x00\x1b[2J\x9b31m\x7f\u202e\u2028\ud800"
 
 
-def hostile() -> Placement:
-    verdicts = (NodeResult(HOSTILE, HOSTILE, detail=HOSTILE), NodeResult("n", score=1, percentages=((HOSTILE, 1),)))
+def hostile_placement() -> Placement:
+    node_results = (NodeResult(HOSTILE, HOSTILE, detail=HOSTILE), NodeResult("n", score=1, percentages=((HOSTILE, 1),)))
     victims = (Victim(HOSTILE, 0, HOSTILE),)
     pod = CandidatePod({"metadata": {"name": HOSTILE, "namespace": HOSTILE}}, HOSTILE)
-    return Placement(pod, HOSTILE, 1, HOSTILE, (HOSTILE, "n"), victims, verdicts)
+    return Placement(pod, HOSTILE, 1, HOSTILE, (HOSTILE, "n"), victims, node_results)
 
 
 @pytest.mark.parametrize("output", OUTPUTS)
-def test_nothing_from_outside_reaches_the_terminal_as_a_command(output: str) -> None:
-    text = render([hostile(), unplaced("web", HOSTILE)], "kestrel", output)
+def test_output_contains_no_control_characters(output: str) -> None:
+    text = render([hostile_placement(), unplaced("web", HOSTILE)], "kestrel", output)
     assert text.replace("\n", "").isprintable()
 
 
-def test_what_does_not_print_is_escaped_and_stays_on_its_line() -> None:
-    table = lines([hostile(), unplaced("web", HOSTILE)])
+def test_unprintable_characters_are_escaped_inline() -> None:
+    table = render_lines([hostile_placement(), unplaced("web", HOSTILE)])
     assert len(table) == 3
     assert table[1].startswith(f"{ESCAPED}   {ESCAPED}   {ESCAPED}   1 ")
     assert table[2].endswith(f"   <none>   {ESCAPED}")
-    wide = lines([hostile()], "wide")
+    wide = render_lines([hostile_placement()], "wide")
     assert wide[3] == f"{ESCAPED}/{ESCAPED} ({ESCAPED}): {ESCAPED}"
     assert len(wide) == 9
 
 
-def test_wide_and_combining_characters_keep_the_columns() -> None:
-    table = lines(
+def test_wide_and_combining_characters_stay_aligned() -> None:
+    table = render_lines(
         [placed("温度", "n1"), placed("e\u0301te\u0301", "n2"), placed("abcd", "n3"), placed("❤\ufe0f", "n4")]
     )
     assert table[1:] == [
@@ -194,8 +197,8 @@ def test_wide_and_combining_characters_keep_the_columns() -> None:
     ]
 
 
-def full() -> list[Placement]:
-    verdicts = (feasible("esp32-1", 88, 93, 84), TAINT)
+def sample_placements() -> list[Placement]:
+    node_results = (feasible("esp32-1", 88, 93, 84), TAINT)
     return [
         placed(
             "web-0",
@@ -204,7 +207,7 @@ def full() -> list[Placement]:
             owner="Deployment/web",
             tied=("esp32-1", "esp32-2"),
             victims=(Victim("default/low-a", 0, "esp32-2"), Victim("default/low-b", -5)),
-            verdicts=verdicts,
+            node_results=node_results,
         ),
         unplaced("camera", "0/2 nodes are available."),
     ]
@@ -256,22 +259,22 @@ status:
 
 
 def test_yaml_is_one_object_in_block_style() -> None:
-    assert render(full(), "kube32", "yaml") == DOCUMENT
+    assert render(sample_placements(), "kube32", "yaml") == DOCUMENT
 
 
-def test_json_is_the_same_object_indented_by_four() -> None:
-    text = render(full(), "kube32", "json")
+def test_json_matches_yaml_with_four_space_indent() -> None:
+    text = render(sample_placements(), "kube32", "json")
     assert text.startswith('{\n    "apiVersion": "sim.kube32.io/v1alpha1",\n    "kind": "SchedulingPreview",\n')
     assert text.endswith("\n}\n")
-    # The order of keys counts.
+    # Compare as strings to check the key order too.
     assert json.dumps(json.loads(text)) == json.dumps(yaml.safe_load(DOCUMENT))
 
 
-def test_json_and_yaml_keep_what_they_are_given() -> None:
+def test_json_and_yaml_round_trip_messages() -> None:
     message = "'x'\n\x1b[2J\u202e 温度: é # " + "long " * 100 + "end"
     for read, output in ((json.loads, "json"), (yaml.safe_load, "yaml")):
-        (answer,) = read(render([unplaced("web", message)], "kube32", output))["status"]["placements"]
-        assert answer["message"] == message
+        (placement,) = read(render([unplaced("web", message)], "kube32", output))["status"]["placements"]
+        assert placement["message"] == message
 
 
 def test_yaml_does_not_fold_long_messages() -> None:
@@ -282,21 +285,25 @@ def test_yaml_does_not_fold_long_messages() -> None:
 @pytest.mark.parametrize(
     "name", ["true", "null", "12", "08", "0o7", "0x1f", "1e3", ".5", "-1", "1_0", "12:30", "y", "N"]
 )
-def test_strings_that_a_reader_may_take_for_something_else_are_quoted(name: str) -> None:
+def test_ambiguous_yaml_strings_are_quoted(name: str) -> None:
     assert f"node: '{name}'\n" in render([placed("web", name)], "kube32", "yaml")
 
 
-def test_an_object_used_twice_is_written_twice() -> None:
-    verdicts = (feasible("n1", 88, 93, 84),)
-    text = render([placed("a", "n1", verdicts=verdicts), placed("b", "n1", verdicts=verdicts)], "kube32", "yaml")
+def test_yaml_uses_no_anchors() -> None:
+    node_results = (feasible("n1", 88, 93, 84),)
+    text = render(
+        [placed("a", "n1", node_results=node_results), placed("b", "n1", node_results=node_results)], "kube32", "yaml"
+    )
     assert "&" not in text
 
 
-def test_a_note_stands_in_the_row_in_the_block_and_in_the_object() -> None:
-    refused = replace(placed("a", "n1", verdicts=(feasible("n1", 50, 50, 50), feasible("n2", 40, 40, 40))), note="no!")
-    gone = replace(unplaced("b", "Preempted", (feasible("n1", 50, 50, 50),)), note="evicted from n1")
-    text = "\n".join(lines([refused, gone], "wide"))
+def test_note_appears_in_table_wide_and_json_output() -> None:
+    rejected = replace(
+        placed("a", "n1", node_results=(feasible("n1", 50, 50, 50), feasible("n2", 40, 40, 40))), note="no!"
+    )
+    evicted = replace(unplaced("b", "Preempted", (feasible("n1", 50, 50, 50),)), note="evicted from n1")
+    text = "\n".join(render_lines([rejected, evicted], "wide"))
     assert text.count("no!") == 2
     assert "default/b: no node (evicted from n1)" in text
-    found = json.loads(render([refused, gone], "kube32", "json"))["status"]["placements"]
-    assert [one["note"] for one in found] == ["no!", "evicted from n1"]
+    items = json.loads(render([rejected, evicted], "kube32", "json"))["status"]["placements"]
+    assert [item["note"] for item in items] == ["no!", "evicted from n1"]

@@ -1,4 +1,4 @@
-"""A bar for a terminal and nobody else, of work that takes a while, and gone when it ends."""
+"""Tests for the terminal progress bar."""
 
 import contextlib
 import io
@@ -20,19 +20,19 @@ ERASE_LINE = "\x1b[2K"
 
 @contextlib.contextmanager
 def terminal() -> Iterator[Callable[[], str]]:
-    """stderr is a terminal of 80 columns meanwhile; answers what has been written to it since it was last asked.
+    """Redirect stderr to an 80-column terminal, and yield a function that reads the new output.
 
-    No fixture: pytest puts its own stderr back between set-up and test.
+    This cannot be a fixture, because pytest restores its own stderr between setup and the test.
     """
     master, slave = pty.openpty()
     termios.tcsetwinsize(slave, (24, 80))
 
     def written() -> str:
         print("<end>", end="", file=stream, flush=True)
-        found = b""
-        while not found.endswith(b"<end>"):
-            found += os.read(master, 4096)
-        return found.decode().removesuffix("<end>")
+        output = b""
+        while not output.endswith(b"<end>"):
+            output += os.read(master, 4096)
+        return output.decode().removesuffix("<end>")
 
     with os.fdopen(slave, "w", encoding="utf-8") as stream, contextlib.redirect_stderr(stream):
         yield written
@@ -41,7 +41,7 @@ def terminal() -> Iterator[Callable[[], str]]:
 
 @pytest.fixture
 def _no_rich(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Importing it fails."""
+    """Make importing rich.progress fail."""
     monkeypatch.setitem(sys.modules, "rich.progress", None)
 
 
@@ -80,7 +80,7 @@ def test_dumb_terminal_gets_no_output(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("_minutes")
-def test_a_bar_appears_after_the_delay_and_moves_with_the_steps() -> None:
+def test_bar_appears_after_delay_and_advances() -> None:
     with terminal() as written, progress_bar(4, "placing pods") as advance:
         assert written() == ""
         advance(1)
@@ -127,7 +127,7 @@ def test_no_thread_is_started() -> None:
 
 @pytest.mark.usefixtures("_no_rich")
 @pytest.mark.parametrize("total", [0, 1])
-def test_without_steps_to_come_there_is_no_bar(total: int) -> None:
+def test_no_bar_for_fewer_than_two_steps(total: int) -> None:
     with terminal() as written:
         with progress_bar(total, "placing pods", delay=0) as advance:
             advance(total)
@@ -135,13 +135,13 @@ def test_without_steps_to_come_there_is_no_bar(total: int) -> None:
 
 
 @pytest.mark.usefixtures("_no_rich")
-def test_nothing_is_written_to_a_file() -> None:
+def test_no_bar_when_stderr_is_not_a_terminal() -> None:
     with contextlib.redirect_stderr(io.StringIO()) as stream, progress_bar(40, "placing pods", delay=0) as advance:
         advance(30)
     assert stream.getvalue() == ""
 
 
 @pytest.mark.usefixtures("_no_rich")
-def test_no_stderr_at_all_is_no_trouble() -> None:
+def test_missing_stderr_is_tolerated() -> None:
     with contextlib.redirect_stderr(None), progress_bar(40, "placing pods", delay=0) as advance:
         advance(30)

@@ -1,4 +1,4 @@
-"""Files of nodes: taken as a server would take them, or refused with a line for each problem."""
+"""Tests for reading cluster state from a file or a server."""
 
 from pathlib import Path
 from typing import Any
@@ -15,29 +15,29 @@ from kube32_sim.features.preview.state import read_cluster, read_file
 from tests.support import objects
 
 
-def node(name: str = "n1", **more: Any) -> JsonObject:
-    return objects.manifest("Node", name, **more)
+def node(name: str = "n1", **fields: Any) -> JsonObject:
+    return objects.manifest("Node", name, **fields)
 
 
-def pod(**more: Any) -> JsonObject:
-    return objects.pod_manifest(nodeName="n1") | more
+def pod(**fields: Any) -> JsonObject:
+    return objects.pod_manifest(nodeName="n1") | fields
 
 
-def file(directory: Path, *objects: JsonObject) -> str:
+def write_state(directory: Path, *objects: JsonObject) -> str:
     path = directory / "nodes.yaml"
     path.write_text(yaml.safe_dump_all(objects))
     return str(path)
 
 
-def test_pods_are_in_a_namespace_and_quantities_are_text(tmp_path: Path) -> None:
-    state = read_file(file(tmp_path, node(status={"allocatable": {"cpu": 2}}), pod()))
+def test_namespace_is_defaulted_and_quantities_are_normalized(tmp_path: Path) -> None:
+    state = read_file(write_state(tmp_path, node(status={"allocatable": {"cpu": 2}}), pod()))
     assert state.nodes[0]["status"]["allocatable"] == {"cpu": "2"}
     assert state.pods[0]["metadata"]["namespace"] == "default"
     assert state.warnings == []
 
 
 @pytest.mark.parametrize(
-    ("wrong", "said"),
+    ("invalid", "expected"),
     [
         (node(status="text"), "json: cannot unmarshal string into Go struct field Node.status"),
         ({**node(), "metadata": {"name": "n1", "labels": ["a"]}}, "cannot unmarshal array into Go struct field"),
@@ -46,47 +46,46 @@ def test_pods_are_in_a_namespace_and_quantities_are_text(tmp_path: Path) -> None
         ({**node(), "apiVersion": "v2"}, 'no matches for kind "Node" in version "v2"'),
         (
             objects.service("s", {}) | {"apiVersion": "v1", "kind": "Service"},
-            "--nodes takes objects of the kinds Node,",
+            "--nodes accepts only these kinds: Node,",
         ),
     ],
 )
-def test_what_is_no_state_is_told(tmp_path: Path, wrong: JsonObject, said: str) -> None:
+def test_invalid_objects_are_reported_with_location(tmp_path: Path, invalid: JsonObject, expected: str) -> None:
     with pytest.raises(PreviewError) as caught:
-        read_file(file(tmp_path, node("other"), wrong))
+        read_file(write_state(tmp_path, node("other"), invalid))
     (line,) = str(caught.value).splitlines()
     assert line.startswith(f"{tmp_path}/nodes.yaml, document 2 (")
-    assert said in line
+    assert expected in line
 
 
-def test_an_object_is_there_once(tmp_path: Path) -> None:
-    with pytest.raises(PreviewError, match=r"document 3 \(Node n1\): the same object as in .*document 1"):
-        read_file(file(tmp_path, node(), node("n2"), node()))
+def test_duplicate_object_is_rejected(tmp_path: Path) -> None:
+    with pytest.raises(PreviewError, match=r"document 3 \(Node n1\): duplicate of the object in .*document 1"):
+        read_file(write_state(tmp_path, node(), node("n2"), node()))
 
 
-def test_fields_that_are_not_known_are_warned_of(tmp_path: Path) -> None:
-    (warning,) = read_file(file(tmp_path, node(status={"allocateable": {"cpu": 2}}))).warnings
+def test_unknown_fields_produce_warnings(tmp_path: Path) -> None:
+    (warning,) = read_file(write_state(tmp_path, node(status={"allocateable": {"cpu": 2}}))).warnings
     assert warning == f'{tmp_path}/nodes.yaml, document 1 (Node n1): unknown field "status.allocateable"'
 
 
-def test_a_state_has_nodes(tmp_path: Path) -> None:
-    with pytest.raises(PreviewError, match="there is no Node in it"):
-        read_file(file(tmp_path, pod()))
+def test_file_without_nodes_is_rejected(tmp_path: Path) -> None:
+    with pytest.raises(PreviewError, match="the file contains no Node"):
+        read_file(write_state(tmp_path, pod()))
 
 
-async def test_pods_are_read_as_of_the_moment_of_the_nodes(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A pod that comes in between is in neither list."""
+async def test_nodes_and_pods_are_read_at_same_revision(monkeypatch: pytest.MonkeyPatch) -> None:
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", clock="virtual")) as cluster:
         await cluster.client.create(NODES, "", {"metadata": {"name": "n"}})
         await cluster.client.create(PODS, "default", objects.pod("before"))
-        listing = HttpClient.list
+        original_list = HttpClient.list
 
-        async def slow(self: HttpClient, resource: Any, *given: Any, **options: Any) -> Any:
-            found = await listing(self, resource, *given, **options)
+        async def list_then_create_pod(self: HttpClient, resource: Any, *args: Any, **options: Any) -> Any:
+            result = await original_list(self, resource, *args, **options)
             if resource == NODES:
                 await cluster.client.create(PODS, "default", objects.pod("between"))
-            return found
+            return result
 
-        monkeypatch.setattr(HttpClient, "list", slow)
+        monkeypatch.setattr(HttpClient, "list", list_then_create_pod)
         state = await read_cluster(cluster.access)
-    assert [one["metadata"]["name"] for one in state.pods] == ["before"]
+    assert [item["metadata"]["name"] for item in state.pods] == ["before"]
     assert set(state.namespaces or ()) >= {"default", "kube-system"}

@@ -1,11 +1,11 @@
-"""What Kestrel cannot say is refused by name: of pods that are wanted all of it, of pods that are there what counts."""
+"""Tests for rejecting pod fields that Kestrel does not support."""
 
 import pytest
 
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState
 from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.scheduler.kestrel import translate_pod, validate_new_pod
-from tests.integration.features.preview.preview_objects import wanted, workload
+from tests.integration.features.preview.preview_objects import expand, workload
 from tests.integration.features.preview.translated import (
     REQUIRED,
     affinity,
@@ -13,137 +13,147 @@ from tests.integration.features.preview.translated import (
     node_object,
     on_node,
     pod,
-    refusal,
+    preview_errors,
     term,
 )
 
 PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
-ROOM = {"cpu": 4000, "mem": 8192, "zone": "a"}
+NODE_SPEC = {"cpu": 4000, "mem": 8192, "zone": "a"}
 
 VOLUME = {"name": "v", "persistentVolumeClaim": {"claimName": "c"}}
 EXPRESSIONS = {"matchExpressions": [{"key": "app", "operator": "Exists"}]}
 ON_NODE = [{"key": "metadata.name", "operator": "In", "values": ["n"]}]
 NODE_TERM = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "disk", "operator": "Exists"}]}]}
-ANTI, NEAR = "spec.affinity.podAntiAffinity", "spec.affinity.podAffinity"
+ANTI, AFFINITY = "spec.affinity.podAntiAffinity", "spec.affinity.podAffinity"
 
 
-def anti(**more):
-    return {"affinity": affinity(term({}), {**term({}), **more})}
+def anti(**extra):
+    return {"affinity": affinity(term({}), {**term({}), **extra})}
 
 
-REFUSED = [
-    (anti(labelSelector=EXPRESSIONS), f"{ANTI}.{REQUIRED}[1].labelSelector.matchExpressions", "has matchLabels only"),
-    (anti(matchLabelKeys=["k"]), f"{ANTI}.{REQUIRED}[1].matchLabelKeys", "has matchLabels only"),
-    (anti(mismatchLabelKeys=["k"]), f"{ANTI}.{REQUIRED}[1].mismatchLabelKeys", "has matchLabels only"),
+UNSUPPORTED_CASES = [
+    (
+        anti(labelSelector=EXPRESSIONS),
+        f"{ANTI}.{REQUIRED}[1].labelSelector.matchExpressions",
+        "supports only matchLabels",
+    ),
+    (anti(matchLabelKeys=["k"]), f"{ANTI}.{REQUIRED}[1].matchLabelKeys", "supports only matchLabels"),
+    (anti(mismatchLabelKeys=["k"]), f"{ANTI}.{REQUIRED}[1].mismatchLabelKeys", "supports only matchLabels"),
     (
         anti(namespaceSelector={"matchLabels": {"team": "a"}}),
         f"{ANTI}.{REQUIRED}[1].namespaceSelector",
-        "does not know the labels of namespaces",
+        "cannot select namespaces by label",
     ),
     (
         anti(namespaces=["a", "b"]),
         f"{ANTI}.{REQUIRED}[1].namespaces",
-        "has terms about one namespace, or about all of them",
+        "supports only one namespace or all namespaces per term",
     ),
     (
         anti(topologyKey="topology.kubernetes.io/region"),
         f"{ANTI}.{REQUIRED}[1].topologyKey",
-        "knows no topology but kubernetes.io/hostname and topology.kubernetes.io/zone",
+        "supports only kubernetes.io/hostname and topology.kubernetes.io/zone",
     ),
     (
         {"affinity": affinity({**term({}), "labelSelector": EXPRESSIONS}, kind="podAffinity")},
-        f"{NEAR}.{REQUIRED}[0].labelSelector.matchExpressions",
-        "has matchLabels only",
+        f"{AFFINITY}.{REQUIRED}[0].labelSelector.matchExpressions",
+        "supports only matchLabels",
     ),
-    ({"affinity": {"podAntiAffinity": {PREFERRED: [{}]}}}, f"{ANTI}.{PREFERRED}", "has required terms only"),
-    ({"affinity": {"podAffinity": {PREFERRED: [{}]}}}, f"{NEAR}.{PREFERRED}", "has required terms only"),
-    ({"affinity": {"nodeAffinity": {REQUIRED: NODE_TERM}}}, "spec.affinity.nodeAffinity", "has node selectors only"),
-    ({"affinity": {"nodeAffinity": {PREFERRED: [{}]}}}, "spec.affinity.nodeAffinity", "has node selectors only"),
+    ({"affinity": {"podAntiAffinity": {PREFERRED: [{}]}}}, f"{ANTI}.{PREFERRED}", "supports only required terms"),
+    ({"affinity": {"podAffinity": {PREFERRED: [{}]}}}, f"{AFFINITY}.{PREFERRED}", "supports only required terms"),
+    ({"affinity": {"nodeAffinity": {REQUIRED: NODE_TERM}}}, "spec.affinity.nodeAffinity", "supports only nodeSelector"),
+    ({"affinity": {"nodeAffinity": {PREFERRED: [{}]}}}, "spec.affinity.nodeAffinity", "supports only nodeSelector"),
     ({"topologySpreadConstraints": [{}]}, "spec.topologySpreadConstraints", "does not spread pods"),
-    ({"schedulingGates": [{"name": "g"}]}, "spec.schedulingGates", "has no gates and would place the pod at once"),
-    ({"schedulingGroup": {"podGroupName": "g"}}, "spec.schedulingGroup", "places pods one by one"),
-    ({"resourceClaims": [{"name": "gpu"}]}, "spec.resourceClaims", "knows no devices"),
-    ({"resources": {"requests": {"cpu": "1"}}}, "spec.resources", "counts what containers ask for"),
+    (
+        {"schedulingGates": [{"name": "g"}]},
+        "spec.schedulingGates",
+        "ignores scheduling gates and would schedule the pod immediately",
+    ),
+    ({"schedulingGroup": {"podGroupName": "g"}}, "spec.schedulingGroup", "does not support gang scheduling"),
+    ({"resourceClaims": [{"name": "gpu"}]}, "spec.resourceClaims", "does not support device allocation"),
+    ({"resources": {"requests": {"cpu": "1"}}}, "spec.resources", "counts only container requests"),
     ({"nodeName": "n"}, "spec.nodeName", "chooses the node itself"),
-    ({"schedulerName": "mine"}, "spec.schedulerName", "is not the scheduler 'mine'"),
+    ({"schedulerName": "mine"}, "spec.schedulerName", "cannot act as scheduler 'mine'"),
     (
         {"runtimeClassName": "gvisor"},
         "spec.runtimeClassName",
-        "knows no RuntimeClasses, which add overhead, a node selector and tolerations",
+        "does not support RuntimeClasses, which add overhead, a node selector and tolerations",
     ),
     (
         {"tolerations": [{}, {"key": "k", "operator": "Gt", "value": "3"}]},
         "spec.tolerations[1].operator",
-        "knows the operators Equal and Exists only",
+        "supports only the operators Equal and Exists",
     ),
     (
         {"volumes": [{"name": "e", "emptyDir": {}}, VOLUME]},
         "spec.volumes[1].persistentVolumeClaim",
-        "does not look at volumes, and this one may tie pods to nodes",
+        "ignores volumes, but this one may restrict the choice of node",
     ),
     (
         {"volumes": [{"name": "e", "ephemeral": {"volumeClaimTemplate": {}}}]},
         "spec.volumes[0].ephemeral",
-        "does not look at volumes, and this one may tie pods to nodes",
+        "ignores volumes, but this one may restrict the choice of node",
     ),
     (
         {"containers": [container(), container({"nvidia.com/gpu": "1"})]},
         "spec.containers[1].resources.requests[nvidia.com/gpu]",
-        "counts cpu and memory only",
+        "supports only cpu and memory",
     ),
     (
         {"initContainers": [container(limits={"ephemeral-storage": "1Gi"})]},
         "spec.initContainers[0].resources.limits[ephemeral-storage]",
-        "counts cpu and memory only",
+        "supports only cpu and memory",
     ),
-    ({"overhead": {"hugepages-2Mi": "2Mi"}}, "spec.overhead[hugepages-2Mi]", "counts cpu and memory only"),
+    ({"overhead": {"hugepages-2Mi": "2Mi"}}, "spec.overhead[hugepages-2Mi]", "supports only cpu and memory"),
     (
         {"containers": [container(ports=[{"containerPort": 80}, {"containerPort": 81, "hostPort": 81}])]},
         "spec.containers[0].ports[1].hostPort",
-        "does not count ports of nodes",
+        "does not track host ports",
     ),
     (
         {"hostNetwork": True, "containers": [container(ports=[{"containerPort": 80}])]},
         "spec.containers[0].ports[0].containerPort",
-        "does not count ports of nodes (spec.hostNetwork)",
+        "does not track host ports (spec.hostNetwork)",
     ),
 ]
 
 
-STATE = ClusterState([node_object("n", ROOM)], [])
+STATE = ClusterState([node_object("n", NODE_SPEC)], [])
 
 
-def test_volumes_of_a_stateful_set_are_named_where_they_were_written():
+def test_stateful_set_volume_errors_point_to_source_fields():
     claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     volumes = [{"name": "config", "configMap": {"name": "c"}}, {"name": "b", "emptyDir": {}}, VOLUME]
-    of = workload(
+    stateful_set = workload(
         "StatefulSet",
         serviceName="db",
         volumeClaimTemplates=[{"metadata": {"name": name}, "spec": claim} for name in ("a", "b")],
         pod={"containers": [container()], "volumes": volumes, "schedulerName": "mine"},
     )
-    pods, _ = wanted(of)
-    why = "does not look at volumes, and this one may tie pods to nodes; remove it"
-    assert [line.rpartition("): ")[2] for line in refusal(STATE, *pods)] == [
-        "spec.template.spec.schedulerName: Kestrel is not the scheduler 'mine'; remove it",
-        f"spec.volumeClaimTemplates[0]: Kestrel {why}",
-        f"spec.volumeClaimTemplates[1]: Kestrel {why}",
-        f"spec.template.spec.volumes[2].persistentVolumeClaim: Kestrel {why}",
+    pods, _ = expand(stateful_set)
+    reason = "ignores volumes, but this one may restrict the choice of node; remove it"
+    assert [line.rpartition("): ")[2] for line in preview_errors(STATE, *pods)] == [
+        "spec.template.spec.schedulerName: Kestrel cannot act as scheduler 'mine'; remove it",
+        f"spec.volumeClaimTemplates[0]: Kestrel {reason}",
+        f"spec.volumeClaimTemplates[1]: Kestrel {reason}",
+        f"spec.template.spec.volumes[2].persistentVolumeClaim: Kestrel {reason}",
     ]
 
 
-@pytest.mark.parametrize(("spec", "field", "what"), REFUSED, ids=[field for _, field, _ in REFUSED])
-def test_what_kestrel_cannot_say_is_refused_by_name(spec, field, what):
+@pytest.mark.parametrize(
+    ("spec", "field", "reason"), UNSUPPORTED_CASES, ids=[field for _, field, _ in UNSUPPORTED_CASES]
+)
+def test_unsupported_field_is_rejected_with_its_path(spec, field, reason):
     obj = pod(container({"cpu": "1"}))
     obj["spec"] |= spec
     source = "app.yaml, document 1 (Deployment web)"
-    lines = refusal(STATE, CandidatePod(obj, "Deployment/web", source))
-    assert f"{source}: spec.template.{field}: Kestrel {what}; remove it" in lines
+    lines = preview_errors(STATE, CandidatePod(obj, "Deployment/web", source))
+    assert f"{source}: spec.template.{field}: Kestrel {reason}; remove it" in lines
     assert len(lines) == 1 + (spec.get("tolerations") is not None)
 
 
 @pytest.mark.parametrize(
-    ("terms", "more"),
+    ("terms", "extra"),
     [
         ([{"matchFields": ON_NODE}], {PREFERRED: [{}]}),
         ([{"matchFields": ON_NODE}, {"matchFields": ON_NODE}], {}),
@@ -154,15 +164,15 @@ def test_what_kestrel_cannot_say_is_refused_by_name(spec, field, what):
         ([{"matchFields": [{**ON_NODE[0], "key": "metadata.uid"}]}], {}),
     ],
 )
-def test_node_affinity_that_says_more_than_one_name(terms, more):
-    wanted = CandidatePod(pod(affinity={"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": terms}, **more}}))
-    [line] = refusal(STATE, wanted)
-    assert line.startswith("pod default/p: spec.affinity.nodeAffinity: Kestrel has node selectors only")
+def test_node_affinity_beyond_single_node_name_is_rejected(terms, extra):
+    candidate = CandidatePod(pod(affinity={"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": terms}, **extra}}))
+    [line] = preview_errors(STATE, candidate)
+    assert line.startswith("pod default/p: spec.affinity.nodeAffinity: Kestrel supports only nodeSelector")
 
 
-WRONG = [
-    ({"tolerations": [{"value": "v"}]}, "spec.tolerations[0].key: may be empty with the operator Exists only"),
-    ({"priorityClassName": "high"}, "spec.priorityClassName: what priority is 'high'?"),
+INVALID_CASES = [
+    ({"tolerations": [{"value": "v"}]}, "spec.tolerations[0].key: must not be empty unless the operator is Exists"),
+    ({"priorityClassName": "high"}, "spec.priorityClassName: unknown PriorityClass 'high'"),
     (
         {"containers": [container({"cpu": "lots"})]},
         "spec.containers[0].resources.requests[cpu]: quantities must match the regular expression "
@@ -171,11 +181,11 @@ WRONG = [
 ]
 
 
-@pytest.mark.parametrize(("spec", "line"), WRONG)
-def test_what_is_wrong_is_said_without_advice(spec, line):
+@pytest.mark.parametrize(("spec", "line"), INVALID_CASES)
+def test_invalid_field_error_has_no_removal_hint(spec, line):
     obj = pod()
     obj["spec"] |= spec
-    assert refusal(STATE, CandidatePod(obj)) == [f"pod default/p: {line}"]
+    assert preview_errors(STATE, CandidatePod(obj)) == [f"pod default/p: {line}"]
 
 
 @pytest.mark.parametrize(
@@ -188,21 +198,21 @@ def test_what_is_wrong_is_said_without_advice(spec, line):
         {"priorityClassName": "high", "priority": 0, "overhead": {}, "securityContext": {}, "restartPolicy": "Never"},
     ],
 )
-def test_what_says_nothing_is_not_refused(spec):
+def test_empty_and_irrelevant_fields_are_accepted(spec):
     obj = pod()
     obj["spec"] |= spec
     assert validate_new_pod(obj, translate_pod(obj)) == ()
 
 
-def test_all_problems_come_together_and_each_once():
+def test_errors_are_reported_together_without_duplicates():
     bad = pod(schedulerName="a", nodeName="n")
     worse = pod(topologySpreadConstraints=[{}])
-    wanted = [
+    candidates = [
         CandidatePod(bad, source="a.yaml"),
         CandidatePod(bad, source="a.yaml"),
         CandidatePod(worse, source="b.yaml"),
     ]
-    fields = [line.split(":")[:2] for line in refusal(STATE, *wanted)]
+    fields = [line.split(":")[:2] for line in preview_errors(STATE, *candidates)]
     assert fields == [
         ["a.yaml", " spec.nodeName"],
         ["a.yaml", " spec.schedulerName"],
@@ -210,32 +220,31 @@ def test_all_problems_come_together_and_each_once():
     ]
 
 
-# pods that are there
+def bound_pod(**spec):
+    obj = pod(container({"cpu": "1"}))
+    obj["spec"] |= spec
+    return on_node(obj, "n")
 
 
-def bound(**spec):
-    found = pod(container({"cpu": "1"}))
-    found["spec"] |= spec
-    return on_node(found, "n")
-
-
-@pytest.mark.parametrize(("spec", "field", "what"), REFUSED, ids=[field for _, field, _ in REFUSED])
-def test_pods_that_stay_may_say_what_they_like(spec, field, what):
-    """But for what they take, and for keeping away a pod that is wanted."""
-    there = bound(**{key: value for key, value in spec.items() if key not in ("nodeName", "schedulingGates")})
-    state = ClusterState([node_object("n", ROOM)], [there])
+@pytest.mark.parametrize(
+    ("spec", "field", "reason"), UNSUPPORTED_CASES, ids=[field for _, field, _ in UNSUPPORTED_CASES]
+)
+def test_existing_pods_may_use_unsupported_fields(spec, field, reason):
+    """The exceptions are fields that affect resource accounting or could repel a new pod."""
+    existing = bound_pod(**{key: value for key, value in spec.items() if key not in ("nodeName", "schedulingGates")})
+    state = ClusterState([node_object("n", NODE_SPEC)], [existing])
     newcomer = CandidatePod(pod(namespace="elsewhere"))
-    lasting = field == "spec.resources"
+    affects_accounting = field == "spec.resources"
     repelling = field.startswith(f"{ANTI}.{REQUIRED}") and "namespaceSelector" in field
-    if lasting or repelling:
-        line = f"pod default/p on node n: {field}: Kestrel {what}"
-        assert line in refusal(state, newcomer)
+    if affects_accounting or repelling:
+        line = f"pod default/p on node n: {field}: Kestrel {reason}"
+        assert line in preview_errors(state, newcomer)
     else:
         assert create_placer("kestrel", state, [newcomer]).place(newcomer, details=False).node == "n"
 
 
 @pytest.mark.parametrize(
-    ("more", "concerned"),
+    ("extra", "could_match"),
     [
         ({"labelSelector": EXPRESSIONS}, True),
         ({"labelSelector": {"matchExpressions": [{"key": "app", "operator": "DoesNotExist"}]}}, False),
@@ -249,26 +258,27 @@ def test_pods_that_stay_may_say_what_they_like(spec, field, what):
         ({"namespaceSelector": {"matchLabels": {"team": "a"}}}, True),
     ],
 )
-def test_terms_that_cannot_be_said_matter_where_they_are_about_a_wanted_pod(more, concerned):
-    state = ClusterState([node_object("n", ROOM)], [bound(affinity=affinity({**term({}), **more}))])
+def test_unsupported_existing_term_is_rejected_only_if_it_could_match(extra, could_match):
+    state = ClusterState([node_object("n", NODE_SPEC)], [bound_pod(affinity=affinity({**term({}), **extra}))])
     newcomer = CandidatePod(pod(labels={"app": "x"}))
-    if concerned:
+    if could_match:
         assert all(
-            line.startswith(f"pod default/p on node n: {ANTI}.{REQUIRED}[0].") for line in refusal(state, newcomer)
+            line.startswith(f"pod default/p on node n: {ANTI}.{REQUIRED}[0].")
+            for line in preview_errors(state, newcomer)
         )
     else:
         assert create_placer("kestrel", state, [newcomer]).place(newcomer, details=False).node == "n"
 
 
-def test_device_claims_that_count_as_cpu_are_refused():
-    there = bound()
-    there["status"]["nodeAllocatableResourceClaimStatuses"] = [{}]
-    [line] = refusal(ClusterState([node_object("n", ROOM)], [there]))
+def test_device_claims_that_count_as_cpu_are_rejected():
+    existing = bound_pod()
+    existing["status"]["nodeAllocatableResourceClaimStatuses"] = [{}]
+    [line] = preview_errors(ClusterState([node_object("n", NODE_SPEC)], [existing]))
     assert line.startswith("pod default/p on node n: status.nodeAllocatableResourceClaimStatuses: Kestrel counts")
 
 
-def test_a_sick_status_is_named():
-    there = bound()
-    there["status"]["containerStatuses"] = [{"name": "c", "allocatedResources": {"cpu": "?"}}]
-    [line] = refusal(ClusterState([node_object("n", ROOM)], [there]))
+def test_invalid_quantity_in_status_is_reported():
+    existing = bound_pod()
+    existing["status"]["containerStatuses"] = [{"name": "c", "allocatedResources": {"cpu": "?"}}]
+    [line] = preview_errors(ClusterState([node_object("n", NODE_SPEC)], [existing]))
     assert line.startswith("pod default/p on node n: status: quantities must match")

@@ -1,4 +1,4 @@
-"""The pods that manifests come to: how many, under which names, on what state; and what keeps them from being."""
+"""Test how a preview validates manifests and expands them into pods."""
 
 import json
 
@@ -10,6 +10,8 @@ from kube32_sim.features.preview.workloads import expand_manifests
 from tests.integration.features.preview.preview_objects import (
     CONTAINER,
     HOSTNAME,
+    existing_pod,
+    expand,
     limit_range,
     manifest,
     names,
@@ -19,8 +21,6 @@ from tests.integration.features.preview.preview_objects import (
     problems,
     state,
     template,
-    there,
-    wanted,
     warnings,
     workload,
 )
@@ -29,11 +29,8 @@ LIMIT_RANGES = Resource("", "v1", "limitranges")
 PRIORITY_CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
 
 
-# what makes pods
-
-
 @pytest.mark.parametrize(
-    ("made_by", "expected"),
+    ("source", "expected"),
     [
         (pod("a"), ["a"]),
         (pod("a-"), ["a-0"]),
@@ -49,35 +46,39 @@ PRIORITY_CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
         (manifest("v1", "ReplicationController", spec={"replicas": 2, "template": template()}), ["web-0", "web-1"]),
     ],
 )
-def test_how_many_pods_there_are(made_by, expected):
-    found, _ = wanted(made_by)
-    assert [each.name for each in found] == expected
-    owner = "" if made_by.kind == "Pod" else f"{made_by.kind}/web"
-    assert {(each.owner, each.namespace, each.source) for each in found} == {(owner, "default", made_by.title)}
+def test_workload_expands_to_expected_pods(source, expected):
+    actual, _ = expand(source)
+    assert [item.name for item in actual] == expected
+    owner = "" if source.kind == "Pod" else f"{source.kind}/web"
+    assert {(item.owner, item.namespace, item.source) for item in actual} == {(owner, "default", source.title)}
 
 
-def test_pods_by_themselves_come_first_then_all_in_the_order_of_the_manifests():
-    """They are bound within the request that creates them; controllers look a moment later."""
+def test_bare_pods_come_first_then_workloads_in_manifest_order():
+    """Bare pods are bound during their create request, before any controller runs."""
     manifests = [workload("Deployment", "b", replicas=2), pod("z"), workload("Job", "c"), pod("a")]
     assert names(*manifests) == ["z", "a", "b-0", "b-1", "c-0"]
 
 
-def test_a_daemon_set_has_a_pod_for_each_node_its_selector_matches():
+def test_daemon_set_expands_to_one_pod_per_matching_node():
     nodes = [node("c", disk="ssd"), node("a", disk="ssd", **{HOSTNAME: "host-a"}), node("b")]
-    found, _ = wanted(workload("DaemonSet", pod={"nodeSelector": {"disk": "ssd"}}), nodes=nodes)
-    assert [each.name for each in found] == ["web-0", "web-1"]
-    assert [each.obj["spec"]["nodeSelector"][HOSTNAME] for each in found] == ["host-a", "c"]
+    actual, _ = expand(workload("DaemonSet", pod={"nodeSelector": {"disk": "ssd"}}), nodes=nodes)
+    assert [item.name for item in actual] == ["web-0", "web-1"]
+    assert [item.obj["spec"]["nodeSelector"][HOSTNAME] for item in actual] == ["host-a", "c"]
 
 
-def test_a_daemon_set_of_kubernetes_is_tied_to_nodes_by_name_and_heeds_taints():
+def test_upstream_daemon_set_uses_node_affinity_and_respects_taints():
     tainted, cordoned = node("control-plane"), node("cordoned")
     tainted["spec"] = {"taints": [{"key": "role", "effect": "NoSchedule"}]}
     cordoned["spec"] = {"unschedulable": True}
-    sick = {**node("sick"), "spec": {"taints": [{"key": "node.kubernetes.io/memory-pressure", "effect": "NoSchedule"}]}}
-    nodes = [node("plain"), tainted, cordoned, sick]
-    found = expand_manifests([workload("DaemonSet")], state(nodes=nodes), upstream=True)[0]
+    pressured = {
+        **node("sick"),
+        "spec": {"taints": [{"key": "node.kubernetes.io/memory-pressure", "effect": "NoSchedule"}]},
+    }
+    nodes = [node("plain"), tainted, cordoned, pressured]
+    actual = expand_manifests([workload("DaemonSet")], state(nodes=nodes), upstream=True)[0]
     terms = [
-        each.obj["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] for each in found
+        item.obj["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
+        for item in actual
     ]
     fields = [term["nodeSelectorTerms"][0]["matchFields"] for term in terms]
     assert [field[0]["values"] for field in fields] == [["cordoned"], ["plain"], ["sick"]]
@@ -86,50 +87,52 @@ def test_a_daemon_set_of_kubernetes_is_tied_to_nodes_by_name_and_heeds_taints():
     assert len(expand_manifests([everywhere], state(nodes=nodes))[0]) == 4
 
 
-def test_a_job_of_kubernetes_without_completions_is_a_work_queue():
+def test_upstream_job_without_completions_runs_parallelism_pods():
     queue = workload("Job", parallelism=3)
     assert len(expand_manifests([queue], state(), upstream=True)[0]) == 3
     assert len(expand_manifests([workload("Job", parallelism=3, completions=2)], state(), upstream=True)[0]) == 2
     assert len(expand_manifests([queue], state())[0]) == 1
 
 
-def test_indexed_jobs_number_their_pods():
-    found, _ = wanted(workload("Job", completionMode="Indexed", completions=3, parallelism=2))
-    assert [each.obj["metadata"]["labels"]["batch.kubernetes.io/job-completion-index"] for each in found] == ["0", "1"]
+def test_indexed_job_pods_get_completion_index():
+    actual, _ = expand(workload("Job", completionMode="Indexed", completions=3, parallelism=2))
+    assert [item.obj["metadata"]["labels"]["batch.kubernetes.io/job-completion-index"] for item in actual] == ["0", "1"]
 
 
-def test_pods_of_a_stateful_set_have_an_identity():
+def test_stateful_set_pods_get_hostname_claims_and_labels():
     claims = [{"metadata": {"name": "data"}, "spec": {"accessModes": ["ReadWriteOnce"]}}]
     claims[0]["spec"]["resources"] = {"requests": {"storage": "1Gi"}}
     mounting = {**CONTAINER, "volumeMounts": [{"name": "data", "mountPath": "/data"}]}
-    of = workload("StatefulSet", serviceName="db", volumeClaimTemplates=claims, pod={"containers": [mounting]})
-    ((found,), _) = wanted(of)
-    assert found.obj["spec"]["hostname"] == "web-0"
-    assert found.obj["spec"]["subdomain"] == "db"
-    assert found.obj["spec"]["volumes"] == [{"name": "data", "persistentVolumeClaim": {"claimName": "data-web-0"}}]
-    labels = found.obj["metadata"]["labels"]
+    stateful_set = workload(
+        "StatefulSet", serviceName="db", volumeClaimTemplates=claims, pod={"containers": [mounting]}
+    )
+    ((actual,), _) = expand(stateful_set)
+    assert actual.obj["spec"]["hostname"] == "web-0"
+    assert actual.obj["spec"]["subdomain"] == "db"
+    assert actual.obj["spec"]["volumes"] == [{"name": "data", "persistentVolumeClaim": {"claimName": "data-web-0"}}]
+    labels = actual.obj["metadata"]["labels"]
     assert labels["statefulset.kubernetes.io/pod-name"] == "web-0"
     assert labels["controller-revision-hash"].startswith("web-")
 
 
 @pytest.mark.parametrize(
-    ("nothing", "why"),
+    ("empty_workload", "reason"),
     [
         (workload("Deployment", replicas=0), "spec.replicas is 0"),
         (workload("Deployment", paused=True), "spec.paused is true"),
         (workload("StatefulSet", replicas=0), "spec.replicas is 0"),
         (workload("Job", suspend=True), "spec.suspend is true"),
         (workload("Job", parallelism=0), "spec.parallelism or spec.completions is 0"),
-        (workload("DaemonSet"), "the labels of no node match its nodeSelector"),
+        (workload("DaemonSet"), "no node matches its nodeSelector"),
     ],
 )
-def test_an_object_without_pods_is_told_of(nothing, why):
-    told = f"makes no pods: {why}"
-    assert warnings(nothing, pod("a")) == [f"{nothing.title}: {told}"]
-    assert problems(nothing) == [f"({nothing.kind} web): {told}"]
+def test_workload_with_no_pods_reports_reason(empty_workload, reason):
+    message = f"creates no pods: {reason}"
+    assert warnings(empty_workload, pod("a")) == [f"{empty_workload.title}: {message}"]
+    assert problems(empty_workload) == [f"({empty_workload.kind} web): {message}"]
 
 
-def test_other_kinds_are_passed_over():
+def test_non_workload_kinds_are_ignored():
     others = [
         manifest("v1", "Service"),
         manifest("v1", "ConfigMap", data=3),
@@ -140,87 +143,95 @@ def test_other_kinds_are_passed_over():
     ]
     assert names(*others, pod("a")) == ["a"]
     assert problems(*others) == [
-        "no pods to place: pods are made by Pod, Deployment, ReplicaSet, StatefulSet, DaemonSet, Job, "
+        "no pods to place: the manifests must contain one of Pod, Deployment, ReplicaSet, StatefulSet, DaemonSet, Job, "
         "ReplicationController"
     ]
 
 
 @pytest.mark.parametrize(
-    ("api_version", "kind", "meant"),
+    ("api_version", "kind", "suggestion"),
     [
-        ("apps/v1", "deployment", "; there is Deployment in apps/v1"),
-        ("apps/v1", "Deploymnet", "; there is Deployment in apps/v1"),
-        ("v1", "Deployment", "; there is Deployment in apps/v1"),
-        ("apps/v1beta1", "StatefulSet", "; there is StatefulSet in apps/v1"),
-        ("extensions/v1beta1", "DaemonSet", "; there is DaemonSet in apps/v1"),
-        ("scheduling.k8s.io/v1", "PriorityClas", "; there is PriorityClass in scheduling.k8s.io/v1"),
+        ("apps/v1", "deployment", "; did you mean Deployment in apps/v1?"),
+        ("apps/v1", "Deploymnet", "; did you mean Deployment in apps/v1?"),
+        ("v1", "Deployment", "; did you mean Deployment in apps/v1?"),
+        ("apps/v1beta1", "StatefulSet", "; did you mean StatefulSet in apps/v1?"),
+        ("extensions/v1beta1", "DaemonSet", "; did you mean DaemonSet in apps/v1?"),
+        ("scheduling.k8s.io/v1", "PriorityClas", "; did you mean PriorityClass in scheduling.k8s.io/v1?"),
         ("batch/v1", "Workflow", ""),
     ],
 )
-def test_a_kind_that_is_not_there_is_named(api_version, kind, meant):
-    said = f'no matches for kind "{kind}" in version "{api_version}"{meant}'
-    assert problems(manifest(api_version, kind), pod("a")) == [f"({kind} web): {said}"]
+def test_unknown_kind_is_reported_with_suggestion(api_version, kind, suggestion):
+    message = f'no matches for kind "{kind}" in version "{api_version}"{suggestion}'
+    assert problems(manifest(api_version, kind), pod("a")) == [f"({kind} web): {message}"]
 
 
-def test_a_cron_job_is_passed_over_with_a_word():
+def test_cron_job_is_skipped_with_warning():
     cron_job = manifest("batch/v1", "CronJob", spec={})
-    (said,) = warnings(cron_job, pod("a"))
-    assert said.startswith(f"{cron_job.title}: makes Jobs in its own time")
-    assert "spec.jobTemplate" in said
-    assert problems(cron_job) == [said.removeprefix(cron_job.source + " ")]
+    (message,) = warnings(cron_job, pod("a"))
+    assert message.startswith(f"{cron_job.title}: CronJobs are skipped")
+    assert "spec.jobTemplate" in message
+    assert problems(cron_job) == [message.removeprefix(cron_job.source + " ")]
 
 
-def test_nodes_of_the_manifests_are_nodes():
-    made = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "new"}, "status": {"allocatable": {"cpu": 2}}}
-    left = wanted(pod("a"), Manifest(made, "app.yaml", "default"), nodes=[node("a")])[1]
-    assert [each["metadata"]["name"] for each in left.nodes] == ["a", "new"]
-    assert left.nodes[1]["status"]["allocatable"] == {"cpu": "2"}
-    there = {**made, "metadata": {"name": "a"}}
-    assert wanted(pod("a"), Manifest(there, "app.yaml", "default"), nodes=[node("a")])[1].nodes == [node("a")]
+def test_node_manifests_add_nodes_that_do_not_exist():
+    node_manifest = {
+        "apiVersion": "v1",
+        "kind": "Node",
+        "metadata": {"name": "new"},
+        "status": {"allocatable": {"cpu": 2}},
+    }
+    new_state = expand(pod("a"), Manifest(node_manifest, "app.yaml", "default"), nodes=[node("a")])[1]
+    assert [item["metadata"]["name"] for item in new_state.nodes] == ["a", "new"]
+    assert new_state.nodes[1]["status"]["allocatable"] == {"cpu": "2"}
+    duplicate = {**node_manifest, "metadata": {"name": "a"}}
+    assert expand(pod("a"), Manifest(duplicate, "app.yaml", "default"), nodes=[node("a")])[1].nodes == [node("a")]
 
 
-def test_a_namespace_that_is_not_there_is_told_of():
-    (said,) = warnings(pod("a", namespace="mine"), namespaces=["default"])
-    assert said == 'namespaces "mine" not found: create it before these manifests'
+def test_missing_namespace_produces_warning():
+    (message,) = warnings(pod("a", namespace="mine"), namespaces=["default"])
+    assert message == 'namespaces "mine" not found: create it before these manifests'
     assert warnings(pod("a"), namespaces=["default"]) == []
     assert warnings(manifest("v1", "Namespace", "mine"), pod("a", namespace="mine"), namespaces=["default"]) == []
 
 
-def test_there_is_an_end_to_pods():
+def test_pod_count_is_limited():
     assert problems(pod("a"), workload("Deployment", replicas=2_000_000_000)) == [
-        "(Deployment web): makes 2000000000 of 2000000001 pods; a preview places 50000 at most"
+        "(Deployment web): creates 2000000000 of 2000000001 pods; the limit for a preview is 50000"
     ]
 
 
-# names
-
-
-def test_generated_names_go_around_those_that_are_taken():
+def test_generated_names_skip_names_in_use():
     manifests = [
         workload("Deployment", replicas=3),
         workload("StatefulSet", ordinals={"start": 1}),
         pod("x-"),
         pod("x-"),
     ]
-    assert names(*manifests, pods=[there("web-2"), there("x-0")]) == ["x-1", "x-2", "web-0", "web-3", "web-4", "web-1"]
+    assert names(*manifests, pods=[existing_pod("web-2"), existing_pod("x-0")]) == [
+        "x-1",
+        "x-2",
+        "web-0",
+        "web-3",
+        "web-4",
+        "web-1",
+    ]
 
 
-def test_names_are_taken_in_their_namespace():
+def test_names_are_unique_only_within_a_namespace():
     manifests = [workload("Deployment"), workload("Deployment", namespace="other"), pod("web-0", "third")]
     assert names(*manifests) == ["web-0", "web-0", "web-0"]
 
 
-def test_a_name_that_is_not_generated_must_be_free():
+def test_fixed_name_conflict_is_rejected():
     stateful = workload("StatefulSet")
-    assert problems(stateful, pods=[there("web-0")]) == ['(StatefulSet web): pods "web-0" already exists']
+    assert problems(stateful, pods=[existing_pod("web-0")]) == ['(StatefulSet web): pods "web-0" already exists']
     assert problems(stateful, pod("web-0")) == ['(Pod web-0): pods "web-0" already exists']
 
 
-def test_an_object_is_there_once():
-    assert problems(pod("a"), pod("a", "other"), pod("a")) == ["(Pod a): the same object as in app.yaml, document 1"]
-
-
-# what is in the cluster already
+def test_duplicate_manifest_is_rejected():
+    assert problems(pod("a"), pod("a", "other"), pod("a")) == [
+        "(Pod a): duplicate of the object in app.yaml, document 1"
+    ]
 
 
 @pytest.mark.parametrize(
@@ -229,67 +240,64 @@ def test_an_object_is_there_once():
         (
             "Deployment",
             [
-                there("web-69-a", ("ReplicaSet", "web-69"), {"pod-template-hash": "69"}),
-                there("web-69-b", ("Deployment", "web")),
+                existing_pod("web-69-a", ("ReplicaSet", "web-69"), {"pod-template-hash": "69"}),
+                existing_pod("web-69-b", ("Deployment", "web")),
             ],
             [
-                there("x", ("ReplicaSet", "web-69")),
-                there("y", ("ReplicaSet", "web-a-69"), {"pod-template-hash": "69"}),
-                there("z", ("StatefulSet", "web")),
+                existing_pod("x", ("ReplicaSet", "web-69")),
+                existing_pod("y", ("ReplicaSet", "web-a-69"), {"pod-template-hash": "69"}),
+                existing_pod("z", ("StatefulSet", "web")),
             ],
         ),
         (
             "StatefulSet",
-            [there("web-0", ("StatefulSet", "web")), there("web-1", ("StatefulSet", "web"))],
-            [there("web-2", ("StatefulSet", "web2")), there("web-3")],
+            [existing_pod("web-0", ("StatefulSet", "web")), existing_pod("web-1", ("StatefulSet", "web"))],
+            [existing_pod("web-2", ("StatefulSet", "web2")), existing_pod("web-3")],
         ),
     ],
 )
-def test_pods_of_the_same_object_count_as_replaced(kind, pods, others):
+def test_existing_pods_of_workload_are_replaced(kind, pods, others):
     previewed = workload(kind)
-    found, left = wanted(previewed, pods=[*pods, *others])
-    assert [each.name for each in found] == ["web-0"]
-    assert left.pods == others
-    said = "is in the cluster already, with 2 pods, which count as replaced; all its pods are placed anew"
-    assert left.warnings[1:] == [f"{previewed.title}: {said}"]
+    actual, new_state = expand(previewed, pods=[*pods, *others])
+    assert [item.name for item in actual] == ["web-0"]
+    assert new_state.pods == others
+    message = "already exists with 2 pods; the preview replaces all of its pods"
+    assert new_state.warnings[1:] == [f"{previewed.title}: {message}"]
 
 
-def test_a_pod_that_is_there_counts_as_replaced():
-    found, left = wanted(pod("a"), pods=[there("a"), there("b")])
-    assert [each.name for each in found] == ["a"]
-    assert left.pods == [there("b")]
-    said = "is on a node already, and counts as replaced: it is placed anew"
-    assert left.warnings[1:] == [f"{pod('a').title}: {said}"]
+def test_existing_bound_pod_is_replaced_with_warning():
+    actual, new_state = expand(pod("a"), pods=[existing_pod("a"), existing_pod("b")])
+    assert [item.name for item in actual] == ["a"]
+    assert new_state.pods == [existing_pod("b")]
+    message = "is already bound to a node; the preview replaces it"
+    assert new_state.warnings[1:] == [f"{pod('a').title}: {message}"]
 
 
-def test_a_pod_that_waits_is_asked_about_without_a_word():
-    waiting = there("a", phase="Pending")
+def test_existing_pending_pod_is_replaced_without_warning():
+    waiting = existing_pod("a", phase="Pending")
     del waiting["spec"]["nodeName"]
     assert warnings(pod("a"), pods=[waiting]) == []
-    assert wanted(pod("a"), pods=[waiting])[1].pods == []
+    assert expand(pod("a"), pods=[waiting])[1].pods == []
 
 
-def test_a_rollout_that_is_held_replaces_nothing():
-    held = workload("Deployment", paused=True)
-    own = there("web-69-a", ("Deployment", "web"))
-    assert wanted(held, pod("a"), pods=[own])[1].pods == [own]
+def test_paused_deployment_keeps_existing_pods():
+    paused = workload("Deployment", paused=True)
+    owned = existing_pod("web-69-a", ("Deployment", "web"))
+    assert expand(paused, pod("a"), pods=[owned])[1].pods == [owned]
 
 
-def test_pods_that_have_ended_are_not_worth_a_word():
-    assert warnings(pod("a"), pods=[there("a", phase="Succeeded")]) == []
+def test_finished_pod_produces_no_warning():
+    assert warnings(pod("a"), pods=[existing_pod("a", phase="Succeeded")]) == []
 
 
-def test_the_state_given_stays_as_it_is():
-    given = state(pods=[there("a")])
+def test_expansion_does_not_modify_input_state():
+    given = state(pods=[existing_pod("a")])
     expand_manifests([pod("a"), manifest("scheduling.k8s.io/v1", "PriorityClass", value=1)], given)
-    assert given == state(pods=[there("a")])
-
-
-# what the API server would say
+    assert given == state(pods=[existing_pod("a")])
 
 
 @pytest.mark.parametrize(
-    ("wrong", "said"),
+    ("invalid", "message"),
     [
         (pod("a", containers=[]), "(Pod a): spec.containers: Required value"),
         (pod("a", containers=[{"image": "i"}]), "(Pod a): spec.containers[0].name: Required value"),
@@ -320,17 +328,17 @@ def test_the_state_given_stays_as_it_is():
         (pod("a", namespace="No"), '(Pod a): metadata.namespace: Invalid value: "No": a lowercase RFC 1123 label must'),
     ],
 )
-def test_a_server_would_refuse_it(wrong, said):
-    (found,) = problems(wrong)
-    assert found.startswith(said)
+def test_invalid_manifest_gets_api_server_error(invalid, message):
+    (actual,) = problems(invalid)
+    assert actual.startswith(message)
 
 
-def test_quantities_that_are_none_are_all_named():
+def test_all_invalid_quantities_are_reported():
     quantity = "quantities must match the regular expression"
     bad = {"requests": {"cpu": "much", "memory": "1Gi"}, "limits": {"memory": "64KiB"}}
     broken = {"containers": [CONTAINER, {"name": "d", "image": "i", "resources": bad}], "overhead": {"cpu": []}}
-    found = problems(workload("Job", pod=broken), pod("a", **broken))
-    assert [line.partition(quantity)[0] for line in found] == [
+    actual = problems(workload("Job", pod=broken), pod("a", **broken))
+    assert [line.partition(quantity)[0] for line in actual] == [
         f"({title}): {path}{field}: "
         for title, path in (("Job web", "spec.template.spec."), ("Pod a", "spec."))
         for field in (
@@ -341,31 +349,28 @@ def test_quantities_that_are_none_are_all_named():
     ]
 
 
-def test_what_a_cluster_answered_can_be_previewed_again():
-    """`kubectl get -o yaml` shows what the server gave the object."""
+def test_server_populated_fields_are_stripped():
+    """The output of `kubectl get -o yaml` must be usable as input."""
     given = pod("a", nodeName="n", ephemeralContainers=[CONTAINER])
     given.obj["metadata"] |= {"resourceVersion": "7", "uid": "x", "managedFields": [{}], "generation": 3}
     given.obj["metadata"] |= {"deletionTimestamp": "2026-01-01T00:00:00Z", "creationTimestamp": "2026-01-01T00:00:00Z"}
     given.obj["status"] = {"phase": "Running", "conditions": []}
-    ((found,), _) = wanted(given)
-    assert found.obj["metadata"].keys() == {"name", "namespace", "generation"}
-    assert found.obj["status"]["phase"] == "Pending"
-    assert found.obj["spec"]["nodeName"] == "n"
+    ((actual,), _) = expand(given)
+    assert actual.obj["metadata"].keys() == {"name", "namespace", "generation"}
+    assert actual.obj["status"]["phase"] == "Pending"
+    assert actual.obj["spec"]["nodeName"] == "n"
 
 
-# a cluster agrees
-
-
-async def test_every_cluster_has_the_classes_of_the_system(virtual_cluster):
-    made = await virtual_cluster.client.list(PRIORITY_CLASSES)
-    _, after = wanted(pod("a"))
-    assert {(each["metadata"]["name"], each["value"]) for each in after.priority_classes} == {
-        (each["metadata"]["name"], each["value"]) for each in made.items
+async def test_builtin_priority_classes_match_cluster(virtual_cluster):
+    stored = await virtual_cluster.client.list(PRIORITY_CLASSES)
+    _, after = expand(pod("a"))
+    assert {(item["metadata"]["name"], item["value"]) for item in after.priority_classes} == {
+        (item["metadata"]["name"], item["value"]) for item in stored.items
     }
 
 
-def as_scheduled(obj):
-    """A pod without what is chance or comes later, as a text."""
+def normalize_pod(obj):
+    """Serialize a pod without its random fields and those that are set later."""
     metadata = obj["metadata"]
     labels = {key: value for key, value in metadata["labels"].items() if not key.endswith("controller-uid")}
     later = ("nodeName", "serviceAccount", "serviceAccountName")
@@ -374,7 +379,7 @@ def as_scheduled(obj):
     return json.dumps([owner, labels, metadata.get("annotations"), spec], sort_keys=True)
 
 
-async def test_the_controllers_make_the_same_pods(virtual_cluster):
+async def test_expanded_pods_match_those_created_by_controllers(virtual_cluster):
     client = virtual_cluster.client
     ranges = [limit_range(defaultRequest={"memory": "1Ki"})]
     classes = [priority_class("usual", 5, globalDefault=True)]
@@ -386,17 +391,17 @@ async def test_the_controllers_make_the_same_pods(virtual_cluster):
         workload("Job", "once", completionMode="Indexed", completions=3, parallelism=2, backoffLimitPerIndex=1),
         workload("Job", "twice", parallelism=2),
     ]
-    for each in manifests:
-        resource = {"Deployment": DEPLOYMENTS, "DaemonSet": DAEMONSETS, "Job": JOBS}[each.kind]
-        await client.create(resource, "default", each.obj)
+    for item in manifests:
+        resource = {"Deployment": DEPLOYMENTS, "DaemonSet": DAEMONSETS, "Job": JOBS}[item.kind]
+        await client.create(resource, "default", item.obj)
     await virtual_cluster.clock.advance(5)
-    made = (await client.list(PODS, "default")).items
-    found, _ = wanted(*manifests, nodes=(await client.list(NODES)).items, classes=classes, ranges=ranges)
-    assert sorted(as_scheduled(each.obj) for each in found) == sorted(map(as_scheduled, made))
-    assert len(found) == 7
+    stored = (await client.list(PODS, "default")).items
+    actual, _ = expand(*manifests, nodes=(await client.list(NODES)).items, classes=classes, ranges=ranges)
+    assert sorted(normalize_pod(item.obj) for item in actual) == sorted(map(normalize_pod, stored))
+    assert len(actual) == 7
 
 
-def test_that_controllers_do_not_wait_for_each_other_is_told():
-    (said,) = warnings(workload("Job", "a"), workload("Deployment", "b"), pod("c"))
-    assert said == "which controller makes its pods first is not certain; here: Job, Deployment"
+def test_mixed_workload_kinds_warn_about_creation_order():
+    (message,) = warnings(workload("Job", "a"), workload("Deployment", "b"), pod("c"))
+    assert message == "controllers may create pods in any order; this preview assumes: Job, Deployment"
     assert warnings(workload("Job", "a"), workload("Job", "b"), pod("c")) == []

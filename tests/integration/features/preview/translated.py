@@ -1,4 +1,4 @@
-"""Kestrel's node and pod specs as the Kubernetes objects that mean the same."""
+"""Convert Kestrel node and pod specs to equivalent Kubernetes objects."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ def amounts(spec: JsonObject) -> JsonObject:
     return {"cpu": f"{spec['cpu']}m", "memory": f"{spec['mem']}Mi"}
 
 
-def node_object(name: str, spec: JsonObject, **more: Any) -> JsonObject:
+def node_object(name: str, spec: JsonObject, **extra: Any) -> JsonObject:
     labels = {**spec.get("labels", {}), TOPOLOGY_KEYS["node"]: name, TOPOLOGY_KEYS["zone"]: spec["zone"]}
     return {
         "metadata": {"name": name, "labels": labels},
-        "spec": {"taints": spec.get("taints", []), **more},
+        "spec": {"taints": spec.get("taints", []), **extra},
         "status": {"allocatable": amounts(spec)},
     }
 
@@ -54,41 +54,41 @@ def term_object(term: JsonObject) -> JsonObject:
 
 
 def on_node(pod: JsonObject, node: str, start: str = "") -> JsonObject:
-    """The pod as it is once it has been bound; start: its status.startTime."""
+    """Return the pod as running on `node`, with `start` as its status.startTime."""
     status = {"phase": "Running", **({"startTime": start} if start else {})}
     return {**pod, "spec": {**pod["spec"], "nodeName": node}, "status": status}
 
 
 def state_of(operations: list[Any], *pods: JsonObject) -> ClusterState:
-    """The nodes that operations add, and pods."""
+    """Build a cluster state from the `add_node` operations and the given pods."""
     nodes = [node_object(*arguments) for name, *arguments in operations if name == "add_node"]
     for node in nodes:  # Without this label, a node with a few MiB of memory counts as a board.
         node["metadata"]["labels"]["kubernetes.io/os"] = "linux"
     return ClusterState(nodes, pods)
 
 
-def wanted_of(operations: list[Any]) -> list[CandidatePod]:
-    """The pods that operations submit."""
+def submitted_pods(operations: list[Any]) -> list[CandidatePod]:
+    """Return the pods of the `submit` operations."""
     return [CandidatePod(pod_object(*arguments)) for name, *arguments in operations if name == "submit"]
 
 
 def placements(state: ClusterState, *pods: JsonObject, details: bool = False) -> list[Placement]:
-    wanted = [CandidatePod(pod) for pod in pods]
-    placer = create_placer("kestrel", state, wanted)
-    return [placer.place(pod, details=details) for pod in wanted]
+    candidates = [CandidatePod(pod) for pod in pods]
+    placer = create_placer("kestrel", state, candidates)
+    return [placer.place(pod, details=details) for pod in candidates]
 
 
-def previewed(operations: list[Any]) -> list[Placement]:
-    """What is previewed of the pods that operations submit, on the nodes that they add."""
-    return placements(state_of(operations), *(pod.obj for pod in wanted_of(operations)))
+def preview_operations(operations: list[Any]) -> list[Placement]:
+    """Preview the submitted pods on the added nodes."""
+    return placements(state_of(operations), *(pod.obj for pod in submitted_pods(operations)))
 
 
-# as they are written in Kubernetes
+# Builders for native Kubernetes objects
 
 
-def container(requests: Any = None, limits: Any = None, **more: Any) -> JsonObject:
+def container(requests: Any = None, limits: Any = None, **extra: Any) -> JsonObject:
     resources = {"requests": requests or {}, "limits": limits or {}}
-    return {"name": "c", "image": "i", "resources": resources, **more}
+    return {"name": "c", "image": "i", "resources": resources, **extra}
 
 
 def pod(*containers: JsonObject, labels: Any = None, namespace: str = "default", **spec: Any) -> JsonObject:
@@ -100,12 +100,12 @@ def affinity(*terms: JsonObject, kind: str = "podAntiAffinity") -> JsonObject:
     return {kind: {REQUIRED: list(terms)}}
 
 
-def term(match: Any = None, topology: str = "node", **more: Any) -> JsonObject:
-    return {"labelSelector": {"matchLabels": match or {}}, "topologyKey": TOPOLOGY_KEYS[topology], **more}
+def term(match: Any = None, topology: str = "node", **extra: Any) -> JsonObject:
+    return {"labelSelector": {"matchLabels": match or {}}, "topologyKey": TOPOLOGY_KEYS[topology], **extra}
 
 
-def refusal(state: ClusterState, *pods: CandidatePod) -> list[str]:
-    """Lines of the error."""
-    with pytest.raises(PreviewError) as refused:
+def preview_errors(state: ClusterState, *pods: CandidatePod) -> list[str]:
+    """Return the lines of the PreviewError that the Kestrel profile raises for this input."""
+    with pytest.raises(PreviewError) as caught:
         create_placer("kestrel", state, pods)
-    return str(refused.value).splitlines()
+    return str(caught.value).splitlines()

@@ -30,28 +30,28 @@ Client = HttpClient
 
 
 @asynccontextmanager
-async def recorded(cluster: Cluster, path: Path) -> AsyncIterator[Client]:
-    """What is done meanwhile by a client outside is recorded into a file."""
+async def record_to(cluster: Cluster, path: Path) -> AsyncIterator[Client]:
+    """Yield an HTTP client while recording the cluster to `path`."""
     lines: list[bytes] = []
     async with HttpClient(cluster.access, program="somebody") as client:
-        taking = RecordingClient(client, "test", lambda obj: lines.append(orjson.dumps(obj)))
-        await taking.start()
+        recorder = RecordingClient(client, "test", lambda obj: lines.append(orjson.dumps(obj)))
+        await recorder.start()
         yield client
-        await taking.finish()
-    written(path, b"\n".join(lines) + b"\n")
+        await recorder.finish()
+    write_file(path, b"\n".join(lines) + b"\n")
 
 
-def written(path: Path, data: bytes) -> None:
+def write_file(path: Path, data: bytes) -> None:
     path.write_bytes(data)
 
 
-async def replayed(path: Path, **options: Any) -> tuple[files.Recording, ReplayResult]:
+async def replay_file(path: Path, **options: Any) -> tuple[files.Recording, ReplayResult]:
     recording = files.read_recording(str(path))
     return recording, await replay_recording(recording, Cluster(replay_options(recording, **options)))
 
 
-async def story(cluster: Cluster, client: Client) -> None:
-    """A rollout, a pod deleted by its generated name, a lost board, more replicas."""
+async def run_scenario(cluster: Cluster, client: Client) -> None:
+    """Roll out a Deployment, delete one of its pods, stop a node and scale up."""
     await client.create(DEPLOYMENTS, "default", deployment("web", 3))
     await cluster.advance("5s")
     first = (await client.list(PODS, "default")).items[0]

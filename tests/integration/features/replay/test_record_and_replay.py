@@ -1,4 +1,4 @@
-"""A cluster is recorded and played again: pods go where they went, or it is told which went otherwise."""
+"""Test recording a cluster, replaying it and reporting placement differences."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ from tests.integration.features.replay.helpers import (
     MAPS,
     Client,
     deployment,
-    recorded,
-    replayed,
-    story,
-    written,
+    record_to,
+    replay_file,
+    run_scenario,
+    write_file,
 )
 from tests.support.objects import config_map, pod
 
@@ -39,102 +39,107 @@ def path(tmp_path: Path) -> Path:
     return tmp_path / "recording.jsonl"
 
 
-async def test_pods_go_where_they_went_under_the_names_they_had(path: Path) -> None:
+async def test_replay_reproduces_placements_and_pod_names(path: Path) -> None:
     async with Cluster(nodes=3, clock="virtual", seed=7) as cluster:
         await cluster.client.create(PODS, "default", pod("before"))
         await cluster.advance("10s")
-        async with recorded(cluster, path) as client:
-            await story(cluster, client)
-    recording, played = await replayed(path)
-    assert played.refused == []
-    assert (played.requests, played.skipped) == (4, 0)
-    assert compare(recording.steps, played.steps) == []
-    whats = [step.what for step in played.steps]
-    assert whats.count(BOUND) >= 6
-    assert EVICTED in whats
-    for step, other in zip(played.steps, recording.steps, strict=True):
-        assert abs(step.after - other.after) <= 1.0, (step, other)  # loops began at another part of a second
-    assert {step.name for step in played.steps} == {step.name for step in recording.steps}
+        async with record_to(cluster, path) as client:
+            await run_scenario(cluster, client)
+    recording, result = await replay_file(path)
+    assert result.rejected == []
+    assert (result.requests, result.skipped) == (4, 0)
+    assert compare(recording.steps, result.steps) == []
+    step_kinds = [step.what for step in result.steps]
+    assert step_kinds.count(BOUND) >= 6
+    assert EVICTED in step_kinds
+    for step, other in zip(result.steps, recording.steps, strict=True):
+        assert abs(step.after - other.after) <= 1.0, (step, other)  # controllers start at a different sub-second offset
+    assert {step.name for step in result.steps} == {step.name for step in recording.steps}
 
 
-async def test_other_rules_send_pods_elsewhere(path: Path) -> None:
-    async with Cluster(nodes=3, clock="virtual") as cluster, recorded(cluster, path) as client:
-        await story(cluster, client)
-    recording, played = await replayed(path, controllers="*,-node-lifecycle")
-    differences = compare(recording.steps, played.steps)
+async def test_replay_with_different_controllers_reports_differences(path: Path) -> None:
+    async with Cluster(nodes=3, clock="virtual") as cluster, record_to(cluster, path) as client:
+        await run_scenario(cluster, client)
+    recording, result = await replay_file(path, controllers="*,-node-lifecycle")
+    differences = compare(recording.steps, result.steps)
     assert differences
-    assert any(one.before is not None and one.before.what == EVICTED for one in differences)
+    assert any(item.before is not None and item.before.what == EVICTED for item in differences)
 
 
-async def test_a_replay_is_the_same_every_time(path: Path) -> None:
-    async with Cluster(nodes=3, clock="virtual") as cluster, recorded(cluster, path) as client:
-        await story(cluster, client)
-    (_, one), (_, other) = await replayed(path), await replayed(path)
-    assert one.steps == other.steps
+async def test_replay_is_deterministic(path: Path) -> None:
+    async with Cluster(nodes=3, clock="virtual") as cluster, record_to(cluster, path) as client:
+        await run_scenario(cluster, client)
+    (_, first), (_, second) = await replay_file(path), await replay_file(path)
+    assert first.steps == second.steps
 
 
-async def test_every_way_of_writing_is_played(path: Path) -> None:
-    """Creates with generated names, applies, patches of all kinds, status, scale, evictions, deletes of many."""
-    async with Cluster(nodes=2, clock="virtual") as cluster, recorded(cluster, path) as client:
+async def test_replay_supports_create_patch_apply_scale_and_delete_collection(path: Path) -> None:
+    async with Cluster(nodes=2, clock="virtual") as cluster, record_to(cluster, path) as client:
         await client.create(MAPS, "default", {"metadata": {"generateName": "made-"}, "data": {"a": "1"}})
-        (made,) = [one for one in (await client.list(MAPS, "default")).items if "made-" in one["metadata"]["name"]]
-        name = made["metadata"]["name"]
+        (created,) = [
+            item for item in (await client.list(MAPS, "default")).items if "made-" in item["metadata"]["name"]
+        ]
+        name = created["metadata"]["name"]
         maps = f"/api/v1/namespaces/default/configmaps/{name}"
         await client.patch(MAPS, "default", name, {"data": {"b": "2"}})
-        await client.ask("PATCH", maps, body=[{"op": "remove", "path": "/data/a"}], media="application/json-patch+json")
+        await client.request(
+            "PATCH", maps, body=[{"op": "remove", "path": "/data/a"}], media="application/json-patch+json"
+        )
         applied = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"c": "3"}}
         query = {"fieldManager": "me", "force": "true"}
-        await client.ask("PATCH", maps, query, body=applied, media="application/apply-patch+yaml")
+        await client.request("PATCH", maps, query, body=applied, media="application/apply-patch+yaml")
         await client.create(DEPLOYMENTS, "default", deployment("web", 1))
         await cluster.advance("3s")
-        scale = f"{_deployment('web')}/scale"
-        await client.ask("PATCH", scale, body={"spec": {"replicas": 3}}, media="application/merge-patch+json")
+        scale = f"{_deployment_path('web')}/scale"
+        await client.request("PATCH", scale, body={"spec": {"replicas": 3}}, media="application/merge-patch+json")
         await cluster.advance("3s")
-        await client.ask("DELETE", "/api/v1/namespaces/default/pods", {"labelSelector": "app=web"})
+        await client.request("DELETE", "/api/v1/namespaces/default/pods", {"labelSelector": "app=web"})
         await cluster.advance("60s")
-        wanted = (await client.get(MAPS, "default", name))["data"]
+        expected = (await client.get(MAPS, "default", name))["data"]
     recording = files.read_recording(str(path))
     seen: list[dict[str, Any]] = []
-    played = await replay_recording(
-        recording, Cluster(replay_options(recording)), look=lambda cluster: seen.append(_data(cluster, "made-"))
+    result = await replay_recording(
+        recording, Cluster(replay_options(recording)), inspect=lambda cluster: seen.append(_data(cluster, "made-"))
     )
-    assert played.refused == []
-    assert compare(recording.steps, played.steps) == []
-    assert seen == [wanted] == [{"b": "2", "c": "3"}]
+    assert result.rejected == []
+    assert compare(recording.steps, result.steps) == []
+    assert seen == [expected] == [{"b": "2", "c": "3"}]
 
 
-def _deployment(name: str) -> str:
+def _deployment_path(name: str) -> str:
     return f"/apis/apps/v1/namespaces/default/deployments/{name}"
 
 
 def _data(cluster: Cluster, prefix: str) -> dict[str, Any]:
-    stored = (one.object() for one in cluster.store.list(("", "configmaps"), "default"))
-    (found,) = [one for one in stored if one["metadata"]["name"].startswith(prefix)]
-    return dict(found["data"])
+    stored = (item.object() for item in cluster.store.list(("", "configmaps"), "default"))
+    (match,) = [item for item in stored if item["metadata"]["name"].startswith(prefix)]
+    return dict(match["data"])
 
 
-async def test_what_was_refused_or_only_tried_is_not_played(path: Path) -> None:
-    async with Cluster(nodes=1, clock="virtual") as cluster, recorded(cluster, path) as client:
+async def test_replay_skips_failed_and_dry_run_requests(path: Path) -> None:
+    async with Cluster(nodes=1, clock="virtual") as cluster, record_to(cluster, path) as client:
         await client.create(MAPS, "default", config_map("one"))
         with pytest.raises(ApiError):
             await client.create(MAPS, "default", config_map("one"))
-        await client.ask("POST", "/api/v1/namespaces/default/configmaps", {"dryRun": "All"}, body=config_map("two"))
-    _, played = await replayed(path)
-    assert (played.requests, played.skipped, played.refused) == (1, 2, [])
+        await client.request("POST", "/api/v1/namespaces/default/configmaps", {"dryRun": "All"}, body=config_map("two"))
+    _, result = await replay_file(path)
+    assert (result.requests, result.skipped, result.rejected) == (1, 2, [])
 
 
-async def test_what_is_refused_now_is_told(path: Path) -> None:
-    async with Cluster(nodes=1, clock="virtual") as cluster, recorded(cluster, path) as client:
+async def test_replay_reports_newly_rejected_request(path: Path) -> None:
+    async with Cluster(nodes=1, clock="virtual") as cluster, record_to(cluster, path) as client:
         await client.create(MAPS, "default", config_map("one"))
         await client.patch(MAPS, "default", "one", {"data": {"a": "b"}})
     lines = read_file(str(path)).splitlines()
-    written(path, b"\n".join(line for line in lines if b'"verb":"create"' not in line))
-    _, played = await replayed(path)
-    (told,) = played.refused
-    assert told.startswith("PATCH /api/v1/namespaces/default/configmaps/one: it was answered 200, and now 404: ")
+    write_file(path, b"\n".join(line for line in lines if b'"verb":"create"' not in line))
+    _, result = await replay_file(path)
+    (message,) = result.rejected
+    assert message.startswith(
+        "PATCH /api/v1/namespaces/default/configmaps/one: returned 200 when recorded, but now returns 404: "
+    )
 
 
-async def test_a_log_of_a_real_cluster_is_played_on_boards_of_ones_own(path: Path) -> None:
+async def test_audit_log_replays_on_simulated_nodes(path: Path) -> None:
     entry = {
         "kind": "Event", "apiVersion": "audit.k8s.io/v1", "level": "Request", "stage": "ResponseComplete",
         "user": {"username": "ada"}, "userAgent": "kubectl/v1.36.0", "responseStatus": {"code": 201},
@@ -144,97 +149,96 @@ async def test_a_log_of_a_real_cluster_is_played_on_boards_of_ones_own(path: Pat
         {**entry, "requestObject": pod(f"pod-{n}"), "requestReceivedTimestamp": f"2026-03-01T10:0{n}:00.000000Z"}
         for n in range(3)
     ]
-    written(path, b"\n".join(map(orjson.dumps, lines)))
-    recording, played = await replayed(path, nodes="2")
+    write_file(path, b"\n".join(map(orjson.dumps, lines)))
+    recording, result = await replay_file(path, nodes="2")
     assert recording.is_audit_log
-    assert [(step.after, step.pod, step.what) for step in played.steps] == [
+    assert [(step.after, step.pod, step.what) for step in result.steps] == [
         (0.0, "default/pod-0", BOUND),
         (60.0, "default/pod-1", BOUND),
         (120.0, "default/pod-2", BOUND),
     ]
 
 
-# the simulator's side
-
-
-async def ask(client: Client, name: str, **spec: Any) -> dict[str, Any]:
+async def poll_recording(client: Client, name: str, **spec: Any) -> dict[str, Any]:
     body = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Recording", "metadata": {"name": name}, "spec": spec}
-    answer = await client.ask("POST", "/apis/sim.kube32.io/v1alpha1/recordings", body=body)
-    return dict(answer["status"])
+    response = await client.request("POST", "/apis/sim.kube32.io/v1alpha1/recordings", body=body)
+    return dict(response["status"])
 
 
 @pytest.fixture
 async def client(virtual_cluster: Cluster) -> AsyncIterator[Client]:
-    async with HttpClient(virtual_cluster.access) as made:
-        yield made
+    async with HttpClient(virtual_cluster.access) as http_client:
+        yield http_client
 
 
-async def test_nothing_is_kept_while_nobody_records(virtual_cluster: Cluster, client: Client) -> None:
+async def test_buffer_stays_empty_without_active_recording(virtual_cluster: Cluster, client: Client) -> None:
     assert not virtual_cluster._recording_buffer.enabled
-    await ask(client, "one")
+    await poll_recording(client, "one")
     await client.create(MAPS, "default", config_map("one"))
-    assert len((await ask(client, "one", end=True))["lines"].splitlines()) == 1
+    assert len((await poll_recording(client, "one", end=True))["lines"].splitlines()) == 1
     assert not virtual_cluster._recording_buffer.enabled
     assert not virtual_cluster._recording_buffer._lines
     await client.create(MAPS, "default", config_map("two"))
     assert not virtual_cluster._recording_buffer._lines
 
 
-async def test_recordings_do_not_disturb_each_other(client: Client) -> None:
-    await ask(client, "one")
+async def test_concurrent_recordings_are_independent(client: Client) -> None:
+    await poll_recording(client, "one")
     await client.create(MAPS, "default", config_map("first"))
-    await ask(client, "two")
+    await poll_recording(client, "two")
     await client.create(MAPS, "default", config_map("second"))
-    assert [_named(await ask(client, name)) for name in ("one", "two")] == [["first", "second"], ["second"]]
+    assert [_object_names(await poll_recording(client, name)) for name in ("one", "two")] == [
+        ["first", "second"],
+        ["second"],
+    ]
 
 
-def _named(status: dict[str, Any]) -> list[str]:
+def _object_names(status: dict[str, Any]) -> list[str]:
     return [json.loads(line)["requestObject"]["metadata"]["name"] for line in status["lines"].splitlines()]
 
 
-async def test_who_does_not_ask_records_no_more(
+async def test_idle_recording_expires(
     virtual_cluster: Cluster, client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    await ask(client, "one")
+    await poll_recording(client, "one")
     monkeypatch.setattr(buffer, "IDLE_TIMEOUT", -1.0)
-    await ask(client, "two", end=True)
+    await poll_recording(client, "two", end=True)
     assert not virtual_cluster._recording_buffer.enabled
-    with pytest.raises(ApiError, match="nobody records under this name") as caught:
-        await ask(client, "one", after=3)
+    with pytest.raises(ApiError, match="no active recording has this name") as caught:
+        await poll_recording(client, "one", after=3)
     assert caught.value.code == 422
 
 
-async def test_who_is_too_far_behind_is_told_what_was_lost(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    await ask(client, "one")
+async def test_slow_reader_gets_count_of_lost_lines(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    await poll_recording(client, "one")
     monkeypatch.setattr(buffer, "MAX_BYTES", 3000)
     for number in range(20):
         await client.create(MAPS, "default", config_map(f"map-{number}"))
-    status = await ask(client, "one")
+    status = await poll_recording(client, "one")
     assert 0 < status["lost"] < 20
     assert status["lost"] + len(status["lines"].splitlines()) == 20
 
 
-async def test_a_recording_without_a_name_is_refused(client: Client) -> None:
+async def test_recording_without_name_is_rejected(client: Client) -> None:
     with pytest.raises(ApiError, match=r"metadata\.name: Required value") as caught:
-        await ask(client, "")
+        await poll_recording(client, "")
     assert caught.value.code == 422
 
 
-async def test_there_are_only_so_many_recordings(client: Client) -> None:
+async def test_number_of_recordings_is_limited(client: Client) -> None:
     for number in range(buffer.MAX_RECORDINGS):
-        await ask(client, f"recording-{number}")
-    with pytest.raises(ApiError, match="end one of them") as caught:
-        await ask(client, "one-more")
+        await poll_recording(client, f"recording-{number}")
+    with pytest.raises(ApiError, match="stop one first") as caught:
+        await poll_recording(client, "one-more")
     assert caught.value.code == 429
 
 
-async def test_bodies_in_protobuf_and_yaml_are_told_as_json(virtual_cluster: Cluster, client: Client) -> None:
-    await ask(client, "one")
-    await client.ask("POST", "/api/v1/namespaces/default/configmaps", body=config_map("one"), media="application/yaml")
-    assert _named(await ask(client, "one")) == ["one"]
-
-
-# the commands
+async def test_yaml_body_is_recorded_as_json(virtual_cluster: Cluster, client: Client) -> None:
+    await poll_recording(client, "one")
+    await client.request(
+        "POST", "/api/v1/namespaces/default/configmaps", body=config_map("one"), media="application/yaml"
+    )
+    assert _object_names(await poll_recording(client, "one")) == ["one"]
 
 
 def write(path: Path, *lines: object) -> str:
@@ -243,15 +247,18 @@ def write(path: Path, *lines: object) -> str:
 
 
 @pytest.mark.parametrize(
-    ("lines", "why"),
+    ("lines", "message"),
     [
-        (["{"], "line 1: it is no JSON: "),
-        (["# Notes", "", "Something else."], "it is no recording, and no audit log: none of its lines is JSON"),
-        (["[]"], "line 1: it is no object"),
-        ([{"apiVersion": "audit.k8s.io/v1", "kind": "EventList", "items": []}], "line 1: kind: EventList; write one"),
+        (["{"], "line 1: invalid JSON: "),
+        (["# Notes", "", "Something else."], "not a recording or an audit log: no line is valid JSON"),
+        (["[]"], "line 1: expected a JSON object"),
+        (
+            [{"apiVersion": "audit.k8s.io/v1", "kind": "EventList", "items": []}],
+            "line 1: kind: EventList is not supported; write one",
+        ),
         (
             [{"apiVersion": "sim.kube32.io/v1alpha1", "kind": "PlacementStep", "spec": {"pod": 7}}],
-            "no step of a placement",
+            "invalid placement step",
         ),
         (
             [{"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Recording", "spec": {"begin": "noon"}}],
@@ -260,22 +267,22 @@ def write(path: Path, *lines: object) -> str:
         ([{"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Recording", "spec": 1}], "spec: must be an object"),
         (
             [{"apiVersion": "audit.k8s.io/v1", "kind": "Event", "verb": "create", "stage": "ResponseComplete"}],
-            "requestURI: '' is no path",
+            "requestURI: '' is not an absolute path",
         ),
-        ([], "there is nothing to play in it"),
+        ([], "the file contains nothing to replay"),
     ],
 )
-def test_what_cannot_be_read_is_told_by_its_line(
-    lines: Sequence[object], why: str, path: Path, capsys: pytest.CaptureFixture[str]
+def test_invalid_recording_file_reports_error_without_traceback(
+    lines: Sequence[object], message: str, path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main.run(["replay", write(path, *lines)]) == 1
-    told = capsys.readouterr().err
-    assert why in told
-    assert "Traceback" not in told
+    stderr = capsys.readouterr().err
+    assert message in stderr
+    assert "Traceback" not in stderr
 
 
 @pytest.mark.parametrize(
-    ("arguments", "why"),
+    ("arguments", "message"),
     [
         ("--speed 0", 'invalid value "0" for --speed: must be max or a positive number'),
         ("--speed fast", 'invalid value "fast" for --speed: must be max'),
@@ -283,14 +290,16 @@ def test_what_cannot_be_read_is_told_by_its_line(
         ("--controllers nonsense", "--controllers"),
     ],
 )
-def test_wrong_options_are_named(arguments: str, why: str, path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_invalid_option_is_a_usage_error(
+    arguments: str, message: str, path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     recording = {"options": {}, "begin": "2026-01-01T00:00:00Z"}
-    own = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Recording", "spec": recording}
-    file = write(path, own, {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "a"}})
+    header = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Recording", "spec": recording}
+    file = write(path, header, {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "a"}})
     with pytest.raises(SystemExit) as caught:
         main.run(["replay", file, *arguments.split()])
     assert caught.value.code == 2
-    assert why in capsys.readouterr().err
+    assert message in capsys.readouterr().err
 
 
 Replay = Callable[..., tuple[int, str]]
@@ -307,23 +316,23 @@ def replay(capsys: pytest.CaptureFixture[str]) -> Replay:
 
 
 @pytest.fixture
-async def told(path: Path) -> Path:
-    async with Cluster(nodes=3, clock="virtual") as cluster, recorded(cluster, path) as client:
-        await story(cluster, client)
+async def recording_file(path: Path) -> Path:
+    async with Cluster(nodes=3, clock="virtual") as cluster, record_to(cluster, path) as client:
+        await run_scenario(cluster, client)
     return path
 
 
-def test_the_command_compares_writes_a_golden_history_and_explains(told: Path, replay: Replay, tmp_path: Path) -> None:
+def test_replay_command_writes_and_compares_golden_file(recording_file: Path, replay: Replay, tmp_path: Path) -> None:
     golden = str(tmp_path / "golden.jsonl")
-    code, text = replay(str(told), "--write-golden", golden)
+    code, text = replay(str(recording_file), "--write-golden", golden)
     assert code == 0
-    assert "4 requests in 7m0s of the cluster's time" in text
-    assert text.endswith("6 pods went as before\n")
-    assert replay(str(told), "--golden", golden)[0] == 0
-    code, text = replay(str(told), "--golden", golden, "--default-toleration-seconds", "1000")
+    assert "4 requests in 7m0s of cluster time" in text
+    assert text.endswith("6 pods matched the baseline\n")
+    assert replay(str(recording_file), "--golden", golden)[0] == 0
+    code, text = replay(str(recording_file), "--golden", golden, "--default-toleration-seconds", "1000")
     assert code == 1
-    assert "went otherwise:" in text
-    code, text = replay(str(told), "--golden", golden, "--default-toleration-seconds", "1000", "-o", "json")
+    assert "differed from the baseline:" in text
+    code, text = replay(str(recording_file), "--golden", golden, "--default-toleration-seconds", "1000", "-o", "json")
     assert code == 1
     status = json.loads(text)["status"]
     assert status["differences"][0]["before"]["what"] == "Evicted"

@@ -1,4 +1,4 @@
-"""`recordings` over HTTP: whatever clients send and faults do, what happened is told, and nobody is failed by it."""
+"""Test the `recordings` API with malformed requests, injected faults and limits."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from kube32_sim.features.replay.client import RecordingClient
 from tests.support.faults import SCENARIO, rule, scenario
 from tests.support.objects import config_map, pod
 from tests.support.waiting import eventually
-from tests.support.wire import Answer, Wire, connected
+from tests.support.wire import RawConnection, RawResponse, connected
 
 PATH = "/apis/sim.kube32.io/v1alpha1/recordings"
 MAPS_PATH = "/api/v1/namespaces/default/configmaps"
@@ -35,19 +35,19 @@ async def cluster() -> AsyncIterator[Cluster]:
 
 
 @pytest_asyncio.fixture
-async def wire(cluster: Cluster) -> AsyncIterator[Wire]:
+async def wire(cluster: Cluster) -> AsyncIterator[RawConnection]:
     async with connected(cluster.port) as wire:
         yield wire
 
 
-async def post(wire: Wire, path: str = PATH, **spec: Any) -> Answer:
+async def post(wire: RawConnection, path: str = PATH, **spec: Any) -> RawResponse:
     return await wire("POST", path, {"metadata": {"name": "r"}, "spec": spec})
 
 
-async def told(wire: Wire, **spec: Any) -> list[JsonObject]:
-    answer = await post(wire, **spec)
-    assert answer.status == 201, answer.body
-    return [json.loads(line) for line in answer.json()["status"]["lines"].split("\n") if line]
+async def poll_lines(wire: RawConnection, **spec: Any) -> list[JsonObject]:
+    response = await post(wire, **spec)
+    assert response.status == 201, response.body
+    return [json.loads(line) for line in response.json()["status"]["lines"].split("\n") if line]
 
 
 UNREADABLE = [
@@ -74,26 +74,26 @@ PATCHES = [
 
 
 @pytest.mark.parametrize("media", PATCHES)
-async def test_a_patch_that_cannot_be_read_is_answered_as_without_a_recording(
-    cluster: Cluster, wire: Wire, media: str
+async def test_recording_does_not_change_response_to_malformed_patch(
+    cluster: Cluster, wire: RawConnection, media: str
 ) -> None:
     await cluster.client.create(MAPS, "default", config_map("a"))
 
-    async def answers() -> list[int]:
+    async def send_patches() -> list[int]:
         path = f"{MAPS_PATH}/a?fieldManager=m"
         return [(await wire("PATCH", path, body, Content_Type=media)).status for body in UNREADABLE]
 
-    expected = await answers()
+    expected = await send_patches()
     await post(wire)
-    assert await answers() == expected
-    assert [one["responseStatus"]["code"] for one in await told(wire)] == expected
+    assert await send_patches() == expected
+    assert [line["responseStatus"]["code"] for line in await poll_lines(wire)] == expected
 
 
-async def test_a_user_agent_that_is_no_text_is_told_as_far_as_it_is(wire: Wire) -> None:
+async def test_non_utf8_user_agent_is_recorded(wire: RawConnection) -> None:
     await post(wire)
-    answer = await wire("POST", MAPS_PATH, {"metadata": {"name": "a"}}, User_Agent="a\xff")
-    assert answer.status == 201
-    assert [one["userAgent"][:1] for one in await told(wire)] == ["a"]
+    response = await wire("POST", MAPS_PATH, {"metadata": {"name": "a"}}, User_Agent="a\xff")
+    assert response.status == 201
+    assert [line["userAgent"][:1] for line in await poll_lines(wire)] == ["a"]
 
 
 @pytest.mark.parametrize(
@@ -105,8 +105,8 @@ async def test_a_user_agent_that_is_no_text_is_told_as_far_as_it_is(wire: Wire) 
         ({"reset": True}, []),
     ],
 )
-async def test_what_a_fault_hides_is_recorded_as_it_was(
-    cluster: Cluster, wire: Wire, effect: JsonObject, codes: list[int]
+async def test_recording_shows_real_outcome_despite_injected_fault(
+    cluster: Cluster, wire: RawConnection, effect: JsonObject, codes: list[int]
 ) -> None:
     await post(wire)
     put = await wire("PUT", SCENARIO, scenario(rule(match={"verbs": ["create"]}, effect=effect)))
@@ -114,66 +114,66 @@ async def test_what_a_fault_hides_is_recorded_as_it_was(
     async with connected(cluster.port) as other:
         try:
             await other("POST", MAPS_PATH, {"metadata": {"name": "a"}})
-        except (ConnectionError, AssertionError):  # it was reset
+        except (ConnectionError, AssertionError):  # the connection was reset
             assert "reset" in effect
     assert len((await cluster.client.list(MAPS, "default")).items) == len(codes)
-    assert [one["responseStatus"]["code"] for one in await told(wire)] == codes
+    assert [line["responseStatus"]["code"] for line in await poll_lines(wire)] == codes
 
 
-async def test_text_with_any_end_of_line_in_it_is_taken(cluster: Cluster) -> None:
-    taken: list[JsonObject] = []
+async def test_unicode_line_separators_are_preserved(cluster: Cluster) -> None:
+    lines: list[JsonObject] = []
     async with HttpClient(cluster.access, program="somebody") as client:
-        taking = RecordingClient(client, "test", taken.append)
-        await taking.start()
+        recorder = RecordingClient(client, "test", lines.append)
+        await recorder.start()
         data = {"a": "b\u2028c\x85d\x0ce"}
         await client.create(MAPS, "default", {**config_map("a"), "data": data})
-        await taking.finish()
-    assert [one["requestObject"]["data"] for one in taken if one.get("verb") == "create"] == [data]
+        await recorder.finish()
+    assert [line["requestObject"]["data"] for line in lines if line.get("verb") == "create"] == [data]
 
 
 @pytest.mark.parametrize("after", [-1, 2, 2**31 - 1])
-async def test_nobody_goes_on_where_nothing_is(wire: Wire, after: int) -> None:
+async def test_out_of_range_after_is_rejected(wire: RawConnection, after: int) -> None:
     await post(wire)
     await wire("POST", MAPS_PATH, {"metadata": {"name": "a"}})
-    refused = await post(wire, after=after)
-    assert refused.status == 422
-    assert refused.json()["details"]["causes"][0]["field"] == "spec.after"
-    assert len(await told(wire)) == 1
+    rejected = await post(wire, after=after)
+    assert rejected.status == 422
+    assert rejected.json()["details"]["causes"][0]["field"] == "spec.after"
+    assert len(await poll_lines(wire)) == 1
 
 
-async def test_a_dry_run_begins_and_ends_nothing(cluster: Cluster, wire: Wire) -> None:
+async def test_dry_run_does_not_start_or_stop_recording(cluster: Cluster, wire: RawConnection) -> None:
     dry = await post(wire, f"{PATH}?dryRun=All")
     assert dry.json()["status"]["resourceVersion"] == str(cluster.store.revision)
     assert not cluster._recording_buffer.enabled
     await post(wire)
     await wire("POST", MAPS_PATH, {"metadata": {"name": "a"}})
     assert (await post(wire, f"{PATH}?dryRun=All", after=1, end=True)).status == 201
-    assert len(await told(wire)) == 1
+    assert len(await poll_lines(wire)) == 1
 
 
-async def test_an_answer_has_no_more_bytes_than_are_good_for_it(wire: Wire, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_response_is_paginated_by_size(wire: RawConnection, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(buffer, "PAGE_BYTES", 1500)
     await post(wire)
     for name in "abc":
         await wire("POST", MAPS_PATH, {"metadata": {"name": name}, "data": {"a": "x" * 1000}})
-    found, after, more = [], 0, True
+    page_sizes, after, more = [], 0, True
     while more:
         status = (await post(wire, after=after)).json()["status"]
-        found.append(status["lines"].count("\n") + 1)
+        page_sizes.append(status["lines"].count("\n") + 1)
         after, more = status["next"], status["more"]
-    assert found == [1, 1, 1]
+    assert page_sizes == [1, 1, 1]
 
 
-async def test_a_recording_that_nobody_asks_for_ends_by_itself(
-    cluster: Cluster, wire: Wire, monkeypatch: pytest.MonkeyPatch
+async def test_unpolled_recording_times_out(
+    cluster: Cluster, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(buffer, "IDLE_TIMEOUT", 0.05)
     await post(wire)
     await cluster.client.create(PODS, "default", pod("a"))
-    await eventually(lambda: not cluster._recording_buffer.enabled, "nobody records")
+    await eventually(lambda: not cluster._recording_buffer.enabled, "the recording stops")
 
 
-async def test_only_who_may_read_secrets_may_record() -> None:
+async def test_recording_requires_permission_to_list_secrets() -> None:
     async with Cluster(nodes=0, clock="virtual", authorization_mode="RBAC") as cluster, connected(cluster.port) as wire:
         rules = [{"apiGroups": ["sim.kube32.io"], "resources": ["recordings"], "verbs": ["create"]}]
         await cluster.client.create(ROLES, "", {"metadata": {"name": "taper"}, "rules": rules})
@@ -182,16 +182,16 @@ async def test_only_who_may_read_secrets_may_record() -> None:
         subjects = [{"kind": "User", "name": "mary", "apiGroup": group}]
         await cluster.client.create(BINDINGS, "", {"metadata": {"name": "t"}, "roleRef": role, "subjects": subjects})
         body = {"metadata": {"name": "r"}}
-        refused = await wire("POST", PATH, body, Impersonate_User="mary")
-        assert refused.status == 403
-        assert 'cannot list resource "secrets"' in refused.json()["message"]
+        rejected = await wire("POST", PATH, body, Impersonate_User="mary")
+        assert rejected.status == 403
+        assert 'cannot list resource "secrets"' in rejected.json()["message"]
         rules.append({"apiGroups": [""], "resources": ["secrets"], "verbs": ["list"]})
         await cluster.client.patch(ROLES, "", "taper", {"rules": rules})
         assert (await wire("POST", PATH, body, Impersonate_User="mary")).status == 201
 
 
 async def test_recording_includes_write_in_flight_when_it_starts(
-    cluster: Cluster, wire: Wire, monkeypatch: pytest.MonkeyPatch
+    cluster: Cluster, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     blocked, resume = asyncio.Event(), asyncio.Event()
     create = cluster.registry.create
@@ -205,7 +205,7 @@ async def test_recording_includes_write_in_flight_when_it_starts(
     async with connected(cluster.port) as other:
         write = asyncio.create_task(other("POST", MAPS_PATH, config_map("late")))
         await eventually(blocked.is_set, "the write is in flight")
-        assert await told(wire) == []
+        assert await poll_lines(wire) == []
         resume.set()
         assert (await write).status == 201
-    assert [line["requestURI"] for line in await told(wire)] == [MAPS_PATH]
+    assert [line["requestURI"] for line in await poll_lines(wire)] == [MAPS_PATH]

@@ -1,4 +1,4 @@
-"""CustomResourceDefinitions in a load: whatever their status says of names, and whatever is missing."""
+"""Test importing CRDs that have incomplete status or invalid fields."""
 
 from __future__ import annotations
 
@@ -37,8 +37,8 @@ DEFINITION: JsonObject = {
     },
 }  # fmt: skip
 THING = {"apiVersion": "example.com/v1", "kind": "Thing", "metadata": {"name": "a", "namespace": "default"}}
-NONE = {"kind": "", "plural": ""}
-ALL = DEFINITION["spec"]["names"]
+EMPTY_NAMES = {"kind": "", "plural": ""}
+FULL_NAMES = DEFINITION["spec"]["names"]
 
 
 @pytest.mark.parametrize(
@@ -47,49 +47,49 @@ ALL = DEFINITION["spec"]["names"]
         None,
         {},
         {"storedVersions": ["v1"]},
-        {"acceptedNames": NONE, "conditions": [], "storedVersions": []},
+        {"acceptedNames": EMPTY_NAMES, "conditions": [], "storedVersions": []},
         {"acceptedNames": {"plural": "things"}},
         {"acceptedNames": {"kind": "Thing"}, "storedVersions": ["v1"]},
-        {"acceptedNames": ALL, "storedVersions": ["v1"]},
+        {"acceptedNames": FULL_NAMES, "storedVersions": ["v1"]},
     ],
 )
-async def test_a_definition_and_its_objects_are_loaded(status: JsonObject | None) -> None:
+async def test_crd_and_its_objects_load_with_any_status(status: JsonObject | None) -> None:
     definition = deepcopy(DEFINITION) if status is None else {**deepcopy(DEFINITION), "status": status}
     objects = [definition, THING]
     async with Cluster(nodes=0, port=0, clock="virtual") as cluster:
-        tried = await load_objects(cluster, objects, dry_run=True)
-        assert (tried.loaded, tried.notes) == (2, [])
-        done = await load_objects(cluster, objects)
-        assert (done.loaded, done.notes) == (2, [])
-        assert [one["metadata"]["name"] for one in (await cluster.client.list(THINGS, "default")).items] == ["a"]
+        dry_run = await load_objects(cluster, objects, dry_run=True)
+        assert (dry_run.loaded, dry_run.notes) == (2, [])
+        result = await load_objects(cluster, objects)
+        assert (result.loaded, result.notes) == (2, [])
+        assert [item["metadata"]["name"] for item in (await cluster.client.list(THINGS, "default")).items] == ["a"]
 
 
-def mutilated(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[tuple[Any, ...], Any]]:
-    """(path, the value with what is there left out, null, or something else)."""
+def corruptions(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[tuple[Any, ...], Any]]:
+    """Yield (path, copy) pairs in which one nested value is removed or replaced."""
     parts = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
     for key, inner in parts:
         for other in (None, 7, "x", {}, []):
             changed = deepcopy(value)
             changed[key] = other
             yield (*path, key, other), changed
-        left = deepcopy(value)
-        del left[key]
-        yield (*path, key), left
-        for where, made in mutilated(inner, (*path, key)):
+        without = deepcopy(value)
+        del without[key]
+        yield (*path, key), without
+        for location, corrupted in corruptions(inner, (*path, key)):
             changed = deepcopy(value)
-            changed[key] = made
-            yield where, changed
+            changed[key] = corrupted
+            yield location, changed
 
 
-async def test_whatever_is_wrong_with_a_definition_is_told() -> None:
-    told: dict[str, str] = {}
+async def test_malformed_crd_fails_with_clean_error() -> None:
+    errors: dict[str, str] = {}
     async with Cluster(nodes=0, port=0, clock="virtual") as cluster:
-        for where, definition in mutilated(DEFINITION):
+        for location, definition in corruptions(DEFINITION):
             try:
                 await load_objects(cluster, [definition, THING], dry_run=True)
             except CommandError as error:
-                told[str(where)] = str(error)
+                errors[str(location)] = str(error)
             except ApiError as error:
-                told[str(where)] = f"{error.code} {error.message}"
-    assert len(told) > 100
-    assert not [(where, text) for where, text in told.items() if "nothing was loaded" not in text]
+                errors[str(location)] = f"{error.code} {error.message}"
+    assert len(errors) > 100
+    assert not [(location, text) for location, text in errors.items() if "nothing was loaded" not in text]

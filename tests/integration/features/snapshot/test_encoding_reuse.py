@@ -1,4 +1,4 @@
-"""Objects of which a load changes nothing are stored by the bytes that were judged: as a create stores them."""
+"""Test that an import reuses the validated bytes of objects that it does not modify."""
 
 from __future__ import annotations
 
@@ -30,22 +30,22 @@ async def cluster() -> AsyncIterator[Cluster]:
 
 @pytest.fixture
 def prepared(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """Keys of the objects that were decoded to be stored."""
+    """Record the keys of the objects that had to be decoded again before storing."""
     keys = list[str]()
-    before = ImportTransaction._prepared
+    original = ImportTransaction._prepare
 
-    def noted(self: ImportTransaction, judged: Any) -> JsonObject:
-        keys.append(judged.key)
-        return before(self, judged)
+    def record_prepare(self: ImportTransaction, validated: Any) -> JsonObject:
+        keys.append(validated.key)
+        return original(self, validated)
 
-    monkeypatch.setattr(ImportTransaction, "_prepared", noted)
+    monkeypatch.setattr(ImportTransaction, "_prepare", record_prepare)
     return keys
 
 
 def pod(**metadata: Any) -> JsonObject:
-    named = {"name": "a", "namespace": "default", "uid": UID, **metadata}
+    fields = {"name": "a", "namespace": "default", "uid": UID, **metadata}
     spec = {"containers": [{"name": "web", "image": "web:1"}], "nodeName": "node-1"}
-    return objects.with_kind("Pod", objects.pod(spec=spec, status={"phase": "Running"}, **named))
+    return objects.with_kind("Pod", objects.pod(spec=spec, status={"phase": "Running"}, **fields))
 
 
 @pytest.mark.parametrize(
@@ -58,23 +58,29 @@ def pod(**metadata: Any) -> JsonObject:
         config_map("a", uid=UID, ownerReferences=[owner_reference("b", OTHER)]),
     ],
 )
-async def test_it_is_stored_as_by_a_create(cluster: Cluster, prepared: list[str], obj: JsonObject) -> None:
+async def test_reused_encoding_matches_normal_create(cluster: Cluster, prepared: list[str], obj: JsonObject) -> None:
     await load_objects(cluster, [obj], {"complete": True, "foreign": False})
     assert prepared == []
-    storage = PODS if obj["kind"] == "Pod" else MAPS
-    found = cluster.store.get(storage, "default/a")
-    assert found is not None
-    row = builtin_table().by_group_resource(storage)
-    values = field_reader(row)(found.copy())
-    made = StoredObject(storage, "default/a", found.copy(), found.revision, row.fields, values, DecodeCache())
-    assert found.raw == made.raw
-    assert found.metadata_raw() == made.metadata_raw()
-    assert orjson.loads(found.metadata_raw())["uid"] == UID
-    assert (found.attributes(), found.namespace, found.name) == (made.attributes(), made.namespace, made.name)
+    group_resource = PODS if obj["kind"] == "Pod" else MAPS
+    stored = cluster.store.get(group_resource, "default/a")
+    assert stored is not None
+    resource_type = builtin_table().by_group_resource(group_resource)
+    values = field_reader(resource_type)(stored.copy())
+    expected = StoredObject(
+        group_resource, "default/a", stored.copy(), stored.revision, resource_type.fields, values, DecodeCache()
+    )
+    assert stored.raw == expected.raw
+    assert stored.metadata_raw() == expected.metadata_raw()
+    assert orjson.loads(stored.metadata_raw())["uid"] == UID
+    assert (stored.attributes(), stored.namespace, stored.name) == (
+        expected.attributes(),
+        expected.namespace,
+        expected.name,
+    )
     cluster.store.check()  # type: ignore[attr-defined]
 
 
-async def test_labels_that_others_have_too_are_kept_once(cluster: Cluster) -> None:
+async def test_identical_labels_are_shared(cluster: Cluster) -> None:
     await load_objects(
         cluster, [config_map("a", uid=UID, labels={"a": "b"}), config_map("b", uid=OTHER, labels={"a": "b"})]
     )
@@ -87,7 +93,7 @@ async def test_labels_that_others_have_too_are_kept_once(cluster: Cluster) -> No
 @pytest.mark.parametrize(
     ("obj", "header"),
     [
-        (config_map("a"), {}),  # it has no uid yet
+        (config_map("a"), {}),  # needs a generated UID
         (config_map("a", uid=UID, ownerReferences=[owner_reference("gone", OTHER)]), {}),
         (pod(ownerReferences=[{**owner_reference("b", OTHER), "kind": "ReplicaSet"}]), {"complete": True}),
         ({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a", "uid": UID}}, {}),
@@ -102,19 +108,19 @@ async def test_labels_that_others_have_too_are_kept_once(cluster: Cluster) -> No
         ),
     ],
 )
-async def test_what_may_change_is_prepared(
+async def test_objects_that_may_need_changes_are_decoded(
     cluster: Cluster, prepared: list[str], obj: JsonObject, header: JsonObject
 ) -> None:
     await load_objects(cluster, [obj], header)
     assert [key.rpartition("/")[2] for key in prepared] == ["a"]
 
 
-async def test_what_is_there_gets_the_bytes_of_the_snapshot(cluster: Cluster, prepared: list[str]) -> None:
+async def test_replace_decodes_only_when_uid_is_unchanged(cluster: Cluster, prepared: list[str]) -> None:
     await load_objects(cluster, [config_map("a", uid=UID)])
-    done = await load_objects(cluster, [config_map("a", uid=UID) | {"data": {"a": "c"}}], on_conflict="Replace")
-    assert (done.loaded, done.replaced, prepared) == (1, 1, ["default/a"])  # the same object: an update
-    done = await load_objects(cluster, [config_map("a", uid=OTHER)], on_conflict="Replace")
-    assert (done.loaded, done.replaced, prepared) == (1, 1, ["default/a"])
-    found = cluster.store.get(MAPS, "default/a")
-    assert found is not None
-    assert (found.uid, found.object()["data"]) == (OTHER, {"a": "b"})
+    result = await load_objects(cluster, [config_map("a", uid=UID) | {"data": {"a": "c"}}], on_conflict="Replace")
+    assert (result.loaded, result.replaced, prepared) == (1, 1, ["default/a"])  # the same UID makes this an update
+    result = await load_objects(cluster, [config_map("a", uid=OTHER)], on_conflict="Replace")
+    assert (result.loaded, result.replaced, prepared) == (1, 1, ["default/a"])
+    stored = cluster.store.get(MAPS, "default/a")
+    assert stored is not None
+    assert (stored.uid, stored.object()["data"]) == (OTHER, {"a": "b"})

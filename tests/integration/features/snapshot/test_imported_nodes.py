@@ -1,4 +1,4 @@
-"""Boards of nodes that come while this process leads: they write under its term, and end with it."""
+"""Test that kubelets of imported nodes are tied to the leadership term."""
 
 from __future__ import annotations
 
@@ -20,51 +20,50 @@ LEASES = ("coordination.k8s.io", "leases")
 LOADED: JsonObject = {"metadata": {"name": "loaded", "annotations": {RUNS_AS: "esp32-s3"}}}
 
 
-def boards_of(cluster: Cluster) -> LocalKubelets:
+def create_kubelets(cluster: Cluster) -> LocalKubelets:
     return LocalKubelets(cluster.options, cluster.store, cluster.client, cluster.clock, cluster.ids)
 
 
-def living() -> list[str]:
+def kubelet_task_names() -> list[str]:
     return [task.get_name() for task in asyncio.all_tasks() if task.get_name().startswith("board")]
 
 
-async def test_they_write_under_the_term(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_imported_node_kubelet_writes_under_leader_term(monkeypatch: pytest.MonkeyPatch) -> None:
     terms: dict[str, str] = {}
     create = MemoryStore.create
 
-    async def seen(store: MemoryStore, storage: GroupResource, key: str, obj: JsonObject) -> Any:
-        if storage == LEASES:
+    async def record_term(store: MemoryStore, group_resource: GroupResource, key: str, obj: JsonObject) -> Any:
+        if group_resource == LEASES:
             terms[key] = CURRENT_TERM.get()
-        return await create(store, storage, key, obj)
+        return await create(store, group_resource, key, obj)
 
-    monkeypatch.setattr(MemoryStore, "create", seen)
+    monkeypatch.setattr(MemoryStore, "create", record_term)
     async with Cluster(nodes=0, port=0, controllers="none") as cluster:
-        boards = boards_of(cluster)
-        await _stopped_boards(cluster)
+        kubelets = create_kubelets(cluster)
+        await _stop_builtin_kubelets(cluster)
         with fence_writes("the first term"):
-            await boards.start()
+            await kubelets.start()
         await cluster.client.create(NODES, "", LOADED)
-        await eventually(lambda: "kube-node-lease/loaded" in terms, "the board of the loaded node is there")
-        await boards.stop()
+        await eventually(lambda: "kube-node-lease/loaded" in terms, "the imported node has a lease")
+        await kubelets.stop()
     assert terms == {"kube-node-lease/loaded": "the first term"}
 
 
-@pytest.mark.parametrize("turns", range(6))
-async def test_none_outlives_it(turns: int) -> None:
-    """Wherever its start is when the term ends."""
+@pytest.mark.parametrize("iterations", range(6))
+async def test_stop_leaves_no_kubelet_task_at_any_stage_of_startup(iterations: int) -> None:
     async with Cluster(nodes=0, port=0, controllers="none") as cluster:
-        boards = boards_of(cluster)
-        await _stopped_boards(cluster)
-        await boards.start()
+        kubelets = create_kubelets(cluster)
+        await _stop_builtin_kubelets(cluster)
+        await kubelets.start()
         await cluster.client.create(NODES, "", LOADED)
-        for _ in range(turns):
+        for _ in range(iterations):
             await asyncio.sleep(0)
-        await boards.stop()
-        assert living() == []
+        await kubelets.stop()
+        assert kubelet_task_names() == []
 
 
-async def _stopped_boards(cluster: Cluster) -> None:
-    """The cluster's own are not to run the node."""
-    for part in [part for part in cluster._stack if isinstance(part, LocalKubelets)]:
-        cluster._stack.remove(part)
-        await part.stop()
+async def _stop_builtin_kubelets(cluster: Cluster) -> None:
+    """Stop the cluster's own kubelets so that they do not pick up the node."""
+    for component in [component for component in cluster._stop_stack if isinstance(component, LocalKubelets)]:
+        cluster._stop_stack.remove(component)
+        await component.stop()

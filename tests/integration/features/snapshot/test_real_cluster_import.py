@@ -1,4 +1,4 @@
-"""What a real cluster's `kubectl get -A -o yaml` says is loaded, and everything goes on from there."""
+"""Test importing a real cluster's `kubectl get -A -o yaml` output and simulating from there."""
 
 from __future__ import annotations
 
@@ -27,8 +27,8 @@ async def cluster() -> AsyncIterator[Cluster]:
         yield cluster
 
 
-async def places(cluster: Cluster) -> dict[str, tuple[str, str]]:
-    """Of each pod: its uid and its node."""
+async def placements(cluster: Cluster) -> dict[str, tuple[str, str]]:
+    """Map each pod's name to its UID and node."""
     pods = (await cluster.client.list(PODS)).items
     return {pod["metadata"]["name"]: (pod["metadata"]["uid"], pod["spec"]["nodeName"]) for pod in pods}
 
@@ -43,22 +43,22 @@ async def readiness(cluster: Cluster) -> dict[str, str]:
     }
 
 
-async def test_what_was_left_out_or_changed_is_told(cluster: Cluster) -> None:
-    done = await load_files(cluster, KIND)
-    assert done.notes == [
-        "Endpoints (v1): 1 left out: they are computed from Services and Pods",
-        "EndpointSlice (discovery.k8s.io/v1): 1 left out: they are computed from Services and Pods",
-        "VolumeSnapshot (snapshot.storage.k8s.io/v1): 1 left out: the simulator does not serve this type",
+async def test_import_reports_skipped_and_changed_objects(cluster: Cluster) -> None:
+    result = await load_files(cluster, KIND)
+    assert result.notes == [
+        "Endpoints (v1): 1 skipped: they are computed from Services and Pods",
+        "EndpointSlice (discovery.k8s.io/v1): 1 skipped: they are computed from Services and Pods",
+        "VolumeSnapshot (snapshot.storage.k8s.io/v1): 1 skipped: the simulator does not serve this type",
         "the virtual clock was set to 2026-03-02T10:15:03Z, the time of the snapshot",
-        "5 pods of ReplicaSets belong to their Deployments now",
-        "nodes that were not Ready are switched off (sim.kube32.io/fault): kind-worker3",
-        "4 nodes are run by the simulator from now on",
+        "5 ReplicaSet pods are now owned by their Deployments",
+        "nodes that were not Ready are stopped (sim.kube32.io/fault): kind-worker3",
+        "4 nodes are now run by simulated kubelets",
     ]
-    assert done.loaded == 48
+    assert result.loaded == 48
 
 
-async def test_the_clock_goes_on_at_a_whole_second(cluster: Cluster, tmp_path: Path) -> None:
-    """Loops look every half second: a node that is lost in the moment of the load is given up after 330 s sharp."""
+async def test_import_rounds_clock_up_to_whole_second(cluster: Cluster, tmp_path: Path) -> None:
+    """This aligns the controllers' half-second passes, so eviction after a node failure takes exactly 330 s."""
     header = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Snapshot", "spec": {"time": "2026-03-02T10:15:03.4Z"}}
     file = tmp_path / "state.jsonl"
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "n"}}
@@ -68,41 +68,43 @@ async def test_the_clock_goes_on_at_a_whole_second(cluster: Cluster, tmp_path: P
     assert cluster.clock.now() == int(cluster.clock.now())
 
 
-async def test_pods_stay_where_they_are(cluster: Cluster) -> None:
+async def test_imported_pods_stay_on_their_nodes(cluster: Cluster) -> None:
     await load_files(cluster, KIND)
-    before = await places(cluster)
+    before = await placements(cluster)
     assert len(before) == 10
     await cluster.advance("10m")
-    assert await places(cluster) == before
+    assert await placements(cluster) == before
     ready = {"kind-control-plane": "True", "kind-worker": "True", "kind-worker2": "True", "kind-worker3": "Unknown"}
     assert await readiness(cluster) == ready
     web = await cluster.client.get(DEPLOYMENTS, "shop", "web")
     assert web["status"]["updatedReplicas"] == web["status"]["availableReplicas"] == 3
     assert web["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == "2"
-    restarts = [status["restartCount"] for status in (await pod(cluster, "web-6b7f8d9c5-aaaaa"))["containerStatuses"]]
+    restarts = [
+        status["restartCount"] for status in (await pod_status(cluster, "web-6b7f8d9c5-aaaaa"))["containerStatuses"]
+    ]
     assert restarts == [1]
 
 
-async def pod(cluster: Cluster, name: str) -> JsonObject:
+async def pod_status(cluster: Cluster, name: str) -> JsonObject:
     status: JsonObject = (await cluster.client.get(PODS, "shop", name))["status"]
     return status
 
 
-async def test_a_node_that_fails_loses_its_pods(cluster: Cluster) -> None:
+async def test_pods_are_rescheduled_when_imported_node_fails(cluster: Cluster) -> None:
     await load_files(cluster, KIND)
-    before = await places(cluster)
+    before = await placements(cluster)
     await cluster.client.patch(NODES, "", "kind-worker", {"metadata": {"annotations": {FAULT: "stopped"}}})
     await cluster.advance("325s")
-    assert await places(cluster) == before
+    assert await placements(cluster) == before
     await cluster.advance("15s")
-    after = await places(cluster)
+    after = await placements(cluster)
     moved = {name for name in before if before[name] != after[name]}
     assert moved == {"coredns-6b7f8d9c5-aaaaa", "web-6b7f8d9c5-aaaaa", "web-6b7f8d9c5-ccccc"}
     assert {after[name][1] for name in moved} <= {"kind-control-plane", "kind-worker2"}
-    assert (await pod(cluster, "web-6b7f8d9c5-aaaaa"))["phase"] == "Running"
+    assert (await pod_status(cluster, "web-6b7f8d9c5-aaaaa"))["phase"] == "Running"
 
 
-async def test_a_lost_node_comes_back_when_it_is_healed(cluster: Cluster) -> None:
+async def test_not_ready_node_recovers_when_fault_is_cleared(cluster: Cluster) -> None:
     await load_files(cluster, KIND)
     await cluster.client.patch(NODES, "", "kind-worker3", {"metadata": {"annotations": {FAULT: None}}})
     await cluster.advance("30s")
@@ -111,7 +113,7 @@ async def test_a_lost_node_comes_back_when_it_is_healed(cluster: Cluster) -> Non
     assert "taints" not in node["spec"]
 
 
-async def test_nodes_say_of_themselves_what_they_said(cluster: Cluster) -> None:
+async def test_imported_nodes_keep_their_reported_status(cluster: Cluster) -> None:
     await load_files(cluster, KIND)
     await cluster.advance("1m")
     node = await cluster.client.get(NODES, "", "kind-worker")
@@ -121,77 +123,75 @@ async def test_nodes_say_of_themselves_what_they_said(cluster: Cluster) -> None:
     assert (status["capacity"]["memory"], status["allocatable"]["cpu"]) == ("16384256Ki", "7910m")
     assert status["allocatable"]["memory"] == "16281856Ki"  # The four running pods are not subtracted.
     assert "esp32.io/board" not in node["metadata"]["labels"]
-    assert (await pod(cluster, "web-6b7f8d9c5-aaaaa"))["hostIP"] == "172.18.0.3"
+    assert (await pod_status(cluster, "web-6b7f8d9c5-aaaaa"))["hostIP"] == "172.18.0.3"
 
 
-async def test_a_deployment_goes_on(cluster: Cluster) -> None:
-    """It is scaled, and rolled out anew."""
+async def test_imported_deployment_scales_and_rolls_out(cluster: Cluster) -> None:
     await load_files(cluster, KIND)
-    before = await places(cluster)
+    before = await placements(cluster)
     await cluster.client.patch(DEPLOYMENTS, "shop", "web", {"spec": {"replicas": 4}})
     await cluster.advance("10s")
-    scaled = await places(cluster)
+    scaled = await placements(cluster)
     assert before.items() < scaled.items()
     assert len(scaled) == len(before) + 1
     template = {"template": {"metadata": {"annotations": {"again": "1"}}}}
     await cluster.client.patch(DEPLOYMENTS, "shop", "web", {"spec": template})
     await cluster.advance("60s")
-    left = {name for name in await places(cluster) if name.startswith("web")}
-    assert len(left) == 4
-    assert not left & scaled.keys()
+    remaining = {name for name in await placements(cluster) if name.startswith("web")}
+    assert len(remaining) == 4
+    assert not remaining & scaled.keys()
     web = await cluster.client.get(DEPLOYMENTS, "shop", "web")
     assert web["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == "3"
 
 
-async def test_addresses_of_services_are_held(cluster: Cluster) -> None:
+async def test_imported_service_ips_are_reserved(cluster: Cluster) -> None:
     await load_files(cluster, KIND)
     held = [address["metadata"]["name"] for address in (await cluster.client.list(ADDRESSES)).items]
     assert {"10.96.0.1", "10.96.0.10", "10.96.123.45"} <= set(held)
-    taken = {"metadata": {"name": "late"}, "spec": {"clusterIP": "10.96.123.45", "ports": [{"port": 80}]}}
+    conflicting = {"metadata": {"name": "late"}, "spec": {"clusterIP": "10.96.123.45", "ports": [{"port": 80}]}}
     with pytest.raises(ApiError, match="provided IP is already allocated"):
-        await cluster.client.create(SERVICES, "default", taken)
+        await cluster.client.create(SERVICES, "default", conflicting)
 
 
-async def test_custom_objects_have_their_type_and_status(cluster: Cluster) -> None:
+async def test_custom_resources_keep_spec_and_status(cluster: Cluster) -> None:
     await load_files(cluster, KIND)
     oven = await cluster.client.get(OVENS, "shop", "first")
     assert (oven["spec"], oven["status"]) == ({"degrees": 220}, {"warm": True})
 
 
-async def test_what_is_being_deleted_still_is(cluster: Cluster) -> None:
+async def test_terminating_object_waits_for_its_finalizer(cluster: Cluster) -> None:
     await load_files(cluster, KIND)
     await cluster.advance("5m")
     held = await cluster.client.get(CONFIG_MAPS, "shop", "held")
     assert held["metadata"]["deletionTimestamp"] == "2026-03-02T10:00:00Z"
     await cluster.client.patch(CONFIG_MAPS, "shop", "held", {"metadata": {"finalizers": None}})
-    assert "held" not in [each["metadata"]["name"] for each in (await cluster.client.list(CONFIG_MAPS)).items]
+    assert "held" not in [item["metadata"]["name"] for item in (await cluster.client.list(CONFIG_MAPS)).items]
 
 
-async def test_nobody_runs_nodes_that_are_left_alone(cluster: Cluster) -> None:
+async def test_leave_nodes_starts_no_kubelets(cluster: Cluster) -> None:
     await load_files(cluster, KIND, leave_nodes=True)
     node = await cluster.client.get(NODES, "", "kind-worker")
     assert "sim.kube32.io/runs-as" not in node["metadata"]["annotations"]
     await cluster.advance("2m")
     assert set((await readiness(cluster)).values()) == {"Unknown"}
-    about = {event["involvedObject"]["name"] for event in (await cluster.client.list(EVENTS)).items}
-    assert "kind-worker" in about
+    involved = {event["involvedObject"]["name"] for event in (await cluster.client.list(EVENTS)).items}
+    assert "kind-worker" in involved
 
 
 @pytest.fixture
-def part(tmp_path: Path) -> str:
-    """Pods and nodes alone."""
-    whole = yaml.safe_load(Path(KIND).read_text())
-    whole["items"] = [item for item in whole["items"] if item["kind"] in ("Pod", "Node")]
+def partial_snapshot(tmp_path: Path) -> str:
+    """Write a snapshot that contains only pods and nodes."""
+    snapshot = yaml.safe_load(Path(KIND).read_text())
+    snapshot["items"] = [item for item in snapshot["items"] if item["kind"] in ("Pod", "Node")]
     file = tmp_path / "part.yaml"
-    file.write_text(yaml.safe_dump(whole))
+    file.write_text(yaml.safe_dump(snapshot))
     return str(file)
 
 
-async def test_part_of_a_cluster_is_no_garbage(cluster: Cluster, part: str) -> None:
-    """What owned the pods is not there, and they stay."""
-    done = await load_files(cluster, part)
-    assert "Pod: 9 references to owners that are not there were left out" in done.notes
-    assert "namespaces made, which the snapshot does not hold: shop" in done.notes
-    before = await places(cluster)
+async def test_pods_with_missing_owners_survive_partial_import(cluster: Cluster, partial_snapshot: str) -> None:
+    result = await load_files(cluster, partial_snapshot)
+    assert "Pod: 9 references to missing owners were dropped" in result.notes
+    assert "created namespaces that are missing from the snapshot: shop" in result.notes
+    before = await placements(cluster)
     await cluster.advance("5m")
-    assert await places(cluster) == before
+    assert await placements(cluster) == before

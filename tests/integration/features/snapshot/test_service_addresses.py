@@ -1,4 +1,4 @@
-"""Services of a load whose addresses others have."""
+"""Test importing Services whose cluster IPs conflict."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ def service(name: str, address: str) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize(("address", "holder"), [("10.96.0.1", "kubernetes"), ("10.96.0.77", "first")])
-async def test_an_address_that_another_has_stops_the_load(address: str, holder: str) -> None:
+async def test_cluster_ip_conflict_aborts_import(address: str, holder: str) -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster:
         objects = [config_map("a"), service("first", "10.96.0.77"), service("second", address)]
-        told = f"Service default/second: the Service default/{holder} has the address {address}"
-        with pytest.raises(CommandError, match=told):
+        message = f"Service default/second: Service default/{holder} already has cluster IP {address}"
+        with pytest.raises(CommandError, match=message):
             await load_objects(cluster, objects)
         assert cluster.store.get(("", "configmaps"), "default/a") is None
         await load_objects(cluster, objects[:2])

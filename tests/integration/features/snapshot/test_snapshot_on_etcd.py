@@ -1,4 +1,4 @@
-"""A snapshot is loaded into a cluster on etcd; whoever leads runs its nodes."""
+"""Test loading snapshots into an etcd-backed cluster, including concurrent writes."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ OWNER = {"apiVersion": "v1", "kind": "ConfigMap", "name": "a"}
 LEASES = ("coordination.k8s.io", "leases")
 
 
-async def test_the_leader_runs_the_nodes(etcd: Etcd) -> None:
+async def test_leader_runs_loaded_nodes_and_objects_persist(etcd: Etcd) -> None:
     store = f"etcd://127.0.0.1:{etcd.port}/snapshots"
     async with Cluster(nodes=0, store=store) as cluster:
         assert (await load_files(cluster, KIND)).loaded == 48
@@ -37,11 +37,9 @@ async def test_the_leader_runs_the_nodes(etcd: Etcd) -> None:
         assert {"kube-proxy-vvvvv", "kube-proxy-wwwww", "kube-proxy-xxxxx"} <= pods
         await load_objects(cluster, [config_map("late")])
     async with Cluster(nodes=0, store=store, controllers="none") as cluster:
-        found = {(obj["kind"], obj["metadata"]["name"]) for obj in await save_all(cluster) if obj["kind"] != "Snapshot"}
-        assert {("Oven", "first"), ("ConfigMap", "late")} <= found
+        saved = {(obj["kind"], obj["metadata"]["name"]) for obj in await save_all(cluster) if obj["kind"] != "Snapshot"}
+        assert {("Oven", "first"), ("ConfigMap", "late")} <= saved
 
-
-# others write meanwhile
 
 ACCOUNTS, MAPS = ("", "serviceaccounts"), ("", "configmaps")
 ACCOUNT: JsonObject = {
@@ -50,100 +48,103 @@ ACCOUNT: JsonObject = {
 }  # fmt: skip
 
 
-def quicker(monkeypatch: pytest.MonkeyPatch, key: str, times: int = 1) -> None:
-    """Somebody else makes an object of that key, each time just before it is stored."""
-    create, left = EtcdStore.create, times
+def inject_concurrent_create(monkeypatch: pytest.MonkeyPatch, key: str, times: int = 1) -> None:
+    """Simulate another client that creates `key` just before each of the next `times` attempts to store it."""
+    create, remaining = EtcdStore.create, times
 
-    async def create_late(store: EtcdStore, storage: Any, wanted: str, obj: JsonObject) -> Any:
-        nonlocal left
-        if wanted == key and left:
-            left -= 1
-            metadata = {**obj["metadata"], "uid": f"of-others-{left}"}
-            await create(store, storage, wanted, {**obj, "metadata": metadata})
-        return await create(store, storage, wanted, obj)
+    async def create_late(store: EtcdStore, group_resource: Any, requested_key: str, obj: JsonObject) -> Any:
+        nonlocal remaining
+        if requested_key == key and remaining:
+            remaining -= 1
+            metadata = {**obj["metadata"], "uid": f"of-others-{remaining}"}
+            await create(store, group_resource, requested_key, {**obj, "metadata": metadata})
+        return await create(store, group_resource, requested_key, obj)
 
     monkeypatch.setattr(EtcdStore, "create", create_late)
 
 
-def uid(cluster: Cluster, storage: tuple[str, str], key: str) -> str:
-    found = cluster.store.get(storage, key)
-    return found.uid if found is not None else ""
+def uid(cluster: Cluster, group_resource: tuple[str, str], key: str) -> str:
+    stored = cluster.store.get(group_resource, key)
+    return stored.uid if stored is not None else ""
 
 
 @pytest.mark.parametrize("times", [1, 3])
-async def test_what_loops_make_meanwhile_gives_way(etcd: Etcd, monkeypatch: pytest.MonkeyPatch, times: int) -> None:
+async def test_concurrently_created_default_service_account_is_replaced(
+    etcd: Etcd, monkeypatch: pytest.MonkeyPatch, times: int
+) -> None:
     async with Cluster(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
-        quicker(monkeypatch, "default/default", times)
+        inject_concurrent_create(monkeypatch, "default/default", times)
         assert (await load_objects(cluster, [ACCOUNT, config_map("a")])).loaded == 2
         assert uid(cluster, ACCOUNTS, "default/default") == "of-the-snapshot"
 
 
-@pytest.mark.parametrize(("policy", "kept"), [("Skip", "of-others-0"), ("Replace", "mine")])
-async def test_what_others_make_meanwhile_is_decided_on_anew(
-    etcd: Etcd, monkeypatch: pytest.MonkeyPatch, policy: str, kept: str
+@pytest.mark.parametrize(("policy", "expected_uid"), [("Skip", "of-others-0"), ("Replace", "mine")])
+async def test_concurrent_create_follows_conflict_policy(
+    etcd: Etcd, monkeypatch: pytest.MonkeyPatch, policy: str, expected_uid: str
 ) -> None:
     child = config_map("child", ownerReferences=[{**OWNER, "uid": "mine"}])
     async with Cluster(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
-        quicker(monkeypatch, "default/a")
-        done = await load_objects(cluster, [config_map("a", uid="mine"), child], on_conflict=policy)
-        assert uid(cluster, MAPS, "default/a") == kept
-        assert done.notes == ["ConfigMap: 1 left out: others wrote them meanwhile"] * (policy == "Skip")
+        inject_concurrent_create(monkeypatch, "default/a")
+        result = await load_objects(cluster, [config_map("a", uid="mine"), child], on_conflict=policy)
+        assert uid(cluster, MAPS, "default/a") == expected_uid
+        assert result.notes == ["ConfigMap: 1 skipped: written by another client during the import"] * (
+            policy == "Skip"
+        )
         stored = cluster.store.get(MAPS, "default/child")
         assert stored is not None
-        assert stored.owners == (kept,)
+        assert stored.owners == (expected_uid,)
 
 
 @pytest.mark.parametrize("policy", ["Skip", "Replace"])
-async def test_a_load_that_stops_half_way_says_how_it_is_completed(
+async def test_interrupted_load_explains_how_to_resume(
     etcd: Etcd, monkeypatch: pytest.MonkeyPatch, policy: str
 ) -> None:
-    wanted = [config_map("a", uid="a"), config_map("b", uid="b"), ACCOUNT]
-    wanted += [config_map(f"late-{n}", uid=f"{n}", ownerReferences=[{**OWNER, "name": "b", "uid": "b"}]) for n in "12"]
+    objects = [config_map("a", uid="a"), config_map("b", uid="b"), ACCOUNT]
+    objects += [config_map(f"late-{n}", uid=f"{n}", ownerReferences=[{**OWNER, "name": "b", "uid": "b"}]) for n in "12"]
     async with Cluster(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
         with monkeypatch.context() as patched:
-            quicker(patched, "default/a")
-            with pytest.raises(ApiError) as stopped:
-                await load_objects(cluster, wanted)
-        assert stopped.value.message == (
-            'Operation cannot be fulfilled on configmaps "default/a": ConfigMap default/a was written by others '
-            "meanwhile; 2 objects were loaded; to load the rest, load it again: --on-conflict skip leaves what is "
-            "there, --on-conflict replace takes the snapshot's instead"
+            inject_concurrent_create(patched, "default/a")
+            with pytest.raises(ApiError) as raised:
+                await load_objects(cluster, objects)
+        assert raised.value.message == (
+            'Operation cannot be fulfilled on configmaps "default/a": ConfigMap default/a was written by another '
+            "client during the import; 2 objects were loaded; to load the rest, retry and use --on-conflict skip "
+            "to keep existing objects, or --on-conflict replace to overwrite them"
         )
         assert uid(cluster, MAPS, "default/b") == "b"
-        await load_objects(cluster, wanted, on_conflict=policy)
+        await load_objects(cluster, objects, on_conflict=policy)
         assert uid(cluster, MAPS, "default/a") == ("a" if policy == "Replace" else "of-others-0")
         assert [uid(cluster, MAPS, f"default/late-{n}") for n in "12"] == ["1", "2"]
 
 
-async def test_a_load_whose_lease_is_lost_says_how_it_is_completed(etcd: Etcd, monkeypatch: pytest.MonkeyPatch) -> None:
-    wanted = [config_map(f"map-{n}", uid=f"{n}") for n in range(100)]
+async def test_load_that_loses_lease_explains_how_to_resume(etcd: Etcd, monkeypatch: pytest.MonkeyPatch) -> None:
+    objects = [config_map(f"map-{n}", uid=f"{n}") for n in range(100)]
     async with Cluster(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
         await load_objects(cluster, [config_map("first")])
         before = cluster.store.count(MAPS)
 
-        async def lost(work: Callable[[], Coroutine[Any, Any, Any]]) -> None:
+        async def lose_lease(work: Callable[[], Coroutine[Any, Any, Any]]) -> None:
             task = asyncio.create_task(work())
-            await eventually(lambda: cluster.store.count(MAPS) > before + BATCH_SIZE, "some of it is counted")
+            await eventually(lambda: cluster.store.count(MAPS) > before + BATCH_SIZE, "the first batch is stored")
             task.cancel()
             await asyncio.wait([task])
             raise StoreUnavailableError("the lease was lost")
 
         with monkeypatch.context() as patched:
-            patched.setattr(cluster.candidate, "alone", lost)
+            patched.setattr(cluster.candidate, "run_exclusive", lose_lease)
             with pytest.raises(ApiError, match=r"the lease was lost; [1-9]\d* objects were loaded; to load "):
-                await load_objects(cluster, wanted)
-        await load_objects(cluster, wanted, on_conflict="Skip")
-        assert cluster.store.count(MAPS) == before + len(wanted)
+                await load_objects(cluster, objects)
+        await load_objects(cluster, objects, on_conflict="Skip")
+        assert cluster.store.count(MAPS) == before + len(objects)
 
 
 @pytest.mark.parametrize("policy", ["Skip", "Replace"])
-async def test_a_whole_cluster_of_which_half_was_loaded_is_completed(
+async def test_partial_cluster_load_can_be_resumed_with_controllers_running(
     etcd: Etcd, monkeypatch: pytest.MonkeyPatch, policy: str
 ) -> None:
-    """With loops and boards that have gone on with what there was."""
     async with Cluster(nodes=0, store=etcd.url + fresh_prefix()) as cluster:
         with monkeypatch.context() as patched:
-            quicker(patched, "shop/settings")
+            inject_concurrent_create(patched, "shop/settings")
             with pytest.raises(ApiError, match="to load the rest"):
                 await load_files(cluster, KIND)
         await load_files(cluster, KIND, on_conflict=policy)

@@ -1,4 +1,4 @@
-"""What is saved, loaded and saved again is the same, and goes on where it was."""
+"""Test that saving and loading a snapshot preserves objects and lets the cluster resume."""
 
 from __future__ import annotations
 
@@ -35,8 +35,8 @@ def definition() -> JsonObject:
     return {"metadata": {"name": "tunes.example.com"}, "spec": spec}
 
 
-async def filled(cluster: Cluster) -> None:
-    """Something of many kinds, in many states."""
+async def populate(cluster: Cluster) -> None:
+    """Create objects of several kinds in various states."""
     client = cluster.client
     await client.create(CRDS, "", definition())
     await client.create(TUNES, "default", {"metadata": {"name": "first"}, "spec": {"notes": ["c", {"d": 1.5}]}})
@@ -53,51 +53,50 @@ async def filled(cluster: Cluster) -> None:
     await client.delete(config_maps, "default", "held")
 
 
-async def test_everything_comes_back() -> None:
+async def test_round_trip_preserves_all_objects() -> None:
     async with Cluster(nodes=2, clock="virtual") as first:
-        await filled(first)
+        await populate(first)
         await first.advance("30s")
         saved = await save_all(first)
     async with Cluster(**BARE) as second:
-        done = await load_objects(second, saved[1:], saved[0]["spec"], leave_nodes=True)
-        again = await save_all(second)
+        result = await load_objects(second, saved[1:], saved[0]["spec"], leave_nodes=True)
+        resaved = await save_all(second)
         second.store.check()  # type: ignore[attr-defined]
-        assert again[0]["spec"]["time"] == saved[0]["spec"]["time"]
-    left_out = [note for note in done.notes if "left out" in note]
-    assert left_out == []
-    before, after = by_identity(saved), by_identity(again)
+        assert resaved[0]["spec"]["time"] == saved[0]["spec"]["time"]
+    skipped = [note for note in result.notes if "skipped" in note or "dropped" in note]
+    assert skipped == []
+    before, after = by_identity(saved), by_identity(resaved)
     assert before.keys() == after.keys()
     assert {key: after[key] for key in before if after[key] != before[key]} == {}
     assert {"Tune", "Job", "Event", "Lease", "Secret", "APIService"} - {kind for kind, _, _ in before} <= {"Secret"}
 
 
-async def test_it_goes_on() -> None:
-    """Pods are where they were, a Job ends in its time, and boards that were lost are."""
+async def test_restored_cluster_resumes_pods_jobs_and_node_failures() -> None:
     async with Cluster(nodes=2, clock="virtual") as first:
-        await filled(first)
+        await populate(first)
         await first.advance("30s")
-        runs_job = (await first.client.list(PODS, label_selector="batch.kubernetes.io/job-name=once")).items[0]
-        stays = runs_job["spec"]["nodeName"]
-        lost = "esp32-0" if stays == "esp32-1" else "esp32-1"
+        job_pod = (await first.client.list(PODS, label_selector="batch.kubernetes.io/job-name=once")).items[0]
+        healthy = job_pod["spec"]["nodeName"]
+        lost = "esp32-0" if healthy == "esp32-1" else "esp32-1"
         await first.client.patch(NODES, "", lost, {"metadata": {"annotations": {"sim.kube32.io/fault": "stopped"}}})
         await first.advance("20s")
         saved = await save_all(first)
-        places = await bound(first)
+        placements = await pod_nodes(first)
     async with Cluster(nodes=2, clock="virtual") as second:
         await load_objects(second, saved[1:], saved[0]["spec"])
-        assert await bound(second) == places
+        assert await pod_nodes(second) == placements
         await second.advance("30s")
-        assert await bound(second) == places
+        assert await pod_nodes(second) == placements
         assert not await job_done(second)
         await second.advance("25s")
         assert await job_done(second)
         await second.advance("330s")
-        left = {node for name, node in (await bound(second)).items() if name.startswith("web")}
-        assert left == {stays}
+        remaining = {node for name, node in (await pod_nodes(second)).items() if name.startswith("web")}
+        assert remaining == {healthy}
         second.store.check()  # type: ignore[attr-defined]
 
 
-async def bound(cluster: Cluster) -> dict[str, str]:
+async def pod_nodes(cluster: Cluster) -> dict[str, str]:
     pods = (await cluster.client.list(PODS)).items
     return {pod["metadata"]["name"]: pod["spec"].get("nodeName", "") for pod in pods}
 
@@ -107,7 +106,7 @@ async def job_done(cluster: Cluster) -> bool:
     return bool(job["status"].get("succeeded"))
 
 
-async def test_boards_of_a_snapshot_are_run_where_there_are_none() -> None:
+async def test_loaded_nodes_get_simulated_kubelets() -> None:
     async with Cluster(nodes=1, board="esp32-c3", clock="virtual") as first:
         saved = await save_all(first)
     async with Cluster(nodes=0, clock="virtual") as second:
@@ -115,10 +114,12 @@ async def test_boards_of_a_snapshot_are_run_where_there_are_none() -> None:
         await second.advance("1m")
         node = await second.client.get(NODES, "", "esp32-0")
         assert node["metadata"]["annotations"]["sim.kube32.io/runs-as"] == "esp32-c3"
-        assert [one["status"] for one in node["status"]["conditions"] if one["type"] == "Ready"] == ["True"]
+        assert [condition["status"] for condition in node["status"]["conditions"] if condition["type"] == "Ready"] == [
+            "True"
+        ]
 
 
-async def test_they_are_run_again_after_a_restart(tmp_path: Path) -> None:
+async def test_loaded_nodes_keep_running_after_restart(tmp_path: Path) -> None:
     options: JsonObject = {"nodes": 0, "clock": "virtual", "store": f"sqlite:{tmp_path / 'state.db'}"}
     async with Cluster(nodes=1, clock="virtual") as first:
         saved = await save_all(first)
@@ -129,10 +130,10 @@ async def test_they_are_run_again_after_a_restart(tmp_path: Path) -> None:
         assert third.clock.now() == now
         await third.advance("1m")
         node = await third.client.get(NODES, "", "esp32-0")
-        assert [one["status"] for one in node["status"]["conditions"] if one["type"] == "Ready"] == ["True"]
+        assert [condition["status"] for condition in node["status"]["conditions"] if condition["type"] == "Ready"] == [
+            "True"
+        ]
 
-
-# odd objects
 
 names = st.from_regex(r"[a-z]([a-z0-9.]{0,20}[a-z0-9])?", fullmatch=True).filter(lambda name: ".." not in name)
 texts = st.text(st.characters(exclude_categories=["Cs"]), max_size=30)
@@ -158,8 +159,8 @@ def config_maps(draw: st.DrawFn) -> JsonObject:
     }
 
 
-def _plain(obj: JsonObject) -> JsonObject:
-    """Without what a server adds, or leaves out where it is empty."""
+def _normalize(obj: JsonObject) -> JsonObject:
+    """Drop server-set and empty fields."""
     metadata = {name: value for name, value in obj["metadata"].items() if value and name != "creationTimestamp"}
     return {"metadata": metadata, "data": obj.get("data") or {}}
 
@@ -168,22 +169,22 @@ def _plain(obj: JsonObject) -> JsonObject:
 @given(
     st.lists(config_maps(), max_size=6, unique_by=lambda obj: (obj["metadata"]["namespace"], obj["metadata"]["name"]))
 )
-async def test_odd_objects_come_back(objects: list[JsonObject]) -> None:
+async def test_round_trip_preserves_generated_configmaps(objects: list[JsonObject]) -> None:
     async with Cluster(**BARE) as first, Cluster(**BARE) as second:
         await load_objects(first, objects)
         saved = await save_all(first)
         await load_objects(second, saved[1:], saved[0]["spec"])
-        again = by_identity(await save_all(second))
-    assert by_identity(saved) == again
+        resaved = by_identity(await save_all(second))
+    assert by_identity(saved) == resaved
     for obj in objects:
-        found = again["ConfigMap", obj["metadata"]["namespace"], obj["metadata"]["name"]]
-        expected = {**_plain(obj)["metadata"], "uid": obj["metadata"].get("uid") or found["metadata"]["uid"]}
-        assert _plain(found) == {**_plain(obj), "metadata": expected}
+        restored = resaved["ConfigMap", obj["metadata"]["namespace"], obj["metadata"]["name"]]
+        expected = {**_normalize(obj)["metadata"], "uid": obj["metadata"].get("uid") or restored["metadata"]["uid"]}
+        assert _normalize(restored) == {**_normalize(obj), "metadata": expected}
 
 
-async def test_a_file_of_yaml_says_the_same(tmp_path: Path) -> None:
+async def test_round_trip_works_in_every_file_format(tmp_path: Path) -> None:
     async with Cluster(nodes=1, clock="virtual") as first:
-        await filled(first)
+        await populate(first)
         await first.advance("5s")
         saved = await save_all(first)
     for name in ("state.yaml", "state.jsonl.gz", "state.yaml.gz", "state.json"):
@@ -193,5 +194,5 @@ async def test_a_file_of_yaml_says_the_same(tmp_path: Path) -> None:
                 writer.write(obj)
         async with Cluster(**BARE) as second:
             await load_files(second, file, leave_nodes=True)
-            again = by_identity(await save_all(second))
-        assert again == by_identity(orjson.loads(orjson.dumps(saved))), name
+            resaved = by_identity(await save_all(second))
+        assert resaved == by_identity(orjson.loads(orjson.dumps(saved))), name

@@ -1,4 +1,4 @@
-"""Objects under the field manager alone: created, changed, applied, without a server around it."""
+"""Helpers that create, update and apply objects through the field manager, without a server."""
 
 from __future__ import annotations
 
@@ -16,24 +16,28 @@ FIELDS = FieldManager(TABLE)
 T0, T1, T2 = (f"2026-01-01T00:00:0{second}Z" for second in range(3))
 
 
-def row_of(kind: str, version: str = "") -> ResourceType:
-    return next(row for row in TABLE if row.kind == kind and version in ("", row.api_version))
+def resource_type_of(kind: str, version: str = "") -> ResourceType:
+    return next(
+        resource_type
+        for resource_type in TABLE
+        if resource_type.kind == kind and version in ("", resource_type.api_version)
+    )
 
 
 def new(kind: str, obj: dict[str, Any], manager: str = "maker", now: str = T0, version: str = "") -> dict[str, Any]:
-    row = row_of(kind, version)
-    made, _ = decode_value(obj, row.schema)
-    FIELDS.create(ManagerInfo(row, manager, "", now), made)
-    return made
+    resource_type = resource_type_of(kind, version)
+    result, _ = decode_value(obj, resource_type.schema)
+    FIELDS.create(ManagerInfo(resource_type, manager, "", now), result)
+    return result
 
 
 def changed(
     kind: str, old: dict[str, Any], obj: dict[str, Any], manager: str, now: str = T1, subresource: str = ""
 ) -> dict[str, Any]:
-    row = row_of(kind)
-    made, _ = decode_value(obj, row.schema)
-    FIELDS.update(ManagerInfo(row, manager, subresource, now), made, old)
-    return made
+    resource_type = resource_type_of(kind)
+    result, _ = decode_value(obj, resource_type.schema)
+    FIELDS.update(ManagerInfo(resource_type, manager, subresource, now), result, old)
+    return result
 
 
 def applied(
@@ -47,27 +51,26 @@ def applied(
     subresource: str = "",
     version: str = "",
 ) -> dict[str, Any]:
-    row = row_of(kind, version)
-    made = FIELDS.apply(ManagerInfo(row, manager, subresource, now), config, old, force=force)
-    return decode_value(made, row.schema)[0]
+    resource_type = resource_type_of(kind, version)
+    result = FIELDS.apply(ManagerInfo(resource_type, manager, subresource, now), config, old, force=force)
+    return decode_value(result, resource_type.schema)[0]
 
 
 def owners(obj: dict[str, Any]) -> dict[str, list[str]]:
-    """manager (and `/subresource`, `+` for an applier) -> the paths it owns."""
-    found = {}
+    """Return the owned paths by manager name, suffixed with `+` for Apply and with any `/subresource`."""
+    paths = {}
     for manager, entry in decode_managed_fields(obj["metadata"].get("managedFields")).items():
         name = manager.name + ("+" if manager.operation == "Apply" else "")
         name += f"/{manager.subresource}" if manager.subresource else ""
-        found[name] = [format_path(path) for path in iter_paths(entry.fields)]
-    return found
+        paths[name] = [format_path(path) for path in iter_paths(entry.fields)]
+    return paths
 
 
 def times(obj: dict[str, Any]) -> dict[str, str | None]:
     return {entry["manager"]: entry.get("time") for entry in obj["metadata"]["managedFields"]}
 
 
-def bare(obj: dict[str, Any]) -> dict[str, Any]:
-    """The object without managedFields."""
+def without_managed_fields(obj: dict[str, Any]) -> dict[str, Any]:
     metadata = {name: value for name, value in obj["metadata"].items() if name != "managedFields"}
     return {**obj, "metadata": metadata}
 

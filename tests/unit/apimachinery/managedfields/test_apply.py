@@ -1,4 +1,4 @@
-"""Server-side apply by itself: ownership, conflicts, what goes, several versions, kubectl's own way there."""
+"""Tests for server-side apply: ownership, conflicts, pruning and migration from client-side apply."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from tests.unit.apimachinery.managedfields.helpers import (
     T1,
     T2,
     applied,
-    bare,
     changed,
     config_map,
     new,
     owners,
-    row_of,
+    resource_type_of,
     times,
+    without_managed_fields,
 )
 
 
@@ -35,18 +35,18 @@ def web(image="nginx:1", name="app", **spec):
     }
 
 
-def test_the_first_apply_makes_the_object():
+def test_first_apply_creates_object():
     obj = applied("ConfigMap", None, config_map(a="1"), "one", T0)
-    assert bare(obj) == config_map(a="1")
+    assert without_managed_fields(obj) == config_map(a="1")
     assert owners(obj) == {"one+": [".data.a"]}
 
 
-def test_the_same_again_changes_nothing():
+def test_apply_is_idempotent():
     obj = applied("ConfigMap", None, config_map(a="1"), "one", T0)
     assert applied("ConfigMap", obj, config_map(a="1"), "one", T2) == obj
 
 
-def test_what_is_no_longer_said_goes_unless_others_own_it():
+def test_omitted_fields_are_removed_unless_owned_by_others():
     first = applied("ConfigMap", None, config_map(a="1", b="2", c="3"), "one", T0)
     both = applied("ConfigMap", first, config_map(b="2"), "two")
     third = changed("ConfigMap", both, {**both, "data": {**both["data"], "d": "4"}}, "patcher")
@@ -55,67 +55,66 @@ def test_what_is_no_longer_said_goes_unless_others_own_it():
     assert owners(obj) == {"one+": [".data.a"], "two+": [".data.b"], "patcher": [".data.d"]}
 
 
-def test_what_nobody_says_any_more_leaves_no_empty_field():
+def test_removing_last_key_removes_the_map():
     obj = applied("ConfigMap", None, config_map(a="1"), "one", T0)
     obj = applied("ConfigMap", obj, {"metadata": {"name": "c"}}, "one")
-    assert bare(obj) == {"metadata": {"name": "c"}}
+    assert without_managed_fields(obj) == {"metadata": {"name": "c"}}
     assert owners(obj) == {}
 
 
-def test_labels_go_and_the_rest_of_the_metadata_stays():
+def test_omitted_labels_are_removed_and_system_metadata_is_kept():
     labelled = {"metadata": {"name": "c", "labels": {"a": "b"}}}
     obj = applied("ConfigMap", None, labelled, "one", T0)
     obj["metadata"] |= {"uid": "u", "resourceVersion": "5"}
-    made = applied("ConfigMap", obj, {"metadata": {"name": "c"}}, "one")
-    assert bare(made)["metadata"] == {"name": "c", "uid": "u", "resourceVersion": "5"}
+    result = applied("ConfigMap", obj, {"metadata": {"name": "c"}}, "one")
+    assert without_managed_fields(result)["metadata"] == {"name": "c", "uid": "u", "resourceVersion": "5"}
 
 
-def test_the_same_value_is_shared():
+def test_applying_same_value_shares_ownership():
     obj = applied("ConfigMap", applied("ConfigMap", None, config_map(a="1"), "one", T0), config_map(a="1"), "two")
     assert owners(obj) == {"one+": [".data.a"], "two+": [".data.a"]}
     assert times(obj) == {"one": T0, "two": None}
 
 
-def test_another_value_conflicts_and_tells_with_whom():
+def test_conflict_names_fields_and_managers():
     obj = applied("ConfigMap", None, config_map(a="1", b="2"), "one", T0)
     obj = changed("ConfigMap", obj, {**obj, "data": {"a": "1", "b": "3"}}, "patcher")
-    with pytest.raises(ApiError) as refused:
+    with pytest.raises(ApiError) as caught:
         applied("ConfigMap", obj, config_map(a="9", b="9"), "two")
-    assert conflicts(refused.value) == [
+    assert conflicts(caught.value) == [
         ('conflict with "one"', ".data.a"),
         ('conflict with "patcher" using v1', ".data.b"),
     ]
-    assert str(refused.value) == (
+    assert str(caught.value) == (
         'Apply failed with 2 conflicts: conflicts with "one":\n- .data.a\nconflicts with "patcher" using v1:\n- .data.b'
     )
-    assert refused.value.reason == "Conflict"
+    assert caught.value.reason == "Conflict"
 
 
-def test_by_force_the_field_is_taken_over():
+def test_force_takes_ownership():
     obj = applied("ConfigMap", None, config_map(a="1", b="2"), "one", T0)
     obj = applied("ConfigMap", obj, config_map(a="9"), "two", force=True)
     assert obj["data"] == {"a": "9", "b": "2"}
     assert owners(obj) == {"one+": [".data.b"], "two+": [".data.a"]}
 
 
-def test_one_does_not_conflict_with_what_one_did_through_another_way():
+def test_apply_conflicts_with_update_by_same_manager_name():
     obj = new("ConfigMap", config_map(a="1"), "one")
-    with pytest.raises(ApiError) as refused:
+    with pytest.raises(ApiError) as caught:
         applied("ConfigMap", obj, config_map(a="2"), "one")
-    assert conflicts(refused.value) == [('conflict with "one" using v1', ".data.a")], "an updater is another manager"
+    assert conflicts(caught.value) == [('conflict with "one" using v1', ".data.a")], "an updater is another manager"
 
 
-def test_items_with_keys_have_owners_of_their_own():
+def test_keyed_list_items_are_owned_separately():
     obj = applied("Deployment", None, web(), "one", T0)
     obj = applied("Deployment", obj, web("sidecar:1", "side"), "two")
     containers = obj["spec"]["template"]["spec"]["containers"]
     assert [container["name"] for container in containers] == ["app", "side"]
     obj = applied("Deployment", obj, {"metadata": {"name": "d"}}, "one", T2)
-    assert [one["name"] for one in obj["spec"]["template"]["spec"]["containers"]] == ["side"]
+    assert [item["name"] for item in obj["spec"]["template"]["spec"]["containers"]] == ["side"]
 
 
-def test_an_item_goes_with_its_owner_though_others_added_to_it():
-    """Who did not apply its key holds only what it added, and loses that too."""
+def test_removed_list_item_takes_fields_added_by_others():
     obj = applied("Deployment", None, web(), "one", T0)
     container = obj["spec"]["template"]["spec"]["containers"][0] | {"imagePullPolicy": "Always"}
     obj = changed("Deployment", obj, {**obj, "spec": {"template": {"spec": {"containers": [container]}}}}, "patcher")
@@ -124,8 +123,8 @@ def test_an_item_goes_with_its_owner_though_others_added_to_it():
     assert owners(obj) == {}
 
 
-def test_replicas_can_be_handed_over():
-    """The documented way to leave them to an autoscaler."""
+def test_replicas_ownership_can_be_transferred():
+    """This is the documented way to hand replicas over to an autoscaler."""
     obj = applied("Deployment", None, web(replicas=3), "one", T0)
     obj = applied("Deployment", obj, {"metadata": {"name": "d"}, "spec": {"replicas": 3}}, "handover")
     obj = applied("Deployment", obj, web(), "one", T2)
@@ -133,42 +132,42 @@ def test_replicas_can_be_handed_over():
     assert owners(obj)["handover+"] == [".spec.replicas"]
 
 
-def test_what_others_defaulted_stays():
+def test_defaulted_fields_are_preserved():
     obj = applied("Deployment", None, web(), "one", T0)
     obj["spec"]["template"]["spec"]["containers"][0]["terminationMessagePath"] = "/dev/log"
-    made = applied("Deployment", obj, web("nginx:2"), "one", T1)
-    assert made["spec"]["template"]["spec"]["containers"][0] == {
+    result = applied("Deployment", obj, web("nginx:2"), "one", T1)
+    assert result["spec"]["template"]["spec"]["containers"][0] == {
         "name": "app", "image": "nginx:2", "terminationMessagePath": "/dev/log", "resources": {}
     }  # fmt: skip
 
 
-def test_an_object_from_before_managed_fields_has_an_owner_for_all_it_is():
+def test_untracked_object_gets_before_first_apply_manager():
     obj = applied("ConfigMap", {**config_map(a="1")}, config_map(b="2"), "one")
     assert owners(obj) == {"one+": [".data.b"], "before-first-apply": [".data", ".data.a"]}
 
 
-def test_the_status_by_its_own_way():
+def test_status_apply_owns_only_status_fields():
     obj = new("Deployment", web(replicas=1))
     config = {"metadata": {"name": "d"}, "spec": {"replicas": 7}, "status": {"replicas": 2}}
-    made = applied("Deployment", obj, config, "ctl", subresource="status")
-    assert owners(made)["ctl+/status"] == [".status.replicas"]
-    both = applied("Deployment", made, config_of_status(3), "ctl", T2, subresource="status")
+    result = applied("Deployment", obj, config, "ctl", subresource="status")
+    assert owners(result)["ctl+/status"] == [".status.replicas"]
+    both = applied("Deployment", result, status_config(3), "ctl", T2, subresource="status")
     assert both["status"]["replicas"] == 3
 
 
-def config_of_status(replicas):
+def status_config(replicas):
     return {"metadata": {"name": "d"}, "status": {"replicas": replicas}}
 
 
-def test_what_does_not_fit_the_schema_is_told_at_once():
-    with pytest.raises(ApiError) as refused:
+def test_schema_violations_are_reported_together():
+    with pytest.raises(ApiError) as caught:
         applied("Deployment", None, {"metadata": {"name": "d", "namespace": "n"}, "spec": {"replica": 1}}, "one")
-    assert refused.value.code == 400
-    what = "failed to create typed patch object (n/d; apps/v1, Kind=Deployment)"
-    assert str(refused.value) == f"{what}: .spec.replica: field not declared in schema"
-    with pytest.raises(ApiError) as refused:
+    assert caught.value.code == 400
+    prefix = "failed to create typed patch object (n/d; apps/v1, Kind=Deployment)"
+    assert str(caught.value) == f"{prefix}: .spec.replica: field not declared in schema"
+    with pytest.raises(ApiError) as caught:
         applied("ConfigMap", None, {"metadata": {"name": "c"}, "data": {"a": 1, "b": []}}, "one")
-    assert str(refused.value) == (
+    assert str(caught.value) == (
         "failed to create typed patch object (/c; /v1, Kind=ConfigMap): errors:\n"
         "  .data.a: expected string, got &value.valueUnstructured{Value:1}\n"
         "  .data.b: expected string, got &value.valueUnstructured{Value:[]interface {}{}}"
@@ -177,29 +176,23 @@ def test_what_does_not_fit_the_schema_is_told_at_once():
         applied("ConfigMap", None, {"metadata": {"name": "c", "managedFields": []}}, "one")
 
 
-# several versions of one object
-
-
 def hpa(version, **spec):
     target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "d"}
     return {"metadata": {"name": "h"}, "spec": {"scaleTargetRef": target, "maxReplicas": 5, **spec}}
 
 
-def test_managers_of_two_versions_meet():
+def test_ownership_is_tracked_across_api_versions():
     from kube32_sim.apis import conversion
 
-    old = row_of("HorizontalPodAutoscaler", "autoscaling/v1")
-    made = applied("HorizontalPodAutoscaler", None, hpa("v1", minReplicas=2), "one", T0, version="autoscaling/v1")
-    stored = conversion.to_storage_version(old, made)
-    with pytest.raises(ApiError) as refused:
+    old = resource_type_of("HorizontalPodAutoscaler", "autoscaling/v1")
+    result = applied("HorizontalPodAutoscaler", None, hpa("v1", minReplicas=2), "one", T0, version="autoscaling/v1")
+    stored = conversion.to_storage_version(old, result)
+    with pytest.raises(ApiError) as caught:
         applied("HorizontalPodAutoscaler", stored, hpa("v2", minReplicas=3), "two", version="autoscaling/v2")
-    assert conflicts(refused.value) == [('conflict with "one"', ".spec.minReplicas")]
-    again = applied("HorizontalPodAutoscaler", stored, hpa("v2"), "one", T1, version="autoscaling/v2")
-    assert "minReplicas" not in again["spec"], "what was applied in another version goes too"
-    assert [entry["apiVersion"] for entry in again["metadata"]["managedFields"]] == ["autoscaling/v2"]
-
-
-# kubectl, from client-side to server-side apply
+    assert conflicts(caught.value) == [('conflict with "one"', ".spec.minReplicas")]
+    reapplied = applied("HorizontalPodAutoscaler", stored, hpa("v2"), "one", T1, version="autoscaling/v2")
+    assert "minReplicas" not in reapplied["spec"], "fields applied in another version are removed too"
+    assert [entry["apiVersion"] for entry in reapplied["metadata"]["managedFields"]] == ["autoscaling/v2"]
 
 
 def client_side(**data):
@@ -209,7 +202,7 @@ def client_side(**data):
     return new("ConfigMap", obj, "kubectl-client-side-apply")
 
 
-def test_kubectl_takes_over_what_it_applied_itself():
+def test_kubectl_takes_over_client_side_applied_fields():
     obj = applied("ConfigMap", client_side(a="1"), config_map(a="2"), "kubectl")
     assert obj["data"] == {"a": "2"}
     assert owners(obj)["kubectl+"] == [".data.a"]
@@ -218,39 +211,36 @@ def test_kubectl_takes_over_what_it_applied_itself():
     }  # fmt: skip
 
 
-def test_others_do_not():
-    with pytest.raises(ApiError) as refused:
+def test_other_managers_conflict_with_client_side_apply():
+    with pytest.raises(ApiError) as caught:
         applied("ConfigMap", client_side(a="1"), config_map(a="2"), "gitops")
-    assert conflicts(refused.value) == [('conflict with "kubectl-client-side-apply" using v1', ".data.a")]
+    assert conflicts(caught.value) == [('conflict with "kubectl-client-side-apply" using v1', ".data.a")]
 
 
-def test_kubectl_conflicts_about_what_others_changed_since():
+def test_kubectl_conflicts_on_fields_changed_since_client_side_apply():
     obj = client_side(a="1", b="2")
     obj = changed("ConfigMap", obj, {**obj, "data": {"a": "1", "b": "9"}}, "patcher")
-    with pytest.raises(ApiError) as refused:
+    with pytest.raises(ApiError) as caught:
         applied("ConfigMap", obj, config_map(a="3", b="3"), "kubectl")
-    assert conflicts(refused.value) == [('conflict with "patcher" using v1', ".data.b")]
+    assert conflicts(caught.value) == [('conflict with "patcher" using v1', ".data.b")]
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", '{"apiVersion": "v2"}', '{"apiVersion": "v1", "nope": 1}'])
-def test_an_annotation_that_tells_nothing(text):
+def test_invalid_last_applied_annotation_is_ignored(text):
     obj = client_side(a="1")
     obj["metadata"]["annotations"][LAST_APPLIED] = text
     with pytest.raises(ApiError, match="Apply failed with 1 conflict"):
         applied("ConfigMap", obj, config_map(a="2"), "kubectl")
 
 
-def test_last_applied_is_written_as_upstream_does():
+def test_last_applied_uses_go_json_escaping():
     obj = applied("ConfigMap", client_side(a="1"), config_map(a="<é&>"), "kubectl")
     assert '"a":"\\u003cé\\u0026\\u003e"' in obj["metadata"]["annotations"][LAST_APPLIED]
 
 
-def test_last_applied_goes_where_it_would_be_too_much():
+def test_oversized_last_applied_is_dropped():
     big = config_map(a="1", b="x" * MAX_ANNOTATION_BYTES)
     assert "annotations" not in applied("ConfigMap", client_side(a="1"), big, "kubectl")["metadata"]
-
-
-# times
 
 
 def resources(cpu):
@@ -259,43 +249,42 @@ def resources(cpu):
     return config
 
 
-def test_the_same_in_other_words_keeps_the_times():
-    """1000m and 1 are the same once they are read."""
+def test_equivalent_quantity_preserves_timestamps():
+    """1000m is normalized to 1 during decoding."""
     first = applied("Deployment", None, resources("1000m"), "one", T0)
-    again = applied("Deployment", first, resources("1000m"), "one", T2)
-    assert times(again) == {"one": T2}
-    preserve_timestamps(again, first)
-    assert times(again) == {"one": T0}
+    reapplied = applied("Deployment", first, resources("1000m"), "one", T2)
+    assert times(reapplied) == {"one": T2}
+    preserve_timestamps(reapplied, first)
+    assert times(reapplied) == {"one": T0}
     other = applied("Deployment", first, resources("2"), "one", T2)
     preserve_timestamps(other, first)
     assert times(other) == {"one": T2}
 
 
-def test_what_was_given_under_another_schema_is_brought_in_line():
-    """A selector is managed as a whole; what says otherwise means all of it."""
+def test_ownership_is_reconciled_with_atomic_schema():
+    """A selector is atomic, so owning a part of it means owning all of it."""
     obj = applied("Deployment", None, web(), "one", T0)
     obj["metadata"]["managedFields"][0]["fieldsV1"]["f:spec"]["f:selector"] = {"f:matchLabels": {"f:app": {}}}
     other = {"metadata": {"name": "d"}, "spec": {"selector": {"matchLabels": {"app": "x"}}}}
-    with pytest.raises(ApiError) as refused:
+    with pytest.raises(ApiError) as caught:
         applied("Deployment", obj, other, "two")
-    assert conflicts(refused.value) == [('conflict with "one"', ".spec.selector")]
+    assert conflicts(caught.value) == [('conflict with "one"', ".spec.selector")]
 
 
-def test_conflicts_are_told_by_what_they_are_about():
-    """Ports by number, and managers as they come among all."""
+def test_conflicts_are_sorted_by_numeric_key():
     ports = [{"port": port, "name": f"p{port}"} for port in (8080, 443, 80)]
     service = {"metadata": {"name": "s"}, "spec": {"ports": ports}}
     obj = applied("Service", None, service, "one", T0)
     renamed = {"metadata": {"name": "s"}, "spec": {"ports": [port | {"name": "x"} for port in ports]}}
-    with pytest.raises(ApiError) as refused:
+    with pytest.raises(ApiError) as caught:
         applied("Service", obj, renamed, "two")
-    found = [field for _, field in conflicts(refused.value)]
-    assert found == [f'.spec.ports[port={port},protocol="TCP"].name' for port in (80, 443, 8080)]
+    fields = [field for _, field in conflicts(caught.value)]
+    assert fields == [f'.spec.ports[port={port},protocol="TCP"].name' for port in (80, 443, 8080)]
 
 
-def test_of_very_many_conflicts_as_many_are_told_as_anybody_reads():
+def test_reported_conflicts_are_capped_at_1000():
     obj = applied("ConfigMap", None, config_map(**{f"k{n}": "1" for n in range(1500)}), "one", T0)
-    with pytest.raises(ApiError) as refused:
+    with pytest.raises(ApiError) as caught:
         applied("ConfigMap", obj, config_map(**{f"k{n}": "2" for n in range(1500)}), "two")
-    assert len(conflicts(refused.value)) == 1000
-    assert str(refused.value).startswith("Apply failed with at least 1000 conflicts: ")
+    assert len(conflicts(caught.value)) == 1000
+    assert str(caught.value).startswith("Apply failed with at least 1000 conflicts: ")

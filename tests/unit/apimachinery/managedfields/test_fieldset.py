@@ -1,4 +1,4 @@
-"""Sets of fields: the arithmetic, held against plain sets of paths, and the texts."""
+"""Test field set operations against plain sets of paths, and FieldsV1 parsing and formatting."""
 
 from __future__ import annotations
 
@@ -25,50 +25,50 @@ PATHS = st.lists(st.sampled_from(ELEMENTS), min_size=1, max_size=4).map(tuple)
 MEMBERS = st.frozensets(PATHS, max_size=8)
 
 
-def built(members):
-    made = {}
+def build_set(members):
+    fields = {}
     for path in sorted(members):
-        made = union(made, from_path(path))
-    return made
+        fields = union(fields, from_path(path))
+    return fields
 
 
 @given(MEMBERS)
-def test_a_set_holds_the_paths_it_was_made_of(members):
-    made = built(members)
-    assert set(iter_paths(made)) == members
-    assert all(has(made, path) for path in members)
-    assert parse_fields_v1(made) == made
-    assert sort_set(made) == made
+def test_field_set_contains_its_paths(members):
+    fields = build_set(members)
+    assert set(iter_paths(fields)) == members
+    assert all(has(fields, path) for path in members)
+    assert parse_fields_v1(fields) == fields
+    assert sort_set(fields) == fields
 
 
 @given(MEMBERS, MEMBERS)
-def test_sets_add_and_subtract_as_sets_of_paths_do(one, other):
-    first, second = built(one), built(other)
-    assert set(iter_paths(union(first, second))) == one | other
-    assert set(iter_paths(difference(first, second))) == one - other
-    assert set(iter_paths(intersection(first, second))) == one & other
-    assert (first, second) == (built(one), built(other)), "the operands are as they were"
+def test_set_operations_match_python_sets(paths, other):
+    first, second = build_set(paths), build_set(other)
+    assert set(iter_paths(union(first, second))) == paths | other
+    assert set(iter_paths(difference(first, second))) == paths - other
+    assert set(iter_paths(intersection(first, second))) == paths & other
+    assert (first, second) == (build_set(paths), build_set(other)), "the operands are unchanged"
 
 
 @given(MEMBERS, MEMBERS)
-def test_without_takes_along_what_is_below(one, other):
-    left = {path for path in one if not any(path[: len(away)] == away for away in other)}
-    assert set(iter_paths(recursive_difference(built(one), built(other)))) == left
+def test_recursive_difference_removes_children(paths, other):
+    expected = {path for path in paths if not any(path[: len(prefix)] == prefix for prefix in other)}
+    assert set(iter_paths(recursive_difference(build_set(paths), build_set(other)))) == expected
 
 
-def test_elements_are_written_in_upstreams_order():
+def test_sort_set_matches_upstream_order():
     mixed = {"i:10": {}, 'v:"b"': {}, "f:b": {}, "i:9": {}, 'k:{"a":1}': {}, "f:a": {"f:z": {}, ".": {}}}
     assert list(sort_set(mixed)) == ["f:a", "f:b", 'k:{"a":1}', 'v:"b"', "i:9", "i:10"]
     assert list(sort_set(mixed)["f:a"]) == [".", "f:z"]
 
 
-def test_members_of_a_level_come_before_those_below():
+def test_iter_paths_yields_siblings_before_children():
     fields = {"f:a": {"f:deep": {}}, "f:b": {}}
     assert list(iter_paths(fields)) == [("f:b",), ("f:a", "f:deep")]
 
 
 @pytest.mark.parametrize(
-    ("path", "shown"),
+    ("path", "expected"),
     [
         (("f:data", "f:a"), ".data.a"),
         (("f:spec", "f:containers", 'k:{"name":"app"}', "f:image"), '.spec.containers[name="app"].image'),
@@ -78,8 +78,8 @@ def test_members_of_a_level_come_before_those_below():
         (("f:set", "v:1.5", 'v:"\\u0001\\"é"', "v:null", "v:true"), '.set[=1.5][="\\x01\\"é"][=null][=true]'),
     ],
 )
-def test_paths_read_as_upstream_writes_them(path, shown):
-    assert format_path(path) == shown
+def test_format_path_matches_upstream(path, expected):
+    assert format_path(path) == expected
 
 
 @pytest.mark.parametrize(
@@ -87,12 +87,12 @@ def test_paths_read_as_upstream_writes_them(path, shown):
     [[], "f:a", 1, {"a": {}}, {"": {}}, {"ab": {}}, {"f:a": []}, {"f:a": "x"}, {"k:{": {}}, {"k:[1]": {}}, {"v:": {}},
      {"i:x": {}}, {"i:": {}}, {"i:1 ": {}}, {"i:99999999999999999999": {}}],
 )  # fmt: skip
-def test_what_is_no_set_is_told(value):
+def test_parse_returns_none_for_invalid_fields_v1(value):
     assert parse_fields_v1(value) is None
 
 
 @pytest.mark.parametrize(
-    ("value", "made"),
+    ("value", "expected"),
     [
         (None, {}),
         ({".": {}}, {}),
@@ -106,12 +106,11 @@ def test_what_is_no_set_is_told(value):
         ({'v:"\\u00e9"': {}}, {'v:"é"': {}}),
     ],
 )
-def test_sets_from_outside_are_written_as_they_are_here(value, made):
-    assert parse_fields_v1(value) == made
+def test_parse_normalizes_path_elements(value, expected):
+    assert parse_fields_v1(value) == expected
 
 
-def test_elements_are_ordered_by_what_they_say():
-    """80 is before 443, `a` before `a b`, and a number before a text."""
+def test_elements_sort_by_decoded_value():
     items = ['k:{"port":443}', 'k:{"port":80}', 'k:{"port":"a"}', 'k:{"a":1,"b":1}', 'k:{"a":1}', 'v:"a b"', 'v:"a"',
              "v:10", "v:9", "v:true", "v:null", "i:10", "i:9", "f:b", "f:B"]  # fmt: skip
     assert list(sort_set({item: {} for item in items})) == [
@@ -120,7 +119,7 @@ def test_elements_are_ordered_by_what_they_say():
     ]  # fmt: skip
 
 
-def test_a_pattern_says_what_is_left():
+def test_filter_by_pattern_keeps_matching_members():
     fields = {
         "f:metadata": {"f:labels": {}},
         "f:spec": {".": {}, "f:c": {'k:{"n":1}': {".": {}, "f:n": {}, "f:r": {}}}},
@@ -132,18 +131,17 @@ def test_a_pattern_says_what_is_left():
 
 
 @given(MEMBERS, MEMBERS)
-def test_what_does_not_change_is_the_same_object(one, other):
-    first = built(one)
-    assert union(first, built(one & other)) is first or not one & other
-    assert difference(first, built(other - one)) is first
+def test_noop_operations_return_same_object(paths, other):
+    first = build_set(paths)
+    assert union(first, build_set(paths & other)) is first or not paths & other
+    assert difference(first, build_set(other - paths)) is first
 
 
 @given(MEMBERS, MEMBERS)
-def test_results_are_as_they_are_written(one, other):
-    """Nothing but members: no empty branches, and a member alone has nothing below it."""
-    for made, members in (
-        (union(built(one), built(other)), one | other),
-        (difference(built(one), built(other)), one - other),
-        (intersection(built(one), built(other)), one & other),
+def test_set_operations_return_canonical_sets(paths, other):
+    for fields, members in (
+        (union(build_set(paths), build_set(other)), paths | other),
+        (difference(build_set(paths), build_set(other)), paths - other),
+        (intersection(build_set(paths), build_set(other)), paths & other),
     ):
-        assert made == built(members)
+        assert fields == build_set(members)

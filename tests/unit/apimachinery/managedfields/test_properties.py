@@ -1,4 +1,4 @@
-"""Laws of comparing, merging and applying, over documents of every shape."""
+"""Property tests for comparing, merging and applying documents of every shape."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
 from kube32_sim.apimachinery.managedfields.shapes import FREE, KEYED, MAP, SET, Shape, shape_of
 from kube32_sim.apimachinery.managedfields.update import FieldFilter, ManagedWrite, reconcile_with_schema, track_update
 from kube32_sim.apimachinery.managedfields.validation import validate_value
-from tests.support.properties import trying
+from tests.support.properties import property_settings
 
 TEXT = {"type": "string"}
 TEXTS = {"type": "object", "additionalProperties": TEXT}
@@ -55,7 +55,7 @@ anything = st.recursive(
 
 
 def values(shape: Shape) -> st.SearchStrategy[Any]:
-    """Values of a shape, in which no item of a list comes twice."""
+    """Generate values of a shape, without duplicate items in associative lists."""
     if shape.kind == FREE:
         return anything
     if shape.kind == MAP or shape.expects == "map":
@@ -87,79 +87,82 @@ def write(manager: str) -> ManagedWrite:
     return ManagedWrite(manager, "", "now", "v1", SHAPE, FieldFilter({}), OneVersion())
 
 
-@trying(150)
+@property_settings(150)
 @given(documents, documents)
-def test_what_differs(old, new):
+def test_compare_is_consistent_in_both_directions(old, new):
     assert compare_values(SHAPE, old, json.loads(json.dumps(old))) == ({}, {})
-    changed, gone = compare_values(SHAPE, old, new)
-    back, lost = compare_values(SHAPE, new, old)
-    assert set(iter_paths(gone)) <= set(iter_paths(back))
-    assert set(iter_paths(lost)) <= set(iter_paths(changed))
-    assert all(parse_fields_v1(fields) == fields == sort_set(fields) for fields in (changed, gone, back, lost))
-
-
-@trying(150)
-@given(documents, documents)
-def test_what_is_merged_says_all_that_the_configuration_says(live, config):
-    assert validate_value(SHAPE, config) == []
-    made = merge_values(SHAPE, live, config)
-    assert merge_values(SHAPE, made, config) == made
-    assert merge_values(SHAPE, made, {}) == made
-    assert merge_values(SHAPE, {}, config) == config
-    said = to_field_set(SHAPE, config)
-    assert difference(said, to_field_set(SHAPE, made)) == {} or any(value == {} for value in _maps(config))
-    changed, gone = compare_values(SHAPE, live, made)
-    assert difference(include_struct_members(SHAPE, changed), include_struct_members(SHAPE, union(said, changed))) == {}
-    assert all(path[0] == "f:free" for path in iter_paths(gone)), (
-        "only what turns into something else loses what was in it"
+    changed, removed = compare_values(SHAPE, old, new)
+    reverse_changed, reverse_removed = compare_values(SHAPE, new, old)
+    assert set(iter_paths(removed)) <= set(iter_paths(reverse_changed))
+    assert set(iter_paths(reverse_removed)) <= set(iter_paths(changed))
+    assert all(
+        parse_fields_v1(fields) == fields == sort_set(fields)
+        for fields in (changed, removed, reverse_changed, reverse_removed)
     )
 
 
-def _maps(value: Any) -> list[Any]:
-    below = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
-    return [value, *(found for item in below for found in _maps(item))]
+@property_settings(150)
+@given(documents, documents)
+def test_merge_is_idempotent_and_includes_config(live, config):
+    assert validate_value(SHAPE, config) == []
+    merged = merge_values(SHAPE, live, config)
+    assert merge_values(SHAPE, merged, config) == merged
+    assert merge_values(SHAPE, merged, {}) == merged
+    assert merge_values(SHAPE, {}, config) == config
+    specified = to_field_set(SHAPE, config)
+    assert difference(specified, to_field_set(SHAPE, merged)) == {} or any(value == {} for value in _walk(config))
+    changed, removed = compare_values(SHAPE, live, merged)
+    assert (
+        difference(include_struct_members(SHAPE, changed), include_struct_members(SHAPE, union(specified, changed)))
+        == {}
+    )
+    assert all(path[0] == "f:free" for path in iter_paths(removed)), "only a change of type removes fields"
 
 
-@trying(150)
+def _walk(value: Any) -> list[Any]:
+    children = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
+    return [value, *(node for item in children for node in _walk(item))]
+
+
+@property_settings(150)
 @given(documents)
-def test_without_all_that_it_says_nothing_is_left(value):
-    left = remove_fields(SHAPE, value, include_struct_members(SHAPE, to_field_set(SHAPE, value)))
-    assert to_field_set(SHAPE, left or {}) == {}
+def test_removing_all_fields_leaves_nothing(value):
+    remaining = remove_fields(SHAPE, value, include_struct_members(SHAPE, to_field_set(SHAPE, value)))
+    assert to_field_set(SHAPE, remaining or {}) == {}
     assert remove_fields(SHAPE, value, {}) == value
-    said = to_field_set(SHAPE, value)
-    assert reconcile_with_schema(SHAPE, said) is said
+    specified = to_field_set(SHAPE, value)
+    assert reconcile_with_schema(SHAPE, specified) is specified
 
 
 steps = st.lists(st.tuples(st.sampled_from("ABC"), st.booleans(), documents), min_size=1, max_size=6)
 
 
-@trying(150)
+@property_settings(150)
 @given(steps, documents)
-def test_histories(history, last):
-    """Applies repeat themselves in vain, touch nothing of others unless forced, and may be given up again."""
+def test_apply_is_idempotent_and_respects_other_owners(history, last):
     live: dict[str, Any] = {}
     owners: ManagedFields = {}
     for name, update, value in history:
         if update:
             live, owners = value, track_update(write(name), owners, live, value)
         else:
-            made, owners = apply_config(write(name), owners, live, value, force=True)
-            live = live if made is None else made
-        assert all(one.fields for one in owners.values())
+            merged, owners = apply_config(write(name), owners, live, value, force=True)
+            live = live if merged is None else merged
+        assert all(owned.fields for owned in owners.values())
     try:
-        made, left = apply_config(write("X"), owners, live, last, force=False)
+        merged, remaining = apply_config(write("X"), owners, live, last, force=False)
     except ApplyConflictError as conflict:
         for manager, fields in conflict.conflicts.items():
             assert difference(fields, owners[manager].fields) == {} != fields
         return
-    new = live if made is None else made
+    new = live if merged is None else merged
     changed, _ = compare_values(SHAPE, live, new)
-    assert all(intersection(one.fields, changed) == {} for one in owners.values())
-    again, same = apply_config(write("X"), left, new, last, force=False)
-    assert again is None
-    assert same == left
-    back, without_it = apply_config(write("X"), left, new, {}, force=False)
-    assert Manager("X", "Apply") not in without_it
-    if back is not None:
-        changed, _ = compare_values(SHAPE, new, back)
-        assert changed == {}, "what is given up goes, or stays as it is"
+    assert all(intersection(owned.fields, changed) == {} for owned in owners.values())
+    reapplied, same = apply_config(write("X"), remaining, new, last, force=False)
+    assert reapplied is None
+    assert same == remaining
+    released, final_owners = apply_config(write("X"), remaining, new, {}, force=False)
+    assert Manager("X", "Apply") not in final_owners
+    if released is not None:
+        changed, _ = compare_values(SHAPE, new, released)
+        assert changed == {}, "released fields are removed or unchanged"

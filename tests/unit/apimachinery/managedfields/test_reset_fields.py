@@ -1,4 +1,4 @@
-"""What is left alone by each endpoint makes nobody its owner; these are the reset fields of upstream's strategies."""
+"""Test that a write does not take ownership of its endpoint's reset fields."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim.apimachinery.managedfields.fieldset import format_path, iter_paths
 from kube32_sim.apimachinery.managedfields.update import field_filter_for
-from tests.unit.apimachinery.managedfields.helpers import TABLE, row_of
+from tests.unit.apimachinery.managedfields.helpers import TABLE, resource_type_of
 
 META = {"f:annotations": {}, "f:deletionTimestamp": {}, "f:labels": {}, "f:ownerReferences": {}}
 CONTAINER = {'k:{"name":"a"}': {".": {}, "f:image": {}, "f:name": {}, "f:resources": {}, "f:resizePolicy": {}}}
@@ -19,8 +19,8 @@ ALL_META = [f".metadata.{name[2:]}" for name in META]
 STATUS = [".status.certificate", ".status.conditions"]
 
 
-def left(kind: str, subresource: str) -> list[str]:
-    fields = field_filter_for(row_of(kind), subresource).apply(FIELDS)
+def ownable_paths(kind: str, subresource: str) -> list[str]:
+    fields = field_filter_for(resource_type_of(kind), subresource).apply(FIELDS)
     return [format_path(path) for path in iter_paths(fields) if "containers" not in format_path(path).lower()]
 
 
@@ -52,12 +52,12 @@ def left(kind: str, subresource: str) -> list[str]:
         ("Pod", "resize", []),
     ],
 )
-def test_what_counts_of_a_write(kind, subresource, expected):
-    assert sorted(left(kind, subresource)) == sorted(expected)
+def test_field_filter_excludes_reset_fields(kind, subresource, expected):
+    assert sorted(ownable_paths(kind, subresource)) == sorted(expected)
 
 
-def test_two_endpoints_of_pods_change_one_thing_only():
-    pod = row_of("Pod")
+def test_resize_and_ephemeralcontainers_own_only_their_fields():
+    pod = resource_type_of("Pod")
     assert field_filter_for(pod, "ephemeralcontainers").apply(FIELDS) == {
         "f:spec": {"f:ephemeralContainers": CONTAINER}
     }
@@ -65,10 +65,10 @@ def test_two_endpoints_of_pods_change_one_thing_only():
     assert field_filter_for(pod, "resize").apply(FIELDS) == {"f:spec": {"f:containers": resized}}
 
 
-def test_every_kind_with_a_status_leaves_it_alone_elsewhere():
+def test_status_subresource_separates_spec_and_status_ownership():
     exempt = {"servicecidrs"}
-    for row in TABLE:
-        if row.subresource("status") is None or row.plural in exempt:
+    for resource_type in TABLE:
+        if resource_type.subresource("status") is None or resource_type.plural in exempt:
             continue
-        assert "f:status" not in field_filter_for(row, "").apply(FIELDS), row.kind
-        assert "f:spec" not in field_filter_for(row, "status").apply(FIELDS), row.kind
+        assert "f:status" not in field_filter_for(resource_type, "").apply(FIELDS), resource_type.kind
+        assert "f:spec" not in field_filter_for(resource_type, "status").apply(FIELDS), resource_type.kind

@@ -1,4 +1,4 @@
-"""Who manages the replicas of an object after a write of its Scale."""
+"""Test the ownership of `spec.replicas` after a write to the scale subresource."""
 
 from __future__ import annotations
 
@@ -19,55 +19,58 @@ def manager(name, operation, version="", subresource=""):
     return Manager(name, operation, version if operation == UPDATE else "", subresource)
 
 
-def shown(owners):
+def summarize(owners):
     return {
-        f"{one.name} {one.operation} {one.subresource}".strip(): [
+        f"{owner.name} {owner.operation} {owner.subresource}".strip(): [
             format_path(path) for path in iter_paths(owned.fields)
         ]
-        for one, owned in owners.items()
+        for owner, owned in owners.items()
     }
 
 
 @pytest.mark.parametrize("before", [APPLY, UPDATE])
 @pytest.mark.parametrize("after", [APPLY, UPDATE])
 @pytest.mark.parametrize("name", ["test", "other"])
-def test_who_writes_the_scale_takes_the_replicas_over(before, after, name):
-    """One name is two managers here: through the scale and not."""
+def test_scale_write_takes_ownership_of_replicas(before, after, name):
+    """The subresource is part of a manager's identity, even if the name is the same."""
     owners = {manager("test", before, APPS): VersionedSet(BOTH, APPS, "t")}
     scale = {manager(name, after, SCALE, "scale"): VersionedSet(REPLICAS, SCALE, "u")}
-    left = to_parent(owners, scale, APPS, REPLICAS_PATH)
-    assert shown(left) == {f"test {before}": [".spec.selector"], f"{name} {after} scale": [".spec.replicas"]}
-    assert {owned.version for owned in left.values()} == {APPS}
-    assert [owned.time for owned in left.values()] == ["t", ""], "scaling leaves no time"
+    result = to_parent(owners, scale, APPS, REPLICAS_PATH)
+    assert summarize(result) == {f"test {before}": [".spec.selector"], f"{name} {after} scale": [".spec.replicas"]}
+    assert {owned.version for owned in result.values()} == {APPS}
+    assert [owned.time for owned in result.values()] == ["t", ""], "the scale entry has no timestamp"
 
 
-def test_who_had_nothing_else_is_gone():
+def test_manager_that_owned_only_replicas_is_removed():
     owners = {manager("test", APPLY): VersionedSet(REPLICAS, APPS)}
     scale = {manager("hpa", UPDATE, SCALE, "scale"): VersionedSet(REPLICAS, SCALE)}
-    assert shown(to_parent(owners, scale, APPS, REPLICAS_PATH)) == {"hpa Update scale": [".spec.replicas"]}
+    assert summarize(to_parent(owners, scale, APPS, REPLICAS_PATH)) == {"hpa Update scale": [".spec.replicas"]}
 
 
-def test_who_says_the_same_shares_them():
-    mine, other = manager("test", APPLY), manager("hpa", APPLY, SCALE, "scale")
-    owners = {mine: VersionedSet(BOTH, APPS, "t")}
-    assert shown(to_subresource(owners, REPLICAS_PATH)) == {"test Apply": [".spec.replicas"]}
-    left = to_parent(
+def test_applying_same_replicas_shares_ownership():
+    applier, other = manager("test", APPLY), manager("hpa", APPLY, SCALE, "scale")
+    owners = {applier: VersionedSet(BOTH, APPS, "t")}
+    assert summarize(to_subresource(owners, REPLICAS_PATH)) == {"test Apply": [".spec.replicas"]}
+    result = to_parent(
         owners, {**to_subresource(owners, REPLICAS_PATH), other: VersionedSet(REPLICAS, SCALE)}, APPS, REPLICAS_PATH
     )
-    assert shown(left) == {"test Apply": [".spec.replicas", ".spec.selector"], "hpa Apply scale": [".spec.replicas"]}
+    assert summarize(result) == {
+        "test Apply": [".spec.replicas", ".spec.selector"],
+        "hpa Apply scale": [".spec.replicas"],
+    }
 
 
-def test_who_does_not_say_how_many_gets_nothing():
+def test_scale_manager_without_spec_replicas_owns_nothing():
     owners = {manager("test", APPLY): VersionedSet(SELECTOR, APPS)}
     for fields in ({"f:status": {"f:replicas": {}}}, {"f:spec": {}}, {"f:metadata": {"f:labels": {}}}):
         scale = {manager("hpa", UPDATE, SCALE, "scale"): VersionedSet(fields, SCALE)}
-        assert shown(to_parent(owners, scale, APPS, REPLICAS_PATH)) == {"test Apply": [".spec.selector"]}
+        assert summarize(to_parent(owners, scale, APPS, REPLICAS_PATH)) == {"test Apply": [".spec.selector"]}
 
 
-def test_who_does_not_manage_the_replicas_does_not_manage_the_scale():
+def test_scale_includes_only_managers_of_replicas():
     owners = {
         manager("a", APPLY): VersionedSet(SELECTOR, APPS),
         manager("b", UPDATE, APPS): VersionedSet(BOTH, APPS, "t"),
     }
-    ((one, owned),) = to_subresource(owners, REPLICAS_PATH).items()
-    assert (one, owned) == (Manager("b", UPDATE, SCALE), VersionedSet(REPLICAS, SCALE, "t"))
+    ((owner, owned),) = to_subresource(owners, REPLICAS_PATH).items()
+    assert (owner, owned) == (Manager("b", UPDATE, SCALE), VersionedSet(REPLICAS, SCALE, "t"))

@@ -1,4 +1,4 @@
-"""What the schemas say is managed as a whole, by keys, or field by field."""
+"""Test the compilation of OpenAPI schemas into shapes."""
 
 from __future__ import annotations
 
@@ -12,8 +12,10 @@ TABLE = builtin_table()
 
 
 def shape_at(kind, path):
-    row = next(row for row in TABLE if row.kind == kind and row.stored)
-    shape = get_resource_shape(row)
+    resource_type = next(
+        resource_type for resource_type in TABLE if resource_type.kind == kind and resource_type.stored
+    )
+    shape = get_resource_shape(resource_type)
     for name in path.split("."):
         shape = shape.item if name == "*" else shape.child(name)
     return shape
@@ -41,28 +43,28 @@ def shape_at(kind, path):
         ("ConfigMap", "data", MAP),
     ],
 )
-def test_the_kind_of_a_field(kind, path, expected):
+def test_builtin_fields_have_expected_shape_kind(kind, path, expected):
     assert shape_at(kind, path).kind == expected
 
 
-def test_ports_are_tcp_where_they_do_not_say():
+def test_port_key_protocol_defaults_to_tcp():
     ports = shape_at("Pod", "spec.containers.*.ports")
     assert (ports.keys, ports.defaults) == (("containerPort", "protocol"), {"protocol": "TCP"})
 
 
 def test_every_stored_kind_has_a_shape_and_an_empty_object():
-    for row in TABLE:
-        if row.stored:
-            assert get_resource_shape(row).kind == MAP
-            assert new_empty_object(row)["metadata"] == {}
+    for resource_type in TABLE:
+        if resource_type.stored:
+            assert get_resource_shape(resource_type).kind == MAP
+            assert new_empty_object(resource_type)["metadata"] == {}
 
 
-def test_a_schema_may_contain_itself():
+def test_recursive_schema_compiles():
     props = shape_at("CustomResourceDefinition", "spec.versions").kind
-    assert props == LEAF  # atomic; what is in it is never walked
+    assert props == LEAF  # atomic, so its contents are not traversed
 
 
-def test_custom_resources_are_free_but_for_their_metadata():
+def test_schemaless_custom_resource_has_typed_metadata_only():
     shape = custom_shape()
     assert shape.child("spec").kind == FREE
     assert shape.child("metadata").child("finalizers").kind == SET
@@ -78,11 +80,11 @@ def test_custom_resources_are_free_but_for_their_metadata():
         ({"type": "array", "items": {"type": "string"}}, LEAF),
     ],
 )
-def test_schemas_of_custom_resources(schema, kind):
+def test_crd_schemas_have_expected_shape_kind(schema, kind):
     assert shape_of(schema).kind == kind
 
 
-def test_defaults_of_keys_come_from_the_schema():
+def test_key_defaults_come_from_schema():
     item = {"type": "object", "properties": {"port": {"type": "integer"}, "net": {"type": "string", "default": "udp"}}}
     listed = {"type": "array", "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["port", "net"]}
     assert shape_of({**listed, "items": item}).defaults == {"net": "udp"}

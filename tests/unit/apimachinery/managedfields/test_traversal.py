@@ -1,4 +1,4 @@
-"""Comparing, merging and taking out, by the shapes of real kinds."""
+"""Test comparing, merging and removing fields with the shapes of built-in kinds."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def in_env(fields):
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "changed", "gone"),
+    ("old", "new", "changed", "removed"),
     [
         ({}, {"labels": {"a": "1"}}, {"f:labels": {".": {}, "f:a": {}}}, {}),
         ({"labels": {}}, {"labels": {"a": "1"}}, {"f:labels": {"f:a": {}}}, {}),
@@ -43,41 +43,41 @@ def in_env(fields):
         ({"finalizers": ["a", "b"]}, {"finalizers": ["b"]}, {}, {"f:finalizers": {'v:"a"': {}}}),
     ],
 )  # fmt: skip
-def test_what_differs_in_metadata(old, new, changed, gone):
-    assert changes(old, new, META) == (changed, gone)
+def test_compare_reports_changed_and_removed_metadata(old, new, changed, removed):
+    assert changes(old, new, META) == (changed, removed)
 
 
-def test_items_with_keys_are_compared_one_by_one():
-    changed, gone = changes(env("a"), env("b", "a"))
+def test_keyed_list_is_compared_by_item():
+    changed, removed = changes(env("a"), env("b", "a"))
     assert in_env(changed) == {B: {".": {}, "f:name": {}, "f:value": {}}}
-    assert gone == {}
+    assert removed == {}
 
 
-def test_an_atomic_list_changes_as_a_whole():
+def test_atomic_list_changes_as_a_whole():
     assert changes({"tolerations": [{"key": "a"}]}, {"tolerations": [{"key": "b"}]})[0] == {"f:tolerations": {}}
 
 
-def test_a_key_that_is_left_out_counts_as_its_default():
+def test_omitted_key_uses_its_default():
     before = {"containers": [{"name": "c", "ports": [{"containerPort": 80}]}]}
     after = {"containers": [{"name": "c", "ports": [{"containerPort": 80, "protocol": "TCP"}]}]}
     port = {'k:{"containerPort":80,"protocol":"TCP"}': {"f:protocol": {}}}
     assert changes(before, after)[0] == {"f:containers": {'k:{"name":"c"}': {"f:ports": port}}}
 
 
-def test_items_that_repeat_are_managed_together():
-    changed, gone = changes(env("a"), env("a", "a"))
+def test_duplicate_items_are_owned_as_one():
+    changed, removed = changes(env("a"), env("a", "a"))
     assert in_env(changed) == {A: {}}
-    assert in_env(gone) == {A: {".": {}, "f:name": {}, "f:value": {}}}
-    changed, gone = changes(env("a", "a"), env("a"))
+    assert in_env(removed) == {A: {".": {}, "f:name": {}, "f:value": {}}}
+    changed, removed = changes(env("a", "a"), env("a"))
     assert in_env(changed) == {A: {".": {}, "f:name": {}, "f:value": {}}}
-    assert in_env(gone) == {A: {}}
+    assert in_env(removed) == {A: {}}
     assert changes(env("a", "a"), env("a", "a", value="x"))[0] == {
         "f:containers": {'k:{"name":"c"}': {"f:env": {A: {}}}}
     }
     assert changes(env("a", "a"), env("a", "a")) == ({}, {})
 
 
-def test_what_a_configuration_owns():
+def test_to_field_set_lists_specified_fields():
     config = {"containers": [{"name": "c", "command": ["x"], "resources": {"limits": {"cpu": "1"}}}], "hostAliases": []}
     container = {".": {}, "f:name": {}, "f:command": {}, "f:resources": {"f:limits": {"f:cpu": {}}}}
     assert to_field_set(POD, config) == {"f:containers": {'k:{"name":"c"}': container}}
@@ -89,7 +89,7 @@ def test_what_a_configuration_owns():
 
 
 @pytest.mark.parametrize(
-    ("live", "config", "made"),
+    ("live", "config", "expected"),
     [
         ("ab", "ab", "ab"),
         ("ab", "ba", "ba"),
@@ -107,12 +107,12 @@ def test_what_a_configuration_owns():
         ("abc", "cdb", "acdb"),
     ],
 )
-def test_the_order_of_merged_lists(live, config, made):
-    done = merge_values(META, {"finalizers": list(live)}, {"finalizers": list(config)})
-    assert "".join(done["finalizers"]) == made
+def test_merged_list_has_expected_order(live, config, expected):
+    merged = merge_values(META, {"finalizers": list(live)}, {"finalizers": list(config)})
+    assert "".join(merged["finalizers"]) == expected
 
 
-def test_merging_goes_into_items_and_replaces_what_is_atomic():
+def test_merge_recurses_into_items_and_replaces_atomic_values():
     live = {"containers": [{"name": "a", "image": "1", "args": ["x"]}, {"name": "b"}], "nodeSelector": {"k": "v"}}
     config = {"containers": [{"name": "a", "args": ["y"]}], "nodeSelector": {"l": "w"}}
     assert merge_values(POD, live, config) == {
@@ -121,7 +121,7 @@ def test_merging_goes_into_items_and_replaces_what_is_atomic():
     }
 
 
-def test_what_is_taken_out_leaves_nothing_empty():
+def test_remove_fields_turns_emptied_containers_into_none():
     value = {"labels": {"a": "1", "b": "2"}, "finalizers": ["x"]}
     assert remove_fields(META, value, {"f:labels": {"f:a": {}}}) == {"labels": {"b": "2"}, "finalizers": ["x"]}
     assert remove_fields(META, value, {"f:labels": {"f:a": {}, "f:b": {}}}) == {"labels": None, "finalizers": ["x"]}
@@ -132,28 +132,28 @@ def test_what_is_taken_out_leaves_nothing_empty():
 
 
 FREE = shape_of({"type": "object", "x-kubernetes-preserve-unknown-fields": True})
-HELD = {"f:a": {}}
+CHILD = {"f:a": {}}
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "changed", "gone"),
+    ("old", "new", "changed", "removed"),
     [
-        ({"x": {"a": 1}}, {"x": "s"}, {"f:x": {}}, {"f:x": HELD}),
-        ({"x": {"a": 1}}, {"x": [1]}, {"f:x": {}}, {"f:x": HELD}),
-        ({"x": "s"}, {"x": {"a": 1}}, {"f:x": {".": {}, **HELD}}, {}),
+        ({"x": {"a": 1}}, {"x": "s"}, {"f:x": {}}, {"f:x": CHILD}),
+        ({"x": {"a": 1}}, {"x": [1]}, {"f:x": {}}, {"f:x": CHILD}),
+        ({"x": "s"}, {"x": {"a": 1}}, {"f:x": {".": {}, **CHILD}}, {}),
         ({"x": [1]}, {"x": {}}, {"f:x": {}}, {}),
-        ({"x": None}, {"x": {"a": 1}}, {"f:x": HELD}, {}),
-        ({"x": {"a": 1}}, {"x": None}, {}, {"f:x": HELD}),
+        ({"x": None}, {"x": {"a": 1}}, {"f:x": CHILD}, {}),
+        ({"x": {"a": 1}}, {"x": None}, {}, {"f:x": CHILD}),
         ({"x": None}, {"x": {}}, {"f:x": {}}, {}),
         ({"x": [1]}, {"x": None}, {"f:x": {}}, {}),
     ],
 )
-def test_what_becomes_of_another_kind_without_a_schema(old, new, changed, gone):
-    assert compare_values(FREE, old, new) == (changed, gone)
+def test_compare_handles_schemaless_type_changes(old, new, changed, removed):
+    assert compare_values(FREE, old, new) == (changed, removed)
 
 
 @pytest.mark.parametrize(
-    ("live", "config", "made"),
+    ("live", "config", "expected"),
     [
         ({}, {"labels": None}, {"labels": None}),
         ({"labels": {}}, {"labels": None}, {"labels": None}),
@@ -166,14 +166,14 @@ def test_what_becomes_of_another_kind_without_a_schema(old, new, changed, gone):
         ({"name": "a"}, {"name": None}, {"name": None}),
     ],
 )
-def test_null_is_a_value_only_where_nothing_is_managed_below(live, config, made):
-    assert merge_values(META, live, config) == made
+def test_null_does_not_clear_granular_containers(live, config, expected):
+    assert merge_values(META, live, config) == expected
 
 
-def test_null_takes_the_place_of_what_is_managed_as_a_whole():
+def test_null_replaces_atomic_values():
     live = {"tolerations": [{"key": "a"}], "nodeSelector": {"k": "v"}, "priority": 1}
-    nothing = dict.fromkeys(live)
-    assert merge_values(POD, live, nothing) == nothing
+    nulls = dict.fromkeys(live)
+    assert merge_values(POD, live, nulls) == nulls
     assert merge_values(FREE, {"x": {"a": 1}, "y": [1], "z": 1}, dict.fromkeys("xyz")) == {
         "x": {"a": 1},
         "y": None,
@@ -181,18 +181,18 @@ def test_null_takes_the_place_of_what_is_managed_as_a_whole():
     }
 
 
-def test_items_that_repeat_are_replaced_by_the_one_that_is_applied():
+def test_applied_item_replaces_duplicates():
     live = {"containers": [{"name": "c", "env": [{"name": "a", "value": "1"}, {"name": "a", "valueFrom": {}}]}]}
-    made = merge_values(POD, live, env("a", value="2"))
-    assert made == env("a", value="2")
+    merged = merge_values(POD, live, env("a", value="2"))
+    assert merged == env("a", value="2")
     assert to_field_set(POD, live)["f:containers"]['k:{"name":"c"}']["f:env"] == {A: {}}
 
 
-def test_structures_are_brought_in_line_with_the_schema():
-    whole = {"f:nodeSelector": {}, "f:tolerations": {}, "f:hostname": {}}
-    given = {"f:nodeSelector": {"f:k": {}}, "f:tolerations": {".": {}, "k:{}": {}}, "f:hostname": {}}
-    assert reconcile_with_schema(POD, given) == whole
-    assert reconcile_with_schema(POD, whole) is whole
+def test_reconcile_collapses_atomic_fields():
+    atomic = {"f:nodeSelector": {}, "f:tolerations": {}, "f:hostname": {}}
+    granular = {"f:nodeSelector": {"f:k": {}}, "f:tolerations": {".": {}, "k:{}": {}}, "f:hostname": {}}
+    assert reconcile_with_schema(POD, granular) == atomic
+    assert reconcile_with_schema(POD, atomic) is atomic
     items = {"f:containers": {A: {".": {}, "f:args": {"i:0": {}}, "f:name": {}}}}
     assert reconcile_with_schema(POD, items) == {"f:containers": {A: {".": {}, "f:args": {}, "f:name": {}}}}
     unknown = {"f:nope": {"f:a": {}}, "f:containers": {}}

@@ -1,4 +1,4 @@
-"""What of a configuration does not fit its schema, told as upstream tells it."""
+"""Test the schema validation of apply configurations and its upstream error messages."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ LIST = "associative list with keys"
         ({"containers": None, "hostname": None, "tolerations": None}, []),
     ],
 )  # fmt: skip
-def test_what_cannot_be_applied(config, expected):
+def test_invalid_config_reports_upstream_errors(config, expected):
     assert validate_value(POD, config) == expected
 
 
@@ -62,21 +62,21 @@ def test_what_cannot_be_applied(config, expected):
           "field not declared in schema"]),
     ],
 )  # fmt: skip
-def test_what_is_managed_as_a_whole_is_looked_into_too(config, expected):
+def test_contents_of_atomic_values_are_validated(config, expected):
     assert validate_value(POD, config) == expected
 
 
-def test_a_map_is_looked_at_up_to_its_first_unknown_field_and_a_list_up_to_its_first_item_without_keys():
+def test_validation_stops_at_first_unknown_field_or_keyless_item():
     config = {"hostname": 1, "nope": 1, "subdomain": 1, "containers": [{"name": "a"}]}
     assert len(validate_value(POD, config)) == 2
     assert len(validate_value(POD, {"containers": [{"name": "a", "x": 1}, {}, {"name": "b", "x": 1}]})) == 2
     assert len(validate_value(POD, {"containers": [{"name": "a", "x": 1}, {"name": "b", "x": 1}]})) == 2
 
 
-def test_keys_may_be_left_out_that_have_defaults_and_others_while_one_is_there():
+def test_list_items_may_omit_some_or_defaulted_keys():
     assert validate_value(SERVICE, {"ports": [{"port": 1}, {"port": 1, "protocol": "UDP"}]}) == []
-    same = '.ports: duplicate entries for key [port=1,protocol="TCP"]'
-    assert validate_value(SERVICE, {"ports": [{"port": 1}, {"port": 1, "protocol": "TCP"}]}) == [same]
+    duplicate_error = '.ports: duplicate entries for key [port=1,protocol="TCP"]'
+    assert validate_value(SERVICE, {"ports": [{"port": 1}, {"port": 1, "protocol": "TCP"}]}) == [duplicate_error]
     assert validate_value(SERVICE, {"ports": [{}]}) == []
     assert validate_value(POD, {"imagePullSecrets": [{}]}) == []
     device = {"driver": "d", "pool": "p", "device": "x"}
@@ -97,11 +97,11 @@ def test_keys_may_be_left_out_that_have_defaults_and_others_while_one_is_there()
         (["a", "b"], []),
     ],
 )
-def test_values_of_sets(value, expected):
+def test_set_items_must_be_unique_scalars(value, expected):
     assert validate_value(META, {"finalizers": value}) == expected
 
 
-def test_where_there_is_no_schema_everything_fits():
+def test_schemaless_object_accepts_any_content():
     free = shape_of({"type": "object", "x-kubernetes-preserve-unknown-fields": True})
     assert validate_value(free, {"a": [None, {"b": 1}, [1]]}) == []
 
@@ -120,12 +120,12 @@ def test_where_there_is_no_schema_everything_fits():
         ({"b": [], "a": False}, "map[a:false b:[]]", 'map[string]interface {}{"a":false, "b":[]interface {}{}}'),
     ],
 )
-def test_values_as_go_shows_them(value, plain, syntax):
+def test_values_are_formatted_like_go(value, plain, syntax):
     assert (gotext.format_value(value), gotext.format_go_syntax(value)) == (plain, syntax)
 
 
 @pytest.mark.parametrize("value", [[1, {"a": 2}], "text", 5, True, {"a": [1]}, None])
-def test_a_field_without_a_type_takes_anything(value: object) -> None:
-    """What Go's generators make of a field of any JSON."""
-    holder = shape_of({"type": "object", "properties": {"any": {"x-kubernetes-preserve-unknown-fields": True}}})
-    assert validate_value(holder, {"any": value}) == []
+def test_untyped_field_accepts_any_value(value: object) -> None:
+    """Go schema generators emit this schema for a field that holds arbitrary JSON."""
+    shape = shape_of({"type": "object", "properties": {"any": {"x-kubernetes-preserve-unknown-fields": True}}})
+    assert validate_value(shape, {"any": value}) == []

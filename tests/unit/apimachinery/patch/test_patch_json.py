@@ -1,4 +1,4 @@
-"""JSON Patch as upstream applies it."""
+"""Test that JSON Patch behaves as it does upstream."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ OBJECT = {
         ({"op": "test", "path": "", "value": OBJECT}, "data", OBJECT["data"]),
     ],
 )
-def test_one_operation(operation: dict[str, Any], path: str, value: Any) -> None:
+def test_operation_produces_expected_value(operation: dict[str, Any], path: str, value: Any) -> None:
     before = copy.deepcopy(OBJECT)
     assert apply_json_patch(OBJECT, [operation])[path] == value
     assert before == OBJECT
@@ -79,7 +79,7 @@ def test_one_operation(operation: dict[str, Any], path: str, value: Any) -> None
         {"op": "replace", "path": "", "value": "x"},
     ],
 )
-def test_what_does_not_apply(operation: dict[str, Any]) -> None:
+def test_inapplicable_operation_returns_422(operation: dict[str, Any]) -> None:
     with pytest.raises(ApiError) as raised:
         apply_json_patch(OBJECT, [operation])
     assert raised.value.code == 422
@@ -88,7 +88,7 @@ def test_what_does_not_apply(operation: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize(
-    ("operation", "why"),
+    ("operation", "message"),
     [
         (
             {"op": "add", "path": "/a/b", "value": 1},
@@ -129,22 +129,22 @@ def test_what_does_not_apply(operation: dict[str, Any]) -> None:
         ({"path": "/a"}, "Unexpected kind: unknown"),
     ],
 )
-def test_why_it_does_not_apply(operation: dict[str, Any], why: str) -> None:
-    """In the words of evanphx/json-patch, which upstream passes on of webhooks' patches."""
+def test_error_detail_matches_upstream(operation: dict[str, Any], message: str) -> None:
+    """Upstream exposes these evanphx/json-patch messages when a webhook's patch fails."""
     with pytest.raises(PatchNotApplicableError) as raised:
         apply_json_patch(OBJECT, [operation])
-    assert raised.value.why == why
+    assert raised.value.detail == message
 
 
 @pytest.mark.parametrize("operations", [{"op": "add"}, "x", 5, [1], [[]]])
-def test_what_is_no_json_patch(operations: Any) -> None:
+def test_malformed_patch_returns_400(operations: Any) -> None:
     with pytest.raises(ApiError, match="error decoding patch: json: cannot unmarshal") as raised:
         apply_json_patch(OBJECT, operations)
     assert raised.value.code == 400
 
 
 @pytest.mark.parametrize(("value", "same"), [(2, True), (2.0, False), (True, False), ("2", False)])
-def test_numbers_are_the_same_as_they_are_written(value: Any, same: bool) -> None:
+def test_comparison_distinguishes_json_types(value: Any, same: bool) -> None:
     operations = [{"op": "test", "path": "/replicas", "value": value}]
     if same:
         assert apply_json_patch({"replicas": 2}, operations) == {"replicas": 2}
@@ -153,21 +153,21 @@ def test_numbers_are_the_same_as_they_are_written(value: Any, same: bool) -> Non
         apply_json_patch({"replicas": 2}, operations)
 
 
-def test_null_is_a_patch_but_no_operation() -> None:
+def test_null_patch_is_accepted_but_null_operation_is_rejected() -> None:
     assert apply_json_patch(OBJECT, None) == OBJECT
     with pytest.raises(ApiError) as raised:
         apply_json_patch(OBJECT, [None])
     assert raised.value.code == 422
 
 
-def test_too_many_operations() -> None:
-    why = "Request entity too large: The allowed maximum operations in a JSON patch is 10000, got 10001"
-    with pytest.raises(ApiError, match=f"^{why}$") as raised:
+def test_too_many_operations_return_413() -> None:
+    message = "Request entity too large: The allowed maximum operations in a JSON patch is 10000, got 10001"
+    with pytest.raises(ApiError, match=f"^{message}$") as raised:
         apply_json_patch(OBJECT, [{"op": "test", "path": "/a"}] * 10001)
     assert raised.value.code == 413
 
 
-def test_a_copy_is_independent() -> None:
+def test_copied_value_is_independent_of_source() -> None:
     operations = [
         {"op": "add", "path": "/data/deep", "value": {"x": 1}},
         {"op": "copy", "from": "/data/deep", "path": "/other"},
@@ -178,7 +178,7 @@ def test_a_copy_is_independent() -> None:
     assert operations[0]["value"] == {"x": 1}
 
 
-def test_copies_of_copies_end() -> None:
+def test_exponential_copying_is_rejected() -> None:
     operations = [{"op": "copy", "from": "/data", "path": f"/data/{n}"} for n in range(60)]
     with pytest.raises(ApiError):
         apply_json_patch(OBJECT, operations)
@@ -195,9 +195,9 @@ OPERATIONS = st.fixed_dictionaries(
 
 @settings(max_examples=300)
 @given(st.lists(OPERATIONS, max_size=6))
-def test_the_object_never_changes(operations: list[dict[str, Any]]) -> None:
-    before, asked = copy.deepcopy(OBJECT), copy.deepcopy(operations)
+def test_inputs_are_never_modified(operations: list[dict[str, Any]]) -> None:
+    before, original_operations = copy.deepcopy(OBJECT), copy.deepcopy(operations)
     with suppress(ApiError):
         apply_json_patch(OBJECT, operations)
     assert before == OBJECT
-    assert operations == asked
+    assert operations == original_operations

@@ -1,4 +1,4 @@
-"""JSON Merge Patch: the examples of RFC 7396, and that nothing is copied that need not be."""
+"""Test JSON Merge Patch, including the examples from RFC 7396."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from kube32_sim.apimachinery.patch import apply_merge_patch
         ({"a": "x"}, {"a": {"b": 1, "c": None}}, {"a": {"b": 1}}),
     ],
 )
-def test_examples(obj: dict[str, Any], patch: dict[str, Any], merged: dict[str, Any]) -> None:
+def test_merge_patch_matches_rfc_examples(obj: dict[str, Any], patch: dict[str, Any], merged: dict[str, Any]) -> None:
     before = repr((obj, patch))
     assert apply_merge_patch(obj, patch) == merged
     assert repr((obj, patch)) == before
@@ -48,13 +48,13 @@ def test_untouched_parts_are_shared() -> None:
         ("x", "error decoding patch: json: cannot unmarshal string into Go value of type map[string]interface {}"),
     ],
 )
-def test_what_is_no_merge_patch(patch: Any, message: str) -> None:
+def test_non_object_patch_returns_400(patch: Any, message: str) -> None:
     with pytest.raises(ApiError) as raised:
         apply_merge_patch({}, patch)
     assert (raised.value.code, raised.value.message) == (400, message)
 
 
-def test_deep_nesting_is_refused() -> None:
+def test_deep_nesting_is_rejected() -> None:
     deep: dict[str, Any] = {}
     for _ in range(3000):
         deep = {"a": deep}

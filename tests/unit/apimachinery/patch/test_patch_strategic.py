@@ -1,4 +1,4 @@
-"""Strategic merge patch: merge keys from the schema, directives, the order of lists."""
+"""Test strategic merge patch: merge keys, directives and list ordering."""
 
 from __future__ import annotations
 
@@ -35,16 +35,16 @@ OBJECT: dict[str, Any] = {
 
 
 def patched(patch: Any, obj: dict[str, Any] = OBJECT, key: str = POD) -> dict[str, Any]:
-    before, asked = copy.deepcopy(obj), copy.deepcopy(patch)
-    made = apply_strategic(obj, patch, key)
+    before, original_patch = copy.deepcopy(obj), copy.deepcopy(patch)
+    result = apply_strategic(obj, patch, key)
     assert obj == before
-    assert patch == asked
-    return made
+    assert patch == original_patch
+    return result
 
 
 def spec(patch: dict[str, Any]) -> dict[str, Any]:
-    found: dict[str, Any] = patched({"spec": patch})["spec"]
-    return found
+    result: dict[str, Any] = patched({"spec": patch})["spec"]
+    return result
 
 
 def names(items: list[dict[str, Any]]) -> list[str]:
@@ -52,26 +52,28 @@ def names(items: list[dict[str, Any]]) -> list[str]:
 
 
 def test_objects_merge_and_null_deletes() -> None:
-    made = patched({"metadata": {"labels": {"k": None, "n": "1"}, "annotations": {"x": "y", "z": None}}})
-    assert made["metadata"]["labels"] == {"n": "1"}
-    assert made["metadata"]["annotations"] == {"x": "y"}
-    assert made["spec"] is OBJECT["spec"]
+    result = patched({"metadata": {"labels": {"k": None, "n": "1"}, "annotations": {"x": "y", "z": None}}})
+    assert result["metadata"]["labels"] == {"n": "1"}
+    assert result["metadata"]["annotations"] == {"x": "y"}
+    assert result["spec"] is OBJECT["spec"]
 
 
-def test_lists_with_a_merge_key_merge() -> None:
-    made = spec({"containers": [{"name": "side", "image": "z"}]})
-    assert names(made["containers"]) == ["app", "side"]
-    assert made["containers"][1]["image"] == "z"
-    assert made["containers"][0] is OBJECT["spec"]["containers"][0]
+def test_lists_merge_by_merge_key() -> None:
+    result = spec({"containers": [{"name": "side", "image": "z"}]})
+    assert names(result["containers"]) == ["app", "side"]
+    assert result["containers"][1]["image"] == "z"
+    assert result["containers"][0] is OBJECT["spec"]["containers"][0]
 
 
-def test_a_new_item_comes_first_where_nothing_says_otherwise() -> None:
+def test_new_item_is_inserted_first_by_default() -> None:
     assert names(spec({"containers": [{"name": "new", "image": "n"}]})["containers"]) == ["new", "app", "side"]
 
 
-def test_lists_inside_lists_merge() -> None:
-    made = spec({"containers": [{"name": "app", "env": [{"name": "B", "value": "two"}, {"name": "C", "value": "3"}]}]})
-    assert made["containers"][0]["env"] == [
+def test_nested_lists_merge() -> None:
+    result = spec(
+        {"containers": [{"name": "app", "env": [{"name": "B", "value": "two"}, {"name": "C", "value": "3"}]}]}
+    )
+    assert result["containers"][0]["env"] == [
         {"name": "A", "value": "1"},
         {"name": "B", "value": "two"},
         {"name": "C", "value": "3"},
@@ -79,18 +81,18 @@ def test_lists_inside_lists_merge() -> None:
 
 
 def test_ports_merge_by_container_port() -> None:
-    made = spec({"containers": [{"name": "app", "ports": [{"containerPort": 8080}]}]})
-    assert [port["containerPort"] for port in made["containers"][0]["ports"]] == [8080, 80, 443]
+    result = spec({"containers": [{"name": "app", "ports": [{"containerPort": 8080}]}]})
+    assert [port["containerPort"] for port in result["containers"][0]["ports"]] == [8080, 80, 443]
 
 
-def test_other_lists_are_replaced() -> None:
+def test_lists_without_merge_strategy_are_replaced() -> None:
     assert spec({"tolerations": [{"key": "b"}]})["tolerations"] == [{"key": "b"}]
     assert spec({"containers": [{"name": "app", "args": ["z"]}]})["containers"][0]["args"] == ["z"]
 
 
 def test_lists_of_scalars_merge_as_sets() -> None:
-    made = patched({"metadata": {"finalizers": ["b.example/y", "a.example/x"]}})
-    assert made["metadata"]["finalizers"] == ["b.example/y", "a.example/x"]
+    result = patched({"metadata": {"finalizers": ["b.example/y", "a.example/x"]}})
+    assert result["metadata"]["finalizers"] == ["b.example/y", "a.example/x"]
     assert patched({"metadata": {"finalizers": ["c"]}})["metadata"]["finalizers"] == ["c", "a.example/x"]
 
 
@@ -112,41 +114,41 @@ def test_lists_of_scalars_merge_as_sets() -> None:
         ),
     ],
 )
-def test_directives(patch: dict[str, Any], field: str, value: Any) -> None:
+def test_replace_delete_and_retain_keys_directives_apply(patch: dict[str, Any], field: str, value: Any) -> None:
     assert spec(patch)[field] == value
 
 
-def test_delete_in_a_nested_list() -> None:
-    made = spec({"containers": [{"name": "app", "env": [{"name": "A", "$patch": "delete"}]}]})
-    assert made["containers"][0]["env"] == [{"name": "B", "value": "2"}]
+def test_delete_directive_removes_nested_item() -> None:
+    result = spec({"containers": [{"name": "app", "env": [{"name": "A", "$patch": "delete"}]}]})
+    assert result["containers"][0]["env"] == [{"name": "B", "value": "2"}]
 
 
-def test_retain_keys_of_an_object() -> None:
+def test_retain_keys_drops_unlisted_fields() -> None:
     obj = {"spec": {"strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1}}}}
     patch = {"spec": {"strategy": {"$retainKeys": ["type"], "type": "Recreate"}}}
     assert patched(patch, obj, DEPLOYMENT)["spec"]["strategy"] == {"type": "Recreate"}
 
 
-def test_set_element_order() -> None:
-    made = spec({"$setElementOrder/containers": [{"name": "side"}, {"name": "app"}]})
-    assert names(made["containers"]) == ["side", "app"]
-    made = spec(
+def test_set_element_order_reorders_list() -> None:
+    result = spec({"$setElementOrder/containers": [{"name": "side"}, {"name": "app"}]})
+    assert names(result["containers"]) == ["side", "app"]
+    result = spec(
         {
             "$setElementOrder/containers": [{"name": "new"}, {"name": "app"}],
             "containers": [{"name": "new", "image": "n"}],
         }
     )
-    assert names(made["containers"]) == ["new", "app", "side"]
-    made = spec(
+    assert names(result["containers"]) == ["new", "app", "side"]
+    result = spec(
         {
             "$setElementOrder/containers": [{"name": "app"}],
             "containers": [{"name": "side", "$patch": "delete"}],
         }
     )
-    assert names(made["containers"]) == ["app"]
+    assert names(result["containers"]) == ["app"]
 
 
-def test_delete_from_a_list_of_scalars() -> None:
+def test_delete_from_primitive_list_removes_values() -> None:
     obj = {"metadata": {"finalizers": ["a", "b", "c"]}}
     assert patched({"metadata": {"$deleteFromPrimitiveList/finalizers": ["b"]}}, obj) == {
         "metadata": {"finalizers": ["a", "c"]}
@@ -156,20 +158,20 @@ def test_delete_from_a_list_of_scalars() -> None:
     assert patched({"metadata": {"$deleteFromPrimitiveList/finalizers": ["x"]}}, {"metadata": {}}) == {"metadata": {}}
 
 
-def test_directives_in_what_is_new_are_left_out() -> None:
-    made = patched(
+def test_directives_are_stripped_from_new_values() -> None:
+    result = patched(
         {"spec": {"initContainers": [{"name": "x", "$patch": "delete"}, {"name": "y"}], "os": {"$patch": "delete"}}}
     )
-    assert made["spec"]["initContainers"] == [{"name": "y"}]
-    assert "os" not in made["spec"]
+    assert result["spec"]["initContainers"] == [{"name": "y"}]
+    assert "os" not in result["spec"]
 
 
-def test_directives_in_lists_without_merge_key_stay() -> None:
-    made = spec({"tolerations": [{"$patch": "replace"}]})
-    assert made["tolerations"] == [{"$patch": "replace"}]
+def test_directives_remain_in_lists_without_merge_key() -> None:
+    result = spec({"tolerations": [{"$patch": "replace"}]})
+    assert result["tolerations"] == [{"$patch": "replace"}]
 
 
-def test_null_patches_nothing() -> None:
+def test_null_patch_is_a_noop() -> None:
     assert patched(None) == OBJECT
 
 
@@ -202,7 +204,7 @@ def test_null_patches_nothing() -> None:
         ),
     ],
 )
-def test_what_is_refused(patch: Any, code: int, message: str) -> None:
+def test_invalid_patch_is_rejected(patch: Any, code: int, message: str) -> None:
     with pytest.raises(ApiError) as raised:
         patched(patch)
     assert raised.value.code == code
@@ -222,7 +224,7 @@ VALUES: st.SearchStrategy[Any] = st.recursive(
 
 @settings(max_examples=400)
 @given(VALUES)
-def test_any_patch_applies_or_is_refused_and_changes_nothing(patch: Any) -> None:
+def test_arbitrary_patch_never_crashes_or_modifies_inputs(patch: Any) -> None:
     for value in (patch, {"spec": patch}, {"metadata": patch}, {"spec": {"containers": patch}}):
         assert _code(value) in (200, 400, 422)
 
@@ -235,32 +237,32 @@ def _code(patch: Any) -> int:
     return 200
 
 
-class Counted(str):
-    """A text that counts how often one is compared with another."""
+class CountingStr(str):
+    """A string that counts equality comparisons."""
 
     compared = 0
     __slots__ = ()
 
     def __eq__(self, other: object) -> bool:
-        Counted.compared += 1
+        CountingStr.compared += 1
         return str.__eq__(self, other)
 
     __hash__ = str.__hash__
 
 
-def counted(number: int) -> list[Counted]:
-    return [Counted(f"example.com/{index}") for index in range(number)]
+def counted(number: int) -> list[CountingStr]:
+    return [CountingStr(f"example.com/{index}") for index in range(number)]
 
 
-def containers(number: int, **more: str) -> list[dict[str, Any]]:
-    return [{"name": name, **more} for name in counted(number)]
+def containers(number: int, **fields: str) -> list[dict[str, Any]]:
+    return [{"name": name, **fields} for name in counted(number)]
 
 
 LARGE = 400
 
 
 @pytest.mark.parametrize(
-    ("obj", "patch", "left"),
+    ("obj", "patch", "expected_length"),
     [
         ({"containers": containers(LARGE)}, {"containers": containers(LARGE, image="i")[::-1]}, LARGE),
         ({"containers": containers(LARGE)}, {"containers": containers(LARGE, **{"$patch": "delete"})}, 0),
@@ -274,20 +276,22 @@ LARGE = 400
     ],
     ids=["merge", "delete", "ordered merge", "delete scalars", "order scalars"],
 )
-def test_long_lists_are_merged_by_looking_up(obj: dict[str, Any], patch: dict[str, Any], left: int) -> None:
-    Counted.compared = 0
-    made = apply_strategic(obj, patch, "io.k8s.api.core.v1.PodSpec")
-    assert [len(items) for items in made.values()] == [left]
-    assert Counted.compared <= 4 * LARGE
+def test_list_merge_uses_linear_number_of_comparisons(
+    obj: dict[str, Any], patch: dict[str, Any], expected_length: int
+) -> None:
+    CountingStr.compared = 0
+    result = apply_strategic(obj, patch, "io.k8s.api.core.v1.PodSpec")
+    assert [len(items) for items in result.values()] == [expected_length]
+    assert CountingStr.compared <= 4 * LARGE
 
 
-def test_true_is_not_one_when_scalars_are_deleted() -> None:
+def test_deleting_true_does_not_delete_one() -> None:
     assert patched({"x": None, "$deleteFromPrimitiveList/y": [True]}, {"x": 1, "y": [1, 2]}) == {"y": [1, 2]}
 
 
-def test_an_item_without_a_key_is_refused_only_where_it_is_looked_at() -> None:
+def test_keyless_item_is_rejected_only_if_lookup_reaches_it() -> None:
     obj = {"containers": [{"name": "a"}, {"image": "i"}]}
-    made = patched({"containers": [{"name": "a", "image": "j"}]}, obj, "io.k8s.api.core.v1.PodSpec")
-    assert made["containers"] == [{"name": "a", "image": "j"}, {"image": "i"}]
+    result = patched({"containers": [{"name": "a", "image": "j"}]}, obj, "io.k8s.api.core.v1.PodSpec")
+    assert result["containers"] == [{"name": "a", "image": "j"}, {"image": "i"}]
     with pytest.raises(ApiError):
         patched({"containers": [{"name": "b"}]}, obj, "io.k8s.api.core.v1.PodSpec")

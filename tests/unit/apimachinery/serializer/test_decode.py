@@ -1,4 +1,4 @@
-"""Decoding objects as Go's typed JSON does."""
+"""Check that object decoding matches Go's typed JSON decoder."""
 
 from __future__ import annotations
 
@@ -90,27 +90,27 @@ def decoded_container(**container: Any) -> Any:
         (SECRET, {"data": {"a": 1}}, "number into Go struct field Secret.data of type []uint8"),
     ],
 )
-def test_wrong_types_are_refused_in_go_s_words(key: str, value: dict[str, Any], message: str) -> None:
+def test_type_errors_match_go(key: str, value: dict[str, Any], message: str) -> None:
     with pytest.raises(DecodeError) as raised:
         decode_value(value, key)
     assert str(raised.value) == f"json: cannot unmarshal {message}"
 
 
-def test_the_first_type_error_counts_and_a_parser_s_error_more() -> None:
-    two_faults = {"data": {"n": 5}, "metadata": {"name": 7}}
+def test_first_type_error_is_reported_unless_parser_fails() -> None:
+    two_errors = {"data": {"n": 5}, "metadata": {"name": 7}}
     with pytest.raises(DecodeError, match=r"ConfigMap\.data"):
-        decode_value(two_faults, CONFIG_MAP)
+        decode_value(two_errors, CONFIG_MAP)
     with pytest.raises(DecodeError, match="quantities must match"):
         decode_value({"metadata": {"name": 7}, **pod(resources={"limits": {"cpu": "12Zb"}})}, POD)
 
 
 @pytest.mark.parametrize("value", [True, [1], {"a": 1}, "", "12Zb"])
-def test_what_is_no_quantity(value: Any) -> None:
+def test_invalid_quantity_is_rejected(value: Any) -> None:
     with pytest.raises(DecodeError, match="quantities must match the regular expression"):
         decoded_container(resources={"limits": {"cpu": value}})
 
 
-def test_decode_words_errors_as_the_400_of_a_body() -> None:
+def test_decode_error_becomes_400() -> None:
     with pytest.raises(ApiError) as raised:
         decode({"data": {"n": 5}}, CONFIG_MAP, "ConfigMap", "v1")
     assert raised.value.code == 400
@@ -127,11 +127,11 @@ def test_decode_words_errors_as_the_400_of_a_body() -> None:
         ({"cpu": None}, {"cpu": "0"}),
     ],
 )
-def test_quantities_become_canonical(given: dict[str, Any], written: dict[str, Any]) -> None:
+def test_quantities_are_canonicalized(given: dict[str, Any], written: dict[str, Any]) -> None:
     assert decoded_container(resources={"limits": given})["resources"] == {"limits": written}
 
 
-def test_numbers_that_keep_their_text_are_read_by_it() -> None:
+def test_exact_numbers_preserve_quantity_text() -> None:
     value = pod(resources={"limits": {"cpu": leaves.ExactNumber("1e3")}})
     assert decode_value(value, POD)[0]["spec"]["containers"][0]["resources"] == {"limits": {"cpu": "1e3"}}
     with pytest.raises(InexactNumberError):
@@ -144,21 +144,21 @@ def test_unknown_fields_are_dropped_and_reported_in_input_order() -> None:
         "spec": {"template": {"spec": {"containers": [{"name": "a", "imag": "x"}]}}, "replica": 3},
         "Kind2": 1,
     }
-    made, unknown = decode_value(value, DEPLOYMENT)
+    decoded, unknown = decode_value(value, DEPLOYMENT)
     assert unknown == ["metadata.lables", "spec.template.spec.containers[0].imag", "spec.replica", "Kind2"]
-    assert made["metadata"] == {}
-    assert made["spec"]["template"]["spec"]["containers"] == [{"name": "a", "resources": {}}]
+    assert decoded["metadata"] == {}
+    assert decoded["spec"]["template"]["spec"]["containers"] == [{"name": "a", "resources": {}}]
 
 
 def test_field_names_are_case_sensitive() -> None:
     assert decode_value({"Data": {"a": "b"}}, CONFIG_MAP) == ({"metadata": {}}, ["Data"])
 
 
-def test_no_more_than_a_hundred_unknown_fields_are_reported() -> None:
+def test_unknown_field_reports_are_limited_to_100() -> None:
     assert len(decode_value({f"x{n}": 1 for n in range(500)}, CONFIG_MAP)[1]) == 100
 
 
-def test_nulls_go_and_zero_values_go_where_go_omits_them() -> None:
+def test_nulls_and_omitempty_zero_values_are_dropped() -> None:
     value = {
         "metadata": {"creationTimestamp": None, "labels": {}, "name": ""},
         "spec": {
@@ -193,7 +193,7 @@ def test_nulls_in_lists_and_maps_are_zero_values() -> None:
     assert decoded_container(env=[None])["env"] == [{"name": ""}]
 
 
-def test_fields_that_go_always_writes() -> None:
+def test_fields_without_omitempty_get_zero_values() -> None:
     assert decoded_container() == {"name": "a", "resources": {}}
     assert zero_value(SERVICE) == {"metadata": {}, "spec": {}, "status": {"loadBalancer": {}}}
     assert zero_value(NODE)["status"]["daemonEndpoints"] == {"kubeletEndpoint": {"Port": 0}}
@@ -205,24 +205,24 @@ def test_fields_that_go_always_writes() -> None:
     assert "reportingInstance" not in zero_value("io.k8s.api.events.v1.Event")
 
 
-def test_times_that_are_no_pointers_are_null_where_they_are_missing() -> None:
+def test_missing_non_pointer_times_become_null() -> None:
     event = zero_value(CORE + "Event")
     assert [event[name] for name in ("eventTime", "firstTimestamp", "lastTimestamp")] == [None] * 3
     condition = {"type": "Ready", "status": "True", "lastTransitionTime": "2024-01-01T00:00:00Z"}
-    made, _ = decode_value(condition, CORE + "PodCondition")
-    assert made == condition | {"lastProbeTime": None}
+    decoded, _ = decode_value(condition, CORE + "PodCondition")
+    assert decoded == condition | {"lastProbeTime": None}
     assert "startTime" not in zero_value(CORE + "PodStatus")
     assert zero_value("io.k8s.api.apps.v1.Deployment")["spec"]["template"]["metadata"] == {}
 
 
-def test_order_stays_and_the_input_too() -> None:
+def test_decode_preserves_key_order_and_copies_input() -> None:
     value = {"data": {"z": "1", "a": "2"}, "metadata": {"name": "x", "labels": {"b": "1", "a": "2"}}}
     before = copy.deepcopy(value)
-    made, _ = decode_value(value, CONFIG_MAP)
-    assert list(made) == ["data", "metadata"]
-    assert list(made["data"]) == ["z", "a"]
-    made["data"]["new"] = "x"
-    made["metadata"]["labels"]["new"] = "x"
+    decoded, _ = decode_value(value, CONFIG_MAP)
+    assert list(decoded) == ["data", "metadata"]
+    assert list(decoded["data"]) == ["z", "a"]
+    decoded["data"]["new"] = "x"
+    decoded["metadata"]["labels"]["new"] = "x"
     assert value == before
 
 
@@ -236,7 +236,7 @@ def test_order_stays_and_the_input_too() -> None:
         ("YWJjZ", "illegal base64 data at input byte 4"),
     ],
 )
-def test_what_is_no_base64(text: str, message: str) -> None:
+def test_invalid_base64_error_reports_offset(text: str, message: str) -> None:
     with pytest.raises(DecodeError) as raised:
         decode_value({"data": {"a": text}}, SECRET)
     assert str(raised.value) == message
@@ -245,15 +245,15 @@ def test_what_is_no_base64(text: str, message: str) -> None:
 @pytest.mark.parametrize(
     ("text", "written"), [("", ""), ("YWJj", "YWJj"), ("YQ==", "YQ=="), ("YW\nJj\r\n", "YWJj"), ("YR==", "YQ==")]
 )
-def test_base64_is_written_without_line_ends(text: str, written: str) -> None:
+def test_base64_is_canonicalized(text: str, written: str) -> None:
     assert decode_value({"data": {"a": text}}, SECRET)[0]["data"] == {"a": written}
 
 
-def test_bytes_may_come_as_numbers() -> None:
+def test_bytes_accept_number_array() -> None:
     assert decode_value({"data": {"a": [97, 98]}}, SECRET)[0]["data"] == {"a": "YWI="}
 
 
-def test_schemas_of_definitions() -> None:
+def test_crd_schema_drops_unknown_keywords() -> None:
     inner = {
         "type": "object",
         "x-kubernetes-preserve-unknown-fields": True,
@@ -263,8 +263,8 @@ def test_schemas_of_definitions() -> None:
         "odd": 1,
     }
     value = {"spec": {"versions": [{"name": "v1", "schema": {"openAPIV3Schema": inner}}]}}
-    made, unknown = decode_value(value, CRD)
-    assert made["spec"]["versions"][0]["schema"]["openAPIV3Schema"] == {
+    decoded, unknown = decode_value(value, CRD)
+    assert decoded["spec"]["versions"][0]["schema"]["openAPIV3Schema"] == {
         "type": "object",
         "x-kubernetes-preserve-unknown-fields": True,
         "properties": {"a": {"type": "array", "items": {"type": "string"}}, "b": {"default": {"x": None}}},
@@ -273,7 +273,7 @@ def test_schemas_of_definitions() -> None:
     assert unknown == ["spec.versions[0].schema.openAPIV3Schema.odd"]
 
 
-def test_deep_nesting_is_refused() -> None:
+def test_deep_nesting_is_rejected() -> None:
     deep: dict[str, Any] = {}
     for _ in range(3000):
         deep = {"not": deep}
@@ -281,7 +281,7 @@ def test_deep_nesting_is_refused() -> None:
         decode_value({"spec": {"versions": [{"schema": {"openAPIV3Schema": deep}}]}}, CRD)
 
 
-def test_errors_of_a_strategic_merge_s_result_have_other_words() -> None:
+def test_strategic_merge_errors_use_converter_messages() -> None:
     def message(value: Any, key: str = CONFIG_MAP) -> str:
         with pytest.raises(DecodeError) as raised:
             decode_value(value, key, converting=True)
@@ -315,31 +315,31 @@ JSON = st.recursive(
 
 @settings(max_examples=300)
 @given(JSON, st.sampled_from([POD, DEPLOYMENT, SECRET, NODE, CRD, SERVICE]))
-def test_anything_decodes_or_is_refused(value: Any, key: str) -> None:
+def test_decoding_is_idempotent_or_raises_decode_error(value: Any, key: str) -> None:
     try:
-        made, _ = decode_value(value, key)
+        decoded, _ = decode_value(value, key)
     except DecodeError:
         return
-    again, unknown = decode_value(made, key)
+    redecoded, unknown = decode_value(decoded, key)
     assert unknown == []
-    assert again == made
+    assert redecoded == decoded
 
 
 @settings(max_examples=200)
 @given(JSON, st.sampled_from([POD, DEPLOYMENT, SERVICE]))
-def test_the_quick_decoder_agrees_with_the_thorough_one(value: Any, key: str) -> None:
+def test_fast_decoder_matches_diagnostic_decoder(value: Any, key: str) -> None:
     try:
-        quick = fast.struct_decoder(key)(value)
+        fast_result = fast.struct_decoder(key)(value)
     except fast.SlowPathRequiredError:
         return
-    thorough = DiagnosticDecoder()
-    assert thorough.decode(GoType("struct", "v1.X", key), value) == quick
-    assert thorough.error is None
-    assert not thorough.unknown
+    diagnostic = DiagnosticDecoder()
+    assert diagnostic.decode(GoType("struct", "v1.X", key), value) == fast_result
+    assert diagnostic.error is None
+    assert not diagnostic.unknown
 
 
-def test_every_definition_can_be_decoded() -> None:
-    for key, described in schema.all_definitions().items():
-        if "x-kubernetes-group-version-kind" in described and "properties" in described:
-            made = zero_value(key)
-            assert decode_value(made, key) == (made, [])
+def test_zero_value_of_every_kind_round_trips() -> None:
+    for key, definition in schema.all_definitions().items():
+        if "x-kubernetes-group-version-kind" in definition and "properties" in definition:
+            decoded = zero_value(key)
+            assert decode_value(decoded, key) == (decoded, [])

@@ -1,4 +1,4 @@
-"""YAML texts as JSON values."""
+"""Test the conversion of YAML to JSON values."""
 
 from __future__ import annotations
 
@@ -45,16 +45,16 @@ from kube32_sim.apimachinery.serializer.yamltext import MAX_DEPTH, MAX_NODES, Ya
         ("# nothing\n", None),
     ],
 )
-def test_values(text: str, value: Any) -> None:
-    found, repeated = loads(text.encode())
+def test_yaml_converts_to_json_value(text: str, value: Any) -> None:
+    actual, repeated = loads(text.encode())
     assert repeated == []
     if value is None and "<<" in text:
-        assert found["d"] == {"b": 1, "f": 3}
+        assert actual["d"] == {"b": 1, "f": 3}
     else:
-        assert found == value
+        assert actual == value
 
 
-def test_repeated_keys_are_named_with_their_line() -> None:
+def test_duplicate_keys_are_reported_with_line_numbers() -> None:
     assert loads(b"a: 1\nb:\n  c: 1\n  c: 2\na: 3\n") == (
         {"a": 3, "b": {"c": 2}},
         ['line 4: key "c" already set in map', 'line 5: key "a" already set in map'],
@@ -65,12 +65,12 @@ def test_repeated_keys_are_named_with_their_line() -> None:
     "text",
     ["a: [b", "a: *x", "a: &x [*x]", "? [a]\n: b", "a: .inf", "<<: 5", "\t- a", "a: !!binary $", "\x00", "[" * 5000],
 )
-def test_what_has_no_json_form(text: str) -> None:
+def test_invalid_or_non_json_yaml_is_rejected(text: str) -> None:
     with pytest.raises(YamlError):
         loads(text.encode())
 
 
-def test_aliases_that_expand_without_end_are_refused() -> None:
+def test_exponential_alias_expansion_is_rejected() -> None:
     lines = ["a0: &a0 [x, x, x, x, x, x, x, x, x]"]
     lines += [f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 9)}]" for n in range(1, 9)]
     with pytest.raises(YamlError, match="excessive aliasing"):
@@ -78,7 +78,7 @@ def test_aliases_that_expand_without_end_are_refused() -> None:
 
 
 @pytest.mark.parametrize("text", ["[{}]", "x: &x [1, 1, 1]\ny: [{}]"], ids=["nodes", "nodes behind aliases"])
-def test_the_reader_stops_at_so_many_nodes(text: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_parser_stops_at_node_limit(text: str, monkeypatch: pytest.MonkeyPatch) -> None:
     item, size = ("*x", 4) if "&x" in text else ("1", 1)
     seen = 0
 
@@ -99,23 +99,23 @@ def test_the_reader_stops_at_so_many_nodes(text: str, monkeypatch: pytest.Monkey
     assert fitting
 
 
-def test_only_so_many_repeated_keys_are_remembered() -> None:
+def test_duplicate_key_reports_are_limited() -> None:
     value, repeated = loads(b"a: 1\n" * 1000)
     assert value == {"a": 1}
     assert len(repeated) == MAX_STRICT_ERRORS
 
 
-def test_maps_of_a_merge_are_not_copied_into_one_another() -> None:
+def test_merge_sources_are_not_copied() -> None:
     first, second = {"a": 1}, {"a": 2, "b": 3}
     assert [
-        found is map_ for found, map_ in zip(yamltext._merge_sources([[first], second]), [first, second], strict=True)
+        actual is map_ for actual, map_ in zip(yamltext._merge_sources([[first], second]), [first, second], strict=True)
     ] == [
         True,
         True,
     ]
 
 
-def test_a_text_is_not_nested_too_deep() -> None:
+def test_nesting_depth_is_limited() -> None:
     assert loads(b"[" * MAX_DEPTH + b"]" * MAX_DEPTH)[0]
     with pytest.raises(YamlError, match="nested more than 250 levels"):
         loads(b"[" * (MAX_DEPTH + 1) + b"]" * (MAX_DEPTH + 1))
@@ -123,7 +123,7 @@ def test_a_text_is_not_nested_too_deep() -> None:
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
 @pytest.mark.parametrize("line", ["\n", "\r", "\u2028"])
-def test_tag_directives_are_few(encoding: str, line: str) -> None:
+def test_tag_directive_count_is_limited(encoding: str, line: str) -> None:
     assert loads(f"%TAG !a! b{line}---{line}x: 1".encode(encoding))[0] == {"x": 1}
     text = "".join(f"%TAG !a{n}! b{line}" for n in range(30))
     with pytest.raises(YamlError, match="%TAG directives"):

@@ -1,4 +1,4 @@
-"""Accept negotiation, and which bodies are taken."""
+"""Test Accept and Content-Type negotiation."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ OLD_AGGREGATED = AGGREGATED.replace("v=v2;", "v=v2beta1;")
         (PARTIAL, "partial", "v1", "application/json"),
         (PARTIAL.replace("Metadata", "MetadataList"), "partial-list", "v1", "application/json"),
         ("application/json;stream=watch", "object", "", "application/json"),
-        # Strange headers.
+        # Unusual headers.
         ("application/yaml;q=x,application/json;q=0.1", "object", "", "application/json"),
         ("application/json;q=0,application/yaml;q=0", "object", "", "application/json"),
         ("application/*,application/yaml", "object", "", "application/yaml"),
@@ -48,7 +48,7 @@ OLD_AGGREGATED = AGGREGATED.replace("v=v2;", "v=v2beta1;")
         ("application/json;sv=v2,application/yaml", "object", "", "application/yaml"),
         ('application/json;as="Table";v=v1;g=meta.k8s.io,application/yaml', "object", "", "application/yaml"),
         (f"{TABLE_FORM}=x,application/yaml", "object", "", "application/yaml"),
-        # Protobuf, where nothing else will do.
+        # JSON is preferred over protobuf if it is accepted for the same form.
         (PROTOBUF, "object", "", PROTOBUF),
         (f"{PROTOBUF}, */*", "object", "", "application/json"),
         (f"{PROTOBUF},application/yaml", "object", "", PROTOBUF),
@@ -59,7 +59,7 @@ OLD_AGGREGATED = AGGREGATED.replace("v=v2;", "v=v2beta1;")
         (f"{PROTOBUF_PARTIAL},application/json", "partial", "v1", PROTOBUF),
     ],
 )
-def test_forms(accept: str, form: str, version: str, content_type: str) -> None:
+def test_accept_header_selects_format(accept: str, form: str, version: str, content_type: str) -> None:
     accepted = negotiation.negotiate(accept, collection=True)
     assert (accepted.form, accepted.version, accepted.content_type) == (form, version, content_type)
     assert accepted.encoding == content_type.rpartition("/")[2].replace("vnd.kubernetes.", "")
@@ -93,41 +93,41 @@ ONLY = "only the following media types are accepted: "
         ("application/json;stream=other", False, False, ONLY + MEDIAS),
     ],
 )
-def test_what_is_not_acceptable(accept: str, collection: bool, watch: bool, message: str) -> None:
+def test_unsupported_accept_header_returns_406(accept: str, collection: bool, watch: bool, message: str) -> None:
     with pytest.raises(ApiError) as caught:
         negotiation.negotiate(accept, collection=collection, watch=watch)
     assert (caught.value.code, caught.value.message) == (406, message)
 
 
-def test_custom_types_have_no_protobuf_but_of_their_metadata() -> None:
-    row = replace(builtin_table().by_kind("", "v1", "Pod"), names_in_list=True)
+def test_custom_resources_support_protobuf_only_for_metadata() -> None:
+    resource_type = replace(builtin_table().by_kind("", "v1", "Pod"), names_in_list=True)
     with pytest.raises(ApiError, match="only the following media types are accepted") as caught:
-        negotiation.negotiate(PROTOBUF, row)
+        negotiation.negotiate(PROTOBUF, resource_type)
     assert caught.value.code == 406
-    assert negotiation.negotiate(f"{PROTOBUF},application/json", row) is negotiation.DEFAULT_FORMAT
-    assert negotiation.negotiate(PROTOBUF_PARTIAL, row).encoding == "protobuf"
+    assert negotiation.negotiate(f"{PROTOBUF},application/json", resource_type) is negotiation.DEFAULT_FORMAT
+    assert negotiation.negotiate(PROTOBUF_PARTIAL, resource_type).encoding == "protobuf"
 
 
-def test_types_of_our_own_have_no_protobuf() -> None:
-    row = builtin_table().by_kind("sim.kube32.io", "v1alpha1", "Clock")
-    assert row is not None
+def test_simulator_types_do_not_support_protobuf() -> None:
+    resource_type = builtin_table().by_kind("sim.kube32.io", "v1alpha1", "Clock")
+    assert resource_type is not None
     with pytest.raises(ApiError):
-        negotiation.negotiate(PROTOBUF, row)
+        negotiation.negotiate(PROTOBUF, resource_type)
 
 
-def test_every_type_of_kubernetes_has_protobuf() -> None:
-    rows = [row for row in builtin_table() if row.group != "sim.kube32.io"]
-    assert [row.kind for row in rows if not negotiation.has_protobuf(row)] == []
+def test_all_kubernetes_types_support_protobuf() -> None:
+    types = [resource_type for resource_type in builtin_table() if resource_type.group != "sim.kube32.io"]
+    assert [resource_type.kind for resource_type in types if not negotiation.has_protobuf(resource_type)] == []
 
 
-def test_errors_go_as_the_answer_would_have() -> None:
+def test_errors_use_negotiated_encoding() -> None:
     assert negotiation.negotiate_error("application/yaml").encoding == "yaml"
     assert negotiation.negotiate_error(PROTOBUF).encoding == "protobuf"
     for accept in ("", "text/html", "application/json,application/yaml", f"{PROTOBUF},*/*", TABLE_FORM):
         assert negotiation.negotiate_error(accept) is negotiation.DEFAULT_FORMAT, accept
 
 
-def test_discovery_forms() -> None:
+def test_aggregated_discovery_is_negotiated_only_for_v2() -> None:
     both = f"{AGGREGATED},{OLD_AGGREGATED},application/json"
     accepted = negotiation.negotiate_discovery(both, aggregated=True)
     assert (accepted.form, accepted.version, accepted.content_type) == ("discovery", "v2", AGGREGATED)
@@ -139,19 +139,22 @@ def test_discovery_forms() -> None:
         negotiation.negotiate_discovery("text/html", aggregated=True)
 
 
-def test_metadata_forms_fit_what_is_answered() -> None:
-    row = builtin_table().by_path("", "v1", "pods")
-    assert row is not None
-    one, many = negotiation.negotiate(PARTIAL), negotiation.negotiate(PARTIAL.replace("Metadata", "MetadataList"))
-    negotiation.check_transform(one, row, is_list=False)
-    negotiation.check_transform(many, row, is_list=True)
+def test_partial_metadata_form_must_match_list_or_object() -> None:
+    resource_type = builtin_table().by_path("", "v1", "pods")
+    assert resource_type is not None
+    object_format, list_format = (
+        negotiation.negotiate(PARTIAL),
+        negotiation.negotiate(PARTIAL.replace("Metadata", "MetadataList")),
+    )
+    negotiation.check_transform(object_format, resource_type, is_list=False)
+    negotiation.check_transform(list_format, resource_type, is_list=True)
     with pytest.raises(ApiError, match=r"requested object is a list \(\*core\.PodList\)"):
-        negotiation.check_transform(one, row, is_list=True)
+        negotiation.check_transform(object_format, resource_type, is_list=True)
     with pytest.raises(ApiError, match=r"requested object is not a list \(\*core\.Pod\)"):
-        negotiation.check_transform(many, row, is_list=False)
+        negotiation.check_transform(list_format, resource_type, is_list=False)
 
 
-def test_bodies() -> None:
+def test_content_type_selects_body_encoding() -> None:
     assert negotiation.body_encoding("") == "json"
     assert negotiation.body_encoding("application/json; charset=utf-8") == "json"
     assert negotiation.body_encoding("application/yaml") == "yaml"
@@ -178,7 +181,7 @@ def test_bodies() -> None:
         ("json", ""),
     ],
 )
-def test_media_types_of_bodies(content_type: str, media_type: str) -> None:
+def test_content_type_syntax_is_validated(content_type: str, media_type: str) -> None:
     try:
         assert negotiation.body_encoding(content_type) == media_type
     except ApiError as error:
@@ -186,7 +189,7 @@ def test_media_types_of_bodies(content_type: str, media_type: str) -> None:
 
 
 @given(st.text(alphabet="aplicton/json*yml;=q.,10 vgs"))
-def test_any_accept_header_is_understood_or_refused(accept: str) -> None:
+def test_arbitrary_accept_header_raises_only_api_error(accept: str) -> None:
     with contextlib.suppress(ApiError):
         negotiation.negotiate(accept, collection=True)
     negotiation.negotiate_error(accept)

@@ -1,4 +1,4 @@
-"""Protobuf bodies: those of a real kubectl, round trips of every kind, and bytes that are none."""
+"""Test the protobuf codec with kubectl's request bodies, round trips and invalid input."""
 
 from __future__ import annotations
 
@@ -21,22 +21,22 @@ from kube32_sim.apimachinery.serializer.protobuf.messages import Field, _load_ta
 from kube32_sim.apimachinery.types import JsonObject
 
 BODIES = orjson.loads((Path(__file__).parent / "protobuf_bodies.json").read_bytes())
-"""What `kubectl COMMAND` (1.37) sends, and the object it prints with `--dry-run=client -o json`."""
+"""Request bodies from kubectl 1.37, each with the object that `--dry-run=client -o json` prints."""
 
 
 @pytest.mark.parametrize("sent", BODIES, ids=lambda sent: sent["command"].partition(" --")[0])
-def test_bodies_of_kubectl(sent: JsonObject) -> None:
+def test_kubectl_bodies_decode_to_their_json_form(sent: JsonObject) -> None:
     api_version, kind, obj = decode(b64decode(sent["body"]))
-    wanted = sent["object"]
-    assert (api_version, kind) == (wanted["apiVersion"], wanted["kind"])
+    expected = sent["object"]
+    assert (api_version, kind) == (expected["apiVersion"], expected["kind"])
     group, _, version = api_version.rpartition("/")
     key = schema.key_for(group, version, kind)
     assert key is not None
-    made, unknown = decode_value(obj, key)
-    assert ({name: value for name, value in made.items() if value is not None}, unknown) == (wanted, [])
+    result, unknown = decode_value(obj, key)
+    assert ({name: value for name, value in result.items() if value is not None}, unknown) == (expected, [])
 
 
-def there_and_back(api_version: str, kind: str, obj: JsonObject) -> JsonObject:
+def round_trip(api_version: str, kind: str, obj: JsonObject) -> JsonObject:
     found_version, found_kind, found = decode(encode(api_version, kind, obj))
     assert (found_version, found_kind) == (api_version, kind)
     assert (found.pop("apiVersion"), found.pop("kind")) == (api_version, kind)
@@ -107,7 +107,7 @@ SCHEMA_VERSIONS = [
                 }
             },
         ),
-        # Shapes that differ from their message.
+        # Types whose JSON form differs from their message.
         ("v1", "Pod", {"spec": {"containers": [{"livenessProbe": {"httpGet": {"port": "web"}, "periodSeconds": 5}}]}}),
         ("v1", "Pod", {"spec": {"containers": [{"livenessProbe": {"tcpSocket": {"port": 0}}}]}}),
         ("v1", "Secret", {"data": {"k": "AAH/", "empty": ""}}),
@@ -130,9 +130,9 @@ SCHEMA_VERSIONS = [
             "MutatingWebhookConfiguration",
             {"webhooks": [{"name": "w", "clientConfig": {"caBundle": "QQ=="}}]},
         ),
-        # Empty strings and zeros that mean something: which of them do is for the JSON decoder to say.
+        # Empty values are preserved, because the JSON decoder decides which to omit.
         ("v1", "PersistentVolumeClaim", {"spec": {"storageClassName": "", "volumeName": ""}}),
-        # Kinds of every group, and of subresources.
+        # Kinds shared by all groups, and subresource kinds.
         (
             "v1",
             "DeleteOptions",
@@ -150,16 +150,16 @@ SCHEMA_VERSIONS = [
         ("v1", "PodList", {"metadata": {"resourceVersion": "1"}, "items": [{"metadata": {"name": "a"}}]}),
     ],
 )
-def test_there_and_back(api_version: str, kind: str, obj: JsonObject) -> None:
-    assert there_and_back(api_version, kind, obj) == obj
+def test_object_round_trips(api_version: str, kind: str, obj: JsonObject) -> None:
+    assert round_trip(api_version, kind, obj) == obj
 
 
-def test_what_json_leaves_out() -> None:
+def test_null_empty_and_unknown_fields_are_dropped() -> None:
     obj = {"metadata": {"name": None, "unheard": 1, "labels": {}, "finalizers": []}, "unheard": {}}
-    assert there_and_back("v1", "ConfigMap", obj) == {"metadata": {}}
+    assert round_trip("v1", "ConfigMap", obj) == {"metadata": {}}
 
 
-def test_an_empty_time_is_no_time() -> None:
+def test_empty_time_message_is_omitted() -> None:
     """Go writes its zero time as an empty message: field 8 of the metadata, with length 0."""
     metadata = b"\x42\x00"
     assert decode(body("v1", "ConfigMap", b"\x0a\x02" + metadata))[2]["metadata"] == {}
@@ -178,23 +178,23 @@ def field(number: int, data: bytes) -> bytes:
 
 
 def body(api_version: str, kind: str, raw: bytes) -> bytes:
-    """A body put together by hand."""
+    """Build a protobuf envelope without the project's encoder."""
     type_meta = field(1, api_version.encode()) + field(2, kind.encode())
     return b"k8s\0" + field(1, type_meta) + field(2, raw) + field(3, b"") + field(4, b"")
 
 
-def test_an_embedded_object_in_protobuf() -> None:
+def test_embedded_protobuf_object_is_decoded() -> None:
     inner = body("v1", "Pod", field(1, field(1, b"p")))
     revision = field(2, field(1, inner))
     data = decode(body("apps/v1", "ControllerRevision", revision))[2]["data"]
     assert data == {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}}
 
 
-def test_fields_of_later_versions_are_passed_over() -> None:
+def test_unknown_field_numbers_are_ignored() -> None:
     assert decode(body("v1", "Pod", field(9, b"x") + field(1, field(1, b"p"))))[2]["metadata"] == {"name": "p"}
 
 
-def test_a_body_that_names_no_kind_is_of_the_kind_expected() -> None:
+def test_missing_kind_defaults_to_expected_kind() -> None:
     raw = field(1, field(1, b"p"))
     found = decode(body("", "", raw), ("v1", "Pod"))
     assert found == ("v1", "Pod", {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}})
@@ -233,26 +233,26 @@ def test_a_body_that_names_no_kind_is_of_the_kind_expected() -> None:
         ),
     ],
 )
-def test_bytes_that_are_no_body(data: bytes, message: str) -> None:
-    with pytest.raises(ApiError) as refusal:
+def test_malformed_body_returns_400(data: bytes, message: str) -> None:
+    with pytest.raises(ApiError) as caught:
         decode(data, ("v1", "Pod"))
-    assert refusal.value.code == 400
-    assert refusal.value.message.startswith(message)
+    assert caught.value.code == 400
+    assert caught.value.message.startswith(message)
 
 
-def test_a_body_without_a_kind() -> None:
-    with pytest.raises(ApiError, match=r"Object 'Kind' is missing") as refusal:
+def test_missing_kind_without_default_returns_400() -> None:
+    with pytest.raises(ApiError, match=r"Object 'Kind' is missing") as caught:
         decode(body("v1", "", b""))
-    assert refusal.value.code == 400
+    assert caught.value.code == 400
 
 
-def test_a_time_out_of_range() -> None:
+def test_out_of_range_time_is_rejected() -> None:
     seconds = b"\x08" + b"\xff" * 8 + b"\x7f"  # 2**63 - 1
-    with pytest.raises(ApiError, match="a time outside of the years 1 to 9999"):
+    with pytest.raises(ApiError, match="timestamp is outside of the years 1 to 9999"):
         decode(body("v1", "ConfigMap", field(1, field(8, seconds))))
 
 
-def test_bodies_in_bodies_without_end() -> None:
+def test_deeply_nested_envelopes_are_rejected() -> None:
     data = b"{}"
     for _ in range(1000):
         data = body("apps/v1", "ControllerRevision", field(2, field(1, data)))
@@ -261,7 +261,7 @@ def test_bodies_in_bodies_without_end() -> None:
 
 
 @pytest.mark.parametrize(("api_version", "kind"), [("v9", "Pod"), ("v1", "Widget"), ("core/v1", "Pod"), ("", "Pod")])
-def test_kinds_that_cannot_be_encoded(api_version: str, kind: str) -> None:
+def test_encode_rejects_unknown_kind(api_version: str, kind: str) -> None:
     with pytest.raises(ValueError, match="no kind"):
         encode(api_version, kind, {})
 
@@ -270,18 +270,18 @@ def test_kinds_that_cannot_be_encoded(api_version: str, kind: str) -> None:
     "obj",
     [{"data": {"k": 5}}, {"data": "x"}, {"metadata": {"generation": "x"}}, {"metadata": {"creationTimestamp": "x"}}],
 )
-def test_values_that_do_not_fit(obj: JsonObject) -> None:
-    with pytest.raises(ValueError):  # noqa: PT011  # the runtime's own words
+def test_encode_rejects_wrong_value_types(obj: JsonObject) -> None:
+    with pytest.raises(ValueError):  # noqa: PT011  # The message comes from the protobuf runtime.
         encode("v1", "ConfigMap", obj)
 
 
 def kinds() -> list[tuple[str, str]]:
-    """Every kind that the schemas and the table both know."""
+    """Return the kinds that have both an OpenAPI schema and a protobuf message."""
     found = {(f"{group}/{version}" if group else version, kind) for group, version, kind in schema.kinds()}
     return sorted(pair for pair in found if message_for(*pair) is not None)
 
 
-def test_every_kind_of_the_served_groups_has_a_message() -> None:
+def test_served_kinds_have_messages() -> None:
     found = kinds()
     for pair in (
         ("v1", "Pod"),
@@ -293,17 +293,16 @@ def test_every_kind_of_the_served_groups_has_a_message() -> None:
     assert len({kind for _, kind in found}) > 120
 
 
-def test_names_are_those_of_the_schemas() -> None:
-    """Every field has the name that the OpenAPI document gives it."""
+def test_field_names_match_openapi() -> None:
     definitions = schema.all_definitions()
-    wrong = []
+    mismatches = []
     for message in _load_table():
         key = message.replace("k8s.io", "io.k8s", 1).replace("_", "-")
         properties = definitions.get(key, {}).get("properties")
         if properties:
             names = [(message, field.name) for field in fields_of(message) if field.shape != "embedded"]
-            wrong += [(message, name) for message, name in names if name not in properties]
-    assert wrong == []
+            mismatches += [(message, name) for message, name in names if name not in properties]
+    assert mismatches == []
 
 
 TIMES = st.datetimes().map(lambda moment: moment.replace(microsecond=0).isoformat() + "Z")
@@ -341,40 +340,40 @@ def values(draw: st.DrawFn, kind: str, depth: int) -> Any:
     leaf = LEAVES.get(kind.rpartition(".")[2])
     if leaf is not None:
         return draw(leaf)
-    made: JsonObject = {}
+    result: JsonObject = {}
     fields = fields_of(kind)
     chosen = draw(st.lists(st.sampled_from(fields), max_size=4, unique=True)) if fields and depth else []
-    for one in chosen:
-        made.update(draw(field_values(one, depth - 1)))
-    return made
+    for descriptor in chosen:
+        result.update(draw(field_values(descriptor, depth - 1)))
+    return result
 
 
 @st.composite
-def field_values(draw: st.DrawFn, one: Field, depth: int) -> JsonObject:
-    value = values(one.type, depth)
-    if one.shape == "embedded":
+def field_values(draw: st.DrawFn, descriptor: Field, depth: int) -> JsonObject:
+    value = values(descriptor.type, depth)
+    if descriptor.shape == "embedded":
         found: JsonObject = draw(value)
         return found
-    if one.shape == "list":
-        return {one.name: draw(st.lists(value, min_size=1, max_size=2))}
-    if one.shape == "map":
-        return {one.name: draw(st.dictionaries(TEXT, value, min_size=1, max_size=2))}
-    return {one.name: draw(value)}
+    if descriptor.shape == "list":
+        return {descriptor.name: draw(st.lists(value, min_size=1, max_size=2))}
+    if descriptor.shape == "map":
+        return {descriptor.name: draw(st.dictionaries(TEXT, value, min_size=1, max_size=2))}
+    return {descriptor.name: draw(value)}
 
 
 @settings(max_examples=150)
 @given(st.data())
-def test_any_object_there_and_back(data: st.DataObject) -> None:
+def test_generated_objects_round_trip(data: st.DataObject) -> None:
     api_version, kind = data.draw(st.sampled_from(kinds()))
     message = message_for(api_version, kind)
     assert message is not None
     obj = data.draw(values(message, 6))
-    for name in ("apiVersion", "kind"):  # some kinds have such fields of their own, but JSON has one place for them
+    for name in ("apiVersion", "kind"):  # JSON cannot distinguish these from the envelope's fields.
         obj.pop(name, None)
-    assert there_and_back(api_version, kind, obj) == obj
+    assert round_trip(api_version, kind, obj) == obj
 
 
-def code_of(data: bytes) -> int:
+def decode_status(data: bytes) -> int:
     try:
         orjson.dumps(decode(data, ("v1", "Pod")))
     except ApiError as error:
@@ -384,44 +383,42 @@ def code_of(data: bytes) -> int:
 
 @settings(max_examples=200)
 @given(st.sampled_from(BODIES), st.integers(0, 400), st.binary(max_size=3), st.integers(0, 3))
-def test_damaged_bodies_are_refused_or_read(sent: JsonObject, at: int, put: bytes, cut: int) -> None:
-    """Nothing but ApiError comes out, and what is read can be written as JSON."""
+def test_corrupted_body_decodes_or_returns_400(sent: JsonObject, at: int, put: bytes, cut: int) -> None:
     good = b64decode(sent["body"])
-    assert code_of(good[:at] + put + good[at + cut :]) in (200, 400)
+    assert decode_status(good[:at] + put + good[at + cut :]) in (200, 400)
 
 
 @settings(max_examples=200)
 @given(
     st.sampled_from([("v1", "Pod"), ("apps/v1", "ControllerRevision"), ("v1", "DeleteOptions")]), st.binary(max_size=40)
 )
-def test_any_bytes_are_refused_or_read(kind: tuple[str, str], raw: bytes) -> None:
-    assert code_of(body(*kind, raw)) in (200, 400)
+def test_arbitrary_bytes_decode_or_return_400(kind: tuple[str, str], raw: bytes) -> None:
+    assert decode_status(body(*kind, raw)) in (200, 400)
 
 
-def test_the_runtime_is_not_loaded_before_it_is_needed() -> None:
+def test_protobuf_runtime_is_imported_lazily() -> None:
     code = "import sys, kube32_sim.apimachinery.serializer.protobuf; "
     code += "sys.exit(any(name.startswith('google') for name in sys.modules))"
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
 
 
-def test_every_field_of_the_schemas_is_known() -> None:
-    """What the OpenAPI document says about a type, the message can carry, in a field that fits."""
+def test_every_openapi_property_has_compatible_field() -> None:
     definitions = schema.all_definitions()
-    wrong = []
+    mismatches = []
     for message in _load_table():
         properties = definitions.get(message.replace("k8s.io", "io.k8s", 1).replace("_", "-"), {}).get("properties", {})
         known = {field.name: field for field in every_field(message)}
         for name, property_ in properties.items():
             found = known.get(name)
             if found is None:
-                wrong += [(message, name)] if name not in ("apiVersion", "kind") else []
-            elif not fits(found, property_):
-                wrong.append((message, name, found))
-    assert wrong == []
+                mismatches += [(message, name)] if name not in ("apiVersion", "kind") else []
+            elif not is_compatible(found, property_):
+                mismatches.append((message, name, found))
+    assert mismatches == []
 
 
 def every_field(message: str) -> list[Field]:
-    """With those of embedded structs."""
+    """Return a message's fields, including those of embedded structs."""
     found = []
     for field in fields_of(message):
         found += every_field(field.type) if field.shape == "embedded" else [field]
@@ -431,7 +428,7 @@ def every_field(message: str) -> list[Field]:
 SCALARS = {"integer": {"int32", "int64"}, "number": {"double"}, "boolean": {"bool"}, "string": {"string", "bytes"}}
 
 
-def fits(field: Field, property_: JsonObject) -> bool:
+def is_compatible(field: Field, property_: JsonObject) -> bool:
     named = property_.get("$ref", "").rpartition(".")[2]
     if named:
         return field.type.rpartition(".")[2] == named

@@ -1,7 +1,6 @@
-"""Every kind that is served, with every field filled, says the same in protobuf as in JSON.
+"""Check that a fully populated object of each kind decodes identically from protobuf and JSON.
 
-The objects come from the OpenAPI definitions and are written by a small encoder of the wire format here, so that
-neither the project's writer nor its list of names and shapes has a part in it.
+Objects are generated from the OpenAPI definitions and written by an independent encoder in this module.
 """
 
 from __future__ import annotations
@@ -27,22 +26,19 @@ MESSAGES = orjson.loads((Path(messages.__file__).parent / "fields.json").read_by
 NUMBERS = count(1)
 
 
-# objects
-
-
-def full(key: str, within: tuple[str, ...] = ()) -> Any:
-    """A value with every field filled, but None for what would hold itself."""
+def build_object(key: str, within: tuple[str, ...] = ()) -> Any:
+    """Build a value with every field set. Return None for a recursive reference."""
     fixed = FIXED.get(key.rpartition(".")[2])
     if fixed is not None:
         return fixed
     if key in within:
         return None
-    made = {}
+    result = {}
     for name, property_ in schema.all_definitions()[key]["properties"].items():
-        value = filled(name, property_, (*within, key))
+        value = build_property(name, property_, (*within, key))
         if value is not None and name not in ("apiVersion", "kind"):
-            made[name] = value
-    return made
+            result[name] = value
+    return result
 
 
 FIXED: JsonObject = {
@@ -60,16 +56,16 @@ FIXED: JsonObject = {
 }
 
 
-def filled(name: str, property_: JsonObject, within: tuple[str, ...]) -> Any:
+def build_property(name: str, property_: JsonObject, within: tuple[str, ...]) -> Any:
     if "$ref" in property_:
-        return full(property_["$ref"].rpartition("/")[2], within)
+        return build_object(property_["$ref"].rpartition("/")[2], within)
     kinds = property_.get("type", "object")
     kind = kinds if isinstance(kinds, str) else kinds[0]
     if kind == "array":
-        item = filled(name, property_["items"], within)
+        item = build_property(name, property_["items"], within)
         return None if item is None else [item]
     if kind == "object":
-        item = filled(name, property_["additionalProperties"], within)
+        item = build_property(name, property_["additionalProperties"], within)
         return None if item is None else {f"key{next(NUMBERS)}": item}
     if kind == "string":
         return "AAH/" if property_.get("format") == "byte" else f"{name}{next(NUMBERS)}"
@@ -78,62 +74,63 @@ def filled(name: str, property_: JsonObject, within: tuple[str, ...]) -> Any:
     return next(NUMBERS) + 0.5 if kind == "number" else True
 
 
-# the wire
-
-
 def varint(number: int) -> bytes:
     number &= 2**64 - 1
-    made = b""
+    result = b""
     while number > 127:
-        made += bytes([number & 127 | 128])
+        result += bytes([number & 127 | 128])
         number >>= 7
-    return made + bytes([number])
+    return result + bytes([number])
 
 
 def delimited(number: int, data: bytes) -> bytes:
     return varint(number << 3 | 2) + varint(len(data)) + data
 
 
-def encoded(message: str, value: Any) -> bytes:
+def encode_message(message: str, value: Any) -> bytes:
     special = SPECIAL.get(message.rpartition(".")[2])
     if special is not None:
         return special(value)
-    return b"".join(field(number, name, kind, value) for number, name, kind in MESSAGES[message])
+    return b"".join(encode_field(number, name, kind, value) for number, name, kind in MESSAGES[message])
 
 
-def field(number: int, name: str, kind: str, value: JsonObject) -> bytes:
-    """A field of an object; what Go embeds has no name in it."""
-    found = next((key for key in value if key.lower().replace("-", "").replace("$", "") == name.lower()), None)
+def encode_field(number: int, name: str, kind: str, value: JsonObject) -> bytes:
+    """Encode one field. An embedded Go struct reads its fields from the enclosing object."""
+    json_key = next((key for key in value if key.lower().replace("-", "").replace("$", "") == name.lower()), None)
     kind = kind.removeprefix("repeated ")
-    if found is None:
-        inner = encoded(kind, value) if (kind, name) in EMBEDDED else b""
+    if json_key is None:
+        inner = encode_message(kind, value) if (kind, name) in EMBEDDED else b""
         return delimited(number, inner) if inner else b""
-    item = value[found]
+    item = value[json_key]
     if kind.startswith("map<string,"):
         kind = kind.removeprefix("map<string,").removesuffix(">")
-        return b"".join(delimited(number, delimited(1, k.encode()) + one(2, kind, v)) for k, v in item.items())
-    many = isinstance(item, list) and not kind.endswith(("Verbs", "ExtraValue"))
-    return b"".join(one(number, kind, each) for each in item) if many else one(number, kind, item)
+        return b"".join(delimited(number, delimited(1, k.encode()) + encode_value(2, kind, v)) for k, v in item.items())
+    repeated = isinstance(item, list) and not kind.endswith(("Verbs", "ExtraValue"))
+    return (
+        b"".join(encode_value(number, kind, element) for element in item)
+        if repeated
+        else encode_value(number, kind, item)
+    )
 
 
-def one(number: int, kind: str, value: Any) -> bytes:
+def encode_value(number: int, kind: str, value: Any) -> bytes:
     if kind in ("int32", "int64", "bool"):
         return varint(number << 3) + varint(int(value))
     if kind == "double":
         return varint(number << 3 | 1) + struct.pack("<d", value)
     if kind in ("string", "bytes"):
         return delimited(number, value.encode() if kind == "string" else b64decode(value))
-    return delimited(number, encoded(kind, value))
+    return delimited(number, encode_message(kind, value))
 
 
-def moment(text: str) -> bytes:
+def encode_time(text: str) -> bytes:
     when = datetime.fromisoformat(text)
-    return one(1, "int64", int(when.timestamp())) + one(2, "int32", when.microsecond * 1000)
+    return encode_value(1, "int64", int(when.timestamp())) + encode_value(2, "int32", when.microsecond * 1000)
 
 
 def schema_of(number: int) -> Any:
     props = "k8s.io.apiextensions_apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps"
-    return lambda value: delimited(number, encoded(props, value))
+    return lambda value: delimited(number, encode_message(props, value))
 
 
 def as_json(value: Any) -> bytes:
@@ -146,14 +143,14 @@ def as_items(value: Any) -> bytes:
 
 SPECIAL: dict[str, Any] = {
     "Quantity": lambda value: delimited(1, value.encode()),
-    "IntOrString": lambda value: one(1, "int64", 1) + delimited(3, value.encode()),
-    "Time": moment,
-    "MicroTime": moment,
+    "IntOrString": lambda value: encode_value(1, "int64", 1) + delimited(3, value.encode()),
+    "Time": encode_time,
+    "MicroTime": encode_time,
     "RawExtension": as_json,
     "FieldsV1": as_json,
     "JSON": as_json,
     "JSONSchemaPropsOrArray": schema_of(1),
-    "JSONSchemaPropsOrBool": lambda value: one(1, "bool", 1) + schema_of(2)(value),
+    "JSONSchemaPropsOrBool": lambda value: encode_value(1, "bool", 1) + schema_of(2)(value),
     "JSONSchemaPropsOrStringArray": schema_of(1),
     "Verbs": as_items,
     "ExtraValue": as_items,
@@ -177,21 +174,21 @@ def body(api_version: str, kind: str, raw: bytes) -> bytes:
     return b"k8s\0" + delimited(1, named) + delimited(2, raw)
 
 
-ROWS = sorted(
+KINDS = sorted(
     {(row.group, row.version, row.kind) for row in builtin_table() if row.group != "sim.kube32.io"}
     | {("autoscaling", "v1", "Scale"), ("policy", "v1", "Eviction"), ("authentication.k8s.io", "v1", "TokenRequest")}
 )
 
 
-@pytest.mark.parametrize(("group", "version", "kind"), ROWS, ids=lambda part: part or "core")
-def test_a_full_object_says_the_same_in_protobuf_and_in_json(group: str, version: str, kind: str) -> None:
-    row = build_body_type(group, version, kind)
-    obj = full(row.schema)
-    message = messages.message_for(row.api_version, kind)
+@pytest.mark.parametrize(("group", "version", "kind"), KINDS, ids=lambda part: part or "core")
+def test_full_object_decodes_identically_from_protobuf_and_json(group: str, version: str, kind: str) -> None:
+    body_type = build_body_type(group, version, kind)
+    obj = build_object(body_type.schema)
+    message = messages.message_for(body_type.api_version, kind)
     assert message is not None
-    raw = body(row.api_version, kind, encoded(message, obj))
-    text = orjson.dumps({"apiVersion": row.api_version, "kind": kind, **obj})
-    wanted, unknown = decode_body(text, "json", row, "Strict")
+    raw = body(body_type.api_version, kind, encode_message(message, obj))
+    text = orjson.dumps({"apiVersion": body_type.api_version, "kind": kind, **obj})
+    expected, unknown = decode_body(text, "json", body_type, "Strict")
     assert unknown == []
-    assert decode_body(raw, "protobuf", row, "Strict") == (wanted, [])
-    assert protobuf.decode(protobuf.encode(row.api_version, kind, obj))[2] == protobuf.decode(raw)[2]
+    assert decode_body(raw, "protobuf", body_type, "Strict") == (expected, [])
+    assert protobuf.decode(protobuf.encode(body_type.api_version, kind, obj))[2] == protobuf.decode(raw)[2]

@@ -1,4 +1,4 @@
-"""The clocks: what is due is woken in order, each wake-up run to rest before the next."""
+"""Tests for the virtual and real clocks."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ from kube32_sim.apimachinery.util.clock import (
     rfc3339_micro,
     yield_to_loop,
 )
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import WAIT_TIMEOUT
 
 
-async def test_sleepers_wake_in_order_of_due_time_and_then_of_registration() -> None:
+async def test_sleepers_wake_by_due_time_then_registration_order() -> None:
     clock, woken = VirtualClock(), []
 
     async def sleeper(name: str, seconds: float) -> None:
@@ -36,35 +36,35 @@ async def test_sleepers_wake_in_order_of_due_time_and_then_of_registration() -> 
     assert woken[-1] == ("late", 3.0)
 
 
-async def test_a_wake_up_and_all_that_it_brings_about_comes_to_rest_before_the_next() -> None:
-    clock, story = VirtualClock(), []
+async def test_each_wakeup_settles_before_next_one() -> None:
+    clock, order = VirtualClock(), []
     signal = clock.signal()
 
-    async def teller() -> None:
+    async def sender() -> None:
         for _ in range(2):
             await clock.sleep(1.0)
-            story.append("tells")
+            order.append("sent")
             signal.set()
 
     async def listener() -> None:
         while True:
             await signal.wait()
-            await asyncio.sleep(0)  # still busy, though the loop turns
-            story.append("hears")
+            await asyncio.sleep(0)  # the task stays active across a loop iteration
+            order.append("received")
 
     async def other() -> None:
         await clock.sleep(1.0)
-        story.append("other")
+        order.append("other")
 
-    clock.spawn(teller(), "teller")
+    clock.spawn(sender(), "sender")
     task = clock.spawn(listener(), "listener")
     clock.spawn(other(), "other")
     await clock.advance(2.0)
-    assert story == ["tells", "hears", "other", "tells", "hears"]
+    assert order == ["sent", "received", "other", "sent", "received"]
     task.cancel()
 
 
-async def test_a_thousand_deadlines_of_one_instant_all_fire_in_order() -> None:
+async def test_timers_with_equal_deadline_fire_in_registration_order() -> None:
     clock, fired = VirtualClock(), []
     for number in range(1000):
         clock.call_at(EPOCH + 5.0, lambda number=number: fired.append(number))  # type: ignore[misc]
@@ -72,7 +72,7 @@ async def test_a_thousand_deadlines_of_one_instant_all_fire_in_order() -> None:
     assert fired == list(range(1000))
 
 
-async def test_what_is_cancelled_does_not_fire_and_leaves_nothing_busy() -> None:
+async def test_cancelled_timers_and_sleepers_do_not_fire() -> None:
     clock, fired = VirtualClock(), []
     cancel = clock.call_at(EPOCH + 1.0, lambda: fired.append("cancelled"))
     cancel()
@@ -90,7 +90,7 @@ async def test_what_is_cancelled_does_not_fire_and_leaves_nothing_busy() -> None
     assert clock.now() == EPOCH + 10.0
 
 
-async def test_the_past_is_due_at_once() -> None:
+async def test_timer_in_past_fires_immediately() -> None:
     clock, fired = VirtualClock(), []
     clock.call_at(EPOCH - 100.0, lambda: fired.append(clock.now()))
     await clock.settle()
@@ -98,31 +98,31 @@ async def test_the_past_is_due_at_once() -> None:
 
 
 @pytest.mark.parametrize("seconds", [-1.0, math.nan, math.inf, -math.inf])
-async def test_only_durations_move_the_clock(seconds: float) -> None:
+async def test_advance_rejects_negative_and_non_finite_durations(seconds: float) -> None:
     clock = VirtualClock()
-    with pytest.raises(ValueError, match="a clock advances by 0 or more seconds"):
+    with pytest.raises(ValueError, match="must be 0 or more seconds"):
         await clock.advance(seconds)
     assert clock.now() == EPOCH
 
 
-async def test_the_real_clock_goes_on_by_itself() -> None:
+async def test_real_clock_fires_timers_and_wakes_sleepers() -> None:
     clock = RealClock()
     called = asyncio.Event()
     before = clock.now()
     clock.call_at(before + 0.01, called.set)
     cancel = clock.call_at(before + 0.005, lambda: pytest.fail("was cancelled"))
     cancel()
-    await asyncio.wait_for(called.wait(), PATIENCE)
+    await asyncio.wait_for(called.wait(), WAIT_TIMEOUT)
     assert clock.now() > before
 
     async def sleeper() -> None:
         await clock.sleep(0.001)
 
-    await asyncio.wait_for(clock.spawn(sleeper(), "sleeper"), PATIENCE)
-    await asyncio.wait_for(clock.task_counter.at_rest(), PATIENCE)
+    await asyncio.wait_for(clock.spawn(sleeper(), "sleeper"), WAIT_TIMEOUT)
+    await asyncio.wait_for(clock.task_counter.wait_until_settled(), WAIT_TIMEOUT)
 
 
-def test_times_are_written_as_kubernetes_writes_them() -> None:
+def test_timestamps_format_and_parse_as_rfc3339() -> None:
     assert rfc3339(EPOCH + 1.999) == "2026-01-01T00:00:01Z"
     assert rfc3339_micro(EPOCH + 0.25) == "2026-01-01T00:00:00.250000Z"
     assert parse_time("2026-01-01T02:00:00+02:00") == EPOCH
@@ -131,7 +131,7 @@ def test_times_are_written_as_kubernetes_writes_them() -> None:
 
 
 @pytest.mark.parametrize("late", [MAX_TIME + 0.5, 9.3e18, math.inf])
-async def test_what_is_due_after_the_end_of_time_never_is(late: float) -> None:
+async def test_timers_after_max_time_never_fire(late: float) -> None:
     clock, woken = VirtualClock(), []
     clock.call_at(late, lambda: woken.append("late"))()
     clock.call_at(late, lambda: woken.append("late"))
@@ -142,8 +142,8 @@ async def test_what_is_due_after_the_end_of_time_never_is(late: float) -> None:
     assert clock.timestamp() == "9999-12-31T23:59:59Z"
 
 
-async def test_nobody_is_woken_before_his_time() -> None:
-    """He would look at the clock, find it too early, and ask for the same moment again, for ever."""
+async def test_timers_never_fire_before_their_deadline() -> None:
+    """A task that woke early would reschedule itself for the same time forever."""
     clock, woken = VirtualClock(), []
     for number in range(1000):
         when = EPOCH + 5.0 + number * 2.4e-7
@@ -155,7 +155,7 @@ async def test_nobody_is_woken_before_his_time() -> None:
 
 
 @pytest.mark.parametrize(("step", "number"), [(0.1, 1000), (0.2, 50), (1.1, 10), (0.001, 777), (0.000001, 50)])
-async def test_steps_add_up(step: float, number: int) -> None:
+async def test_small_advances_accumulate_without_drift(step: float, number: int) -> None:
     clock, fired = VirtualClock(), []
     clock.call_at(EPOCH + step * number, lambda: fired.append(clock.now()))
     for _ in range(number - 1):
@@ -166,18 +166,17 @@ async def test_steps_add_up(step: float, number: int) -> None:
     assert rfc3339_micro(clock.now()) == rfc3339_micro(round(EPOCH + step * number, 6))
 
 
-async def test_who_waits_outside_keeps_time_but_not_others() -> None:
-    """An advance waits for a task that waits for a program outside, who only wants to find things at rest does not."""
+async def test_external_wait_blocks_advance_but_not_wait_until_idle() -> None:
     clock = VirtualClock()
-    answered = asyncio.Event()
+    responded = asyncio.Event()
     done: list[str] = []
 
-    async def ask() -> None:
+    async def call_external() -> None:
         with clock.external_wait():
-            await answered.wait()
+            await responded.wait()
 
     async def work() -> None:
-        await asyncio.gather(ask(), ask())  # what a task starts for itself counts as its own
+        await asyncio.gather(call_external(), call_external())  # child tasks are attributed to their parent
         done.append("work")
 
     async def advance() -> None:
@@ -189,13 +188,13 @@ async def test_who_waits_outside_keeps_time_but_not_others() -> None:
     await clock.wait_until_idle()
     await yield_to_loop()
     assert done == []
-    answered.set()
+    responded.set()
     await advancing
     assert done == ["work", "advance"]
     assert not clock.task_counter.busy
 
 
-async def test_who_is_not_counted_may_wait_outside_too() -> None:
+async def test_external_wait_in_untracked_task_does_not_block_advance() -> None:
     clock = VirtualClock()
     with clock.external_wait():
         await clock.advance(1)

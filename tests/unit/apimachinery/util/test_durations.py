@@ -1,4 +1,4 @@
-"""Go's durations: what is read, what is refused, what is printed."""
+"""Tests for parsing and formatting Go durations."""
 
 import pytest
 from hypothesis import given
@@ -24,14 +24,14 @@ from kube32_sim.apimachinery.util.durations import format_duration, parse_durati
         ("0.25", 0.25),
     ],
 )
-def test_reads_what_go_reads_and_plain_seconds(text: str, seconds: float) -> None:
+def test_parse_duration_accepts_go_syntax_and_plain_seconds(text: str, seconds: float) -> None:
     assert parse_duration(text) == pytest.approx(seconds)
 
 
 @pytest.mark.parametrize(
     "text", ["", "s", "15 s", "15x", "-15s", "1m30", "1s2", "1e3", "nan", "inf", "+1s", "٣s", "9" * 400]
 )
-def test_refuses_everything_else(text: str) -> None:
+def test_parse_duration_rejects_invalid_text(text: str) -> None:
     with pytest.raises(ValueError, match="invalid duration"):
         parse_duration(text)
 
@@ -51,12 +51,12 @@ def test_refuses_everything_else(text: str) -> None:
         (-90, "-1m30s"),
     ],
 )
-def test_prints_as_go_does(seconds: float, text: str) -> None:
+def test_format_duration_matches_go(seconds: float, text: str) -> None:
     assert format_duration(seconds) == text
 
 
 @given(st.integers(min_value=0, max_value=10**15))
-def test_what_is_printed_reads_back(nanoseconds: int) -> None:
+def test_formatted_duration_round_trips(nanoseconds: int) -> None:
     assert parse_duration(format_duration(nanoseconds / 1e9)) == pytest.approx(nanoseconds / 1e9, abs=1e-9)
 
 

@@ -1,4 +1,4 @@
-"""Conditions of any kind's status: bounds are in bytes, as Go counts."""
+"""Tests for status condition validation."""
 
 from __future__ import annotations
 
@@ -13,6 +13,6 @@ GOOD = {"type": "Ready", "status": "True", "reason": "Good", "lastTransitionTime
     ("message", "expected"),
     [("x" * 32768, []), ("é" * 16384, []), ("é" * 16385, ["status.conditions[0].message: Too long"])],
 )
-def test_messages_have_so_many_bytes(message: str, expected: list[str]) -> None:
-    found = validate_conditions([GOOD | {"message": message}], "status.conditions")
-    assert [f"{each.field}: {each.message.partition(':')[0]}" for each in found] == expected
+def test_condition_message_limit_counts_bytes(message: str, expected: list[str]) -> None:
+    errors = validate_conditions([GOOD | {"message": message}], "status.conditions")
+    assert [f"{error.field}: {error.message.partition(':')[0]}" for error in errors] == expected

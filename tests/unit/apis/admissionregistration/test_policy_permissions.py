@@ -1,4 +1,4 @@
-"""Who writes a policy or binding must be allowed to read its parameters."""
+"""Tests that writing a policy or binding requires read access to its parameters."""
 
 from __future__ import annotations
 
@@ -21,31 +21,31 @@ STORED = Cluster(
 )
 
 
-class Asked(AlwaysAllowAuthorizer):
-    """Refuses everything, and remembers what it was asked."""
+class RecordingAuthorizer(AlwaysAllowAuthorizer):
+    """Authorizer that records requests and returns a fixed decision."""
 
     def __init__(self, *, allowed: bool = False) -> None:
         self.allowed = allowed
-        self.asked: list[Attributes] = []
+        self.requests: list[Attributes] = []
 
     def decide(self, user: User, attributes: Attributes) -> Decision:
-        self.asked.append(attributes)
+        self.requests.append(attributes)
         return Decision(self.allowed)
 
 
-def told(
-    obj: JsonObject, plural: str, authorizer: Asked, *, user: User = EVE, old: JsonObject | None = None
+def validate(
+    obj: JsonObject, plural: str, authorizer: RecordingAuthorizer, *, user: User = EVE, old: JsonObject | None = None
 ) -> list[str]:
-    row = TABLE.by_path(GROUP, "v1", plural)
-    assert row is not None
-    context = WriteContext(row, "", "p", "2030-01-01T00:00:00Z", STORED, user=user, authorizer=authorizer)
-    strategy = row.strategy
-    faults = strategy.validate(obj, context) if old is None else strategy.validate_update(obj, old, context)
-    return [str(fault) for fault in faults]
+    resource_type = TABLE.by_path(GROUP, "v1", plural)
+    assert resource_type is not None
+    context = WriteContext(resource_type, "", "p", "2030-01-01T00:00:00Z", STORED, user=user, authorizer=authorizer)
+    strategy = resource_type.strategy
+    errors = strategy.validate(obj, context) if old is None else strategy.validate_update(obj, old, context)
+    return [str(error) for error in errors]
 
 
 @pytest.mark.parametrize(
-    ("kind", "about"),
+    ("kind", "expected"),
     [
         (MAPS, Attributes("get", "", "v1", "configmaps", "", "*", "*")),
         (WIDGETS, Attributes("get", "example.com", "v1", "widgets", "", "*", "*")),
@@ -53,42 +53,45 @@ def told(
     ],
 )
 @pytest.mark.parametrize("mutating", [False, True])
-def test_a_policy_wants_all_parameters_to_be_readable(kind: JsonObject, about: Attributes, mutating: bool) -> None:
-    of = mutating_policy("Object{}", paramKind=kind) if mutating else policy("true", paramKind=kind)
+def test_policy_requires_get_on_all_objects_of_param_kind(
+    kind: JsonObject, expected: Attributes, mutating: bool
+) -> None:
+    obj = mutating_policy("Object{}", paramKind=kind) if mutating else policy("true", paramKind=kind)
     plural = "mutatingadmissionpolicies" if mutating else "validatingadmissionpolicies"
-    refusing = Asked()
-    assert told(of, plural, refusing) == [
+    denying = RecordingAuthorizer()
+    assert validate(obj, plural, denying) == [
         'spec.paramKind: Forbidden: user &{eve 7 [dev system:authenticated] map[k:[v]]} must have "get" permission on '
         f"all objects of the referenced paramKind (kind={kind['kind']}, apiVersion={kind['apiVersion']})"
     ]
-    assert refusing.asked == [about]
-    assert told(of, plural, Asked(allowed=True)) == []
-    assert told(of, plural, Asked(), user=ADMIN) == []
-    assert told(of, plural, Asked(), old=of) == []
-    assert len(told(of, plural, Asked(), old=policy("true"))) == 1
+    assert denying.requests == [expected]
+    assert validate(obj, plural, RecordingAuthorizer(allowed=True)) == []
+    assert validate(obj, plural, RecordingAuthorizer(), user=ADMIN) == []
+    assert validate(obj, plural, RecordingAuthorizer(), old=obj) == []
+    assert len(validate(obj, plural, RecordingAuthorizer(), old=policy("true"))) == 1
 
 
-def test_what_has_no_parameters_asks_nobody() -> None:
-    refusing = Asked()
-    assert told(policy("true"), "validatingadmissionpolicies", refusing) == []
-    assert told(binding(), "validatingadmissionpolicybindings", refusing) == []
-    assert refusing.asked == []
+def test_policy_without_params_skips_authorization() -> None:
+    denying = RecordingAuthorizer()
+    assert validate(policy("true"), "validatingadmissionpolicies", denying) == []
+    assert validate(binding(), "validatingadmissionpolicybindings", denying) == []
+    assert denying.requests == []
 
 
 @pytest.mark.parametrize(
-    ("of", "about"),
+    ("obj", "expected"),
     [
         (binding(paramRef=params_of("x", namespace="n")), Attributes("get", "", "v1", "configmaps", "", "n", "x")),
         (binding(paramRef=params_of(selector={})), Attributes("list", "", "v1", "configmaps")),
         (binding("none", paramRef=params_of("x")), Attributes("get", "*", "*", "*", "", "", "x")),
     ],
 )
-def test_a_binding_wants_its_parameters_to_be_readable(of: JsonObject, about: Attributes) -> None:
-    refusing = Asked()
-    assert told(of, "validatingadmissionpolicybindings", refusing) == [
-        f'spec.paramRef: Forbidden: user {about.verb} does not have "&{{eve 7 [dev system:authenticated] map[k:[v]]}}" '
+def test_binding_requires_read_access_to_param_ref(obj: JsonObject, expected: Attributes) -> None:
+    denying = RecordingAuthorizer()
+    assert validate(obj, "validatingadmissionpolicybindings", denying) == [
+        f"spec.paramRef: Forbidden: user {expected.verb} does not have "
+        f'"&{{eve 7 [dev system:authenticated] map[k:[v]]}}" '
         "permission on the object referenced by paramRef"
     ]
-    assert refusing.asked == [about]
-    assert len(told(of, "validatingadmissionpolicybindings", Asked(), old=of)) == 1
-    assert told(of, "validatingadmissionpolicybindings", Asked(allowed=True)) == []
+    assert denying.requests == [expected]
+    assert len(validate(obj, "validatingadmissionpolicybindings", RecordingAuthorizer(), old=obj)) == 1
+    assert validate(obj, "validatingadmissionpolicybindings", RecordingAuthorizer(allowed=True)) == []

@@ -1,4 +1,4 @@
-"""Whatever an expression says: it compiles or is told why not, and what goes wrong in it is a fault of its own."""
+"""Property tests that arbitrary policy expressions fail only with handled errors."""
 
 from __future__ import annotations
 
@@ -24,17 +24,17 @@ SOURCES = st.lists(st.sampled_from(WORDS), max_size=12).map(" ".join) | st.text(
 
 
 @cache
-def scope() -> ExpressionCompiler:
-    made = ExpressionCompiler(params=True, composed=True)
-    made.add("x", "object.spec")
-    return made
+def compiler() -> ExpressionCompiler:
+    result = ExpressionCompiler(params=True, composed=True)
+    result.add("x", "object.spec")
+    return result
 
 
 @given(SOURCES)
-def test_any_text_is_checked(source: str) -> None:
+def test_arbitrary_source_compiles_or_reports_error(source: str) -> None:
     for patch in (False, True):
-        made = scope().compile(source, returns=(BOOL,), patch=patch)
-        assert (made.program is None) == bool(made.compile_error)
+        result = compiler().compile(source, returns=(BOOL,), patch=patch)
+        assert (result.program is None) == bool(result.compile_error)
     assert len(rewrite_literals(source).checked) == len(source)
 
 
@@ -49,16 +49,16 @@ OPERATIONS = st.sampled_from(["add", "remove", "replace", "move", "copy", "test"
 
 @given(st.lists(st.tuples(OPERATIONS, PATHS, PATHS, VALUES), max_size=3))
 @settings(max_examples=50)
-def test_any_patch_is_applied_or_refused(operations: list[tuple[str, str, str, str]]) -> None:
-    written = (
+def test_arbitrary_json_patch_is_applied_or_denied(operations: list[tuple[str, str, str, str]]) -> None:
+    literals = (
         f"JSONPatch{{op: '{op}', path: '{path}', from: '{source}', value: {value}}}"
         for op, path, source, value in operations
     )
-    asked = request(deployment(labels={"a": "b"}))
+    admission = request(deployment(labels={"a": "b"}))
     code = 403
     try:
-        mutate(asked, mutating_policy(f"[{', '.join(written)}]"))
+        mutate(admission, mutating_policy(f"[{', '.join(literals)}]"))
     except ApiError as error:
         code = error.code
     assert code == 403
-    assert (asked.obj or {})["metadata"] is not None
+    assert (admission.obj or {})["metadata"] is not None

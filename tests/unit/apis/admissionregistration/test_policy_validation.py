@@ -1,4 +1,4 @@
-"""Which policies are refused when they are created, and with which words."""
+"""Tests for admission policy validation and its error messages."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ from tests.support.policies import DEFAULT, TABLE, binding, mutating_policy, pol
 GROUP = "admissionregistration.k8s.io"
 
 
-def faults(obj: JsonObject, plural: str = "validatingadmissionpolicies") -> list[str]:
-    row = TABLE.by_path(GROUP, "v1", plural)
-    assert row is not None
-    context = WriteContext(row, "", obj["metadata"]["name"], "2030-01-01T00:00:00Z", DEFAULT)
-    return [str(fault) for fault in row.strategy.validate(obj, context)]
+def validate(obj: JsonObject, plural: str = "validatingadmissionpolicies") -> list[str]:
+    resource_type = TABLE.by_path(GROUP, "v1", plural)
+    assert resource_type is not None
+    context = WriteContext(resource_type, "", obj["metadata"]["name"], "2030-01-01T00:00:00Z", DEFAULT)
+    return [str(error) for error in resource_type.strategy.validate(obj, context)]
 
 
-def compilation(path: str, source: str, column: int, why: str) -> str:
-    snippet = f"ERROR: <input>:1:{column}: {why}\n | {source}\n | {'.' * (column - 1)}^"
+def compile_error(path: str, source: str, column: int, detail: str) -> str:
+    snippet = f"ERROR: <input>:1:{column}: {detail}\n | {source}\n | {'.' * (column - 1)}^"
     return f'{path}: Invalid value: "{source}": compilation failed: {snippet}'
 
 
@@ -29,7 +29,7 @@ PARAM: dict[str, Any] = {"paramKind": {"apiVersion": "v1", "kind": "ConfigMap"}}
 
 
 @pytest.mark.parametrize(
-    "of",
+    "obj",
     [
         policy("object.spec.replicas > 1"),
         policy("params.data.x == 'y'", **PARAM),
@@ -44,21 +44,21 @@ PARAM: dict[str, Any] = {"paramKind": {"apiVersion": "v1", "kind": "ConfigMap"}}
         policy("authorizer.group('').resource('pods').check('get').allowed()"),
     ],
 )
-def test_what_compiles_is_accepted(of: JsonObject) -> None:
-    assert faults(of) == []
+def test_valid_expressions_are_accepted(obj: JsonObject) -> None:
+    assert validate(obj) == []
 
 
 UNDECLARED = "undeclared reference to 'params' (in container '')"
 
 
 @pytest.mark.parametrize(
-    ("of", "told"),
+    ("obj", "expected"),
     [
         (
             policy("object.x", "1 + 'a'"),
             [
                 'spec.validations[0].expression: Invalid value: "object.x": must evaluate to bool but got dyn',
-                compilation(
+                compile_error(
                     "spec.validations[1].expression",
                     "1 + 'a'",
                     3,
@@ -66,7 +66,7 @@ UNDECLARED = "undeclared reference to 'params' (in container '')"
                 ),
             ],
         ),
-        (policy("params.x == 1"), [compilation("spec.validations[0].expression", "params.x == 1", 1, UNDECLARED)]),
+        (policy("params.x == 1"), [compile_error("spec.validations[0].expression", "params.x == 1", 1, UNDECLARED)]),
         (
             policy({"expression": "true", "messageExpression": "object.x"}),
             ['spec.validations[0].messageExpression: Invalid value: "object.x": must evaluate to string but got dyn'],
@@ -74,7 +74,7 @@ UNDECLARED = "undeclared reference to 'params' (in container '')"
         (
             policy({"expression": "true", "messageExpression": "authorizer.x"}),
             [
-                compilation(
+                compile_error(
                     "spec.validations[0].messageExpression",
                     "authorizer.x",
                     1,
@@ -95,20 +95,20 @@ UNDECLARED = "undeclared reference to 'params' (in container '')"
         ),
         (
             policy("true", matchConditions=[{"name": "a", "expression": "params.x == 1"}]),
-            [compilation("spec.matchConditions[0].expression", "params.x == 1", 1, UNDECLARED)],
+            [compile_error("spec.matchConditions[0].expression", "params.x == 1", 1, UNDECLARED)],
         ),
         (
             policy("variables.b", variables=[{"name": "a", "expression": "1"}]),
-            [compilation("spec.validations[0].expression", "variables.b", 10, "undefined field 'b'")],
+            [compile_error("spec.validations[0].expression", "variables.b", 10, "undefined field 'b'")],
         ),
         (
             policy("true", variables=[{"name": "a", "expression": "variables.b"}, {"name": "b", "expression": "1"}]),
-            [compilation("spec.variables[0].expression", "variables.b", 10, "undefined field 'b'")],
+            [compile_error("spec.variables[0].expression", "variables.b", 10, "undefined field 'b'")],
         ),
         (
             policy("variables.a == 'x'", variables=[{"name": "a", "expression": "1"}]),
             [
-                compilation(
+                compile_error(
                     "spec.validations[0].expression",
                     "variables.a == 'x'",
                     13,
@@ -118,12 +118,12 @@ UNDECLARED = "undeclared reference to 'params' (in container '')"
         ),
         (
             policy("request.nothing == 1"),
-            [compilation("spec.validations[0].expression", "request.nothing == 1", 8, "undefined field 'nothing'")],
+            [compile_error("spec.validations[0].expression", "request.nothing == 1", 8, "undefined field 'nothing'")],
         ),
         (
             policy("Object{} == null"),
             [
-                compilation(
+                compile_error(
                     "spec.validations[0].expression",
                     "Object{} == null",
                     7,
@@ -133,12 +133,12 @@ UNDECLARED = "undeclared reference to 'params' (in container '')"
         ),
     ],
 )
-def test_what_does_not_compile_is_refused(of: JsonObject, told: list[str]) -> None:
-    assert faults(of) == told
+def test_invalid_expressions_are_rejected_with_compile_error(obj: JsonObject, expected: list[str]) -> None:
+    assert validate(obj) == expected
 
 
 @pytest.mark.parametrize(
-    ("of", "told"),
+    ("obj", "expected"),
     [
         (mutating_policy("Object{spec: Object.spec{replicas: 1}}", "[JSONPatch{op: 'remove', path: '/x'}]"), []),
         (
@@ -153,7 +153,7 @@ def test_what_does_not_compile_is_refused(of: JsonObject, told: list[str]) -> No
         (
             mutating_policy("Object.spec{a: nothing}"),
             [
-                compilation(
+                compile_error(
                     "spec.mutations[0].applyConfiguration.expression",
                     "Object.spec{a: nothing}",
                     16,
@@ -164,7 +164,7 @@ def test_what_does_not_compile_is_refused(of: JsonObject, told: list[str]) -> No
         (
             mutating_policy("[JSONPatch{op: 1, path: '/x'}]"),
             [
-                compilation(
+                compile_error(
                     "spec.mutations[0].jsonPatch.expression",
                     "[JSONPatch{op: 1, path: '/x'}]",
                     14,
@@ -175,32 +175,32 @@ def test_what_does_not_compile_is_refused(of: JsonObject, told: list[str]) -> No
         (mutating_policy(" "), ["spec.mutations[0].applyConfiguration.expression: Required value"]),
     ],
 )
-def test_mutations_are_what_they_say(of: JsonObject, told: list[str]) -> None:
-    assert faults(of, "mutatingadmissionpolicies") == told
+def test_mutation_expressions_are_type_checked(obj: JsonObject, expected: list[str]) -> None:
+    assert validate(obj, "mutatingadmissionpolicies") == expected
 
 
-def test_a_mutation_is_of_one_type() -> None:
-    of = mutating_policy("Object{}")
-    of["spec"]["mutations"][0]["jsonPatch"] = {"expression": "[]"}
-    why = "must not be specified when patchType is ApplyConfiguration"
-    assert faults(of, "mutatingadmissionpolicies") == [
-        f'spec.mutations[0].jsonPatch: Invalid value: "{{jsonPatch}}": {why}'
+def test_mutation_rejects_field_of_other_patch_type() -> None:
+    obj = mutating_policy("Object{}")
+    obj["spec"]["mutations"][0]["jsonPatch"] = {"expression": "[]"}
+    detail = "must not be specified when patchType is ApplyConfiguration"
+    assert validate(obj, "mutatingadmissionpolicies") == [
+        f'spec.mutations[0].jsonPatch: Invalid value: "{{jsonPatch}}": {detail}'
     ]
 
 
-def test_nothing_is_mutated_by_a_deletion() -> None:
+def test_mutating_policy_and_binding_reject_delete_operation() -> None:
     rule = {"operations": ["DELETE"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*"]}
-    what = 'operations: Unsupported value: "DELETE": supported values: "*", "CONNECT", "CREATE", "UPDATE"'
-    of = mutating_policy("Object{}", rules=[rule])
-    assert faults(of, "mutatingadmissionpolicies") == [f"spec.matchConstraints.resourceRules.{what}"]
-    assert faults(policy("true", rules=[rule])) == []
+    error = 'operations: Unsupported value: "DELETE": supported values: "*", "CONNECT", "CREATE", "UPDATE"'
+    obj = mutating_policy("Object{}", rules=[rule])
+    assert validate(obj, "mutatingadmissionpolicies") == [f"spec.matchConstraints.resourceRules.{error}"]
+    assert validate(policy("true", rules=[rule])) == []
     match = {"matchPolicy": "Exact", "namespaceSelector": {}, "objectSelector": {}, "resourceRules": [rule]}
     bound = binding(matchResources=match)
-    assert faults(bound, "mutatingadmissionpolicybindings") == [f"spec.matchResources.resourceRules.{what}"]
-    assert faults(bound, "validatingadmissionpolicybindings") == []
+    assert validate(bound, "mutatingadmissionpolicybindings") == [f"spec.matchResources.resourceRules.{error}"]
+    assert validate(bound, "validatingadmissionpolicybindings") == []
 
 
-def test_conditions_of_webhooks_have_to_compile_too() -> None:
+def test_webhook_match_conditions_must_compile() -> None:
     rule = {"operations": ["*"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"]}
     webhook = {
         "name": "a.example.com",
@@ -211,6 +211,6 @@ def test_conditions_of_webhooks_have_to_compile_too() -> None:
         "matchConditions": [{"name": "a", "expression": "object.kind == 1"}, {"name": "b", "expression": "params.x"}],
     }
     obj = {"metadata": {"name": "w"}, "webhooks": [webhook]}
-    assert faults(obj, "validatingwebhookconfigurations") == [
-        compilation("webhooks[0].matchConditions[1].expression", "params.x", 1, UNDECLARED)
+    assert validate(obj, "validatingwebhookconfigurations") == [
+        compile_error("webhooks[0].matchConditions[1].expression", "params.x", 1, UNDECLARED)
     ]

@@ -1,4 +1,4 @@
-"""Cells of custom objects: by the column's type, as apiextensions-apiserver converts them."""
+"""Printer columns of custom resources match those of apiextensions-apiserver."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def cell(kind: str, path: str) -> Any:
 
 
 @pytest.mark.parametrize(
-    ("kind", "path", "shown"),
+    ("kind", "path", "expected"),
     [
         ("integer", ".spec.n", 3),
         ("integer", ".spec.f", 2),
@@ -62,22 +62,22 @@ def cell(kind: str, path: str) -> Any:
         ("date", ".spec.n", None),
     ],
 )
-def test_cells(kind: str, path: str, shown: Any) -> None:
-    assert cell(kind, path) == shown
+def test_cell_is_converted_to_column_type(kind: str, path: str, expected: Any) -> None:
+    assert cell(kind, path) == expected
 
 
-def test_without_columns_of_its_own_a_version_shows_the_age() -> None:
+def test_default_columns_are_name_and_age() -> None:
     columns = build_columns({})
     assert [column.name for column in columns.definitions] == ["Name", "Age"]
     assert columns.definitions[1].type == "date"
 
 
-def test_a_column_tells_its_path_where_it_has_no_description() -> None:
+def test_column_description_defaults_to_json_path() -> None:
     column = build_columns({"additionalPrinterColumns": [{"name": "C", "type": "string", "jsonPath": ".spec.s"}]})
     assert column.definitions[1].description == "Custom resource definition column (in JSONPath format): .spec.s"
 
 
-def test_columns_end_before_the_first_whose_path_cannot_be_read() -> None:
+def test_columns_stop_at_first_invalid_path() -> None:
     paths = (".spec.s", ".spec.list[", ".spec.n")
     columns = build_columns({"additionalPrinterColumns": [{"name": p, "type": "string", "jsonPath": p} for p in paths]})
     assert [column.name for column in columns.definitions] == ["Name", ".spec.s"]

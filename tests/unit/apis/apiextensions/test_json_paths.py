@@ -1,4 +1,4 @@
-"""JSONPaths of columns: what client-go's dialect finds."""
+"""The client-go dialect of JSONPath that printer columns use."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ POD = {
 
 
 @pytest.mark.parametrize(
-    ("path", "found"),
+    ("path", "expected"),
     [
         (".spec.replicas", [3]),
         ("{.spec.replicas}", [3]),
@@ -50,16 +50,16 @@ POD = {
         ("..deep", [1]),
     ],
 )
-def test_what_a_path_finds(path: str, found: list[Any]) -> None:
-    assert JSONPath(path).find(POD) == found
+def test_find_returns_matching_values(path: str, expected: list[Any]) -> None:
+    assert JSONPath(path).find(POD) == expected
 
 
 @pytest.mark.parametrize("path", ["spec", ".a[", ".a[::0]", ".a[?(1==1=)]"])
-def test_what_is_no_path(path: str) -> None:
+def test_invalid_path_raises(path: str) -> None:
     with pytest.raises(PathError):
         JSONPath(path)
 
 
-def test_names_of_a_path_of_plain_fields() -> None:
+def test_simple_path_is_split_into_field_names() -> None:
     assert parse_simple_path(".spec.replicas") == ("spec", "replicas")
     assert parse_simple_path("") == ()

@@ -1,4 +1,4 @@
-"""What custom objects must hold where their Scale is made of them."""
+"""Validation and conversion of custom resources that have a scale subresource."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.resource_types import build_resource_types
 from kube32_sim.apis.apiextensions.version import CustomType
-from kube32_sim.apis.autoscaling.scale import UNSET, apply_scale, to_scale
-from tests.support.crds import ANYTHING, definition, version
+from kube32_sim.apis.autoscaling.scale import UNSET_REPLICAS, apply_scale, to_scale
+from tests.support.crds import ANY_OBJECT_SCHEMA, definition, version
 
 PATHS = {
     "specReplicasPath": ".spec.workers",
@@ -21,8 +21,10 @@ PATHS = {
 }
 
 
-def row() -> ResourceType:
-    scaled = definition("widgets", "Widget", version(schema=ANYTHING, subresources={"status": {}, "scale": PATHS}))
+def widget_type() -> ResourceType:
+    scaled = definition(
+        "widgets", "Widget", version(schema=ANY_OBJECT_SCHEMA, subresources={"status": {}, "scale": PATHS})
+    )
     return build_resource_types(scaled, CustomType("widgets.example.com"))[0]
 
 
@@ -64,37 +66,37 @@ def widget(spec: Any, status: Any = None) -> JsonObject:
         ),
     ],
 )
-def test_what_no_scale_can_hold_is_refused(spec: Any, status: Any, message: str) -> None:
-    custom = row().custom
+def test_invalid_replicas_or_selector_is_rejected(spec: Any, status: Any, message: str) -> None:
+    custom = widget_type().custom
     assert custom is not None
-    assert [str(fault) for fault in custom.validate(widget(spec, status), None)] == [message]
+    assert [str(error) for error in custom.validate(widget(spec, status), None)] == [message]
     wrong_status = message.startswith(".status")
     assert bool(custom.validate(widget(spec, status), None, only_status=True)) == wrong_status
 
 
-def test_replicas_may_be_missing_but_a_scale_without_them_is_not_shown() -> None:
-    custom = row().custom
+def test_object_without_replicas_is_valid_but_has_no_scale() -> None:
+    custom = widget_type().custom
     assert custom is not None
     assert custom.validate(widget({}), None) == []
     assert custom.validate(widget(None), None) == []
     with pytest.raises(ApiError, match="the spec replicas field"):
-        to_scale(row(), widget({}))
+        to_scale(widget_type(), widget({}))
 
 
 @pytest.mark.parametrize("spec", [{}, None])
-def test_an_object_without_replicas_can_be_given_some(spec: Any) -> None:
+def test_scale_update_sets_missing_replicas(spec: Any) -> None:
     obj = widget(spec)
-    scale = to_scale(row(), obj, UNSET)
+    scale = to_scale(widget_type(), obj, UNSET_REPLICAS)
     scale["spec"]["replicas"] = 3
-    assert apply_scale(row(), obj, scale)["spec"] == {"workers": 3}
+    assert apply_scale(widget_type(), obj, scale)["spec"] == {"workers": 3}
 
 
-def test_a_change_of_a_scale_has_to_say_how_many() -> None:
+def test_scale_update_requires_replicas() -> None:
     with pytest.raises(ApiError) as caught:
-        apply_scale(row(), widget({}), to_scale(row(), widget({}), UNSET))
+        apply_scale(widget_type(), widget({}), to_scale(widget_type(), widget({}), UNSET_REPLICAS))
     assert (caught.value.code, caught.value.message) == (400, 'the spec replicas field ".spec.workers" cannot be empty')
 
 
-def test_what_cannot_be_read_is_no_scale() -> None:
+def test_to_scale_rejects_non_integer_replicas() -> None:
     with pytest.raises(ApiError, match=r"x is of the type string, expected int64"):
-        to_scale(row(), widget({"workers": "x"}))
+        to_scale(widget_type(), widget({"workers": "x"}))

@@ -1,4 +1,4 @@
-"""Workloads: defaults, what a write keeps and clears, and refusals in upstream's words."""
+"""Test defaulting, update handling and validation in the workload strategies."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import UID, changed, created, texts
+from tests.support.strategies import UID, error_texts, run_create, run_update
 
 POD: JsonObject = {"containers": [{"name": "app", "image": "nginx:1.25"}]}
 
@@ -19,8 +19,8 @@ CLAIM: JsonObject = {
 
 
 def deployment(**spec: Any) -> JsonObject:
-    whole = {"selector": {"matchLabels": {"a": "b"}}, "template": {"metadata": {"labels": {"a": "b"}}, "spec": POD}}
-    return _object("apps/v1", "Deployment", whole | spec)
+    base = {"selector": {"matchLabels": {"a": "b"}}, "template": {"metadata": {"labels": {"a": "b"}}, "spec": POD}}
+    return _object("apps/v1", "Deployment", base | spec)
 
 
 def daemon_set(**spec: Any) -> JsonObject:
@@ -39,13 +39,13 @@ def _object(api_version: str, kind: str, spec: JsonObject) -> JsonObject:
     return {"apiVersion": api_version, "kind": kind, "metadata": {"name": "w"}, "spec": spec}
 
 
-def refusals(body: JsonObject) -> list[str]:
-    return texts(created(body)[1])
+def create_errors(body: JsonObject) -> list[str]:
+    return error_texts(run_create(body)[1])
 
 
-def test_a_deployment_gets_its_defaults() -> None:
-    obj, failures, warnings = created(deployment())
-    assert (failures, warnings) == ([], [])
+def test_deployment_gets_defaults() -> None:
+    obj, errors, warnings = run_create(deployment())
+    assert (errors, warnings) == ([], [])
     spec = obj["spec"]
     assert (spec["replicas"], spec["revisionHistoryLimit"], spec["progressDeadlineSeconds"]) == (1, 10, 600)
     assert spec["strategy"] == {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": "25%", "maxUnavailable": "25%"}}
@@ -86,46 +86,46 @@ def test_a_deployment_gets_its_defaults() -> None:
         ),
     ],
 )
-def test_deployments_are_refused(spec: JsonObject, expected: list[str]) -> None:
-    assert refusals(deployment(**spec)) == expected
+def test_invalid_deployment_is_rejected(spec: JsonObject, expected: list[str]) -> None:
+    assert create_errors(deployment(**spec)) == expected
 
 
-def test_a_change_of_labels_is_no_new_generation_and_one_of_annotations_is() -> None:
-    old = created(deployment())[0]
+def test_generation_increments_for_spec_and_annotations_but_not_labels() -> None:
+    old = run_create(deployment())[0]
     relabelled = deployment()
     relabelled["metadata"]["labels"] = {"x": "y"}
-    assert changed(old, relabelled)[0]["metadata"]["generation"] == 1
+    assert run_update(old, relabelled)[0]["metadata"]["generation"] == 1
     annotated = deployment()
     annotated["metadata"]["annotations"] = {"x": "y"}
-    assert changed(old, annotated)[0]["metadata"]["generation"] == 2
-    assert changed(old, deployment(replicas=2))[0]["metadata"]["generation"] == 2
+    assert run_update(old, annotated)[0]["metadata"]["generation"] == 2
+    assert run_update(old, deployment(replicas=2))[0]["metadata"]["generation"] == 2
 
 
-def test_an_update_keeps_the_status_and_a_status_update_the_spec() -> None:
-    old = created(deployment())[0]
+def test_update_ignores_status_and_status_update_ignores_spec() -> None:
+    old = run_create(deployment())[0]
     old["status"] = {"replicas": 1}
-    assert changed(old, deployment() | {"status": {"replicas": 9}})[0]["status"] == {"replicas": 1}
+    assert run_update(old, deployment() | {"status": {"replicas": 9}})[0]["status"] == {"replicas": 1}
     body = deployment(replicas=7) | {"status": {"replicas": 2}}
     body["metadata"] |= {"labels": {"not": "taken"}, "annotations": {"is": "taken"}}
-    obj, failures = changed(old, body, "status")
-    assert failures == []
+    obj, errors = run_update(old, body, "status")
+    assert errors == []
     assert (obj["spec"]["replicas"], obj["status"]) == (1, {"replicas": 2})
     assert obj["metadata"].get("labels") is None
     assert obj["metadata"]["annotations"] == {"is": "taken"}
 
 
-def test_selectors_are_there_to_stay() -> None:
-    old = created(deployment())[0]
+def test_selector_is_immutable() -> None:
+    old = run_create(deployment())[0]
     other = deployment(selector={"matchLabels": {"a": "c"}}, template={"metadata": {"labels": {"a": "c"}}, "spec": POD})
     immutable = ['spec.selector: Invalid value: {"matchLabels":{"a":"c"}}: field is immutable']
-    assert texts(changed(old, other)[1]) == immutable
-    daemons = created(daemon_set())[0]
-    assert texts(changed(daemons, other | {"kind": "DaemonSet"})[1]) == immutable
+    assert error_texts(run_update(old, other)[1]) == immutable
+    daemons = run_create(daemon_set())[0]
+    assert error_texts(run_update(daemons, other | {"kind": "DaemonSet"})[1]) == immutable
 
 
-def test_a_daemon_set_counts_the_changes_of_its_template() -> None:
-    obj, failures, _ = created(daemon_set())
-    assert failures == []
+def test_daemon_set_template_generation_counts_template_changes() -> None:
+    obj, errors, _ = run_create(daemon_set())
+    assert errors == []
     assert obj["metadata"]["annotations"] == {"deprecated.daemonset.template.generation": "1"}
     assert obj["spec"]["updateStrategy"] == {
         "type": "RollingUpdate",
@@ -138,17 +138,17 @@ def test_a_daemon_set_counts_the_changes_of_its_template() -> None:
         "numberReady": 0,
     }
     new_image = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "app", "image": "nginx:2"}]}}
-    again = changed(obj, daemon_set(template=new_image))[0]
-    assert again["metadata"]["annotations"] == {"deprecated.daemonset.template.generation": "2"}
-    kept = changed(again, daemon_set(template=new_image, minReadySeconds=3))[0]
-    assert kept["metadata"]["annotations"] == {"deprecated.daemonset.template.generation": "2"}
-    assert kept["metadata"]["generation"] == 3
+    updated = run_update(obj, daemon_set(template=new_image))[0]
+    assert updated["metadata"]["annotations"] == {"deprecated.daemonset.template.generation": "2"}
+    same_template = run_update(updated, daemon_set(template=new_image, minReadySeconds=3))[0]
+    assert same_template["metadata"]["annotations"] == {"deprecated.daemonset.template.generation": "2"}
+    assert same_template["metadata"]["generation"] == 3
 
 
 @pytest.mark.parametrize("policy", ["Never", "OnFailure"])
-def test_a_daemon_set_restarts_always(policy: str) -> None:
+def test_daemon_set_requires_restart_policy_always(policy: str) -> None:
     template = {"metadata": {"labels": {"a": "b"}}, "spec": {**POD, "restartPolicy": policy}}
-    assert refusals(daemon_set(template=template)) == [
+    assert create_errors(daemon_set(template=template)) == [
         f'spec.template.spec.restartPolicy: Unsupported value: "{policy}": supported values: "Always"'
     ]
 
@@ -161,14 +161,14 @@ def test_a_daemon_set_restarts_always(policy: str) -> None:
         ({"maxUnavailable": "101%"}, 'maxUnavailable: Invalid value: "101%": must not be greater than 100%'),
     ],
 )
-def test_how_daemon_sets_may_roll(rolling: JsonObject, expected: str) -> None:
+def test_invalid_daemon_set_rolling_update_is_rejected(rolling: JsonObject, expected: str) -> None:
     body = daemon_set(updateStrategy={"rollingUpdate": rolling})
-    assert refusals(body) == [f"spec.updateStrategy.rollingUpdate.{expected}"]
+    assert create_errors(body) == [f"spec.updateStrategy.rollingUpdate.{expected}"]
 
 
-def test_a_job_makes_its_selector_and_labels() -> None:
-    obj, failures, _ = created(job())
-    assert failures == []
+def test_job_gets_generated_selector_labels_and_defaults() -> None:
+    obj, errors, _ = run_create(job())
+    assert errors == []
     labels = {
         "batch.kubernetes.io/controller-uid": UID,
         "batch.kubernetes.io/job-name": "w",
@@ -190,9 +190,9 @@ def test_a_job_makes_its_selector_and_labels() -> None:
 
 
 def test_parallel_jobs_have_no_default_completions() -> None:
-    assert "completions" not in created(job(parallelism=3))[0]["spec"]
-    assert created(job(completions=4))[0]["spec"]["parallelism"] == 1
-    indexed = created(job(completionMode="Indexed", completions=2, backoffLimitPerIndex=1))[0]["spec"]
+    assert "completions" not in run_create(job(parallelism=3))[0]["spec"]
+    assert run_create(job(completions=4))[0]["spec"]["parallelism"] == 1
+    indexed = run_create(job(completionMode="Indexed", completions=2, backoffLimitPerIndex=1))[0]["spec"]
     assert indexed["backoffLimit"] == 2147483647
 
 
@@ -205,10 +205,10 @@ def test_parallel_jobs_have_no_default_completions() -> None:
         ("OnFailure", ""),
     ],
 )
-def test_jobs_name_a_restart_policy(policy: str | None, expected: str) -> None:
+def test_job_requires_restart_policy_never_or_on_failure(policy: str | None, expected: str) -> None:
     pod = POD if policy is None else {**POD, "restartPolicy": policy}
-    found = refusals(job(template={"spec": pod}))
-    assert found == ([f"spec.template.spec.restartPolicy: {expected}"] if expected else [])
+    errors = create_errors(job(template={"spec": pod}))
+    assert errors == ([f"spec.template.spec.restartPolicy: {expected}"] if expected else [])
 
 
 @pytest.mark.parametrize(
@@ -234,34 +234,34 @@ def test_jobs_name_a_restart_policy(policy: str | None, expected: str) -> None:
         ),
     ],
 )
-def test_jobs_are_refused(spec: JsonObject, expected: str) -> None:
-    assert refusals(job(**spec)) == [expected]
+def test_invalid_job_is_rejected(spec: JsonObject, expected: str) -> None:
+    assert create_errors(job(**spec)) == [expected]
 
 
-def test_what_of_a_job_may_change() -> None:
-    old = created(job())[0]
-    body = job(suspend=True, parallelism=2, completions=1, **_made(old))
-    assert texts(changed(old, body)[1]) == []
+def test_job_update_allows_only_mutable_fields() -> None:
+    old = run_create(job())[0]
+    body = job(suspend=True, parallelism=2, completions=1, **_generated_fields(old))
+    assert error_texts(run_update(old, body)[1]) == []
     body["spec"]["completions"] = 5
-    assert texts(changed(old, body)[1]) == ["spec.completions: Invalid value: 5: field is immutable"]
-    other = job(completions=1, parallelism=1, **_made(old))
+    assert error_texts(run_update(old, body)[1]) == ["spec.completions: Invalid value: 5: field is immutable"]
+    other = job(completions=1, parallelism=1, **_generated_fields(old))
     other["spec"]["template"]["spec"]["nodeSelector"] = {"x": "y"}
-    running = changed(old, other)[1]
+    running = run_update(old, other)[1]
     assert [error.field for error in running] == ["spec.template"]
     old["spec"]["suspend"] = True
-    assert texts(changed(old, other)[1]) == []
+    assert error_texts(run_update(old, other)[1]) == []
 
 
-def _made(old: JsonObject) -> JsonObject:
+def _generated_fields(old: JsonObject) -> JsonObject:
     metadata = {"labels": dict(old["spec"]["template"]["metadata"]["labels"])}
     template = {"metadata": metadata, "spec": {**POD, "restartPolicy": "Never"}}
     return {"selector": old["spec"]["selector"], "template": template}
 
 
-def test_a_job_whose_name_is_no_host_name_is_warned_about() -> None:
+def test_job_name_that_is_not_a_dns_label_causes_warning() -> None:
     body = job()
     body["metadata"]["name"] = "with.dot"
-    assert created(body)[2] == [
+    assert run_create(body)[2] == [
         "metadata.name: this is used in Pod names and hostnames, which can result in surprising behavior; "
         "a DNS label is recommended: [must not contain dots]"
     ]
@@ -291,13 +291,13 @@ HUGE = "9" * 5000
         ),
     ],
 )
-def test_schedules(schedule: str, expected: str) -> None:
-    found = created(cron_job(schedule))[1]
-    assert [error.message.partition('": ')[2] for error in found] == ([expected] if expected else [])
+def test_cron_schedule_is_validated(schedule: str, expected: str) -> None:
+    errors = run_create(cron_job(schedule))[1]
+    assert [error.message.partition('": ')[2] for error in errors] == ([expected] if expected else [])
 
 
-def test_a_cron_job_gets_its_defaults() -> None:
-    obj = created(cron_job("0 0 * * *"))[0]
+def test_cron_job_gets_defaults() -> None:
+    obj = run_create(cron_job("0 0 * * *"))[0]
     rest = {key: value for key, value in obj["spec"].items() if key != "jobTemplate"}
     assert rest == {
         "concurrencyPolicy": "Allow",
@@ -309,12 +309,12 @@ def test_a_cron_job_gets_its_defaults() -> None:
     assert "backoffLimit" not in obj["spec"]["jobTemplate"]["spec"]
 
 
-def test_most_of_a_stateful_set_is_there_to_stay() -> None:
+def test_stateful_set_defaults_claims_and_rejects_immutable_field_update() -> None:
     def body(**spec: Any) -> JsonObject:
         return deployment(serviceName="pg", **spec) | {"kind": "StatefulSet"}
 
-    old, failures, _ = created(body(volumeClaimTemplates=[CLAIM]))
-    assert failures == []
+    old, errors, _ = run_create(body(volumeClaimTemplates=[CLAIM]))
+    assert errors == []
     assert old["status"] == {"replicas": 0, "availableReplicas": 0}
     claim = old["spec"]["volumeClaimTemplates"][0]
     assert (claim["kind"], claim["spec"]["volumeMode"], claim["status"]) == (
@@ -322,40 +322,40 @@ def test_most_of_a_stateful_set_is_there_to_stay() -> None:
         "Filesystem",
         {"phase": "Pending"},
     )
-    old = created(body())[0]
-    assert changed(old, body(replicas=3, minReadySeconds=1))[1] == []
-    assert texts(changed(old, body(podManagementPolicy="Parallel"))[1]) == [
+    old = run_create(body())[0]
+    assert run_update(old, body(replicas=3, minReadySeconds=1))[1] == []
+    assert error_texts(run_update(old, body(podManagementPolicy="Parallel"))[1]) == [
         "spec: Forbidden: updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', "
         "'updateStrategy', 'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are "
         "forbidden"
     ]
 
 
-def test_containers_of_a_stateful_set_mount_its_claims() -> None:
-    def failures(*, volumes: Any = (), **container: Any) -> list[str]:
+def test_stateful_set_containers_can_mount_claim_templates() -> None:
+    def errors_for(*, volumes: Any = (), **container: Any) -> list[str]:
         spec = {"containers": [POD["containers"][0] | container], "volumes": list(volumes)}
         template = {"metadata": {"labels": {"a": "b"}}, "spec": spec}
         body = deployment(serviceName="pg", volumeClaimTemplates=[CLAIM], template=template)
-        return texts(created(body | {"kind": "StatefulSet"})[1])
+        return error_texts(run_create(body | {"kind": "StatefulSet"})[1])
 
-    assert failures(volumeMounts=[{"name": "data", "mountPath": "/data"}]) == []
-    assert failures(volumeDevices=[{"name": "data", "devicePath": "/dev/x"}]) == []
+    assert errors_for(volumeMounts=[{"name": "data", "mountPath": "/data"}]) == []
+    assert errors_for(volumeDevices=[{"name": "data", "devicePath": "/dev/x"}]) == []
     both = [{"name": name, "mountPath": f"/{name}"} for name in ("data", "own")]
-    assert failures(volumeMounts=both, volumes=[{"name": "own", "emptyDir": {}}]) == []
-    assert failures(volumeMounts=both) == [
+    assert errors_for(volumeMounts=both, volumes=[{"name": "own", "emptyDir": {}}]) == []
+    assert errors_for(volumeMounts=both) == [
         'spec.template.spec.containers[0].volumeMounts[1].name: Not found: "own"',
     ]
 
 
-def test_a_replication_controller_takes_selector_and_labels_from_its_template() -> None:
+def test_replication_controller_defaults_selector_and_labels_from_template() -> None:
     body = _object("v1", "ReplicationController", {"template": {"metadata": {"labels": {"a": "b"}}, "spec": POD}})
-    obj, failures, _ = created(body)
-    assert failures == []
+    obj, errors, _ = run_create(body)
+    assert errors == []
     assert obj["spec"]["selector"] == obj["metadata"]["labels"] == {"a": "b"}
     assert obj["status"] == {"replicas": 0}
 
 
-def test_a_controller_revision_never_changes_its_data() -> None:
+def test_controller_revision_data_is_immutable() -> None:
     body = {
         "apiVersion": "apps/v1",
         "kind": "ControllerRevision",
@@ -363,7 +363,7 @@ def test_a_controller_revision_never_changes_its_data() -> None:
         "revision": 1,
         "data": {"a": 1},
     }
-    old, failures, _ = created(body)
-    assert failures == []
-    assert [e.field for e in changed(old, body | {"data": {"a": 2}})[1]] == ["data"]
-    assert changed(old, body | {"revision": 2})[1] == []
+    old, errors, _ = run_create(body)
+    assert errors == []
+    assert [e.field for e in run_update(old, body | {"data": {"a": 2}})[1]] == ["data"]
+    assert run_update(old, body | {"revision": 2})[1] == []

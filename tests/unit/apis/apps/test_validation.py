@@ -1,4 +1,4 @@
-"""Workloads: what upstream refuses, in its order and words, on create, on update and in a status."""
+"""Test that workload validation errors and warnings match upstream in wording and order."""
 
 from __future__ import annotations
 
@@ -8,17 +8,17 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import changed, context_of, created, decoded, row_of, texts
+from tests.support.strategies import context_of, decoded, error_texts, resource_type_of, run_create, run_update
 
 POD: JsonObject = {"containers": [{"name": "app", "image": "nginx:1.25"}]}
 CLAIM: JsonObject = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
 ROLLING = "spec.updateStrategy.rollingUpdate"
 NEGATIVE = "must be greater than or equal to 0"
-HOST_NAMES = (
+HOSTNAME_WARNING = (
     "metadata.name: this is used in Pod names and hostnames, which can result in surprising behavior; "
     "a DNS label is recommended: [must not contain dots]"
 )
-OLD_LABEL = (
+DEPRECATED_LABEL_WARNING = (
     'spec.template.spec.nodeSelector[beta.kubernetes.io/os]: deprecated since v1.14; use "kubernetes.io/os" instead'
 )
 
@@ -30,17 +30,17 @@ def workload(kind: str, name: str = "w", pod: JsonObject | None = None, **spec: 
     return body | {"metadata": {"name": name}, "spec": {"selector": selector, "template": template} | spec}
 
 
-def refusals(body: JsonObject) -> list[str]:
-    return texts(created(body)[1])
+def create_errors(body: JsonObject) -> list[str]:
+    return error_texts(run_create(body)[1])
 
 
-def warnings(old: JsonObject, body: JsonObject) -> list[str]:
-    """What a PUT of `body` over `old` is warned about."""
-    row, obj = row_of(body), decoded(body)
+def update_warnings(old: JsonObject, body: JsonObject) -> list[str]:
+    """Return the warnings for an update from `old` to `body`."""
+    resource_type, obj = resource_type_of(body), decoded(body)
     obj["metadata"] = {**old["metadata"], **obj["metadata"]}
-    context = context_of(row, body)
-    row.strategy.prepare_update(obj, old, context)
-    return row.strategy.warnings(obj, old, context)
+    context = context_of(resource_type, body)
+    resource_type.strategy.prepare_update(obj, old, context)
+    return resource_type.strategy.warnings(obj, old, context)
 
 
 @pytest.mark.parametrize(
@@ -100,38 +100,38 @@ def warnings(old: JsonObject, body: JsonObject) -> list[str]:
         ({"revisionHistoryLimit": -1}, []),
     ],
 )
-def test_stateful_sets_are_refused(spec: JsonObject, expected: list[str]) -> None:
-    assert refusals(workload("StatefulSet", **spec)) == expected
+def test_invalid_stateful_set_is_rejected(spec: JsonObject, expected: list[str]) -> None:
+    assert create_errors(workload("StatefulSet", **spec)) == expected
 
 
-def test_a_stateful_set_is_named_as_a_host() -> None:
-    assert [error.split(":")[0] for error in refusals(workload("StatefulSet", name="a.b"))] == ["metadata.name"]
+def test_stateful_set_name_must_be_dns_label() -> None:
+    assert [error.split(":")[0] for error in create_errors(workload("StatefulSet", name="a.b"))] == ["metadata.name"]
 
 
-def test_a_negative_history_of_a_stateful_set_is_warned_about() -> None:
-    assert created(workload("StatefulSet", revisionHistoryLimit=-1))[2] == [
+def test_negative_revision_history_limit_causes_warning() -> None:
+    assert run_create(workload("StatefulSet", revisionHistoryLimit=-1))[2] == [
         "spec.revisionHistoryLimit: a negative value retains all historical revisions; a value >= 0 is recommended"
     ]
 
 
-def test_a_stateful_set_that_names_its_strategy_gets_no_partition() -> None:
-    assert created(workload("StatefulSet", updateStrategy={"type": "RollingUpdate"}))[0]["spec"]["updateStrategy"] == {
-        "type": "RollingUpdate"
-    }
-    given = {"rollingUpdate": {"maxUnavailable": 2}}
-    assert created(workload("StatefulSet", updateStrategy=given))[0]["spec"]["updateStrategy"] == {
+def test_explicit_rolling_update_type_gets_no_default_partition() -> None:
+    assert run_create(workload("StatefulSet", updateStrategy={"type": "RollingUpdate"}))[0]["spec"][
+        "updateStrategy"
+    ] == {"type": "RollingUpdate"}
+    strategy = {"rollingUpdate": {"maxUnavailable": 2}}
+    assert run_create(workload("StatefulSet", updateStrategy=strategy))[0]["spec"]["updateStrategy"] == {
         "type": "RollingUpdate",
         "rollingUpdate": {"partition": 0},
     }
 
 
-def test_fractions_of_bytes_in_claims_are_warned_about() -> None:
+def test_fractional_claim_size_causes_warning() -> None:
     claim = {"metadata": {"name": "d"}, "spec": CLAIM | {"resources": {"requests": {"storage": "500m"}}}}
     body = workload("StatefulSet", volumeClaimTemplates=[claim])
-    odd = 'resources.requests[storage]: fractional byte value "500m" is invalid, must be an integer'
-    old, failures, said = created(body)
-    assert (failures, said) == ([], [f"spec.volumeClaimTemplates[0].{odd}"])
-    assert warnings(old, body) == [f"spec.volumeClaimTemplates[0].Spec.{odd}"]
+    message = 'resources.requests[storage]: fractional byte value "500m" is invalid, must be an integer'
+    old, errors, messages = run_create(body)
+    assert (errors, messages) == ([], [f"spec.volumeClaimTemplates[0].{message}"])
+    assert update_warnings(old, body) == [f"spec.volumeClaimTemplates[0].Spec.{message}"]
 
 
 @pytest.mark.parametrize(
@@ -160,51 +160,51 @@ def test_fractions_of_bytes_in_claims_are_warned_about() -> None:
         ),
     ],
 )
-def test_strategies_of_daemon_sets_are_refused(strategy: JsonObject, expected: list[str]) -> None:
-    assert refusals(workload("DaemonSet", updateStrategy=strategy)) == expected
+def test_invalid_daemon_set_update_strategy_is_rejected(strategy: JsonObject, expected: list[str]) -> None:
+    assert create_errors(workload("DaemonSet", updateStrategy=strategy)) == expected
 
 
-def test_a_replication_controller_without_a_template_is_refused() -> None:
+def test_replication_controller_without_template_is_rejected() -> None:
     body: JsonObject = {"apiVersion": "v1", "kind": "ReplicationController", "metadata": {"name": "w"}, "spec": {}}
-    assert refusals(body) == ["spec.selector: Required value", "spec.template: Required value"]
+    assert create_errors(body) == ["spec.selector: Required value", "spec.template: Required value"]
 
 
 @pytest.mark.parametrize(
     ("kind", "times"),
     [("Deployment", 1), ("StatefulSet", 1), ("ReplicaSet", 2), ("DaemonSet", 2), ("ReplicationController", 2)],
 )
-def test_how_often_the_causes_of_an_update_are_told(kind: str, times: int) -> None:
-    old = created(workload(kind))[0]
-    found = texts(changed(old, workload(kind, minReadySeconds=-1))[1])
+def test_update_errors_are_duplicated_as_upstream(kind: str, times: int) -> None:
+    old = run_create(workload(kind))[0]
+    errors = error_texts(run_update(old, workload(kind, minReadySeconds=-1))[1])
     cause = f"spec.minReadySeconds: Invalid value: -1: {NEGATIVE}"
-    assert [each for each in found if each == cause] == [cause] * times
+    assert [error for error in errors if error == cause] == [cause] * times
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "ReplicaSet", "ReplicationController"])
-def test_names_that_pods_take_are_warned_about(kind: str) -> None:
-    old, failures, said = created(workload(kind, name="a.b"))
-    assert (failures, said) == ([], [HOST_NAMES])
-    assert warnings(old, workload(kind, name="a.b", replicas=2)) == []
-    assert created(workload("DaemonSet", name="a.b"))[2] == []
+def test_name_with_dots_causes_warning_on_create_only(kind: str) -> None:
+    old, errors, messages = run_create(workload(kind, name="a.b"))
+    assert (errors, messages) == ([], [HOSTNAME_WARNING])
+    assert update_warnings(old, workload(kind, name="a.b", replicas=2)) == []
+    assert run_create(workload("DaemonSet", name="a.b"))[2] == []
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "ReplicaSet", "StatefulSet", "ReplicationController"])
-def test_a_new_generation_is_warned_about_its_template_again(kind: str) -> None:
+def test_template_warnings_repeat_when_generation_changes(kind: str) -> None:
     pod = {"nodeSelector": {"beta.kubernetes.io/os": "linux"}}
-    old, _, said = created(workload(kind, pod=pod))
-    assert said == [OLD_LABEL]
-    assert warnings(old, workload(kind, pod=pod)) == []
-    assert warnings(old, workload(kind, pod=pod, replicas=3)) == [OLD_LABEL]
+    old, _, messages = run_create(workload(kind, pod=pod))
+    assert messages == [DEPRECATED_LABEL_WARNING]
+    assert update_warnings(old, workload(kind, pod=pod)) == []
+    assert update_warnings(old, workload(kind, pod=pod, replicas=3)) == [DEPRECATED_LABEL_WARNING]
 
 
-def test_a_daemon_set_is_warned_about_a_new_template_only() -> None:
+def test_daemon_set_warnings_repeat_only_when_template_changes() -> None:
     pod = {"nodeSelector": {"beta.kubernetes.io/os": "linux"}}
-    old = created(workload("DaemonSet", pod=pod))[0]
-    assert warnings(old, workload("DaemonSet", pod=pod, minReadySeconds=1)) == []
-    assert warnings(old, workload("DaemonSet", pod=pod | {"hostname": "h"})) == [OLD_LABEL]
+    old = run_create(workload("DaemonSet", pod=pod))[0]
+    assert update_warnings(old, workload("DaemonSet", pod=pod, minReadySeconds=1)) == []
+    assert update_warnings(old, workload("DaemonSet", pod=pod | {"hostname": "h"})) == [DEPRECATED_LABEL_WARNING]
 
 
-WHOLE = "cannot be greater than status.replicas"
+EXCEEDS_REPLICAS = "cannot be greater than status.replicas"
 
 
 @pytest.mark.parametrize(
@@ -217,7 +217,7 @@ WHOLE = "cannot be greater than status.replicas"
             {"replicas": 1, "updatedReplicas": 2, "availableReplicas": 1, "observedGeneration": -1},
             [
                 f"status.observedGeneration: Invalid value: -1: {NEGATIVE}",
-                f"status.updatedReplicas: Invalid value: 2: {WHOLE}",
+                f"status.updatedReplicas: Invalid value: 2: {EXCEEDS_REPLICAS}",
                 "status.availableReplicas: Invalid value: 1: cannot be greater than readyReplicas",
                 "status.collisionCount: Invalid value: 0: cannot be decremented",
             ],
@@ -228,7 +228,7 @@ WHOLE = "cannot be greater than status.replicas"
             {"replicas": 0, "fullyLabeledReplicas": 1, "readyReplicas": -1},
             [
                 f"status.readyReplicas: Invalid value: -1: {NEGATIVE}",
-                f"status.fullyLabeledReplicas: Invalid value: 1: {WHOLE}",
+                f"status.fullyLabeledReplicas: Invalid value: 1: {EXCEEDS_REPLICAS}",
                 "status.availableReplicas: Invalid value: 0: cannot be greater than readyReplicas",
             ],
         ),
@@ -237,7 +237,7 @@ WHOLE = "cannot be greater than status.replicas"
             {},
             {"replicas": 1, "currentReplicas": 2, "availableReplicas": 1},
             [
-                f"status.currentReplicas: Invalid value: 2: {WHOLE}",
+                f"status.currentReplicas: Invalid value: 2: {EXCEEDS_REPLICAS}",
                 "status.availableReplicas: Invalid value: 1: cannot be greater than status.readyReplicas",
             ],
         ),
@@ -255,12 +255,14 @@ WHOLE = "cannot be greater than status.replicas"
             "ReplicationController",
             {},
             {"replicas": 0, "readyReplicas": 1},
-            [f"status.readyReplicas: Invalid value: 1: {WHOLE}"],
+            [f"status.readyReplicas: Invalid value: 1: {EXCEEDS_REPLICAS}"],
         ),
     ],
 )
-def test_statuses_are_refused(kind: str, before: JsonObject, after: JsonObject, expected: list[str]) -> None:
-    old = created(workload(kind))[0]
+def test_status_update_validates_counters(
+    kind: str, before: JsonObject, after: JsonObject, expected: list[str]
+) -> None:
+    old = run_create(workload(kind))[0]
     old["status"] = before
     body = workload(kind) | {"status": copy.deepcopy(after)}
-    assert texts(changed(old, body, "status")[1]) == expected
+    assert error_texts(run_update(old, body, "status")[1]) == expected

@@ -1,4 +1,4 @@
-"""Jobs and CronJobs: what upstream refuses of their specs, of their changes and of a Job's status."""
+"""Test the validation of Job and CronJob specs, updates and Job status."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.batch.status_validation import validate_job_status
 from tests.support import objects
-from tests.support.strategies import changed, context_of, created, decoded, row_of, texts
+from tests.support.strategies import context_of, decoded, error_texts, resource_type_of, run_create, run_update
 
 POD: JsonObject = {"containers": [{"name": "app", "image": "busybox"}], "restartPolicy": "Never"}
 NEGATIVE = "must be greater than or equal to 0"
@@ -22,12 +22,12 @@ def job(**spec: Any) -> JsonObject:
 
 
 def cron_job(name: str = "c", schedule: str = "0 0 * * *", job: JsonObject | None = None, **spec: Any) -> JsonObject:
-    made = {"schedule": schedule, "jobTemplate": {"spec": {"template": {"spec": POD}} | (job or {})}} | spec
-    return {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": name}, "spec": made}
+    full_spec = {"schedule": schedule, "jobTemplate": {"spec": {"template": {"spec": POD}} | (job or {})}} | spec
+    return {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": name}, "spec": full_spec}
 
 
-def refusals(body: JsonObject) -> list[str]:
-    return texts(created(body)[1])
+def create_errors(body: JsonObject) -> list[str]:
+    return error_texts(run_create(body)[1])
 
 
 @pytest.mark.parametrize(
@@ -72,19 +72,19 @@ def refusals(body: JsonObject) -> list[str]:
         ),
     ],
 )
-def test_rules_of_a_failure_policy(rule: JsonObject, expected: list[str]) -> None:
-    assert refusals(job(podFailurePolicy={"rules": [rule]})) == expected
+def test_pod_failure_policy_rules_are_validated(rule: JsonObject, expected: list[str]) -> None:
+    assert create_errors(job(podFailurePolicy={"rules": [rule]})) == expected
 
 
 @pytest.mark.parametrize("policy", [{}, {"rules": []}, {"rules": None}])
-def test_a_failure_policy_without_rules_is_written_with_null(policy: JsonObject) -> None:
-    made, failures, _ = created(job(podFailurePolicy=policy))
-    assert (failures, made["spec"]["podFailurePolicy"]) == ([], {"rules": None})
+def test_empty_pod_failure_policy_is_stored_with_null_rules(policy: JsonObject) -> None:
+    stored, errors, _ = run_create(job(podFailurePolicy=policy))
+    assert (errors, stored["spec"]["podFailurePolicy"]) == ([], {"rules": None})
 
 
-def test_conditions_of_a_failure_policy_have_a_qualified_type() -> None:
-    found = refusals(job(podFailurePolicy={"rules": [{"action": "Ignore", "onPodConditions": [{}]}]}))
-    assert found[0] == f'{RULE}.onPodConditions[0].type: Invalid value: "": name part must be non-empty'
+def test_pod_failure_policy_condition_requires_type() -> None:
+    errors = create_errors(job(podFailurePolicy={"rules": [{"action": "Ignore", "onPodConditions": [{}]}]}))
+    assert errors[0] == f'{RULE}.onPodConditions[0].type: Invalid value: "": name part must be non-empty'
 
 
 @pytest.mark.parametrize(
@@ -132,28 +132,28 @@ def test_conditions_of_a_failure_policy_have_a_qualified_type() -> None:
         ),
     ],
 )
-def test_jobs_are_refused(spec: JsonObject, expected: list[str]) -> None:
-    assert refusals(job(**spec)) == expected
+def test_job_spec_fields_are_validated(spec: JsonObject, expected: list[str]) -> None:
+    assert create_errors(job(**spec)) == expected
 
 
-def test_causes_of_a_changed_job_are_told_twice_and_those_of_the_change_once() -> None:
-    old = created(job(parallelism=2, completions=3))[0]
+def test_job_update_reports_spec_errors_twice_and_immutability_errors_once() -> None:
+    old = run_create(job(parallelism=2, completions=3))[0]
     body = job(parallelism=-1, completions=4)
     body["spec"]["selector"] = old["spec"]["selector"]
     body["spec"]["template"] = old["spec"]["template"]
-    assert texts(changed(old, body)[1]) == [
+    assert error_texts(run_update(old, body)[1]) == [
         f"spec.parallelism: Invalid value: -1: {NEGATIVE}",
         f"spec.parallelism: Invalid value: -1: {NEGATIVE}",
         "spec.completions: Invalid value: 4: field is immutable",
     ]
 
 
-def test_an_indexed_job_grows_with_its_parallelism() -> None:
-    old = created(job(completionMode="Indexed", completions=2, parallelism=2))[0]
+def test_indexed_job_completions_must_change_with_parallelism() -> None:
+    old = run_create(job(completionMode="Indexed", completions=2, parallelism=2))[0]
 
     def change(**spec: Any) -> list[str]:
         body = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "j"}}
-        return texts(changed(old, body | {"spec": copy.deepcopy(old["spec"]) | spec})[1])
+        return error_texts(run_update(old, body | {"spec": copy.deepcopy(old["spec"]) | spec})[1])
 
     assert change(completions=3, parallelism=3) == []
     assert change(completions=3) == [
@@ -161,10 +161,10 @@ def test_an_indexed_job_grows_with_its_parallelism() -> None:
     ]
 
 
-def test_jobs_of_very_many_indexes_are_warned_about() -> None:
-    said = created(job(completionMode="Indexed", completions=100_001, parallelism=10_001))[2]
-    assert [each.split(":")[0] for each in said] == ["spec"]
-    assert created(job(completionMode="Indexed", completions=100_001, parallelism=10_000))[2] == []
+def test_very_large_indexed_job_causes_warning() -> None:
+    warnings = run_create(job(completionMode="Indexed", completions=100_001, parallelism=10_001))[2]
+    assert [item.split(":")[0] for item in warnings] == ["spec"]
+    assert run_create(job(completionMode="Indexed", completions=100_001, parallelism=10_000))[2] == []
 
 
 LOCAL = "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones"
@@ -182,8 +182,8 @@ LOCAL = "timeZone must be an explicit time zone as defined in https://www.iana.o
         ("local", [f'Invalid value: "local": {LOCAL}', 'Invalid value: "local": unknown time zone local']),
     ],
 )
-def test_time_zones(zone: str, expected: list[str]) -> None:
-    assert refusals(cron_job(timeZone=zone)) == [f"spec.timeZone: {each}" for each in expected]
+def test_cron_job_time_zone_is_validated(zone: str, expected: list[str]) -> None:
+    assert create_errors(cron_job(timeZone=zone)) == [f"spec.timeZone: {item}" for item in expected]
 
 
 @pytest.mark.parametrize(
@@ -200,50 +200,54 @@ def test_time_zones(zone: str, expected: list[str]) -> None:
         ("* * * * 7", "end of range (7) above maximum (6): 7"),
     ],
 )
-def test_schedules(schedule: str, expected: str) -> None:
-    assert refusals(cron_job(schedule=schedule)) == [f'spec.schedule: Invalid value: "{schedule}": {expected}']
+def test_invalid_schedule_is_rejected(schedule: str, expected: str) -> None:
+    assert create_errors(cron_job(schedule=schedule)) == [f'spec.schedule: Invalid value: "{schedule}": {expected}']
 
 
-def test_a_zone_in_the_schedule_is_refused_after_what_else_is_wrong_with_it() -> None:
-    assert [each.partition('": ')[2] for each in refusals(cron_job(schedule="TZ=Mars/Phobos * * * * *"))] == [
+def test_time_zone_in_schedule_is_reported_after_parse_error() -> None:
+    assert [item.partition('": ')[2] for item in create_errors(cron_job(schedule="TZ=Mars/Phobos * * * * *"))] == [
         "provided bad location Mars/Phobos: unknown time zone Mars/Phobos",
         "cannot use TZ or CRON_TZ in schedule, use timeZone field instead",
     ]
 
 
-def test_cron_jobs_from_before_the_rules_may_stay() -> None:
+def test_cron_job_update_tolerates_existing_invalid_values() -> None:
     name = "c" * 53
-    old = created(cron_job(name, "TZ=UTC * * * * *", timeZone="Mars/Phobos"))[0]
+    old = run_create(cron_job(name, "TZ=UTC * * * * *", timeZone="Mars/Phobos"))[0]
     body = cron_job(name, "TZ=UTC 1 * * * *", timeZone="Mars/Phobos")
-    assert [each.partition('": ')[2] for each in texts(changed(old, body)[1])] == [
+    assert [item.partition('": ')[2] for item in error_texts(run_update(old, body)[1])] == [
         "cannot use both timeZone field and TZ or CRON_TZ in schedule"
     ]
     del old["spec"]["timeZone"], body["spec"]["timeZone"]
-    assert changed(old, body)[1] == []
-    row, obj = row_of(body), decoded(body)
+    assert run_update(old, body)[1] == []
+    resource_type, obj = resource_type_of(body), decoded(body)
     obj["metadata"]["generation"] = 2
-    assert row.strategy.warnings(obj, old, context_of(row, body)) == [
+    assert resource_type.strategy.warnings(obj, old, context_of(resource_type, body)) == [
         "cannot use TZ or CRON_TZ in spec.spec.schedule, use timeZone instead, see "
         "https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/ for more details"
     ]
-    assert refusals(cron_job(name)) == [f'metadata.name: Invalid value: "{name}": must be no more than 52 characters']
+    assert create_errors(cron_job(name)) == [
+        f'metadata.name: Invalid value: "{name}": must be no more than 52 characters'
+    ]
 
 
-def test_the_template_of_a_cron_job_has_no_selector_of_its_own() -> None:
-    found = refusals(
+def test_cron_job_template_rejects_manual_selector() -> None:
+    errors = create_errors(
         cron_job(job={"manualSelector": True, "selector": {"matchLabels": {"a": "b"}}}, failedJobsHistoryLimit=-1)
     )
-    assert found == [
+    assert errors == [
         'spec.jobTemplate.spec.selector: Invalid value: {"matchLabels":{"a":"b"}}: `selector` will be auto-generated',
         'spec.jobTemplate.spec.manualSelector: Unsupported value: true: supported values: "nil", "false"',
         f"spec.failedJobsHistoryLimit: Invalid value: -1: {NEGATIVE}",
     ]
 
 
-def test_conditions_in_the_template_of_a_cron_job_have_a_status() -> None:
+def test_cron_job_failure_policy_condition_defaults_to_true() -> None:
     policy = {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]}
-    made = created(cron_job(job={"podFailurePolicy": policy}))[0]["spec"]["jobTemplate"]["spec"]["podFailurePolicy"]
-    assert made["rules"][0]["onPodConditions"] == [{"type": "DisruptionTarget", "status": "True"}]
+    stored = run_create(cron_job(job={"podFailurePolicy": policy}))[0]["spec"]["jobTemplate"]["spec"][
+        "podFailurePolicy"
+    ]
+    assert stored["rules"][0]["onPodConditions"] == [{"type": "DisruptionTarget", "status": "True"}]
 
 
 START, LATER = "2026-01-01T00:00:00Z", "2026-01-01T00:01:00Z"
@@ -341,10 +345,10 @@ COMPLETE = conditions("SuccessCriteriaMet", "Complete") | {"startTime": START, "
         ),
     ],
 )
-def test_statuses_of_a_job(before: JsonObject, after: JsonObject, expected: list[str]) -> None:
+def test_job_status_transitions_are_validated(before: JsonObject, after: JsonObject, expected: list[str]) -> None:
     spec = {"completions": 3, "parallelism": 1, "completionMode": "NonIndexed"}
     old = {"metadata": {"name": "j"}, "spec": spec, "status": before}
-    assert texts(validate_job_status(old | {"status": after}, old)) == expected
+    assert error_texts(validate_job_status(old | {"status": after}, old)) == expected
 
 
 @pytest.mark.parametrize(
@@ -356,8 +360,8 @@ def test_statuses_of_a_job(before: JsonObject, after: JsonObject, expected: list
         ("1,0", "", ["error parsing completedIndexes: non-increasing order, previous: 1, current: 0"]),
     ],
 )
-def test_indexes_in_the_status_of_a_job(completed: str, failed: str, expected: list[str]) -> None:
+def test_job_status_indexes_are_validated(completed: str, failed: str, expected: list[str]) -> None:
     spec = {"completions": 5, "parallelism": 5, "completionMode": "Indexed", "backoffLimitPerIndex": 1}
     job = {"metadata": {"name": "j"}, "spec": spec, "status": {"completedIndexes": completed, "failedIndexes": failed}}
-    found = validate_job_status(job, job | {"status": {}})
-    assert [each.message.partition('": ')[2] for each in found] == expected
+    errors = validate_job_status(job, job | {"status": {}})
+    assert [item.message.partition('": ')[2] for item in errors] == expected

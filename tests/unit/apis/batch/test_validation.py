@@ -1,4 +1,4 @@
-"""What of an Indexed Job's policies is refused, and what of a suspended Job may change."""
+"""Test the validation of Indexed Job policies and of updates to suspended Jobs."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.batch.validation import validate_job_spec, validate_job_spec_update
 
 
-def spec(**more: Any) -> JsonObject:
+def spec(**fields: Any) -> JsonObject:
     container = {"name": "c", "image": "i", "imagePullPolicy": "Always", "terminationMessagePolicy": "File"}
     pod: JsonObject = {"containers": [container], "restartPolicy": "Never", "dnsPolicy": "ClusterFirst"}
     pod["terminationGracePeriodSeconds"] = 30
-    return {"completionMode": "Indexed", "completions": 5, "template": {"spec": pod}, **more}
+    return {"completionMode": "Indexed", "completions": 5, "template": {"spec": pod}, **fields}
 
 
-def failures(body: JsonObject) -> list[str]:
+def spec_errors(body: JsonObject) -> list[str]:
     return [f"{error.field}: {error.message}" for error in validate_job_spec(body, "spec")]
 
 
@@ -75,23 +75,23 @@ RULE = "spec.successPolicy.rules[0]"
         ),
     ],
 )
-def test_rules_of_a_success_policy(rule: JsonObject, expected: str) -> None:
-    assert failures(spec(successPolicy={"rules": [rule]})) == ([RULE + expected] if expected else [])
+def test_success_policy_rules_are_validated(rule: JsonObject, expected: str) -> None:
+    assert spec_errors(spec(successPolicy={"rules": [rule]})) == ([RULE + expected] if expected else [])
 
 
-def test_success_indexes_that_are_too_long_are_read_all_the_same() -> None:
-    assert failures(spec(successPolicy={"rules": [{"succeededIndexes": "0," * 40_000}]})) == [
+def test_oversized_succeeded_indexes_reports_length_and_parse_errors() -> None:
+    assert spec_errors(spec(successPolicy={"rules": [{"succeededIndexes": "0," * 40_000}]})) == [
         f"{RULE}.succeededIndexes: Too long: may not be more than 65536 bytes",
         f'{RULE}.succeededIndexes: Invalid value: "{"0," * 40_000}": error parsing succeededIndexes: non-increasing '
         "order, previous: 0, current: 0",
     ]
 
 
-MANY = "when completions are above 100000 and used with backoff limit per index"
+LARGE_JOB_SUFFIX = "when completions are above 100000 and used with backoff limit per index"
 
 
 @pytest.mark.parametrize(
-    ("more", "expected"),
+    ("fields", "expected"),
     [
         ({"maxFailedIndexes": 5, "backoffLimitPerIndex": 1}, []),
         ({"completions": 200_000, "backoffLimitPerIndex": 1, "maxFailedIndexes": 10_000, "parallelism": 10_000}, []),
@@ -102,18 +102,18 @@ MANY = "when completions are above 100000 and used with backoff limit per index"
         (
             {"completions": 200_000, "backoffLimitPerIndex": 1, "maxFailedIndexes": 10_001, "parallelism": 10_001},
             [
-                f"spec.parallelism: Invalid value: 10001: must be less than or equal to 10000 {MANY}",
-                f"spec.maxFailedIndexes: Invalid value: 10001: must be less than or equal to 10000 {MANY}",
+                f"spec.parallelism: Invalid value: 10001: must be less than or equal to 10000 {LARGE_JOB_SUFFIX}",
+                f"spec.maxFailedIndexes: Invalid value: 10001: must be less than or equal to 10000 {LARGE_JOB_SUFFIX}",
             ],
         ),
     ],
 )
-def test_how_many_indexes_may_fail(more: JsonObject, expected: list[str]) -> None:
-    assert failures(spec(**more)) == expected
+def test_large_indexed_job_limits_max_failed_indexes_and_parallelism(fields: JsonObject, expected: list[str]) -> None:
+    assert spec_errors(spec(**fields)) == expected
 
 
-def refused(old: JsonObject, **template: Any) -> list[str]:
-    """Fields of the failures when this is changed in a Job's pod template."""
+def rejected_fields(old: JsonObject, **template: Any) -> list[str]:
+    """Return the fields that are rejected when a Job's pod template is updated with `template`."""
     new = copy.deepcopy(old)
     new["spec"]["template"]["spec"].update(template)
     return [error.field for error in validate_job_spec_update(new, old)]
@@ -137,14 +137,14 @@ STARTED = {"startTime": "2026-01-01T00:00:00Z"}
         (job(suspend=False), False),
     ],
 )
-def test_where_the_template_of_a_job_may_change(old: JsonObject, mutable: bool) -> None:
+def test_scheduling_fields_and_resources_are_mutable_only_while_suspended(old: JsonObject, mutable: bool) -> None:
     larger = [{**old["spec"]["template"]["spec"]["containers"][0], "resources": {"limits": {"memory": "1Ki"}}}]
     affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": []}}}
     for change in ({"nodeSelector": {"a": "b"}}, {"containers": larger}, {"affinity": affinity}):
-        assert refused(old, **change) == ([] if mutable else ["spec.template"])
+        assert rejected_fields(old, **change) == ([] if mutable else ["spec.template"])
 
 
-def test_what_of_a_suspended_jobs_template_never_changes() -> None:
+def test_other_template_fields_stay_immutable_while_suspended() -> None:
     other = [{**job()["spec"]["template"]["spec"]["containers"][0], "image": "j"}]
     for change in ({"containers": other}, {"hostname": "h"}, {"affinity": {"podAffinity": {"x": []}}}):
-        assert refused(job(), **change) == ["spec.template"]
+        assert rejected_fields(job(), **change) == ["spec.template"]

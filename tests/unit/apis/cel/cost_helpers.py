@@ -1,4 +1,4 @@
-"""Expressions over schemas, compiled and estimated: what the tests of costs have in common."""
+"""Compile CEL expressions against a schema and estimate their cost."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from kube32_sim.apis.cel.types import (
     object_type,
 )
 
-_SIMPLE = {
+_SCALAR_TYPES = {
     "bool": BOOL,
     "int": INT,
     "double": DOUBLE,
@@ -35,18 +35,18 @@ _SIMPLE = {
     "duration": DURATION,
     "dyn": DYN,
 }
-_numbers = count()
+_type_ids = count()
 
 
-def tree_of(expression: str, schema: dict[str, Any] | None = None) -> Tree:
-    """The tree of an expression about `self`, which is as a schema says, or of any type."""
+def compile_tree(expression: str, schema: dict[str, Any] | None = None) -> Tree:
+    """Compile an expression to a tree. `self` has the schema's type, or `dyn` if there is no schema."""
     kind = _cel_type(_sized(schema)) if schema else DYN
     environment = Environment({"self": kind, "oldSelf": kind, "authorizer": AUTHORIZER})
-    return decode(environment.checked(expression).serialize())
+    return decode(environment.compile_checked(expression).serialize())
 
 
-def estimated(expression: str, schema: dict[str, Any] | None = None) -> Range:
-    return estimate(tree_of(expression, schema), _sized(schema) if schema else None)
+def estimate_expression(expression: str, schema: dict[str, Any] | None = None) -> Range:
+    return estimate(compile_tree(expression, schema), _sized(schema) if schema else None)
 
 
 def _sized(schema: dict[str, Any]) -> SizedType:
@@ -56,8 +56,8 @@ def _sized(schema: dict[str, Any]) -> SizedType:
 
 
 def _cel_type(kind: SizedType) -> CelType:
-    if kind.kind in _SIMPLE:
-        return _SIMPLE[kind.kind]
+    if kind.kind in _SCALAR_TYPES:
+        return _SCALAR_TYPES[kind.kind]
     if kind.element:
         return list_of(_cel_type(kind.element)) if kind.kind == "list" else map_of(_cel_type(kind.element))
-    return object_type(f"Object{next(_numbers)}", {name: _cel_type(inner) for name, inner in kind.fields.items()})
+    return object_type(f"Object{next(_type_ids)}", {name: _cel_type(inner) for name, inner in kind.fields.items()})

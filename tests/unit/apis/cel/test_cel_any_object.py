@@ -1,4 +1,4 @@
-"""Whatever an object is like, its rules end in failures of fields, and nothing else."""
+"""Check that CEL rules never raise, whatever object they validate."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ _spec = st.fixed_dictionaries({}, optional=dict.fromkeys(_PROPERTIES, _json))
 
 @settings(max_examples=60)
 @given(_spec | _json, st.none() | _spec | _json)
-def test_rules_answer_for_any_object(new: Any, old: Any) -> None:
+def test_rules_return_only_field_errors_for_arbitrary_objects(new: Any, old: Any) -> None:
     before = None if old is None else {"spec": old}
-    found = _SCHEMA_RULES.validate({"spec": new}, before, api_version="g/v1", kind="K")
-    assert all(isinstance(fault, FieldError) for fault in found)
+    errors = _SCHEMA_RULES.validate({"spec": new}, before, api_version="g/v1", kind="K")
+    assert all(isinstance(error, FieldError) for error in errors)

@@ -1,4 +1,4 @@
-"""Single expressions: what is wrong with them, and what goes wrong in them, in cel-go's words; values in and out."""
+"""Test type checking, evaluation and cel-go compatible errors of single CEL expressions."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ _DYN = Environment({"x": DYN})
         ("type(1)", CelType("type", (INT,))),
     ],
 )
-def test_an_expression_has_a_type(expression: str, kind: CelType) -> None:
+def test_check_infers_expression_type(expression: str, kind: CelType) -> None:
     assert _TYPED.check(expression) == kind
 
 
@@ -73,17 +73,17 @@ def test_an_expression_has_a_type(expression: str, kind: CelType) -> None:
         ("timestamp('today')", 11, "invalid timestamp argument"),
     ],
 )
-def test_what_does_not_compile_is_told_with_its_place(expression: str, column: int, message: str) -> None:
-    with pytest.raises(CompileError) as failed:
+def test_compile_error_includes_position(expression: str, column: int, message: str) -> None:
+    with pytest.raises(CompileError) as caught:
         _TYPED.compile(expression)
-    place = f"ERROR: <input>:1:{column}: {message}\n | {expression}\n | {'.' * (column - 1)}^"
-    assert str(failed.value) == place
+    expected = f"ERROR: <input>:1:{column}: {message}\n | {expression}\n | {'.' * (column - 1)}^"
+    assert str(caught.value) == expected
 
 
-def test_the_line_of_a_fault_is_told() -> None:
-    with pytest.raises(CompileError) as failed:
+def test_compile_error_points_to_line_of_multiline_expression() -> None:
+    with pytest.raises(CompileError) as caught:
         _DYN.compile("x == 1 ||\n  [1, 'a'] == x")
-    assert str(failed.value) == (
+    assert str(caught.value) == (
         "ERROR: <input>:2:7: expected type 'int' but found 'string'\n |   [1, 'a'] == x\n | ......^"
     )
 
@@ -91,14 +91,14 @@ def test_the_line_of_a_fault_is_told() -> None:
 @pytest.mark.parametrize(
     "expression", ["[1, dyn('a')]", "[null, x]", "[timestamp('2020-01-01T00:00:00Z'), null]", "[]"]
 )
-def test_lists_may_have_elements_of_unknown_types(expression: str) -> None:
+def test_list_literal_allows_dyn_and_null_elements(expression: str) -> None:
     _DYN.check(expression)
 
 
 @pytest.mark.parametrize(
     "expression", ["cel.bind(a, 1, a)", "math.greatest(1, 2)", "base64.decode('x')", "'a'.reverse()"]
 )
-def test_what_kubernetes_has_not_is_not_there(expression: str) -> None:
+def test_extensions_absent_from_kubernetes_are_undeclared(expression: str) -> None:
     with pytest.raises(CompileError, match="undeclared reference"):
         _DYN.compile(expression)
 
@@ -117,7 +117,7 @@ def test_what_kubernetes_has_not_is_not_there(expression: str) -> None:
         "x[?x.s] == x ? x[?x.s] : x",
     ],
 )
-def test_optional_values_that_would_end_the_process_are_refused(expression: str) -> None:
+def test_optional_values_that_crash_the_runtime_are_rejected(expression: str) -> None:
     with pytest.raises(CompileError, match="optional values in maps"):
         _DYN.compile(expression).evaluate({"x": 1})
 
@@ -134,11 +134,11 @@ def test_optional_values_that_would_end_the_process_are_refused(expression: str)
         ("x.?c != optional.of(1) && x.?a.?b.optFlatMap(v, optional.of(v)).hasValue()", True),
     ],
 )
-def test_optional_values_are_of_use_elsewhere(expression: str, value: Any) -> None:
+def test_supported_optional_expressions_evaluate(expression: str, value: Any) -> None:
     assert _DYN.compile(expression).evaluate({"x": {"a": {"b": 2}}}) == value
 
 
-def test_what_an_expression_may_evaluate_to() -> None:
+def test_compile_enforces_return_type() -> None:
     assert _DYN.compile("x", returns=(BOOL,)).type == DYN
     with pytest.raises(CompileError, match=r"^must evaluate to bool$"):
         _DYN.compile("1", returns=(BOOL,))
@@ -173,42 +173,41 @@ def test_what_an_expression_may_evaluate_to() -> None:
         ("x.many.all(i, x.many.all(j, i >= 0 && j >= 0))", "operation cancelled: actual cost limit exceeded"),
     ],
 )
-def test_what_goes_wrong_is_told_in_the_words_of_cel_go(expression: str, message: str) -> None:
+def test_evaluation_errors_match_cel_go(expression: str, message: str) -> None:
     values = {"list": [1], "n": 1, "s": "text", "many": list(range(200))}
-    with pytest.raises(EvaluationError) as failed:
+    with pytest.raises(EvaluationError) as caught:
         _DYN.compile(expression).evaluate({"x": values})
-    assert str(failed.value) == message
+    assert str(caught.value) == message
 
 
-def test_an_error_that_does_not_matter_is_none() -> None:
+def test_logical_or_and_has_tolerate_missing_keys() -> None:
     assert _DYN.compile("x.nope == 1 || true").evaluate({"x": {}}) is True
     assert _DYN.compile("has(x.nope)").evaluate({"x": {}}) is False
     assert _DYN.compile("has(x.no) && x.no == null").evaluate({"x": {"no": None}}) is True
 
 
-def test_values_come_back_as_they_are_used_again() -> None:
-    """What one expression comes to can be a variable of the next."""
-    moment, span = datetime(2020, 1, 2, 3, 4, 5, tzinfo=UTC), timedelta(hours=1)
-    assert _DYN.compile("timestamp('2020-01-02T03:04:05Z')").evaluate({}) == moment
+def test_values_round_trip_through_evaluation() -> None:
+    timestamp, span = datetime(2020, 1, 2, 3, 4, 5, tzinfo=UTC), timedelta(hours=1)
+    assert _DYN.compile("timestamp('2020-01-02T03:04:05Z')").evaluate({}) == timestamp
     for value in (
-        moment,
+        timestamp,
         span,
-        [moment],
+        [timestamp],
         {"a": [1, 2.5, None, "b"]},
         b"ab",
         _DYN.compile("quantity('1')").evaluate({}),
     ):
         assert _DYN.compile("x").evaluate({"x": value}) == value
-    later = _DYN.compile("x.getSeconds() == 3600").evaluate({"x": span})
-    assert later is True
+    result = _DYN.compile("x.getSeconds() == 3600").evaluate({"x": span})
+    assert result is True
 
 
-def test_values_are_bound_once_for_several_expressions() -> None:
+def test_activation_is_reusable_across_expressions() -> None:
     activation = _DYN.activation({"x": {"a": 1}})
     assert [_DYN.compile(f"x.a + {number}").evaluate(activation) for number in (1, 2)] == [2, 3]
 
 
-def test_a_variable_without_a_value_is_told() -> None:
+def test_unbound_variable_raises_evaluation_error() -> None:
     with pytest.raises(EvaluationError, match=r"^no such attribute\(s\): x$"):
         _DYN.compile("x").evaluate({})
 
@@ -248,21 +247,21 @@ def test_result_without_python_equivalent_is_an_evaluation_error(expression: str
         _DYN.compile(expression).evaluate({"x": {"a": {}}})
 
 
-def test_types_are_read_from_the_notation_of_the_library() -> None:
-    found = parse_type("MAP<STRING, LIST<optional_type<T>>>", {"T": _SELF})
-    assert found.display_name() == "map(string, list(optional_type(T)))"
-    assert found.parameters[1].parameters[0].parameters[0].fields is _SELF.fields
+def test_parse_type_reads_nested_runtime_type_names() -> None:
+    parsed = parse_type("MAP<STRING, LIST<optional_type<T>>>", {"T": _SELF})
+    assert parsed.display_name() == "map(string, list(optional_type(T)))"
+    assert parsed.parameters[1].parameters[0].parameters[0].fields is _SELF.fields
 
 
-class _Deciding:
-    """Allows what it is told to."""
+class _FakeAuthorizer:
+    """An authorizer that decides with a predicate and records its calls."""
 
     def __init__(self, allows: Callable[[User, Attributes], bool]) -> None:
         self._allows = allows
-        self.asked: list[tuple[str, Attributes]] = []
+        self.calls: list[tuple[str, Attributes]] = []
 
     def decide(self, user: User, attributes: Attributes) -> Decision:
-        self.asked.append((user.name, attributes))
+        self.calls.append((user.name, attributes))
         allowed = self._allows(user, attributes)
         return Decision(allowed, "because" if allowed else "")
 
@@ -274,7 +273,7 @@ _AUTHORIZED = Environment({"authorizer": AUTHORIZER, "authorizer.requestResource
 
 
 @pytest.mark.parametrize(
-    ("expression", "value", "asked"),
+    ("expression", "value", "expected_call"),
     [
         ("authorizer.path('/healthz').check('get').allowed()", True, ("jane", Attributes("get", path="/healthz"))),
         (
@@ -297,13 +296,15 @@ _AUTHORIZED = Environment({"authorizer": AUTHORIZER, "authorizer.requestResource
         ),
     ],
 )
-def test_authorizers_can_be_asked(expression: str, value: Any, asked: tuple[str, Attributes]) -> None:
-    deciding = _Deciding(lambda user, attributes: user.name == "jane")
-    authorizer = AuthorizerValue(User("jane"), deciding)
+def test_authorizer_check_passes_user_and_attributes(
+    expression: str, value: Any, expected_call: tuple[str, Attributes]
+) -> None:
+    fake = _FakeAuthorizer(lambda user, attributes: user.name == "jane")
+    authorizer = AuthorizerValue(User("jane"), fake)
     request = authorizer.request_resource(Attributes("create", "apps", "v1", "deployments", "", "ns", "me"))
     values = {"authorizer": authorizer, "authorizer.requestResource": request}
     assert _AUTHORIZED.compile(expression).evaluate(values) == value
-    assert deciding.asked[-1] == asked
+    assert fake.calls[-1] == expected_call
 
 
 @pytest.mark.parametrize(
@@ -315,7 +316,7 @@ def test_authorizers_can_be_asked(expression: str, value: Any, asked: tuple[str,
         ("authorizer.serviceAccount('a.b', 'sa')", "Invalid service account namespace"),
     ],
 )
-def test_what_authorizers_refuse(expression: str, message: str) -> None:
-    authorizer = AuthorizerValue(User("jane"), _Deciding(lambda user, attributes: True))
+def test_authorizer_rejects_invalid_arguments(expression: str, message: str) -> None:
+    authorizer = AuthorizerValue(User("jane"), _FakeAuthorizer(lambda user, attributes: True))
     with pytest.raises(EvaluationError, match=f"^{message}$"):
         _AUTHORIZED.compile(expression).evaluate({"authorizer": authorizer})

@@ -1,4 +1,4 @@
-"""Kubernetes' functions in CEL: a table of expressions and what they come to, and one of what they refuse."""
+"""Test the results and errors of the Kubernetes CEL library functions."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _ENVIRONMENT = Environment({"x": DYN, "maybe": optional_of(DYN), "none": optiona
 _VALUES = {"x": _X, "maybe": OptionalValue(True, {"a": 5}), "none": OptionalValue(False)}
 
 
-def _value(expression: str) -> Any:
+def _evaluate(expression: str) -> Any:
     return _ENVIRONMENT.compile(expression).evaluate(_VALUES)
 
 
@@ -53,8 +53,8 @@ def _value(expression: str) -> Any:
         ("'abc'.matches('^a')", True),
     ],
 )
-def test_lists_and_regular_expressions(expression: str, value: Any) -> None:
-    assert _value(expression) == value
+def test_list_and_regex_functions_return_expected_values(expression: str, value: Any) -> None:
+    assert _evaluate(expression) == value
 
 
 @pytest.mark.parametrize(
@@ -86,8 +86,8 @@ def test_lists_and_regular_expressions(expression: str, value: Any) -> None:
         ("isSemver('1.0-rc', true) || isSemver('01.0.0') || isSemver('1.0.0-') || isSemver('1.0.0+')", False),
     ],
 )
-def test_quantities_and_versions(expression: str, value: Any) -> None:
-    assert _value(expression) == value
+def test_quantity_and_semver_functions_return_expected_values(expression: str, value: Any) -> None:
+    assert _evaluate(expression) == value
 
 
 @pytest.mark.parametrize(
@@ -118,8 +118,8 @@ def test_quantities_and_versions(expression: str, value: Any) -> None:
         ("isCIDR('10.0.0.0/8') && !isCIDR('10.0.0.0/33') && !isCIDR('10.0.0.0') && !isCIDR('10.0.0.0/08')", True),
     ],
 )
-def test_urls_and_addresses(expression: str, value: Any) -> None:
-    assert _value(expression) == value
+def test_url_ip_and_cidr_functions_return_expected_values(expression: str, value: Any) -> None:
+    assert _evaluate(expression) == value
 
 
 @pytest.mark.parametrize(
@@ -166,8 +166,8 @@ def test_urls_and_addresses(expression: str, value: Any) -> None:
         ("x.?nope.orValue('d') + x[?'nope'].orValue('e')", "de"),
     ],
 )
-def test_formats_texts_sets_and_optionals(expression: str, value: Any) -> None:
-    assert _value(expression) == value
+def test_format_string_set_and_optional_functions_return_expected_values(expression: str, value: Any) -> None:
+    assert _evaluate(expression) == value
 
 
 _CIDR = "network address parse error during conversion from string: " * 2
@@ -207,7 +207,7 @@ _IP = "parse error during conversion from string: ParseAddr"
         ("x.list.indexOf(optional.of(1))", "no such overload: indexOf"),
     ],
 )  # fmt: skip
-def test_what_functions_refuse(expression: str, message: str) -> None:
+def test_functions_reject_invalid_arguments(expression: str, message: str) -> None:
     with pytest.raises(EvaluationError) as failed:
-        _value(expression)
+        _evaluate(expression)
     assert str(failed.value) == message

@@ -1,4 +1,4 @@
-"""Rules of schemas on objects: where they apply, what they see, and what is said where they fail."""
+"""Test evaluating `x-kubernetes-validations` rules against custom resources."""
 
 from __future__ import annotations
 
@@ -18,30 +18,29 @@ def _spec(schema: JsonObject) -> SchemaRules:
     return SchemaRules({"type": "object", "properties": {"spec": schema}})
 
 
-def _told(rules: SchemaRules, new: Any, old: Any = None) -> list[str]:
-    """Failures of objects with these specs."""
-    before = None if old is None else {"metadata": {"name": "x"}, "spec": old}
-    made = {"metadata": {"name": "x", "labels": {"a": "b"}}, "spec": new}
-    return [str(fault) for fault in rules.validate(made, before, api_version="g.io/v1", kind="Thing")]
+def _validate(rules: SchemaRules, new: Any, old: Any = None) -> list[str]:
+    """Validate an object with the given new and old specs, and return the error messages."""
+    old_obj = None if old is None else {"metadata": {"name": "x"}, "spec": old}
+    obj = {"metadata": {"name": "x", "labels": {"a": "b"}}, "spec": new}
+    return [str(error) for error in rules.validate(obj, old_obj, api_version="g.io/v1", kind="Thing")]
 
 
-def _object(properties: JsonObject, *rules: str | JsonObject, **more: Any) -> JsonObject:
-    return {"type": "object", "properties": properties, **_rules(*rules), **more}
+def _object(properties: JsonObject, *rules: str | JsonObject, **extra: Any) -> JsonObject:
+    return {"type": "object", "properties": properties, **_rules(*rules), **extra}
 
 
 _INT, _STRING = {"type": "integer"}, {"type": "string"}
 _FAILS = 'Invalid value: "object": failed rule: '
 
 
-def test_a_schema_knows_whether_it_has_rules() -> None:
+def test_schema_rules_are_truthy_only_if_rules_exist() -> None:
     assert not SchemaRules({"type": "object", "properties": {"a": {"type": "array", "items": _STRING}}})
     assert SchemaRules({"type": "object", "additionalProperties": {**_STRING, **_rules("true")}})
     assert SchemaRules({"type": "array", "items": {"type": "string", "allOf": [_rules("true")]}})
-    assert _told(SchemaRules({"type": "object"}), {}) == []
+    assert _validate(SchemaRules({"type": "object"}), {}) == []
 
 
-def test_what_a_failure_says() -> None:
-    """Rule, message, messageExpression where it comes to something; reason and fieldPath."""
+def test_error_uses_message_reason_and_field_path_of_rule() -> None:
     schema = _object(
         {"n": _INT, "m": {"type": "object", "additionalProperties": _INT}, "o": _object({"p.q": _INT})},
         " self.n > 10 ",
@@ -55,7 +54,7 @@ def test_what_a_failure_says() -> None:
         {"rule": "self.n > 10", "reason": "FieldValueDuplicate", "fieldPath": ".o['p.q']"},
         {"rule": "self.n > 10", "reason": "FieldValueInvalid"},
     )
-    assert _told(_spec(schema), {"n": 1}) == [
+    assert _validate(_spec(schema), {"n": 1}) == [
         f"spec: {_FAILS}self.n > 10",
         'spec: Invalid value: "object": too small',
         'spec: Invalid value: "object": not 1',
@@ -70,7 +69,7 @@ def test_what_a_failure_says() -> None:
 
 
 @pytest.mark.parametrize(
-    ("rule", "told"),
+    ("rule", "message"),
     [
         ("self.nope == 1", "no such key: nope evaluating rule: self.nope == 1"),
         ({"rule": "self.n / 0 == 1", "message": "why"}, "division by zero evaluating rule: why"),
@@ -82,26 +81,28 @@ def test_what_a_failure_says() -> None:
         ("self.gone(1)", None),
     ],
 )
-def test_a_rule_that_has_no_value(rule: str | JsonObject, told: str | None) -> None:
+def test_evaluation_and_compile_errors_are_reported(rule: str | JsonObject, message: str | None) -> None:
     schema = _object({"n": _INT, "any": {"x-kubernetes-int-or-string": True}}, rule)
-    found = _told(_spec(schema), {"n": 1, "any": "x"})
-    if told is None:
-        assert found[0].startswith('spec: Invalid value: "object": rule compile error: compilation failed: ERROR: ')
+    errors = _validate(_spec(schema), {"n": 1, "any": "x"})
+    if message is None:
+        assert errors[0].startswith('spec: Invalid value: "object": rule compile error: compilation failed: ERROR: ')
     else:
-        assert found == [f'spec: Invalid value: "object": {told}']
+        assert errors == [f'spec: Invalid value: "object": {message}']
 
 
-def test_a_rule_that_runs_too_long_is_the_last() -> None:
+def test_exceeding_cost_limit_skips_remaining_rules() -> None:
     rule = "self.all(a, self.all(b, a >= 0 && b >= 0))"
     schema = {"type": "array", "items": _INT, **_rules(rule, "false")}
-    told = "'operation cancelled: actual cost limit exceeded': no further validation rules will be run due to call cost"
-    assert _told(_spec(schema), list(range(200))) == [
-        f'spec: Invalid value: "array": {told} exceeds limit for rule: {rule}'
+    message = (
+        "'operation cancelled: actual cost limit exceeded': no further validation rules will be run due to call cost"
+    )
+    assert _validate(_spec(schema), list(range(200))) == [
+        f'spec: Invalid value: "array": {message} exceeds limit for rule: {rule}'
     ]
 
 
 def test_rules_apply_at_every_level() -> None:
-    """Items, values, properties, allOf; to what is there and is not null."""
+    """Rules run on items, map values, properties and allOf, but not on absent or null values."""
     schema = _object(
         {
             "list": {"type": "array", "items": {**_STRING, **_rules("self != 'bad'"), "nullable": True}},
@@ -113,7 +114,7 @@ def test_rules_apply_at_every_level() -> None:
         allOf=[{**_rules("size(self.list) == 9"), "properties": {"list": {"items": _rules("self != 'worse'")}}}],
     )
     value = {"list": ["ok", "bad", None, "worse"], "map": {"a": 9, "b": 1}, "null": None, "unknown": 1}
-    assert _told(_spec(schema), value) == [
+    assert _validate(_spec(schema), value) == [
         f"spec: {_FAILS}size(self.list) == 9",
         "spec.list[3]: Invalid value: \"string\": failed rule: self != 'worse'",
         "spec.list[1]: Invalid value: \"string\": failed rule: self != 'bad'",
@@ -121,7 +122,7 @@ def test_rules_apply_at_every_level() -> None:
     ]
 
 
-def test_rules_of_the_whole_object_see_its_kind_and_name() -> None:
+def test_root_rules_see_kind_and_name_but_not_labels() -> None:
     rules = SchemaRules(
         {
             "type": "object",
@@ -131,10 +132,10 @@ def test_rules_of_the_whole_object_see_its_kind_and_name() -> None:
             ),
         }
     )
-    assert _told(rules, {}) == [f"<nil>: {_FAILS}has(self.metadata.labels)"]
+    assert _validate(rules, {}) == [f"<nil>: {_FAILS}has(self.metadata.labels)"]
 
 
-def test_values_are_typed_by_their_schema_and_fields_named_for_cel() -> None:
+def test_values_follow_schema_types_and_field_names_are_escaped() -> None:
     properties: JsonObject = {
         "number": {"type": "number"},
         "when": {"type": "string", "format": "date-time"},
@@ -169,47 +170,50 @@ def test_values_are_typed_by_their_schema_and_fields_named_for_cel() -> None:
         "namespace": {"in": 2},
         "1st": 1,
     }
-    assert _told(_spec(schema), value) == []
-    assert _told(_spec(schema), {**value, "port": "http"}) == []
-    assert len(_told(_spec(schema), {**value, "number": 3, "when": "x", "span": "-1h", "data": "YQ==", "port": 1})) == 4
+    assert _validate(_spec(schema), value) == []
+    assert _validate(_spec(schema), {**value, "port": "http"}) == []
+    assert (
+        len(_validate(_spec(schema), {**value, "number": 3, "when": "x", "span": "-1h", "data": "YQ==", "port": 1}))
+        == 4
+    )
 
 
-def test_transitions_want_something_to_come_from() -> None:
+def test_transition_rules_need_an_old_value() -> None:
     schema = _object({"n": {**_INT, **_rules("self >= oldSelf")}}, "!has(oldSelf.n) || has(self.n)")
     rules = _spec(schema)
-    assert _told(rules, {"n": 1}) == []
-    assert _told(rules, {"n": 1}, {"n": 1}) == []
-    assert _told(rules, {"n": 1}, {"n": 2}) == ['spec.n: Invalid value: "integer": failed rule: self >= oldSelf']
-    assert _told(rules, {"n": 1}, {}) == []
-    assert _told(rules, {}, {"n": 1}) == [f"spec: {_FAILS}!has(oldSelf.n) || has(self.n)"]
+    assert _validate(rules, {"n": 1}) == []
+    assert _validate(rules, {"n": 1}, {"n": 1}) == []
+    assert _validate(rules, {"n": 1}, {"n": 2}) == ['spec.n: Invalid value: "integer": failed rule: self >= oldSelf']
+    assert _validate(rules, {"n": 1}, {}) == []
+    assert _validate(rules, {}, {"n": 1}) == [f"spec: {_FAILS}!has(oldSelf.n) || has(self.n)"]
 
 
-def test_what_was_before_can_be_optional() -> None:
+def test_optional_old_self_runs_rule_without_old_value() -> None:
     rule = {
         "rule": "oldSelf.hasValue() ? oldSelf.value() <= self : self == 0",
         "optionalOldSelf": True,
         "messageExpression": "'was %d'.format([oldSelf.orValue(-1)])",
     }
     rules = _spec(_object({"n": {**_INT, **_rules(rule, "self >= oldSelf")}}))
-    assert _told(rules, {"n": 0}) == []
-    assert _told(rules, {"n": 1}) == ['spec.n: Invalid value: "integer": was -1']
-    assert _told(rules, {"n": 1}, {"n": 2}) == [
+    assert _validate(rules, {"n": 0}) == []
+    assert _validate(rules, {"n": 1}) == ['spec.n: Invalid value: "integer": was -1']
+    assert _validate(rules, {"n": 1}, {"n": 2}) == [
         'spec.n: Invalid value: "integer": was 2',
         'spec.n: Invalid value: "integer": failed rule: self >= oldSelf',
     ]
 
 
-def test_items_of_lists_that_are_maps_are_told_by_their_keys() -> None:
+def test_map_list_items_are_correlated_by_key() -> None:
     items = _object({"name": _STRING, "n": _INT}, "self.n == oldSelf.n")
     listed = {"type": "array", "items": items, "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["name"]}
     old = [{"name": "a", "n": 1}, {"name": "b", "n": 2}]
     new = [{"name": "c", "n": 9}, {"name": "b", "n": 2}, {"name": "a", "n": 3}]
-    assert _told(_spec(listed), new, old) == [f"spec[2]: {_FAILS}self.n == oldSelf.n"]
-    assert _told(_spec({**listed, "x-kubernetes-list-type": "atomic"}), new, old) == []
+    assert _validate(_spec(listed), new, old) == [f"spec[2]: {_FAILS}self.n == oldSelf.n"]
+    assert _validate(_spec({**listed, "x-kubernetes-list-type": "atomic"}), new, old) == []
 
 
-def test_what_did_not_change_does_not_fail() -> None:
-    """But for rules that compare with what was before; those of `allOf` go by what is around them."""
+def test_ratcheting_ignores_errors_in_unchanged_values() -> None:
+    """Transition rules and rules nested in `allOf` still fail."""
     items = _object({"name": _STRING, "n": {**_INT, **_rules("self > 5")}})
     keyed = {"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["name"]}
     schema = _object(
@@ -223,21 +227,21 @@ def test_what_did_not_change_does_not_fail() -> None:
     )
     old = {"a": 1, "b": 1, "list": [{"name": "x", "n": 1}, {"name": "y", "n": 1}]}
     nested = 'spec.a: Invalid value: "integer": failed rule: self > 7'
-    assert _told(_spec(schema), old, old) == [
+    assert _validate(_spec(schema), old, old) == [
         nested,
         'spec.b: Invalid value: "integer": failed rule: self > oldSelf',
     ]
     changed = {**old, "b": 2, "list": [{"name": "y", "n": 2}, {"name": "x", "n": 1}]}
-    assert _told(_spec(schema), changed, old) == [
+    assert _validate(_spec(schema), changed, old) == [
         f"spec: {_FAILS}self.a > 6",
         nested,
         'spec.list[0].n: Invalid value: "integer": failed rule: self > 5',
     ]
-    assert len(_told(_spec(schema), old)) == 5
+    assert len(_validate(_spec(schema), old)) == 5
 
 
 @pytest.mark.parametrize(
-    ("more", "new", "old", "same"),
+    ("extra", "new", "old", "same"),
     [
         ({}, ["a", "b"], ["b", "a"], False),
         ({"x-kubernetes-list-type": "set"}, ["a", "b"], ["b", "a"], True),
@@ -245,25 +249,25 @@ def test_what_did_not_change_does_not_fail() -> None:
         ({"x-kubernetes-list-type": "set"}, ["a", "b"], ["b"], False),
     ],
 )
-def test_the_order_of_sets_does_not_matter(more: JsonObject, new: list[str], old: list[str], same: bool) -> None:
-    schema = _object({"list": {"type": "array", "items": _STRING, **more}}, "self.list == oldSelf.list")
-    assert (_told(_spec(schema), {"list": new}, {"list": old}) == []) is same
+def test_set_list_equality_ignores_order(extra: JsonObject, new: list[str], old: list[str], same: bool) -> None:
+    schema = _object({"list": {"type": "array", "items": _STRING, **extra}}, "self.list == oldSelf.list")
+    assert (_validate(_spec(schema), {"list": new}, {"list": old}) == []) is same
 
 
-def test_the_order_of_maps_does_not_matter() -> None:
+def test_map_list_equality_ignores_order() -> None:
     items = _object({"k": _STRING, "tags": {"type": "array", "items": _STRING, "x-kubernetes-list-type": "set"}})
     listed = {"type": "array", "items": items, "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["k"]}
     nested = {"type": "array", "items": {"type": "object", "additionalProperties": {**listed, **_rules()}}}
     rules = _spec({**nested, **_rules("self == oldSelf")})
     new = [{"v": [{"k": "a", "tags": ["x", "y"]}, {"k": "b"}]}]
-    assert _told(rules, new, [{"v": [{"k": "b"}, {"k": "a", "tags": ["y", "x"]}]}]) == []
-    assert len(_told(rules, new, [{"v": [{"k": "b"}, {"k": "a", "tags": ["z", "x"]}]}])) == 1
-    assert len(_told(rules, new, [{"v": [{"k": "b"}, {"k": "c"}]}])) == 1
+    assert _validate(rules, new, [{"v": [{"k": "b"}, {"k": "a", "tags": ["y", "x"]}]}]) == []
+    assert len(_validate(rules, new, [{"v": [{"k": "b"}, {"k": "a", "tags": ["z", "x"]}]}])) == 1
+    assert len(_validate(rules, new, [{"v": [{"k": "b"}, {"k": "c"}]}])) == 1
 
 
-def test_rules_change_nothing() -> None:
+def test_validation_does_not_modify_object() -> None:
     value = {"n": 1, "list": ["b", "a"]}
     schema = _object({"n": {"type": "number"}, "list": {"type": "array", "items": _STRING}}, "self.n < oldSelf.n")
-    _told(_spec(schema), value, {"n": 2, "list": ["a"]})
+    _validate(_spec(schema), value, {"n": 2, "list": ["a"]})
     assert value == {"n": 1, "list": ["b", "a"]}
     assert isinstance(value["n"], int)

@@ -1,4 +1,4 @@
-"""Estimates of rules, to the unit: the cases and figures are those of upstream's TestCostEstimation."""
+"""Test exact CEL cost estimates against the cases of upstream's TestCostEstimation."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 from kube32_sim.apis.cel.cost import estimate
 from kube32_sim.apis.cel.cost_sizes import Range, sized_type
 from kube32_sim.apis.cel.tree import Comprehension
-from tests.unit.apis.cel.cost_helpers import estimated, tree_of
+from tests.unit.apis.cel.cost_helpers import compile_tree, estimate_expression
 
 Schema = dict[str, Any]
 Generator = Callable[[int | None], Schema]
@@ -24,20 +24,20 @@ def _primitive(kind: str) -> Schema:
     return {"type": "string", "format": _FORMATS[kind]} if kind in _FORMATS else {"type": kind}
 
 
-def _limited(schema: Schema, limit: str, most: int | None) -> Schema:
-    return schema if most is None else {**schema, limit: most}
+def _limited(schema: Schema, limit: str, maximum: int | None) -> Schema:
+    return schema if maximum is None else {**schema, limit: maximum}
 
 
 def _array(items: Schema) -> Generator:
-    return lambda most: _limited({"type": "array", "items": items}, "maxItems", most)
+    return lambda maximum: _limited({"type": "array", "items": items}, "maxItems", maximum)
 
 
 def _map(values: Schema) -> Generator:
-    return lambda most: _limited({"type": "object", "additionalProperties": values}, "maxProperties", most)
+    return lambda maximum: _limited({"type": "object", "additionalProperties": values}, "maxProperties", maximum)
 
 
-def _text(most: int | None, **more: Any) -> Schema:
-    return _limited({"type": "string", **more}, "maxLength", most)
+def _text(maximum: int | None, **extra: Any) -> Schema:
+    return _limited({"type": "string", **extra}, "maxLength", maximum)
 
 
 _ITEM: Schema = {
@@ -46,49 +46,49 @@ _ITEM: Schema = {
     "required": ["required"],
 }
 _NUMBERS = _array(_primitive("number"))
-_MOST_NUMBERS = 1572863
-_SQUARE = _MOST_NUMBERS * (3 * _MOST_NUMBERS + 5) + 2
-_CUBE = _MOST_NUMBERS * (_SQUARE + 3) + 2
+_MAX_NUMBERS = 1572863
+_SQUARE = _MAX_NUMBERS * (3 * _MAX_NUMBERS + 5) + 2
+_CUBE = _MAX_NUMBERS * (_SQUARE + 3) + 2
 _STRINGS = _array(_primitive("string"))
 _NUMBER_MAPS = _array(_map(_primitive("number"))(None))
 _NUMBER_ARRAYS = _array(_NUMBERS(None))
 
 
-def _texts(most: int | None) -> Schema:
-    """Texts and their number bounded alike."""
-    return _array(_text(most))(most)
+def _texts(maximum: int | None) -> Schema:
+    """Return a string array schema in which `maximum` limits both the item count and the string length."""
+    return _array(_text(maximum))(maximum)
 
 
-def _map_of_texts(most: int | None) -> Schema:
-    return _map(_text(most))(most)
+def _map_of_texts(maximum: int | None) -> Schema:
+    return _map(_text(maximum))(maximum)
 
 
-def _bytes(most: int | None) -> Schema:
-    return _text(most, format="byte")
+def _bytes(maximum: int | None) -> Schema:
+    return _text(maximum, format="byte")
 
 
-def _choice(most: int | None) -> Schema:
-    return _text(most, enum=["A", "B", "C", "LongValue"])
+def _choice(maximum: int | None) -> Schema:
+    return _text(maximum, enum=["A", "B", "C", "LongValue"])
 
 
-def _array_of_maps(most: int | None) -> Schema:
-    return _array(_map(_ITEM)(most))(most)
+def _array_of_maps(maximum: int | None) -> Schema:
+    return _array(_map(_ITEM)(maximum))(maximum)
 
 
-def _array_of_bounded_maps(most: int | None) -> Schema:
-    return _array(_map(_ITEM)(most))(None)
+def _array_of_bounded_maps(maximum: int | None) -> Schema:
+    return _array(_map(_ITEM)(maximum))(None)
 
 
-def _replacement(most: int | None) -> Schema:
-    return {"type": "object", "properties": {"str": _text(most), "before": _text(2), "after": _text(4)}}
+def _replacement(maximum: int | None) -> Schema:
+    return {"type": "object", "properties": {"str": _text(maximum), "before": _text(2), "after": _text(4)}}
 
 
-def _separated(most: int | None) -> Schema:
-    return {"type": "object", "properties": {"str": _text(most), "separator": _text(most)}}
+def _separated(maximum: int | None) -> Schema:
+    return {"type": "object", "properties": {"str": _text(maximum), "separator": _text(maximum)}}
 
 
 @pytest.mark.parametrize(
-    ("schema", "rule", "unbounded", "most", "bounded"),
+    ("schema", "rule", "unbounded", "maximum", "bounded"),
     [
         (_NUMBERS, "self.all(x, true)", 4718591, 10, 32),
         (_STRINGS, "self.all(x, true)", 3145727, 20, 62),
@@ -150,11 +150,9 @@ def _separated(most: int | None) -> Schema:
         (_choice, "self.contains('A')", 2, 1000, 401),
     ],
 )
-def test_a_rule_costs_what_upstream_reckons(
-    schema: Generator, rule: str, unbounded: int, most: int, bounded: int
-) -> None:
-    assert estimated(rule, schema(None)).max == min(unbounded, 2**64 - 1)
-    assert estimated(rule, schema(most)).max == bounded
+def test_rule_cost_matches_upstream(schema: Generator, rule: str, unbounded: int, maximum: int, bounded: int) -> None:
+    assert estimate_expression(rule, schema(None)).max == min(unbounded, 2**64 - 1)
+    assert estimate_expression(rule, schema(maximum)).max == bounded
 
 
 @pytest.mark.parametrize(
@@ -176,9 +174,8 @@ def test_a_rule_costs_what_upstream_reckons(
         ("dyn([1, 2]).all(x, true)", Range(18, 18)),
     ],
 )
-def test_expressions_without_variables(rule: str, cost: Range) -> None:
-    """Those of cel-go's own tests."""
-    assert estimated(rule) == cost
+def test_constant_expression_cost_matches_cel_go(rule: str, cost: Range) -> None:
+    assert estimate_expression(rule) == cost
 
 
 _OBJECT: Schema = {
@@ -217,9 +214,8 @@ _OBJECT: Schema = {
         ("optional.of(self.s.contains('abc')).optMap(x, !x).orValue(true)", Range(6, 42)),
     ],
 )
-def test_sizes_follow_values(rule: str, cost: Range) -> None:
-    """Through concatenations, conditions and macros, and into lists of lists, which the checker does not know."""
-    assert estimated(rule, _OBJECT) == cost
+def test_sizes_propagate_through_operators_and_macros(rule: str, cost: Range) -> None:
+    assert estimate_expression(rule, _OBJECT) == cost
 
 
 _NESTED: Schema = {
@@ -249,9 +245,9 @@ _NESTED: Schema = {
         ("self.texts.map(x, x[0])[0] == dyn(self.texts)[0][0]", Range(20, 13 + 3 * 14 + 1 + 5 + 2)),
     ],
 )
-def test_schemas_tell_the_types_in_lists_of_lists(rule: str, cost: Range) -> None:
-    """For which the checker has no types, so that several overloads seem possible."""
-    assert estimated(rule, _NESTED) == cost
+def test_nested_list_types_come_from_schema(rule: str, cost: Range) -> None:
+    """The checker has no types for nested lists, so several overloads would otherwise apply."""
+    assert estimate_expression(rule, _NESTED) == cost
 
 
 @pytest.mark.parametrize(
@@ -261,18 +257,18 @@ def test_schemas_tell_the_types_in_lists_of_lists(rule: str, cost: Range) -> Non
         ("{'k': self.s}.all(k, k.contains('a'))", Range(36, 37)),
     ],
 )
-def test_items_of_literals_are_taken_for_the_whole_object(rule: str, cost: Range) -> None:
-    """As upstream does, where sizes go by paths: objects have no size."""
-    assert estimated(rule, _OBJECT) == cost
+def test_literal_items_use_size_of_root_object(rule: str, cost: Range) -> None:
+    """Upstream looks up sizes by path, which leads these items to the root object, whose size is zero."""
+    assert estimate_expression(rule, _OBJECT) == cost
 
 
-def test_a_number_as_text_has_no_known_length() -> None:
+def test_integer_converted_to_string_has_unbounded_length() -> None:
     schema = {"type": "object", "properties": {"attempts": {"type": "integer", "maximum": 5}}}
-    assert estimated("'invalid attempts: ' + string(self.attempts)", schema).max > 10**18
+    assert estimate_expression("'invalid attempts: ' + string(self.attempts)", schema).max > 10**18
 
 
-def test_loops_with_two_variables_know_both() -> None:
-    tree = tree_of("self.all(x, x.contains(x))", _map_of_texts(10))
+def test_two_variable_comprehension_sizes_key_and_value() -> None:
+    tree = compile_tree("self.all(x, x.contains(x))", _map_of_texts(10))
     root = tree.root
     assert isinstance(root, Comprehension)
     root.iter_var, root.iter_var2 = "key", "x"
@@ -281,7 +277,7 @@ def test_loops_with_two_variables_know_both() -> None:
     assert estimate(tree, sized_type(_map_of_texts(10))).max == 2 + 10 * (2 + 1 + 2)
 
 
-def test_what_was_not_checked_costs_nothing_to_call() -> None:
-    tree = tree_of("self.contains('a')", _text(10))
+def test_unchecked_call_has_zero_cost() -> None:
+    tree = compile_tree("self.contains('a')", _text(10))
     tree.references.clear()
     assert estimate(tree, sized_type(_text(10))) == Range(0, 0)

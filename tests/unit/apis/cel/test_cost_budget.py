@@ -1,4 +1,4 @@
-"""Limits of what rules cost: how often a rule can run, and what is said of too much."""
+"""Test CEL cost budgets, rule cardinality and the errors for exceeding a budget."""
 
 from __future__ import annotations
 
@@ -16,17 +16,17 @@ _RULE = "properties[a].x-kubernetes-validations[0].rule"
 _ONCE = Cardinality()
 
 
-def _place(schema: dict[str, Any]) -> SizedType:
+def _sized(schema: dict[str, Any]) -> SizedType:
     kind = sized_type(schema)
     assert kind is not None
     return kind
 
 
-_TEXT = _place({"type": "string"})
+_TEXT = _sized({"type": "string"})
 
 
-def _messages(faults: list[Any]) -> list[str]:
-    return [str(fault) for fault in faults]
+def _messages(errors: list[Any]) -> list[str]:
+    return [str(error) for error in errors]
 
 
 @pytest.mark.parametrize(
@@ -41,23 +41,23 @@ def _messages(faults: list[Any]) -> list[str]:
         (2**64 - 1, "more than 100x"),
     ],
 )
-def test_a_rule_above_the_limit_is_refused_with_the_factor(cost: int, factor: str) -> None:
-    faults = CostBudget().rule(_RULE, cost, _TEXT, _ONCE)
-    assert _messages(faults) == [
+def test_rule_over_limit_is_rejected_with_factor(cost: int, factor: str) -> None:
+    errors = CostBudget().rule(_RULE, cost, _TEXT, _ONCE)
+    assert _messages(errors) == [
         f"{_RULE}: Forbidden: estimated rule cost exceeds budget by factor of {factor} {_HINT}"
     ]
-    assert faults[0].reason == "FieldValueForbidden"
+    assert errors[0].reason == "FieldValueForbidden"
 
 
 def test_a_rule_at_the_limit_is_accepted() -> None:
     assert CostBudget().rule(_RULE, 10_000_000, _TEXT, _ONCE) == []
 
 
-def test_a_message_expression_has_words_of_its_own() -> None:
+def test_message_expression_over_limit_has_distinct_error() -> None:
     path = "x-kubernetes-validations[1].messageExpression"
-    faults = CostBudget().message_expression(path, 20_000_000)
+    errors = CostBudget().message_expression(path, 20_000_000)
     text = "estimated messageExpression cost exceeds budget by factor of 2.0x"
-    assert _messages(faults) == [f"{path}: Forbidden: {text} {_HINT}"]
+    assert _messages(errors) == [f"{path}: Forbidden: {text} {_HINT}"]
 
 
 def test_an_unchanged_schema_may_keep_an_expensive_rule() -> None:
@@ -67,7 +67,7 @@ def test_an_unchanged_schema_may_keep_an_expensive_rule() -> None:
     assert len(budget.validate_total("openAPIV3Schema")) == 3
 
 
-def _below(*schemas: dict[str, Any]) -> int | None:
+def _max_cardinality(*schemas: dict[str, Any]) -> int | None:
     cardinality = _ONCE
     for schema in schemas:
         cardinality = cardinality.child(schema)
@@ -80,7 +80,7 @@ _MAP = {"type": "object", "additionalProperties": {}, "maxProperties": 7}
 
 
 @pytest.mark.parametrize(
-    ("above", "most"),
+    ("ancestors", "expected"),
     [
         ((), 1),
         ((_OBJECT,), 1),
@@ -94,11 +94,11 @@ _MAP = {"type": "object", "additionalProperties": {}, "maxProperties": 7}
         (({"x-kubernetes-int-or-string": True},), 1),
     ],
 )
-def test_lists_and_maps_multiply_how_often_a_place_occurs(above: tuple[dict[str, Any], ...], most: int | None) -> None:
-    assert _below(*above) == most
+def test_lists_and_maps_multiply_cardinality(ancestors: tuple[dict[str, Any], ...], expected: int | None) -> None:
+    assert _max_cardinality(*ancestors) == expected
 
 
-def test_a_rule_costs_as_often_as_its_place_occurs() -> None:
+def test_rule_cost_is_multiplied_by_cardinality() -> None:
     budget = CostBudget()
     budget.rule(_RULE, 3, _TEXT, Cardinality(20))
     assert budget.total == 60
@@ -115,26 +115,26 @@ def test_a_rule_costs_as_often_as_its_place_occurs() -> None:
         ({"type": "object", "properties": {"ab": {"type": "integer", "default": 1}}, "required": ["ab"]}, 1048576),
     ],
 )
-def test_without_bounds_a_place_occurs_as_often_as_a_request_has_room(schema: dict[str, Any], times: int) -> None:
+def test_unbounded_cardinality_is_limited_by_request_size(schema: dict[str, Any], times: int) -> None:
     budget = CostBudget()
-    budget.rule(_RULE, 1, _place(schema), Cardinality(None))
+    budget.rule(_RULE, 1, _sized(schema), Cardinality(None))
     assert budget.total == times
 
 
-def test_the_total_names_the_most_expensive_four() -> None:
+def test_total_error_names_four_most_expensive_rules() -> None:
     budget = CostBudget()
     for index, millions in enumerate((9, 8, 10, 9.5, 0.5)):
         assert budget.rule(f"rule{index}", int(millions * 1_000_000), _TEXT, _ONCE) == []
     for _ in range(100):
         budget.message_expression("cheap", 999_999)
     contributed = "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema"
-    whole = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema exceeds budget by factor of"
+    total = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema exceeds budget by factor of"
     assert _messages(budget.validate_total("spec.validation.openAPIV3Schema")) == [
         f"rule2: Forbidden: {contributed}",
         f"rule3: Forbidden: {contributed}",
         f"rule0: Forbidden: {contributed}",
         f"rule1: Forbidden: {contributed}",
-        f"spec.validation.openAPIV3Schema: Forbidden: {whole} 1.369999x {_HINT}",
+        f"spec.validation.openAPIV3Schema: Forbidden: {total} 1.369999x {_HINT}",
     ]
 
 

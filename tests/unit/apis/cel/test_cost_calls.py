@@ -1,4 +1,4 @@
-"""What calls cost: cases and figures of the tests of apiserver's `pkg/cel/library/cost.go`, where they have some."""
+"""Test the cost of CEL calls, using the cases for apiserver's `pkg/cel/library/cost.go` if available."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import pytest
 from kube32_sim.apis.cel.cost_calls import CallCost, Operand, call_cost
 from kube32_sim.apis.cel.cost_sizes import MAX_UINT64, ONE, UNKNOWN, Range, fixed_range
 from kube32_sim.apis.cel.tree import Constant, Type
-from tests.unit.apis.cel.cost_helpers import estimated
+from tests.unit.apis.cel.cost_helpers import estimate_expression
 
 _INTS = "[1, 2, 3, 4, 5]"
 _UINTS = "[uint(1), uint(2), uint(3), uint(4), uint(5)]"
@@ -30,10 +30,10 @@ _TIMES = "[" + ", ".join(f"timestamp('2011-01-0{day}T00:00:00.000+01:00')" for d
         (_TIMES, Range(20, 20)),
     ],
 )
-def test_lists_are_walked_through(items: str, cost: Range) -> None:
+def test_list_functions_cost_one_traversal(items: str, cost: Range) -> None:
     for call in ("isSorted()", "min()", "max()", "sum()"):
         if call != "sum()" or items not in (_BOOLS, _TIMES):
-            assert estimated(f"{items}.{call}") == cost
+            assert estimate_expression(f"{items}.{call}") == cost
 
 
 @pytest.mark.parametrize(
@@ -97,8 +97,8 @@ def test_lists_are_walked_through(items: str, cost: Range) -> None:
         ("format.dns1123Label().validate('abc')", Range(33, 33)),
     ],
 )
-def test_functions(expression: str, cost: Range) -> None:
-    assert estimated(expression) == cost
+def test_function_cost_matches_upstream(expression: str, cost: Range) -> None:
+    assert estimate_expression(expression) == cost
 
 
 _TEXT = Type("string")
@@ -108,12 +108,12 @@ def _text(size: Range | None) -> Operand:
     return Operand(Constant(1, "string", ""), _TEXT, size)
 
 
-def _of(name: str, size: Range | None = None) -> Operand:
+def _message(name: str, size: Range | None = None) -> Operand:
     return Operand(Constant(1, "null", None), Type("message", name=name), size)
 
 
 @pytest.mark.parametrize(
-    ("size", "old", "new", "made"),
+    ("size", "old", "new", "expected"),
     [
         (fixed_range(16), fixed_range(3), fixed_range(3), fixed_range(16)),
         (fixed_range(16), fixed_range(3), fixed_range(4), Range(16, 24)),
@@ -123,17 +123,17 @@ def _of(name: str, size: Range | None = None) -> Operand:
         (UNKNOWN, Range(0, 5), Range(1, 2), Range(0, MAX_UINT64)),
     ],
 )
-def test_what_replace_makes(size: Range, old: Range, new: Range, made: Range) -> None:
-    found = call_cost("replace", "string_replace_string_string", _text(size), [_text(old), _text(new)])
-    assert found.size == made
+def test_replace_estimates_result_size(size: Range, old: Range, new: Range, expected: Range) -> None:
+    estimate = call_cost("replace", "string_replace_string_string", _text(size), [_text(old), _text(new)])
+    assert estimate.size == expected
 
 
-def test_what_split_makes() -> None:
+def test_split_estimates_result_size() -> None:
     text, limit = _text(fixed_range(16)), Operand(Constant(2, "int", 3), Type("int"), ONE)
-    endless = Operand(Constant(2, "int", -1), Type("int"), ONE)
+    no_limit = Operand(Constant(2, "int", -1), Type("int"), ONE)
     assert call_cost("split", "", text, [_text(ONE)]).size == Range(0, 16)
     assert call_cost("split", "", text, [_text(ONE), limit]).size == Range(0, 3)
-    assert call_cost("split", "", text, [_text(ONE), endless]).size == Range(0, MAX_UINT64)
+    assert call_cost("split", "", text, [_text(ONE), no_limit]).size == Range(0, MAX_UINT64)
 
 
 def test_join_counts_separators_and_items() -> None:
@@ -142,28 +142,28 @@ def test_join_counts_separators_and_items() -> None:
     assert call_cost("join", "", items, [_text(ONE)]) == CallCost(Range(0, 5), Range(0, 49))
 
 
-def test_values_of_kubernetes_are_compared_at_once() -> None:
+def test_equality_of_kubernetes_types_has_bounded_cost() -> None:
     for name in ("kubernetes.Quantity", "kubernetes.Semver", "net.IP", "net.CIDR"):
-        assert call_cost("_==_", "equals", None, [_of(name), _of(name)]) == CallCost(ONE)
-        assert call_cost("_!=_", "not_equals", None, [_of(name), _of(name)]).cost.max > 10**18
+        assert call_cost("_==_", "equals", None, [_message(name), _message(name)]) == CallCost(ONE)
+        assert call_cost("_!=_", "not_equals", None, [_message(name), _message(name)]).cost.max > 10**18
     name = "kubernetes.NamedFormat"
-    assert call_cost("_==_", "equals", None, [_of(name), _of(name)]) == CallCost(Range(1, 7))
+    assert call_cost("_==_", "equals", None, [_message(name), _message(name)]) == CallCost(Range(1, 7))
     name = "kubernetes.URL"
-    assert call_cost("_==_", "equals", None, [_of(name), _of(name, fixed_range(30))]) == CallCost(Range(1, 3))
-    assert call_cost("_==_", "equals", None, [_of(name), _of("net.IP")]).cost.max > 10**18
+    assert call_cost("_==_", "equals", None, [_message(name), _message(name, fixed_range(30))]) == CallCost(Range(1, 3))
+    assert call_cost("_==_", "equals", None, [_message(name), _message("net.IP")]).cost.max > 10**18
 
 
-def test_selectors_are_parsed_into_requirements() -> None:
+def test_selector_cost_includes_parsed_requirements() -> None:
     for function in ("fieldSelector", "labelSelector"):
-        found = call_cost(function, "", _of("kubernetes.authorization.ResourceCheck"), [_text(Range(0, 10))])
-        assert found == CallCost(Range(10, 10 + 1 + 5 * 50))
+        estimate = call_cost(function, "", _message("kubernetes.authorization.ResourceCheck"), [_text(Range(0, 10))])
+        assert estimate == CallCost(Range(10, 10 + 1 + 5 * 50))
 
 
-def test_a_function_that_nobody_knows_costs_one() -> None:
+def test_unknown_function_costs_one() -> None:
     assert call_cost("unheardOf", "unheard_of", None, []) == CallCost(ONE)
     assert call_cost("trim", "global_trim", None, [_text(fixed_range(100))]) == CallCost(ONE)
 
 
-def test_conversions_between_texts_and_bytes_know_how_long_the_other_is() -> None:
+def test_string_and_bytes_conversions_estimate_result_size() -> None:
     assert call_cost("bytes", "string_to_bytes", None, [_text(Range(4, 30))]) == CallCost(Range(1, 3), Range(4, 120))
     assert call_cost("string", "bytes_to_string", None, [_text(Range(4, 30))]) == CallCost(Range(1, 3), Range(1, 30))

@@ -1,4 +1,4 @@
-"""Sizes that schemas allow, and how paths of expressions lead to them."""
+"""Test deriving size limits from schemas and looking them up by expression path."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apis.cel.cost_sizes import MAX_UINT64, Range, SizedType, escape, sized_type
 
-_REQUEST = 3 * 1024 * 1024
+_MAX_REQUEST_BYTES = 3 * 1024 * 1024
 
 
 def _sized(schema: dict[str, Any], **options: bool) -> SizedType:
@@ -20,32 +20,34 @@ def _sized(schema: dict[str, Any], **options: bool) -> SizedType:
 @pytest.mark.parametrize(
     ("schema", "kind", "max_size", "min_bytes"),
     [
-        ({"type": "string"}, "string", _REQUEST - 2, 2),
+        ({"type": "string"}, "string", _MAX_REQUEST_BYTES - 2, 2),
         ({"type": "string", "maxLength": 10}, "string", 40, 2),
         ({"type": "string", "maxLength": -1}, "string", 0, 2),
         ({"type": "string", "enum": ["a", "grün", 5]}, "string", 5, 2),
         ({"type": "string", "enum": ["a"], "maxLength": 3}, "string", 12, 2),
-        ({"type": "string", "format": "byte"}, "bytes", _REQUEST - 2, 2),
+        ({"type": "string", "format": "byte"}, "bytes", _MAX_REQUEST_BYTES - 2, 2),
         ({"type": "string", "format": "byte", "maxLength": 10}, "bytes", 10, 2),
         ({"type": "string", "format": "date", "maxLength": 5}, "timestamp", 12, 12),
         ({"type": "string", "format": "date-time"}, "timestamp", 32, 21),
         ({"type": "string", "format": "duration"}, "duration", 32, 3),
-        ({"type": "string", "format": "email"}, "string", _REQUEST - 2, 2),
+        ({"type": "string", "format": "email"}, "string", _MAX_REQUEST_BYTES - 2, 2),
         ({"type": "integer"}, "int", 0, 1),
         ({"type": "number"}, "double", 0, 1),
         ({"type": "boolean"}, "bool", 0, 4),
-        ({"x-kubernetes-int-or-string": True}, "dyn", _REQUEST - 2, 1),
+        ({"x-kubernetes-int-or-string": True}, "dyn", _MAX_REQUEST_BYTES - 2, 1),
         ({"x-kubernetes-int-or-string": True, "maxLength": 5}, "dyn", 20, 1),
-        ({"type": "array", "items": {"type": "string"}}, "list", (_REQUEST - 2) // 3, 2),
+        ({"type": "array", "items": {"type": "string"}}, "list", (_MAX_REQUEST_BYTES - 2) // 3, 2),
         ({"type": "array", "items": {"type": "string"}, "maxItems": 5}, "list", 5, 2),
-        ({"type": "object", "additionalProperties": {"type": "integer"}}, "map", (_REQUEST - 2) // 7, 2),
+        ({"type": "object", "additionalProperties": {"type": "integer"}}, "map", (_MAX_REQUEST_BYTES - 2) // 7, 2),
         ({"type": "object", "additionalProperties": {"type": "integer"}, "maxProperties": 0}, "map", 0, 2),
         ({"type": "object"}, "object", 0, 2),
         ({"type": "object", "additionalProperties": True}, "object", 0, 2),
         ({"type": "object", "properties": {"ü": {"type": "integer"}}, "required": ["ü"]}, "object", 0, 9),
     ],
 )
-def test_sizes(schema: dict[str, Any], kind: str, max_size: int, min_bytes: int) -> None:
+def test_schema_determines_kind_and_size_limits(
+    schema: dict[str, Any], kind: str, max_size: int, min_bytes: int
+) -> None:
     sized = _sized(schema)
     assert (sized.kind, sized.max_size, sized.min_bytes) == (kind, max_size, min_bytes)
     assert sized.size == Range(0, max_size)
@@ -60,7 +62,7 @@ def test_sizes(schema: dict[str, Any], kind: str, max_size: int, min_bytes: int)
         {"type": "object", "additionalProperties": {"x-kubernetes-preserve-unknown-fields": True}},
     ],
 )
-def test_what_has_no_type_in_cel(schema: dict[str, Any]) -> None:
+def test_untyped_schema_has_no_cel_type(schema: dict[str, Any]) -> None:
     assert sized_type(schema) is None
     assert _sized({"type": "object", "properties": {"a": schema}}).fields == {}
 
@@ -89,12 +91,12 @@ _SPEC = {
         ([], None),
     ],
 )
-def test_paths(path: list[str], kind: str | None) -> None:
-    found = _sized(_SPEC).at(path)
-    assert (found and found.kind) == kind
+def test_path_resolves_to_nested_type(path: list[str], kind: str | None) -> None:
+    resolved = _sized(_SPEC).at(path)
+    assert (resolved and resolved.kind) == kind
 
 
-def test_keys_count_for_nothing() -> None:
+def test_map_keys_have_zero_size() -> None:
     labels = _sized(_SPEC).fields["labels"]
     assert labels.key is not None
     assert labels.key.size == Range(0, 0)
@@ -104,7 +106,7 @@ def _root(**properties: Any) -> SizedType:
     return _sized({"type": "object", "properties": properties, "required": ["kind"]}, resource_root=True)
 
 
-def test_a_resource_has_its_names_without_being_told() -> None:
+def test_resource_root_gets_implicit_type_meta_and_name() -> None:
     root = _root(metadata={"type": "object"})
     assert root.at(["self", "metadata", "name"]) == root.fields["kind"] == _sized({"type": "string"})
     assert root.min_bytes == 2 + len("kind") + 2 + 4
@@ -112,7 +114,7 @@ def test_a_resource_has_its_names_without_being_told() -> None:
     assert inner.at(["self", "of", "apiVersion"]) is not None
 
 
-def test_a_schema_may_bound_the_names_of_a_resource_if_it_declares_all() -> None:
+def test_name_limit_applies_only_if_all_standard_fields_are_declared() -> None:
     text, name = {"type": "string"}, {"type": "string", "maxLength": 5}
     metadata = {"type": "object", "properties": {"name": name, "generateName": text}}
     bounded = _root(kind=text, apiVersion=text, metadata=metadata).at(["self", "metadata", "name"])
@@ -137,7 +139,7 @@ def test_a_schema_may_bound_the_names_of_a_resource_if_it_declares_all() -> None
         ("", None),
     ],
 )
-def test_properties_as_identifiers(name: str, identifier: str | None) -> None:
+def test_property_names_are_escaped_as_identifiers(name: str, identifier: str | None) -> None:
     assert escape(name) == identifier
 
 

@@ -1,4 +1,4 @@
-"""Trees of CEL expressions: read from what the library serializes, and written so that it takes them back."""
+"""Test decoding and encoding the CEL library's serialized syntax trees."""
 
 from __future__ import annotations
 
@@ -53,13 +53,13 @@ def _tree(expression: str, *, checked: bool = True) -> Tree:
         (r"b'\xff'", "bytes", b"\xff"),
     ],
 )
-def test_constants(expression: str, kind: str, value: object) -> None:
+def test_decode_reads_constants(expression: str, kind: str, value: object) -> None:
     root = _tree(expression).root
     assert isinstance(root, Constant)
     assert (root.kind, root.value) == (kind, value)
 
 
-def test_selections_and_calls() -> None:
+def test_decode_reads_selections_and_calls() -> None:
     root = _tree("has(self.a.b) && names.size() > 1").root
     assert isinstance(root, Call)
     assert (root.function, root.target) == ("_&&_", None)
@@ -76,7 +76,7 @@ def test_selections_and_calls() -> None:
     assert method.target.name == "names"
 
 
-def test_literals_with_optional_parts() -> None:
+def test_decode_reads_literals_with_optional_entries() -> None:
     root = _tree("[1, ?self.?b]").root
     assert isinstance(root, ListExpr)
     assert (len(root.elements), root.optional) == (2, [1])
@@ -88,7 +88,7 @@ def test_literals_with_optional_parts() -> None:
     assert (root.message, root.entries[0].key) == ("google.protobuf.Duration", "seconds")
 
 
-def test_macros_are_loops() -> None:
+def test_macros_decode_as_comprehensions() -> None:
     root = _tree("names.all(name, name != '')").root
     assert isinstance(root, Comprehension)
     assert (root.iter_var, root.iter_var2) == ("name", "")
@@ -114,7 +114,7 @@ def test_a_checked_tree_has_types_and_overloads() -> None:
     assert tree.references[item.args[0].id] == Reference("names")
 
 
-def test_types_of_all_kinds() -> None:
+def test_decode_reads_special_types() -> None:
     assert _kind("self") == DYN
     assert _kind("null") == Type("null")
     assert _kind("timestamp('2020-01-01T00:00:00Z')") == Type("timestamp")
@@ -145,18 +145,18 @@ _EXPRESSIONS = (
 
 @pytest.mark.parametrize("checked", [True, False])
 @pytest.mark.parametrize("expression", _EXPRESSIONS)
-def test_a_tree_written_and_read_is_the_same(expression: str, checked: bool) -> None:
+def test_compiled_tree_round_trips(expression: str, checked: bool) -> None:
     tree = _tree(expression, checked=checked)
     assert decode(encode(tree)) == tree
 
 
-def test_constants_of_enumerations_are_written_too() -> None:
+def test_enum_constants_are_encoded() -> None:
     tree = _tree("google.protobuf.NullValue.NULL_VALUE == 0")
     assert _ENVIRONMENT.deserialize(encode(tree)).eval(data={}).value() is True
 
 
 @pytest.mark.parametrize("checked", [True, False])
-def test_the_library_evaluates_what_was_written(checked: bool) -> None:
+def test_library_evaluates_encoded_tree(checked: bool) -> None:
     tree = _tree("names.exists(x, x.size() > 1 && x != '') ? sizes['a'] + 0.5 : -1.0", checked=checked)
     written = _ENVIRONMENT.deserialize(encode(tree))
     assert written.eval(data={"self": None, "names": ["a", "bc"], "sizes": {"a": 1.0}}).value() == 1.5
@@ -165,8 +165,8 @@ def test_the_library_evaluates_what_was_written(checked: bool) -> None:
 @pytest.mark.parametrize(
     ("data", "result"), [([2, 3], True), ([2, 1], True), ([-1, 3], False), ({2: 5}, True), ({5: 2}, False)]
 )
-def test_a_loop_can_get_a_second_variable(data: Any, result: bool) -> None:
-    """Which the library has no macros for: the index or the key comes first, the value second."""
+def test_comprehension_supports_second_variable(data: Any, result: bool) -> None:
+    """The library has no two-variable macros. The first variable is the index or key, and the second the value."""
     tree = _tree("self.all(value, key <= value)", checked=False)
     assert isinstance(tree.root, Comprehension)
     tree.root.iter_var, tree.root.iter_var2 = "key", "value"
@@ -177,27 +177,27 @@ _URL = "type.googleapis.com/cel.expr.ParsedExpr"
 
 
 @pytest.mark.parametrize(
-    ("data", "why"),
+    ("data", "message"),
     [
-        (b"", "no syntax tree of CEL: ''"),
-        (b"\xff", "ends early"),
-        (b"\x0a\xff", "ends early"),
-        (b"\x0a\x05a", "ends early"),
-        (b"\x0b", "a field of wire type 3"),
+        (b"", "not a CEL syntax tree: ''"),
+        (b"\xff", "unexpected end of message"),
+        (b"\x0a\xff", "unexpected end of message"),
+        (b"\x0a\x05a", "unexpected end of message"),
+        (b"\x0b", "unsupported wire type 3"),
         (put_number(1, 1), "field 1 is a number"),
-        (put_bytes(1, "type.googleapis.com/other"), "no syntax tree of CEL: 'type.googleapis.com/other'"),
-        (put_bytes(1, _URL) + put_bytes(2, put_bytes(2, put_number(2, 1))), "an expression of no kind"),
-        (put_bytes(1, _URL) + put_bytes(2, put_bytes(2, put_bytes(3, b""))), "a constant of no kind"),
+        (put_bytes(1, "type.googleapis.com/other"), "not a CEL syntax tree: 'type.googleapis.com/other'"),
+        (put_bytes(1, _URL) + put_bytes(2, put_bytes(2, put_number(2, 1))), "expression has no kind"),
+        (put_bytes(1, _URL) + put_bytes(2, put_bytes(2, put_bytes(3, b""))), "constant has no kind"),
         (
             put_bytes(1, _URL) + put_bytes(2, put_bytes(2, put_bytes(2, b"") + put_bytes(3, b""))),
-            "field 2 is no number",
+            "field 2 is not a number",
         ),
         (put_bytes(1, _URL) + put_bytes(2, put_bytes(2, put_bytes(3, put_bytes(5, b"short")))), "eight bytes"),
         (put_bytes(1, b"\xff"), "invalid start byte"),
     ],
 )
-def test_what_is_no_tree_is_refused(data: bytes, why: str) -> None:
-    with pytest.raises(ValueError, match=why):
+def test_decode_rejects_malformed_data(data: bytes, message: str) -> None:
+    with pytest.raises(ValueError, match=message):
         decode(data)
 
 
@@ -210,40 +210,39 @@ _constants = st.one_of(
 )
 
 
-def _around(inner: st.SearchStrategy[Any]) -> st.SearchStrategy[Any]:
-    several = st.lists(inner, max_size=3)
+def _compound_expressions(inner: st.SearchStrategy[Any]) -> st.SearchStrategy[Any]:
+    children = st.lists(inner, max_size=3)
     entries = st.lists(st.builds(Entry, _ids, inner | _texts, inner, st.booleans()), max_size=2)
     return st.one_of(
         st.builds(Select, _ids, inner, _texts, st.booleans()),
-        st.builds(Call, _ids, _texts, several, st.none() | inner),
-        st.builds(ListExpr, _ids, several, st.lists(st.integers(0, 300), max_size=2)),
+        st.builds(Call, _ids, _texts, children, st.none() | inner),
+        st.builds(ListExpr, _ids, children, st.lists(st.integers(0, 300), max_size=2)),
         st.builds(StructExpr, _ids, _texts, entries),
         st.builds(Comprehension, _ids, _texts, inner, _texts, inner, inner, inner, inner, _texts),
     )
 
 
-_expressions = st.recursive(_constants | st.builds(Ident, _ids, _texts), _around, max_leaves=8)
+_expressions = st.recursive(_constants | st.builds(Ident, _ids, _texts), _compound_expressions, max_leaves=8)
 
 
 @given(root=_expressions, source_info=st.binary(max_size=5))
-def test_any_tree_survives(root: Any, source_info: bytes) -> None:
+def test_arbitrary_tree_round_trips(root: Any, source_info: bytes) -> None:
     tree = Tree(root, source_info=source_info)
     assert decode(encode(tree)) == tree
 
 
-def test_types_are_written_and_read() -> None:
+def test_types_round_trip() -> None:
     types = [Type("message", name="a.B"), Type("type_param", name="T"), Type("any"), Type("function"), Type("error")]
     tree = Tree(Ident(0, "x"), dict(enumerate(types)), checked=True)
     assert decode(encode(tree)) == tree
 
 
-def test_forms_that_other_writers_use() -> None:
-    """Numbers one by one instead of packed, and fields of four bytes that nobody reads."""
+def test_reader_accepts_unpacked_varints_and_fixed32_fields() -> None:
     four_bytes = b"\x7d" + bytes(4)
     message = read(put_number(2, 0) + put_number(2, 300) + four_bytes)
     assert read_varints(message, 2) == [0, 300]
 
 
-def test_a_constant_of_a_wrong_kind_is_not_written() -> None:
+def test_encode_rejects_constant_of_wrong_kind() -> None:
     with pytest.raises(ValueError, match="no constant of kind"):
         encode(Tree(Constant(1, "string", None)))

@@ -1,4 +1,4 @@
-"""Configuration, RBAC, quotas, custom resource definitions: defaults, fixed fields, refusals."""
+"""Test defaulting and validation of ConfigMaps, Secrets, quotas, RBAC objects and related kinds."""
 
 from __future__ import annotations
 
@@ -9,46 +9,46 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.objects import manifest
-from tests.support.strategies import NOW, changed, created, texts
+from tests.support.strategies import NOW, error_texts, run_create, run_update
 
 
 def secret(**fields: Any) -> JsonObject:
     return manifest("ConfigMap", "c", **fields) | {"kind": "Secret"}
 
 
-def of(api_version: str, kind: str, name: str = "x", **fields: Any) -> JsonObject:
+def make_object(api_version: str, kind: str, name: str = "x", **fields: Any) -> JsonObject:
     return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}} | fields
 
 
-def refusals(body: JsonObject) -> list[str]:
-    return texts(created(body)[1])
+def create_errors(body: JsonObject) -> list[str]:
+    return error_texts(run_create(body)[1])
 
 
-def test_keys_of_a_config_map() -> None:
-    assert refusals(manifest("ConfigMap", "c", data={"ok.key_1": ""}, binaryData={"b": "AA=="})) == []
-    assert refusals(manifest("ConfigMap", "c", data={"a": "x"}, binaryData={"a": "AA=="})) == [
+def test_configmap_keys_and_size_are_validated() -> None:
+    assert create_errors(manifest("ConfigMap", "c", data={"ok.key_1": ""}, binaryData={"b": "AA=="})) == []
+    assert create_errors(manifest("ConfigMap", "c", data={"a": "x"}, binaryData={"a": "AA=="})) == [
         'data[a]: Invalid value: "a": duplicate of key present in binaryData'
     ]
-    assert refusals(manifest("ConfigMap", "c", data={"..": "x"})) == [
+    assert create_errors(manifest("ConfigMap", "c", data={"..": "x"})) == [
         "data[..]: Invalid value: \"..\": must not be '..'"
     ]
-    assert refusals(manifest("ConfigMap", "c", data={"a": "x" * (1 << 20), "b": "x"})) == [
+    assert create_errors(manifest("ConfigMap", "c", data={"a": "x" * (1 << 20), "b": "x"})) == [
         "[]: Too long: may not be more than 1048576 bytes"
     ]
 
 
-def test_an_immutable_config_map_stays_as_it_is() -> None:
-    old = created(manifest("ConfigMap", "c", immutable=True, data={"a": "1"}))[0]
-    assert changed(old, manifest("ConfigMap", "c", immutable=True, data={"a": "1"}))[1] == []
-    assert texts(changed(old, manifest("ConfigMap", "c", data={"a": "2"}))[1]) == [
+def test_immutable_configmap_rejects_changes() -> None:
+    old = run_create(manifest("ConfigMap", "c", immutable=True, data={"a": "1"}))[0]
+    assert run_update(old, manifest("ConfigMap", "c", immutable=True, data={"a": "1"}))[1] == []
+    assert error_texts(run_update(old, manifest("ConfigMap", "c", data={"a": "2"}))[1]) == [
         "immutable: Forbidden: field is immutable when `immutable` is set",
         "data: Forbidden: field is immutable when `immutable` is set",
     ]
 
 
-def test_string_data_goes_into_data() -> None:
-    obj, failures, _ = created(secret(data={"a": "QQ==", "b": "Qg=="}, stringData={"b": "new", "c": "é"}))
-    assert failures == []
+def test_secret_string_data_is_merged_into_data() -> None:
+    obj, errors, _ = run_create(secret(data={"a": "QQ==", "b": "Qg=="}, stringData={"b": "new", "c": "é"}))
+    assert errors == []
     assert obj["type"] == "Opaque"
     assert obj["data"] == {"a": "QQ==", "b": "bmV3", "c": "w6k="}
     assert "stringData" not in obj
@@ -66,8 +66,8 @@ def test_string_data_goes_into_data() -> None:
         ("example.com/any", {}, []),
     ],
 )
-def test_types_of_secrets_need_their_keys(kind: str, data: JsonObject, expected: list[str]) -> None:
-    assert refusals(secret(type=kind, data=data)) == expected
+def test_secret_types_require_their_keys(kind: str, data: JsonObject, expected: list[str]) -> None:
+    assert create_errors(secret(type=kind, data=data)) == expected
 
 
 MAP = "map[string]interface {}"
@@ -89,41 +89,43 @@ MAP = "map[string]interface {}"
         ('{"auths": {}}', ""),
     ],
 )
-def test_docker_configurations_are_read_as_go_reads_them(key: str, text: str, expected: str) -> None:
+def test_invalid_docker_config_reports_go_json_error(key: str, text: str, expected: str) -> None:
     body = secret(type=f"kubernetes.io/{key[1:]}", data={key: base64.b64encode(text.encode()).decode()})
-    shown = f'data[{key}]: Invalid value: "<secret contents redacted>": {expected}'
-    assert refusals(body) == ([shown] if expected else [])
+    message = f'data[{key}]: Invalid value: "<secret contents redacted>": {expected}'
+    assert create_errors(body) == ([message] if expected else [])
 
 
-def test_what_a_secret_holds_is_not_shown() -> None:
-    found = refusals(secret(type="kubernetes.io/dockercfg", data={".dockercfg": "cGFzc3dvcmQ="}))
-    assert found[0].startswith('data[.dockercfg]: Invalid value: "<secret contents redacted>": ')
-    assert "password" not in found[0]
+def test_secret_data_is_redacted_in_errors() -> None:
+    errors = create_errors(secret(type="kubernetes.io/dockercfg", data={".dockercfg": "cGFzc3dvcmQ="}))
+    assert errors[0].startswith('data[.dockercfg]: Invalid value: "<secret contents redacted>": ')
+    assert "password" not in errors[0]
 
 
-def test_the_type_of_a_secret_is_fixed() -> None:
-    old = created(secret(type="example.com/a"))[0]
-    assert texts(changed(old, secret())[1]) == ['type: Invalid value: "Opaque": field is immutable']
+def test_secret_type_is_immutable() -> None:
+    old = run_create(secret(type="example.com/a"))[0]
+    assert error_texts(run_update(old, secret())[1]) == ['type: Invalid value: "Opaque": field is immutable']
 
 
-def test_a_limit_range_completes_its_container_limits() -> None:
+def test_limit_range_defaults_container_limits() -> None:
     limit = {"type": "Container", "max": {"cpu": "2"}, "min": {"memory": "64Mi"}, "default": {"memory": "1Gi"}}
-    obj, failures, _ = created(of("v1", "LimitRange", spec={"limits": [limit]}))
-    assert failures == []
-    done = obj["spec"]["limits"][0]
-    assert done["default"] == {"cpu": "2", "memory": "1Gi"}
-    assert done["defaultRequest"] == {"cpu": "2", "memory": "1Gi"}
+    obj, errors, _ = run_create(make_object("v1", "LimitRange", spec={"limits": [limit]}))
+    assert errors == []
+    result = obj["spec"]["limits"][0]
+    assert result["default"] == {"cpu": "2", "memory": "1Gi"}
+    assert result["defaultRequest"] == {"cpu": "2", "memory": "1Gi"}
 
 
-def test_bounds_of_a_limit_range_are_in_order() -> None:
+def test_limit_range_rejects_min_above_max() -> None:
     limit = {"type": "Container", "max": {"memory": "1Gi"}, "min": {"memory": "2Gi"}, "default": {"memory": "1Gi"}}
-    found = refusals(of("v1", "LimitRange", spec={"limits": [limit]}))
-    assert found[0] == ('spec.limits[0].min[memory]: Invalid value: "2Gi": min value 2Gi is greater than max value 1Gi')
+    errors = create_errors(make_object("v1", "LimitRange", spec={"limits": [limit]}))
+    assert errors[0] == (
+        'spec.limits[0].min[memory]: Invalid value: "2Gi": min value 2Gi is greater than max value 1Gi'
+    )
 
 
-def test_quotas_count_whole_known_things() -> None:
+def test_quota_rejects_negative_unknown_and_fractional_resources() -> None:
     hard = {"pods": "1500m", "requests.cpu": "1500m", "odd": "1", "example.com/x": "-1"}
-    assert refusals(of("v1", "ResourceQuota", spec={"hard": hard})) == [
+    assert create_errors(make_object("v1", "ResourceQuota", spec={"hard": hard})) == [
         'spec.hard[example.com/x]: Invalid value: "-1": must be greater than or equal to 0',
         'spec.hard[odd]: Invalid value: "odd": must be a standard resource type or fully qualified',
         'spec.hard[odd]: Invalid value: "odd": must be a standard resource for quotas',
@@ -131,55 +133,59 @@ def test_quotas_count_whole_known_things() -> None:
     ]
 
 
-def test_priority_classes() -> None:
+def test_priority_class_is_defaulted_and_validated() -> None:
     group = "scheduling.k8s.io/v1"
-    old, failures, _ = created(of(group, "PriorityClass", value=7))
-    assert (failures, old["preemptionPolicy"]) == ([], "PreemptLowerPriority")
-    described = changed(old, of(group, "PriorityClass", value=7, description="d"))
+    old, errors, _ = run_create(make_object(group, "PriorityClass", value=7))
+    assert (errors, old["preemptionPolicy"]) == ([], "PreemptLowerPriority")
+    described = run_update(old, make_object(group, "PriorityClass", value=7, description="d"))
     assert (described[0]["metadata"]["generation"], described[1]) == (1, [])
-    assert texts(changed(old, of(group, "PriorityClass", value=8))[1]) == [
+    assert error_texts(run_update(old, make_object(group, "PriorityClass", value=8))[1]) == [
         "value: Forbidden: may not be changed in an update."
     ]
-    assert refusals(of(group, "PriorityClass", value=1_000_000_001)) == [
+    assert create_errors(make_object(group, "PriorityClass", value=1_000_000_001)) == [
         "value: Forbidden: maximum allowed value of a user defined priority is 1000000000"
     ]
-    assert refusals(of(group, "PriorityClass", "system-x", value=1))[0].startswith("metadata.name: Forbidden: ")
+    assert create_errors(make_object(group, "PriorityClass", "system-x", value=1))[0].startswith(
+        "metadata.name: Forbidden: "
+    )
 
 
 RBAC = "rbac.authorization.k8s.io/v1"
 
 
-def test_roles_say_what_may_be_done() -> None:
+def test_role_rules_are_validated() -> None:
     rule = {"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}
-    assert refusals(of(RBAC, "Role", "a:b", rules=[rule])) == []
-    assert refusals(of(RBAC, "Role", rules=[{"nonResourceURLs": ["/x"], "verbs": ["get"]}])) == [
+    assert create_errors(make_object(RBAC, "Role", "a:b", rules=[rule])) == []
+    assert create_errors(make_object(RBAC, "Role", rules=[{"nonResourceURLs": ["/x"], "verbs": ["get"]}])) == [
         'rules[0].nonResourceURLs: Invalid value: ["/x"]: namespaced rules cannot apply to non-resource URLs'
     ]
-    assert refusals(of(RBAC, "ClusterRole", rules=[{}])) == [
+    assert create_errors(make_object(RBAC, "ClusterRole", rules=[{}])) == [
         "rules[0].verbs: Required value: verbs must contain at least one value",
         "rules[0].apiGroups: Required value: resource rules must supply at least one api group",
         "rules[0].resources: Required value: resource rules must supply at least one resource",
     ]
 
 
-def test_bindings_fill_in_groups_and_keep_their_role() -> None:
-    body = of(RBAC, "RoleBinding", roleRef={"kind": "Role", "name": "r"}, subjects=[{"kind": "User", "name": "u"}])
-    old, failures, _ = created(body)
-    assert failures == []
+def test_binding_defaults_api_groups_and_validates_role_ref() -> None:
+    body = make_object(
+        RBAC, "RoleBinding", roleRef={"kind": "Role", "name": "r"}, subjects=[{"kind": "User", "name": "u"}]
+    )
+    old, errors, _ = run_create(body)
+    assert errors == []
     assert old["roleRef"]["apiGroup"] == old["subjects"][0]["apiGroup"] == "rbac.authorization.k8s.io"
     other = body | {"roleRef": {"kind": "ClusterRole", "name": "r"}}
-    assert texts(changed(old, other)[1]) == [
+    assert error_texts(run_update(old, other)[1]) == [
         'roleRef: Invalid value: {"APIGroup":"rbac.authorization.k8s.io","Kind":"ClusterRole","Name":"r"}: '
         "cannot change roleRef"
     ]
     cluster = body | {"kind": "ClusterRoleBinding", "subjects": [{"kind": "ServiceAccount", "name": "s"}]}
-    assert refusals(cluster) == [
+    assert create_errors(cluster) == [
         'roleRef.kind: Unsupported value: "Role": supported values: "ClusterRole"',
         "subjects[0].namespace: Required value",
     ]
 
 
-def test_webhooks_get_their_defaults() -> None:
+def test_webhooks_are_defaulted_and_need_unique_names() -> None:
     webhook = {
         "name": "a.example.com",
         "clientConfig": {"service": {"name": "s", "namespace": "n"}},
@@ -188,46 +194,46 @@ def test_webhooks_get_their_defaults() -> None:
         "rules": [{"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"]}],
     }
     group = "admissionregistration.k8s.io/v1"
-    obj, failures, _ = created(of(group, "MutatingWebhookConfiguration", webhooks=[webhook]))
-    assert failures == []
-    done = obj["webhooks"][0]
-    assert (done["failurePolicy"], done["matchPolicy"], done["timeoutSeconds"]) == ("Fail", "Equivalent", 10)
-    assert (done["reinvocationPolicy"], done["rules"][0]["scope"]) == ("Never", "*")
-    assert done["clientConfig"]["service"]["port"] == 443
-    twice = of(group, "ValidatingWebhookConfiguration", webhooks=[webhook, webhook])
-    assert refusals(twice) == ['webhooks[1].name: Duplicate value: "a.example.com"']
+    obj, errors, _ = run_create(make_object(group, "MutatingWebhookConfiguration", webhooks=[webhook]))
+    assert errors == []
+    result = obj["webhooks"][0]
+    assert (result["failurePolicy"], result["matchPolicy"], result["timeoutSeconds"]) == ("Fail", "Equivalent", 10)
+    assert (result["reinvocationPolicy"], result["rules"][0]["scope"]) == ("Never", "*")
+    assert result["clientConfig"]["service"]["port"] == 443
+    twice = make_object(group, "ValidatingWebhookConfiguration", webhooks=[webhook, webhook])
+    assert create_errors(twice) == ['webhooks[1].name: Duplicate value: "a.example.com"']
 
 
-def test_approval_is_not_the_status_s() -> None:
-    group, lines = "certificates.k8s.io/v1", (f"-----{each} CERTIFICATE REQUEST-----" for each in ("BEGIN", "END"))
+def test_csr_approval_changes_only_through_approval_subresource() -> None:
+    group, lines = "certificates.k8s.io/v1", (f"-----{marker} CERTIFICATE REQUEST-----" for marker in ("BEGIN", "END"))
     pem = base64.b64encode("\nAAAA\n".join(lines).encode()).decode()
     spec = {"request": pem, "signerName": "kubernetes.io/kube-apiserver-client", "usages": ["client auth"]}
     approved = {"type": "Approved", "status": "True", "reason": "Asked"}
-    body = of(group, "CertificateSigningRequest", spec=spec, status={"conditions": [approved]})
-    old, failures, _ = created(body)
-    assert (failures, old["status"], old["spec"]["username"]) == ([], {}, "system:admin")
-    assert texts(changed(old, body, "status")[1]) == [
+    body = make_object(group, "CertificateSigningRequest", spec=spec, status={"conditions": [approved]})
+    old, errors, _ = run_create(body)
+    assert (errors, old["status"], old["spec"]["username"]) == ([], {}, "system:admin")
+    assert error_texts(run_update(old, body, "status")[1]) == [
         'status.conditions: Forbidden: updates may not add a condition of type "Approved"'
     ]
-    done, failures = changed(old, body, "approval")
-    assert failures == []
+    result, errors = run_update(old, body, "approval")
+    assert errors == []
     times = {"lastTransitionTime": NOW, "lastUpdateTime": NOW}
-    assert done["status"]["conditions"] == [approved | times]
+    assert result["status"]["conditions"] == [approved | times]
     both = body | {"status": {"conditions": [approved, approved | {"type": "Denied"}]}}
-    assert texts(changed(old, both, "approval")[1]) == [
+    assert error_texts(run_update(old, both, "approval")[1]) == [
         'status.conditions[1].type: Invalid value: "Denied": Approved and Denied conditions are mutually exclusive'
     ]
-    assert texts(changed(done, body | {"status": {}}, "approval")[1]) == [
+    assert error_texts(run_update(result, body | {"status": {}}, "approval")[1]) == [
         'status.conditions: Forbidden: updates may not remove a condition of type "Approved"'
     ]
 
 
-def test_lists_that_are_always_told_are_null_where_nothing_is_in_them() -> None:
-    assert created(of("v1", "LimitRange", spec={"limits": []}))[0]["spec"] == {"limits": None}
-    assert created(of("storage.k8s.io/v1", "CSINode"))[0]["spec"] == {"drivers": None}
-    slices = created(of("discovery.k8s.io/v1", "EndpointSlice", addressType="IPv4"))[0]
+def test_always_serialized_lists_are_null_when_empty() -> None:
+    assert run_create(make_object("v1", "LimitRange", spec={"limits": []}))[0]["spec"] == {"limits": None}
+    assert run_create(make_object("storage.k8s.io/v1", "CSINode"))[0]["spec"] == {"drivers": None}
+    slices = run_create(make_object("discovery.k8s.io/v1", "EndpointSlice", addressType="IPv4"))[0]
     assert (slices["endpoints"], slices["ports"]) == (None, None)
-    assert created(of("rbac.authorization.k8s.io/v1", "Role"))[0]["rules"] is None
+    assert run_create(make_object("rbac.authorization.k8s.io/v1", "Role"))[0]["rules"] is None
     hpa = {"maxReplicas": 1, "scaleTargetRef": {"kind": "Deployment", "name": "d", "apiVersion": "apps/v1"}}
-    scaler = created(of("autoscaling/v2", "HorizontalPodAutoscaler", spec=hpa))[0]
+    scaler = run_create(make_object("autoscaling/v2", "HorizontalPodAutoscaler", spec=hpa))[0]
     assert scaler["status"] == {"currentMetrics": None, "desiredReplicas": 0}

@@ -1,4 +1,4 @@
-"""LimitRanges and ResourceQuotas case by case: what is refused, and in which words."""
+"""Test the validation messages for LimitRange and ResourceQuota."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import changed, created, texts
+from tests.support.strategies import error_texts, run_create, run_update
 
 SCOPES = "spec.scopeSelector.matchExpressions"
 
@@ -22,7 +22,7 @@ def quota(*scopes: str, **spec: Any) -> JsonObject:
     return {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "q"}, "spec": spec}
 
 
-def selecting(scope: str, operator: str, *values: str, **hard: str) -> JsonObject:
+def quota_with_selector(scope: str, operator: str, *values: str, **hard: str) -> JsonObject:
     expression = {"scopeName": scope, "operator": operator} | ({"values": list(values)} if values else {})
     return quota(scopeSelector={"matchExpressions": [expression]}, hard=hard or {"pods": "1"})
 
@@ -93,14 +93,14 @@ def selecting(scope: str, operator: str, *values: str, **hard: str) -> JsonObjec
             ],
         ),
         (
-            selecting("Odd", "Odd"),
+            quota_with_selector("Odd", "Odd"),
             [
                 f'{SCOPES}.scopeName: Invalid value: "Odd": unsupported scope',
                 f'{SCOPES}.operator: Invalid value: "Odd": not a valid selector operator',
             ],
         ),
         (
-            selecting("Terminating", "In"),
+            quota_with_selector("Terminating", "In"),
             [
                 f"{SCOPES}.operator: Invalid value: \"In\": must be 'Exists' when scope is any of "
                 "ResourceQuotaScopeTerminating, ResourceQuotaScopeNotTerminating, ResourceQuotaScopeBestEffort, "
@@ -110,7 +110,7 @@ def selecting(scope: str, operator: str, *values: str, **hard: str) -> JsonObjec
             ],
         ),
         (
-            selecting("PriorityClass", "Exists", "high", services="1"),
+            quota_with_selector("PriorityClass", "Exists", "high", services="1"),
             [
                 f'{SCOPES}: Invalid value: {{"MatchExpressions":[{{"ScopeName":"PriorityClass","Operator":"Exists",'
                 '"Values":["high"]}]}: unsupported scope applied to resource',
@@ -124,11 +124,11 @@ def selecting(scope: str, operator: str, *values: str, **hard: str) -> JsonObjec
         ),
     ],
 )
-def test_mistakes(body: JsonObject, expected: list[str]) -> None:
-    assert texts(created(body)[1]) == expected
+def test_invalid_limit_range_or_quota_reports_upstream_errors(body: JsonObject, expected: list[str]) -> None:
+    assert error_texts(run_create(body)[1]) == expected
 
 
-def test_the_scopes_of_a_quota_stay() -> None:
-    old = created(quota("Terminating"))[0]
-    assert texts(changed(old, quota())[1]) == ["spec.scopes: Invalid value: null: field is immutable"]
-    assert changed(old, quota("Terminating", hard={"pods": "2"}))[1] == []
+def test_quota_scopes_are_immutable() -> None:
+    old = run_create(quota("Terminating"))[0]
+    assert error_texts(run_update(old, quota())[1]) == ["spec.scopes: Invalid value: null: field is immutable"]
+    assert run_update(old, quota("Terminating", hard={"pods": "2"}))[1] == []

@@ -1,4 +1,4 @@
-"""Warnings about old labels of nodes, outside pods."""
+"""Test warnings about deprecated node labels in kinds other than Pod."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import context_of, created, row_of
+from tests.support.strategies import context_of, resource_type_of, run_create
 
 OS = 'deprecated since v1.14; use "kubernetes.io/os" instead'
 ZONE = 'deprecated since v1.17; use "topology.kubernetes.io/zone" instead'
@@ -18,7 +18,7 @@ def expressions(*keys: str) -> list[JsonObject]:
 
 
 def volume(*terms: list[JsonObject]) -> JsonObject:
-    required = {"nodeSelectorTerms": [{"matchExpressions": each} for each in terms]}
+    required = {"nodeSelectorTerms": [{"matchExpressions": term} for term in terms]}
     return {
         "apiVersion": "v1",
         "kind": "PersistentVolume",
@@ -96,8 +96,8 @@ OLD_OS, OLD_ZONE = "beta.kubernetes.io/os", "failure-domain.beta.kubernetes.io/z
         (runtime_class(a="b"), []),
     ],
 )
-def test_old_labels_of_nodes(body: JsonObject, expected: list[str]) -> None:
-    obj, failures, warnings = created(body)
-    assert (failures, warnings) == ([], expected)
-    row = row_of(body)
-    assert row.strategy.warnings(obj, obj, context_of(row, body)) == expected
+def test_deprecated_node_labels_produce_warnings(body: JsonObject, expected: list[str]) -> None:
+    obj, errors, warnings = run_create(body)
+    assert (errors, warnings) == ([], expected)
+    resource_type = resource_type_of(body)
+    assert resource_type.strategy.warnings(obj, obj, context_of(resource_type, body)) == expected

@@ -1,4 +1,4 @@
-"""Ingress, NetworkPolicy, Endpoints and kin case by case: what is refused, and in which words."""
+"""Test the validation messages for Ingress, NetworkPolicy, Endpoints and related kinds."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import changed, created, texts
+from tests.support.strategies import error_texts, run_create, run_update
 
 NET = "networking.k8s.io/v1"
 BAD_IP = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
@@ -18,7 +18,7 @@ SUBDOMAIN = (
 )
 
 
-def of(kind: str, name: str = "o", api_version: str = NET, **fields: Any) -> JsonObject:
+def make_object(kind: str, name: str = "o", api_version: str = NET, **fields: Any) -> JsonObject:
     return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}} | fields
 
 
@@ -27,23 +27,23 @@ def backend(**port: Any) -> JsonObject:
 
 
 def ingress(*paths: JsonObject, **spec: Any) -> JsonObject:
-    return of("Ingress", spec=({"rules": [{"http": {"paths": list(paths)}}]} if paths else {}) | spec)
+    return make_object("Ingress", spec=({"rules": [{"http": {"paths": list(paths)}}]} if paths else {}) | spec)
 
 
 def policy(**spec: Any) -> JsonObject:
-    return of("NetworkPolicy", spec={"podSelector": {}} | spec)
+    return make_object("NetworkPolicy", spec={"podSelector": {}} | spec)
 
 
-def blocked(cidr: str, *excepted: str) -> JsonObject:
+def ip_block_policy(cidr: str, *excepted: str) -> JsonObject:
     return policy(egress=[{"to": [{"ipBlock": {"cidr": cidr, "except": list(excepted)}}]}])
 
 
 def endpoints(**subset: Any) -> JsonObject:
-    return of("Endpoints", api_version="v1", subsets=[subset])
+    return make_object("Endpoints", api_version="v1", subsets=[subset])
 
 
-def sliced(kind: str = "IPv4", ports: list[JsonObject] | None = None, **endpoint: Any) -> JsonObject:
-    body = of("EndpointSlice", api_version="discovery.k8s.io/v1", addressType=kind, endpoints=[endpoint])
+def endpoint_slice(kind: str = "IPv4", ports: list[JsonObject] | None = None, **endpoint: Any) -> JsonObject:
+    body = make_object("EndpointSlice", api_version="discovery.k8s.io/v1", addressType=kind, endpoints=[endpoint])
     return body | ({"ports": ports} if ports else {})
 
 
@@ -78,13 +78,15 @@ TO = "spec.egress[0].to[0]"
             ingress(defaultBackend=backend(number=80), tls=[{"secretName": "A_B"}]),
             [f'spec.tls[0].secretName: Invalid value: "A_B": {SUBDOMAIN}'],
         ),
-        (of("IngressClass", spec={}), ["spec.controller: Required value"]),
+        (make_object("IngressClass", spec={}), ["spec.controller: Required value"]),
         (
-            of("IngressClass", spec={"controller": "acme"}),
+            make_object("IngressClass", spec={"controller": "acme"}),
             ['spec.controller: Invalid value: "acme": must be a domain-prefixed path (such as "acme.io/foo")'],
         ),
         (
-            of("IngressClass", spec={"controller": "acme.io/a b", "parameters": {"kind": "K", "scope": "Odd"}}),
+            make_object(
+                "IngressClass", spec={"controller": "acme.io/a b", "parameters": {"kind": "K", "scope": "Odd"}}
+            ),
             [
                 'spec.controller: Invalid value: "a b": Invalid path (regex used for validation is '
                 "'[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+')",
@@ -93,7 +95,9 @@ TO = "spec.egress[0].to[0]"
             ],
         ),
         (
-            of("IngressClass", spec={"controller": "a/b", "parameters": {"kind": "K", "name": "n", "namespace": "x"}}),
+            make_object(
+                "IngressClass", spec={"controller": "a/b", "parameters": {"kind": "K", "name": "n", "namespace": "x"}}
+            ),
             ["spec.parameters.namespace: Forbidden: `parameters.scope` is set to 'Cluster'"],
         ),
         (
@@ -114,30 +118,30 @@ TO = "spec.egress[0].to[0]"
             [f"{TO}.ipBlock.cidr: Required value", f"{TO}: Forbidden: may not specify both ipBlock and another peer"],
         ),
         (
-            blocked("10.0.0.0/8", "10.1.0.1/16", "11.0.0.0/16"),
+            ip_block_policy("10.0.0.0/8", "10.1.0.1/16", "11.0.0.0/16"),
             [
                 f'{TO}.ipBlock.except[0]: Invalid value: "10.1.0.1/16": must not have bits set beyond the prefix '
                 "length",
                 f'{TO}.ipBlock.except[1]: Invalid value: "11.0.0.0/16": must be a strict subset of `cidr`',
             ],
         ),
-        (of("IPAddress", "10.1.2.3", spec={}), ["spec.parentRef: Required value"]),
+        (make_object("IPAddress", "10.1.2.3", spec={}), ["spec.parentRef: Required value"]),
         (
-            of("IPAddress", "2001:DB8::1", spec={"parentRef": {"resource": "services", "name": "a/b"}}),
+            make_object("IPAddress", "2001:DB8::1", spec={"parentRef": {"resource": "services", "name": "a/b"}}),
             [
                 'metadata.name: Invalid value: "2001:DB8::1": must be in canonical form ("2001:db8::1")',
                 "spec.parentRef.name: Invalid value: \"a/b\": may not contain '/'",
             ],
         ),
         (
-            of("ServiceCIDR", spec={"cidrs": ["10.0.0.0/24", "10.1.0.0/24"]}),
+            make_object("ServiceCIDR", spec={"cidrs": ["10.0.0.0/24", "10.1.0.0/24"]}),
             [
                 'spec.cidrs: Invalid value: ["10.0.0.0/24","10.1.0.0/24"]: may specify no more than one IP for each IP '
                 "family, i.e 192.168.0.0/24 and 2001:db8::/64"
             ],
         ),
         (
-            of("ServiceCIDR", spec={"cidrs": ["a", "b", "c"]}),
+            make_object("ServiceCIDR", spec={"cidrs": ["a", "b", "c"]}),
             ['spec.cidrs: Invalid value: {"CIDRs":["a","b","c"]}: may only hold up to 2 values'],
         ),
         (endpoints(), ["subsets[0]: Required value: must specify `addresses` or `notReadyAddresses`"]),
@@ -155,7 +159,7 @@ TO = "spec.egress[0].to[0]"
             ],
         ),
         (
-            sliced(addresses=["x", "2001:db8::1"], hints={"forZones": [{"name": "a"}, {"name": "a"}]}),
+            endpoint_slice(addresses=["x", "2001:db8::1"], hints={"forZones": [{"name": "a"}, {"name": "a"}]}),
             [
                 f'endpoints[0].addresses[0]: Invalid value: "x": {BAD_IP}',
                 'endpoints[0].addresses[1]: Invalid value: "2001:db8::1": must be an IPv4 address',
@@ -163,14 +167,14 @@ TO = "spec.egress[0].to[0]"
             ],
         ),
         (
-            sliced("FQDN", addresses=["one"]),
+            endpoint_slice("FQDN", addresses=["one"]),
             [
                 'endpoints[0].addresses[0]: Invalid value: "one": should be a domain with at least two segments '
                 "separated by dots"
             ],
         ),
         (
-            sliced("Odd", addresses=["x"], ports=[{"port": 0}, {"port": 1}]),
+            endpoint_slice("Odd", addresses=["x"], ports=[{"port": 0}, {"port": 1}]),
             [
                 'addressType: Unsupported value: "Odd": supported values: "FQDN", "IPv4", "IPv6"',
                 'ports[1].name: Duplicate value: ""',
@@ -178,19 +182,19 @@ TO = "spec.egress[0].to[0]"
         ),
     ],
 )
-def test_mistakes(body: JsonObject, expected: list[str]) -> None:
-    assert texts(created(body)[1]) == expected
+def test_invalid_object_reports_upstream_errors(body: JsonObject, expected: list[str]) -> None:
+    assert error_texts(run_create(body)[1]) == expected
 
 
-def test_two_names_of_a_class_have_to_agree() -> None:
+def test_ingress_class_annotation_must_match_field() -> None:
     body = ingress(defaultBackend=backend(number=80), ingressClassName="a")
     body["metadata"]["annotations"] = {"kubernetes.io/ingress.class": "b"}
-    assert texts(created(body)[1]) == [
+    assert error_texts(run_create(body)[1]) == [
         'annotations.kubernetes.io/ingress.class: Invalid value: "b": must match `ingressClassName` when both are '
         "specified"
     ]
     body["metadata"]["annotations"] = {"kubernetes.io/ingress.class": "a"}
-    assert created(body)[1] == []
+    assert run_create(body)[1] == []
 
 
 REFERENCE = {"resource": "services", "namespace": "ns", "name": "s"}
@@ -200,74 +204,74 @@ REFERENCE = {"resource": "services", "namespace": "ns", "name": "s"}
     ("before", "after", "expected"),
     [
         (
-            of("IngressClass", spec={"controller": "a.io/b"}),
-            of("IngressClass", spec={"controller": "a.io/c"}),
+            make_object("IngressClass", spec={"controller": "a.io/b"}),
+            make_object("IngressClass", spec={"controller": "a.io/c"}),
             ['spec.controller: Invalid value: "a.io/c": field is immutable'],
         ),
         (
-            of("IPAddress", "10.1.2.3", spec={"parentRef": REFERENCE}),
-            of("IPAddress", "10.1.2.3", spec={"parentRef": REFERENCE | {"name": "t"}}),
+            make_object("IPAddress", "10.1.2.3", spec={"parentRef": REFERENCE}),
+            make_object("IPAddress", "10.1.2.3", spec={"parentRef": REFERENCE | {"name": "t"}}),
             [
                 'spec.parentRef: Invalid value: {"Group":"","Resource":"services","Namespace":"ns","Name":"t"}: field '
                 "is immutable"
             ],
         ),
         (
-            of("ServiceCIDR", spec={"cidrs": ["10.0.0.0/24"]}),
-            of("ServiceCIDR", spec={"cidrs": ["10.1.0.0/24"]}),
+            make_object("ServiceCIDR", spec={"cidrs": ["10.0.0.0/24"]}),
+            make_object("ServiceCIDR", spec={"cidrs": ["10.1.0.0/24"]}),
             ['spec.cidrs[0]: Invalid value: "10.1.0.0/24": field is immutable'],
         ),
         (
-            of("ServiceCIDR", spec={"cidrs": ["10.0.0.0/24"]}),
-            of("ServiceCIDR", spec={"cidrs": ["10.0.0.0/24", "2001:db8::/64"]}),
+            make_object("ServiceCIDR", spec={"cidrs": ["10.0.0.0/24"]}),
+            make_object("ServiceCIDR", spec={"cidrs": ["10.0.0.0/24", "2001:db8::/64"]}),
             [],
         ),
         (
-            sliced(addresses=["10.1.2.3"]),
-            sliced("IPv6", addresses=["2001:db8::1"]),
+            endpoint_slice(addresses=["10.1.2.3"]),
+            endpoint_slice("IPv6", addresses=["2001:db8::1"]),
             ['addressType: Invalid value: "IPv6": field is immutable'],
         ),
     ],
 )
-def test_what_may_not_change(before: JsonObject, after: JsonObject, expected: list[str]) -> None:
-    assert texts(changed(created(before)[0], after)[1]) == expected
+def test_immutable_fields_cannot_change(before: JsonObject, after: JsonObject, expected: list[str]) -> None:
+    assert error_texts(run_update(run_create(before)[0], after)[1]) == expected
 
 
-def test_rules_that_are_none_are_not_kept() -> None:
+def test_empty_ingress_rules_are_dropped() -> None:
     spec = {"defaultBackend": backend(number=80)}
-    obj, failures, _ = created(ingress(rules=[], **spec))
-    assert (failures, obj["spec"]) == ([], spec)
+    obj, errors, _ = run_create(ingress(rules=[], **spec))
+    assert (errors, obj["spec"]) == ([], spec)
 
 
-def test_an_ingress_has_an_honest_status() -> None:
+def test_ingress_status_addresses_are_validated() -> None:
     body = ingress(defaultBackend=backend(number=80))
     report = body | {"status": {"loadBalancer": {"ingress": [{"ip": "x"}, {"hostname": "10.1.2.3"}]}}}
-    assert texts(changed(created(body)[0], report, "status")[1]) == [
+    assert error_texts(run_update(run_create(body)[0], report, "status")[1]) == [
         f'status.loadBalancer.ingress[0].ip: Invalid value: "x": {BAD_IP}',
         'status.loadBalancer.ingress[1].hostname: Invalid value: "10.1.2.3": must be a DNS name, not an IP address',
     ]
 
 
-def test_a_policy_keeps_networks_it_had_in_an_odd_spelling() -> None:
-    old = created(blocked("10.0.0.0/8"))[0]
+def test_network_policy_update_keeps_existing_noncanonical_cidr() -> None:
+    old = run_create(ip_block_policy("10.0.0.0/8"))[0]
     old["spec"]["egress"][0]["to"][0]["ipBlock"]["cidr"] = "10.0.0.1/8"
-    assert changed(old, blocked("10.0.0.1/8"))[1] == []
-    assert changed(old, blocked("10.0.0.2/8"))[1] != []
+    assert run_update(old, ip_block_policy("10.0.0.1/8"))[1] == []
+    assert run_update(old, ip_block_policy("10.0.0.2/8"))[1] != []
 
 
 @pytest.mark.parametrize(
     ("body", "expected"),
     [
-        (sliced("FQDN", addresses=["a.example.com"]), ["spec.addressType: FQDN endpoints are deprecated"]),
+        (endpoint_slice("FQDN", addresses=["a.example.com"]), ["spec.addressType: FQDN endpoints are deprecated"]),
         (
-            sliced("IPv6", addresses=["2001:DB8::1"]),
+            endpoint_slice("IPv6", addresses=["2001:DB8::1"]),
             [
                 'endpoints[0].addresses[0]: IPv6 address "2001:DB8::1" should be in RFC 5952 canonical format '
                 '("2001:db8::1")'
             ],
         ),
         (
-            blocked("2001:DB8::/32"),
+            ip_block_policy("2001:DB8::/32"),
             [
                 f'{TO}.ipBlock.cidr: IPv6 CIDR value "2001:DB8::/32" should be in RFC 5952 canonical format '
                 '("2001:db8::/32")'
@@ -275,8 +279,8 @@ def test_a_policy_keeps_networks_it_had_in_an_odd_spelling() -> None:
         ),
     ],
 )
-def test_odd_spellings_earn_warnings(body: JsonObject, expected: list[str]) -> None:
-    assert created(body)[2] == expected
+def test_noncanonical_and_fqdn_addresses_produce_warnings(body: JsonObject, expected: list[str]) -> None:
+    assert run_create(body)[2] == expected
 
 
 CERTIFICATE, KEY = (f"-----BEGIN {kind}-----\nAAAA\n-----END {kind}-----\n" for kind in ("CERTIFICATE", "PRIVATE KEY"))
@@ -299,7 +303,7 @@ CERTIFICATE, KEY = (f"-----BEGIN {kind}-----\nAAAA\n-----END {kind}-----\n" for 
         (CERTIFICATE, KEY, []),
     ],
 )
-def test_what_is_in_a_tls_secret_is_looked_at(certificate: str, key: str, expected: list[str]) -> None:
+def test_malformed_tls_secret_produces_warnings(certificate: str, key: str, expected: list[str]) -> None:
     texts = {"tls.crt": certificate, "tls.key": key}
-    body = of("Secret", api_version="v1", type="kubernetes.io/tls", stringData=texts)
-    assert created(body)[1:] == ([], expected)
+    body = make_object("Secret", api_version="v1", type="kubernetes.io/tls", stringData=texts)
+    assert run_create(body)[1:] == ([], expected)

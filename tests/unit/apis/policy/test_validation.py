@@ -1,4 +1,4 @@
-"""Autoscalers, disruption budgets, runtime classes, priority and fairness: what upstream refuses, in its words."""
+"""Test the validation of HPAs, PodDisruptionBudgets, RuntimeClasses and flow control kinds."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import changed, created, texts
+from tests.support.strategies import error_texts, run_create, run_update
 
 TARGET = {"kind": "Deployment", "name": "web", "apiVersion": "apps/v1"}
 CPU = {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}}
@@ -22,8 +22,8 @@ def flow(kind: str, name: str = "f", **spec: Any) -> JsonObject:
     return {"apiVersion": "flowcontrol.apiserver.k8s.io/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
 
 
-def refusals(body: JsonObject) -> list[str]:
-    return texts(created(body)[1])
+def create_errors(body: JsonObject) -> list[str]:
+    return error_texts(run_create(body)[1])
 
 
 @pytest.mark.parametrize(
@@ -98,51 +98,51 @@ def refusals(body: JsonObject) -> list[str]:
         (
             {"behavior": {"scaleUp": {"policies": []}, "scaleDown": {"policies": []}}},
             [
-                f"spec.behavior.{way}.policies: Required value: must specify at least one Policy"
-                for way in ("scaleUp", "scaleDown")
+                f"spec.behavior.{direction}.policies: Required value: must specify at least one Policy"
+                for direction in ("scaleUp", "scaleDown")
             ],
         ),
         ({"behavior": {"scaleUp": {"policies": None}, "scaleDown": {}}}, []),
     ],
 )
-def test_autoscalers_are_refused(spec: JsonObject, expected: list[str]) -> None:
-    found = refusals(autoscaler(**spec))
-    assert len(found) == len(expected)
-    assert all(text.startswith(start) for text, start in zip(found, expected, strict=True)), found
+def test_hpa_spec_is_validated(spec: JsonObject, expected: list[str]) -> None:
+    errors = create_errors(autoscaler(**spec))
+    assert len(errors) == len(expected)
+    assert all(text.startswith(start) for text, start in zip(errors, expected, strict=True)), errors
 
 
-def test_what_an_autoscaler_was_before_the_rules_it_may_stay() -> None:
-    old = created(autoscaler())[0]
+def test_hpa_update_allows_legacy_target_but_validates_status() -> None:
+    old = run_create(autoscaler())[0]
     old["spec"]["scaleTargetRef"] = TARGET | {"apiVersion": "v1"}
-    assert changed(old, autoscaler(scaleTargetRef=TARGET | {"apiVersion": "v1"}))[1] == []
+    assert run_update(old, autoscaler(scaleTargetRef=TARGET | {"apiVersion": "v1"}))[1] == []
     status = autoscaler() | {"status": {"currentReplicas": -1, "desiredReplicas": -2}}
-    assert texts(changed(old, status, "status")[1]) == [
+    assert error_texts(run_update(old, status, "status")[1]) == [
         "status.currentReplicas: Invalid value: -1: must be greater than or equal to 0",
         "status.desiredReplicas: Invalid value: -2: must be greater than or equal to 0",
     ]
 
 
-def test_names_of_autoscalers_and_flows_are_subdomains() -> None:
+def test_hpa_and_flow_control_names_must_be_dns_subdomains() -> None:
     queue = {"type": "Limited", "limited": {"limitResponse": {"type": "Reject"}}}
     for body in (
         autoscaler() | {"metadata": {"name": "Bad_Name"}},
         flow("PriorityLevelConfiguration", "Bad_Name", **queue),
         flow("FlowSchema", "Bad_Name", priorityLevelConfiguration={"name": "p"}),
     ):
-        assert [error.field for error in created(body)[1]] == ["metadata.name"]
+        assert [error.field for error in run_create(body)[1]] == ["metadata.name"]
 
 
-def test_a_budget_shows_its_whole_spec() -> None:
+def test_disruption_budget_spec_and_status_are_validated() -> None:
     spec = {"minAvailable": 1, "maxUnavailable": "50%", "selector": {"matchLabels": {"a": "b"}}}
     body = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "b"}, "spec": spec}
-    assert refusals(body) == [
+    assert create_errors(body) == [
         'spec: Invalid value: {"MinAvailable":1,"Selector":{"matchLabels":{"a":"b"}},"MaxUnavailable":"50%",'
         '"UnhealthyPodEvictionPolicy":null}: minAvailable and maxUnavailable cannot be both set'
     ]
     del spec["maxUnavailable"]
-    wrong = {"type": "", "status": "Odd", "reason": "no reason", "observedGeneration": -1}
-    status = body | {"status": {"conditions": [wrong], "expectedPods": -1}}
-    assert [error.field for error in changed(created(body)[0], status, "status")[1]] == [
+    condition = {"type": "", "status": "Odd", "reason": "no reason", "observedGeneration": -1}
+    status = body | {"status": {"conditions": [condition], "expectedPods": -1}}
+    assert [error.field for error in run_update(run_create(body)[0], status, "status")[1]] == [
         *["status.conditions[0].type"] * 2,
         "status.conditions[0].status",
         "status.conditions[0].observedGeneration",
@@ -152,13 +152,13 @@ def test_a_budget_shows_its_whole_spec() -> None:
     ]
 
 
-def test_runtime_classes_are_refused() -> None:
+def test_invalid_runtime_class_is_rejected() -> None:
     body: JsonObject = {"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "metadata": {"name": "r"}}
-    assert refusals(body) == ["handler: Required value"]
+    assert create_errors(body) == ["handler: Required value"]
     toleration = {"key": "k", "operator": "Exists"}
     scheduling = {"nodeSelector": {"bad key": "x"}, "tolerations": [toleration, toleration]}
-    whole = body | {"handler": "H", "overhead": {"podFixed": {"cpu": "-1"}}, "scheduling": scheduling}
-    assert [error.field for error in created(whole)[1]] == [
+    invalid = body | {"handler": "H", "overhead": {"podFixed": {"cpu": "-1"}}, "scheduling": scheduling}
+    assert [error.field for error in run_create(invalid)[1]] == [
         "handler",
         "overhead.limits[cpu]",
         "scheduling.nodeSelector",
@@ -202,8 +202,8 @@ RESOURCES = {"verbs": ["get"], "apiGroups": [""], "resources": ["pods"], "namesp
         ),
     ],
 )
-def test_rules_of_flow_schemas(rule: JsonObject, expected: list[str]) -> None:
-    assert refusals(flow("FlowSchema", priorityLevelConfiguration={"name": "p"}, rules=[rule])) == expected
+def test_flow_schema_rules_are_validated(rule: JsonObject, expected: list[str]) -> None:
+    assert create_errors(flow("FlowSchema", priorityLevelConfiguration={"name": "p"}, rules=[rule])) == expected
 
 
 @pytest.mark.parametrize(
@@ -234,5 +234,5 @@ def test_rules_of_flow_schemas(rule: JsonObject, expected: list[str]) -> None:
         ),
     ],
 )
-def test_priority_levels_are_refused(spec: JsonObject, expected: list[str]) -> None:
-    assert refusals(flow("PriorityLevelConfiguration", **spec)) == expected
+def test_priority_level_spec_is_validated(spec: JsonObject, expected: list[str]) -> None:
+    assert create_errors(flow("PriorityLevelConfiguration", **spec)) == expected

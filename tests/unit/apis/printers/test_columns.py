@@ -1,4 +1,4 @@
-"""Printing columns: what a row of each kind shows."""
+"""Test the table columns and cells of each kind."""
 
 from __future__ import annotations
 
@@ -16,24 +16,24 @@ HOUR_AGO = "2025-12-31T23:00:00Z"
 
 
 def row(group: str, kind: str, obj: JsonObject) -> JsonObject:
-    """The row of an object that was made an hour ago under the name x."""
+    """Render the table row of an object named x that was created an hour ago."""
     metadata = {"name": "x", "creationTimestamp": HOUR_AGO, **obj.get("metadata", {})}
     template = row_template(columns_for(group, kind), {**obj, "metadata": metadata})
-    found: JsonObject = orjson.loads(render(template, NOW) + b"null}")
-    return found
+    actual: JsonObject = orjson.loads(render(template, NOW) + b"null}")
+    return actual
 
 
 def cells(group: str, kind: str, **obj: Any) -> list[Any]:
-    found: list[Any] = row(group, kind, obj)["cells"]
-    return found
+    actual: list[Any] = row(group, kind, obj)["cells"]
+    return actual
 
 
-def shape(group: str, kind: str) -> list[tuple[str, str, str, int]]:
+def column_definitions(group: str, kind: str) -> list[tuple[str, str, str, int]]:
     return [(c.name, c.type, c.format, c.priority) for c in columns_for(group, kind).definitions]
 
 
-def test_columns_of_a_pod() -> None:
-    assert shape("", "Pod") == [
+def test_pod_column_definitions_match_upstream() -> None:
+    assert column_definitions("", "Pod") == [
         ("Name", "string", "name", 0),
         ("Ready", "string", "", 0),
         ("Status", "string", "", 0),
@@ -46,140 +46,164 @@ def test_columns_of_a_pod() -> None:
     ]
 
 
-def test_columns_with_other_types() -> None:
-    assert [column[1] for column in shape("apps", "ReplicaSet")[:5]] == [
+def test_column_types_match_upstream() -> None:
+    assert [column[1] for column in column_definitions("apps", "ReplicaSet")[:5]] == [
         "string",
         "integer",
         "integer",
         "integer",
         "string",
     ]
-    assert [column[1] for column in shape("apps", "Deployment")[:5]] == ["string"] * 5
-    assert shape("", "Event")[-1] == ("Name", "string", "name", 1)
-    assert shape("batch", "CronJob")[3] == ("Suspend", "boolean", "", 0)
+    assert [column[1] for column in column_definitions("apps", "Deployment")[:5]] == ["string"] * 5
+    assert column_definitions("", "Event")[-1] == ("Name", "string", "name", 1)
+    assert column_definitions("batch", "CronJob")[3] == ("Suspend", "boolean", "", 0)
 
 
 @pytest.mark.parametrize(
     ("group", "kind"), [("", "LimitRange"), ("rbac.authorization.k8s.io", "Role"), ("x", "Unheard")]
 )
-def test_kinds_without_columns_of_their_own(group: str, kind: str) -> None:
-    assert shape(group, kind) == [("Name", "string", "name", 0), ("Created At", "date", "", 0)]
+def test_kinds_without_printer_get_default_columns(group: str, kind: str) -> None:
+    assert column_definitions(group, kind) == [("Name", "string", "name", 0), ("Created At", "date", "", 0)]
     assert cells(group, kind) == ["x", HOUR_AGO]
 
 
 @pytest.mark.parametrize(("group", "kind"), sorted(_BY_KIND))
-def test_an_empty_object_has_a_cell_for_every_column(group: str, kind: str) -> None:
-    """Bookmarks are printed too: an object with nothing but a resourceVersion."""
+def test_empty_object_has_cell_for_every_column(group: str, kind: str) -> None:
+    """Bookmarks are printed too, and have only a resourceVersion."""
     columns = columns_for(group, kind)
     assert len(columns.cells({"metadata": {"resourceVersion": "1"}})) == len(columns.definitions)
     assert all(column.description for column in columns.definitions)
 
 
-def running(**more: Any) -> JsonObject:
-    return {"name": "a", "ready": True, "restartCount": 0, "state": {"running": {}}, **more}
+def running(**fields: Any) -> JsonObject:
+    return {"name": "a", "ready": True, "restartCount": 0, "state": {"running": {}}, **fields}
 
 
-def waiting(reason: str, **more: Any) -> JsonObject:
-    return {"name": "a", "ready": False, "restartCount": 0, "state": {"waiting": {"reason": reason}}, **more}
+def waiting(reason: str, **fields: Any) -> JsonObject:
+    return {"name": "a", "ready": False, "restartCount": 0, "state": {"waiting": {"reason": reason}}, **fields}
 
 
-def ended(code: int, **more: Any) -> JsonObject:
-    return {"name": "a", "ready": False, "restartCount": 0, "state": {"terminated": {"exitCode": code, **more}}}
+def terminated(code: int, **fields: Any) -> JsonObject:
+    return {"name": "a", "ready": False, "restartCount": 0, "state": {"terminated": {"exitCode": code, **fields}}}
 
 
-ONE: JsonObject = {"containers": [{"name": "a"}]}
-TWO: JsonObject = {"containers": [{"name": "a"}, {"name": "b"}]}
+ONE_CONTAINER: JsonObject = {"containers": [{"name": "a"}]}
+TWO_CONTAINERS: JsonObject = {"containers": [{"name": "a"}, {"name": "b"}]}
 INIT: JsonObject = {"initContainers": [{"name": "a"}, {"name": "i"}], "containers": [{"name": "c"}]}
 SIDECAR: JsonObject = {"initContainers": [{"name": "a", "restartPolicy": "Always"}], "containers": [{"name": "c"}]}
-LAST = {"lastState": {"terminated": {"exitCode": 1, "finishedAt": "2025-12-31T23:50:00Z"}}}
+LAST_STATE = {"lastState": {"terminated": {"exitCode": 1, "finishedAt": "2025-12-31T23:50:00Z"}}}
 
 
 @pytest.mark.parametrize(
-    ("spec", "status", "shown"),
+    ("spec", "status", "expected"),
     [
-        (ONE, {"phase": "Pending"}, ["0/1", "Pending", "0"]),
-        (ONE, {}, ["0/1", "", "0"]),
+        (ONE_CONTAINER, {"phase": "Pending"}, ["0/1", "Pending", "0"]),
+        (ONE_CONTAINER, {}, ["0/1", "", "0"]),
         (
-            ONE,
+            ONE_CONTAINER,
             {"phase": "Pending", "containerStatuses": [waiting("ContainerCreating")]},
             ["0/1", "ContainerCreating", "0"],
         ),
-        (ONE, {"phase": "Running", "containerStatuses": [running()]}, ["1/1", "Running", "0"]),
-        (ONE, {"phase": "Running", "containerStatuses": [running(ready=False)]}, ["0/1", "Running", "0"]),
+        (ONE_CONTAINER, {"phase": "Running", "containerStatuses": [running()]}, ["1/1", "Running", "0"]),
+        (ONE_CONTAINER, {"phase": "Running", "containerStatuses": [running(ready=False)]}, ["0/1", "Running", "0"]),
         (
-            ONE,
-            {"phase": "Running", "containerStatuses": [running(restartCount=3, **LAST)]},
+            ONE_CONTAINER,
+            {"phase": "Running", "containerStatuses": [running(restartCount=3, **LAST_STATE)]},
             ["1/1", "Running", "3 (10m ago)"],
         ),
-        (ONE, {"phase": "Running", "containerStatuses": [running(restartCount=3)]}, ["1/1", "Running", "3"]),
+        (ONE_CONTAINER, {"phase": "Running", "containerStatuses": [running(restartCount=3)]}, ["1/1", "Running", "3"]),
         (
-            ONE,
-            {"phase": "Running", "containerStatuses": [waiting("CrashLoopBackOff", restartCount=7, **LAST)]},
+            ONE_CONTAINER,
+            {"phase": "Running", "containerStatuses": [waiting("CrashLoopBackOff", restartCount=7, **LAST_STATE)]},
             ["0/1", "CrashLoopBackOff", "7 (10m ago)"],
         ),
-        (ONE, {"phase": "Succeeded", "containerStatuses": [ended(0, reason="Completed")]}, ["0/1", "Completed", "0"]),
-        (ONE, {"phase": "Failed", "containerStatuses": [ended(1, reason="Error")]}, ["0/1", "Error", "0"]),
-        (ONE, {"phase": "Failed", "containerStatuses": [ended(137, reason="OOMKilled")]}, ["0/1", "OOMKilled", "0"]),
-        (ONE, {"phase": "Failed", "containerStatuses": [ended(3)]}, ["0/1", "ExitCode:3", "0"]),
-        (ONE, {"phase": "Failed", "containerStatuses": [ended(137, signal=9)]}, ["0/1", "Signal:9", "0"]),
-        (ONE, {"phase": "Failed", "reason": "Evicted"}, ["0/1", "Evicted", "0"]),
         (
-            ONE,
+            ONE_CONTAINER,
+            {"phase": "Succeeded", "containerStatuses": [terminated(0, reason="Completed")]},
+            ["0/1", "Completed", "0"],
+        ),
+        (
+            ONE_CONTAINER,
+            {"phase": "Failed", "containerStatuses": [terminated(1, reason="Error")]},
+            ["0/1", "Error", "0"],
+        ),
+        (
+            ONE_CONTAINER,
+            {"phase": "Failed", "containerStatuses": [terminated(137, reason="OOMKilled")]},
+            ["0/1", "OOMKilled", "0"],
+        ),
+        (ONE_CONTAINER, {"phase": "Failed", "containerStatuses": [terminated(3)]}, ["0/1", "ExitCode:3", "0"]),
+        (
+            ONE_CONTAINER,
+            {"phase": "Failed", "containerStatuses": [terminated(137, signal=9)]},
+            ["0/1", "Signal:9", "0"],
+        ),
+        (ONE_CONTAINER, {"phase": "Failed", "reason": "Evicted"}, ["0/1", "Evicted", "0"]),
+        (
+            ONE_CONTAINER,
             {
                 "phase": "Pending",
                 "conditions": [{"type": "PodScheduled", "status": "False", "reason": "SchedulingGated"}],
             },
             ["0/1", "SchedulingGated", "0"],
         ),
-        # The first container with something to tell gives the reason.
+        # The first container that has a reason determines the status.
         (
-            TWO,
+            TWO_CONTAINERS,
             {"phase": "Running", "containerStatuses": [running(), waiting("ErrImagePull")]},
             ["1/2", "ErrImagePull", "0"],
         ),
         (
-            TWO,
+            TWO_CONTAINERS,
             {"phase": "Running", "containerStatuses": [waiting("CrashLoopBackOff"), waiting("ErrImagePull")]},
             ["0/2", "CrashLoopBackOff", "0"],
         ),
         # One has completed, another still runs.
         (
-            TWO,
+            TWO_CONTAINERS,
             {
                 "phase": "Running",
                 "conditions": [{"type": "Ready", "status": "True"}],
-                "containerStatuses": [ended(0, reason="Completed"), running()],
+                "containerStatuses": [terminated(0, reason="Completed"), running()],
             },
             ["1/2", "Running", "0"],
         ),
         (
-            TWO,
-            {"phase": "Running", "containerStatuses": [ended(0, reason="Completed"), running()]},
+            TWO_CONTAINERS,
+            {"phase": "Running", "containerStatuses": [terminated(0, reason="Completed"), running()]},
             ["1/2", "NotReady", "0"],
         ),
         # Init containers.
         (INIT, {"phase": "Pending", "initContainerStatuses": [running(ready=False)]}, ["0/1", "Init:0/2", "0"]),
         (
             INIT,
-            {"phase": "Pending", "initContainerStatuses": [ended(0), waiting("PodInitializing", name="i")]},
+            {"phase": "Pending", "initContainerStatuses": [terminated(0), waiting("PodInitializing", name="i")]},
             ["0/1", "Init:1/2", "0"],
         ),
         (
             INIT,
-            {"phase": "Pending", "initContainerStatuses": [waiting("CrashLoopBackOff", restartCount=4, **LAST)]},
+            {"phase": "Pending", "initContainerStatuses": [waiting("CrashLoopBackOff", restartCount=4, **LAST_STATE)]},
             ["0/1", "Init:CrashLoopBackOff", "4 (10m ago)"],
         ),
-        (INIT, {"phase": "Pending", "initContainerStatuses": [ended(1, reason="Error")]}, ["0/1", "Init:Error", "0"]),
-        (INIT, {"phase": "Pending", "initContainerStatuses": [ended(2)]}, ["0/1", "Init:ExitCode:2", "0"]),
-        (INIT, {"phase": "Pending", "initContainerStatuses": [ended(137, signal=9)]}, ["0/1", "Init:Signal:9", "0"]),
-        # Restarts of init containers are forgotten once they are done, those of sidecars are not.
+        (
+            INIT,
+            {"phase": "Pending", "initContainerStatuses": [terminated(1, reason="Error")]},
+            ["0/1", "Init:Error", "0"],
+        ),
+        (INIT, {"phase": "Pending", "initContainerStatuses": [terminated(2)]}, ["0/1", "Init:ExitCode:2", "0"]),
+        (
+            INIT,
+            {"phase": "Pending", "initContainerStatuses": [terminated(137, signal=9)]},
+            ["0/1", "Init:Signal:9", "0"],
+        ),
+        # Restarts of completed init containers are not counted, but those of sidecars are.
         (
             INIT,
             {
                 "phase": "Running",
                 "initContainerStatuses": [
-                    {**ended(0, reason="Completed"), "restartCount": 2},
-                    {**ended(0), "name": "i"},
+                    {**terminated(0, reason="Completed"), "restartCount": 2},
+                    {**terminated(0), "name": "i"},
                 ],
                 "containerStatuses": [running(name="c")],
             },
@@ -189,7 +213,7 @@ LAST = {"lastState": {"terminated": {"exitCode": 1, "finishedAt": "2025-12-31T23
             SIDECAR,
             {
                 "phase": "Running",
-                "initContainerStatuses": [running(started=True, restartCount=2, **LAST)],
+                "initContainerStatuses": [running(started=True, restartCount=2, **LAST_STATE)],
                 "containerStatuses": [running(name="c", restartCount=1)],
             },
             ["2/2", "Running", "3 (10m ago)"],
@@ -197,31 +221,31 @@ LAST = {"lastState": {"terminated": {"exitCode": 1, "finishedAt": "2025-12-31T23
         (SIDECAR, {"phase": "Pending", "initContainerStatuses": [running(started=False)]}, ["0/2", "Init:0/1", "0"]),
     ],
 )
-def test_status_of_a_pod(spec: JsonObject, status: JsonObject, shown: list[str]) -> None:
-    assert cells("", "Pod", spec=spec, status=status)[1:4] == shown
+def test_pod_row_shows_readiness_status_and_restarts(spec: JsonObject, status: JsonObject, expected: list[str]) -> None:
+    assert cells("", "Pod", spec=spec, status=status)[1:4] == expected
 
 
 @pytest.mark.parametrize(
-    ("status", "shown"),
+    ("status", "expected"),
     [
         ({"phase": "Running", "containerStatuses": [running()]}, "Terminating"),
         ({"phase": "Running", "reason": "NodeLost"}, "Unknown"),
         ({"phase": "Succeeded"}, "Succeeded"),
     ],
 )
-def test_status_of_a_pod_that_is_deleted(status: JsonObject, shown: str) -> None:
-    assert cells("", "Pod", metadata={"deletionTimestamp": HOUR_AGO}, spec=ONE, status=status)[2] == shown
+def test_deleted_pod_shows_terminating_unless_lost_or_finished(status: JsonObject, expected: str) -> None:
+    assert cells("", "Pod", metadata={"deletionTimestamp": HOUR_AGO}, spec=ONE_CONTAINER, status=status)[2] == expected
 
 
-def test_wide_columns_of_a_pod() -> None:
-    assert cells("", "Pod", spec=ONE)[4:] == ["60m", "<none>", "<none>", "<none>", "<none>"]
-    spec = {**ONE, "nodeName": "n", "readinessGates": [{"conditionType": "a/b"}, {"conditionType": "c/d"}]}
+def test_pod_wide_columns_show_ip_node_and_gates() -> None:
+    assert cells("", "Pod", spec=ONE_CONTAINER)[4:] == ["60m", "<none>", "<none>", "<none>", "<none>"]
+    spec = {**ONE_CONTAINER, "nodeName": "n", "readinessGates": [{"conditionType": "a/b"}, {"conditionType": "c/d"}]}
     conditions = [{"type": "a/b", "status": "True"}, {"type": "c/d", "status": "False"}]
     status = {"podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}], "nominatedNodeName": "m", "conditions": conditions}
     assert cells("", "Pod", spec=spec, status=status)[4:] == ["60m", "10.0.0.1", "n", "m", "1/2"]
 
 
-def test_a_pod_that_has_ended_says_so() -> None:
+def test_finished_pod_row_has_completed_condition() -> None:
     assert "conditions" not in row("", "Pod", {"status": {"phase": "Running"}})
     done = row("", "Pod", {"status": {"phase": "Succeeded"}})["conditions"]
     assert done == [
@@ -235,7 +259,7 @@ def ready(status: str) -> JsonObject:
     return {"conditions": [{"type": "MemoryPressure", "status": "False"}, {"type": "Ready", "status": status}]}
 
 
-def test_nodes() -> None:
+def test_node_row_shows_status_roles_and_system_info() -> None:
     info = {
         "kubeletVersion": "v1.36.2",
         "osImage": "Debian 12",
@@ -273,7 +297,7 @@ def test_nodes() -> None:
 
 
 TEMPLATE = {"spec": {"containers": [{"name": "app", "image": "nginx:1"}, {"name": "side", "image": "box:2"}]}}
-SELECTS = {
+SELECTOR = {
     "matchLabels": {"b": "c", "app": "web"},
     "matchExpressions": [
         {"key": "x", "operator": "NotIn", "values": ["2", "1"]},
@@ -282,23 +306,23 @@ SELECTS = {
         {"key": "i", "operator": "In", "values": ["v"]},
     ],
 }
-SELECTED = "app=web,b=c,!d,e,i in (v),x notin (1,2)"
+SELECTOR_TEXT = "app=web,b=c,!d,e,i in (v),x notin (1,2)"
 
 
-def test_deployments_and_their_like() -> None:
-    spec = {"replicas": 4, "selector": SELECTS, "template": TEMPLATE}
+def test_workload_rows_show_replicas_images_and_selector() -> None:
+    spec = {"replicas": 4, "selector": SELECTOR, "template": TEMPLATE}
     status = {"replicas": 5, "updatedReplicas": 3, "readyReplicas": 2, "availableReplicas": 1}
     wide = ["app,side", "nginx:1,box:2"]
-    assert cells("apps", "Deployment", spec=spec, status=status)[1:] == ["2/4", 3, 1, "60m", *wide, SELECTED]
+    assert cells("apps", "Deployment", spec=spec, status=status)[1:] == ["2/4", 3, 1, "60m", *wide, SELECTOR_TEXT]
     assert cells("apps", "Deployment", spec={"replicas": 0})[1:] == ["0/0", 0, 0, "60m", "", "", ""]
-    assert cells("apps", "ReplicaSet", spec=spec, status=status)[1:] == [4, 5, 2, "60m", *wide, SELECTED]
+    assert cells("apps", "ReplicaSet", spec=spec, status=status)[1:] == [4, 5, 2, "60m", *wide, SELECTOR_TEXT]
     assert cells("apps", "ReplicaSet")[1:] == [0, 0, 0, "60m", "", "", "<none>"]
     assert cells("apps", "StatefulSet", spec=spec, status=status)[1:] == ["2/4", "60m", *wide]
     controller = {"replicas": 1, "selector": {"b": "c", "a": "b"}, "template": TEMPLATE}
     assert cells("", "ReplicationController", spec=controller)[1:] == [1, 0, 0, "60m", *wide, "a=b,b=c"]
 
 
-def test_daemon_sets() -> None:
+def test_daemonset_row_shows_counts_and_node_selector() -> None:
     status = {
         "desiredNumberScheduled": 5,
         "currentNumberScheduled": 4,
@@ -324,7 +348,7 @@ def test_daemon_sets() -> None:
 
 
 @pytest.mark.parametrize(
-    ("spec", "status", "shown"),
+    ("spec", "status", "expected"),
     [
         ({"completions": 5}, {"startTime": HOUR_AGO, "succeeded": 1}, ["Running", "1/5", "60m"]),
         ({}, {}, ["Running", "0/1", ""]),
@@ -352,24 +376,26 @@ def test_daemon_sets() -> None:
         ({}, {"conditions": [{"type": "Suspended", "status": "False"}]}, ["Running", "0/1", ""]),
     ],
 )
-def test_jobs(spec: JsonObject, status: JsonObject, shown: list[str]) -> None:
-    assert cells("batch", "Job", spec=spec, status=status)[1:4] == shown
+def test_job_row_shows_status_completions_and_duration(
+    spec: JsonObject, status: JsonObject, expected: list[str]
+) -> None:
+    assert cells("batch", "Job", spec=spec, status=status)[1:4] == expected
 
 
-def test_jobs_that_are_deleted() -> None:
-    gone = {"deletionTimestamp": HOUR_AGO}
-    assert cells("batch", "Job", metadata=gone)[1] == "Terminating"
+def test_deleted_job_shows_terminating_unless_complete() -> None:
+    deleting = {"deletionTimestamp": HOUR_AGO}
+    assert cells("batch", "Job", metadata=deleting)[1] == "Terminating"
     complete = {"conditions": [{"type": "Complete", "status": "True"}]}
-    assert cells("batch", "Job", metadata=gone, status=complete)[1] == "Complete"
+    assert cells("batch", "Job", metadata=deleting, status=complete)[1] == "Complete"
 
 
-def test_cron_jobs() -> None:
+def test_cronjob_row_shows_schedule_and_activity() -> None:
     job = {"spec": {"template": TEMPLATE}}
     spec = {"schedule": "* * * * *", "timeZone": "Etc/UTC", "suspend": False, "jobTemplate": job}
     status = {"active": [{}, {}], "lastScheduleTime": "2025-12-31T23:59:30Z"}
     wide = ["app,side", "nginx:1,box:2", "<none>"]
-    shown = ["* * * * *", "Etc/UTC", "False", 2, "30s", "60m", *wide]
-    assert cells("batch", "CronJob", spec=spec, status=status)[1:] == shown
+    expected = ["* * * * *", "Etc/UTC", "False", 2, "30s", "60m", *wide]
+    assert cells("batch", "CronJob", spec=spec, status=status)[1:] == expected
     assert cells("batch", "CronJob", spec={"schedule": "@daily", "suspend": True})[1:6] == [
         "@daily",
         "<none>",
@@ -384,7 +410,7 @@ PORTS = [{"port": 80, "protocol": "TCP", "nodePort": 30080}, {"port": 53, "proto
 
 
 @pytest.mark.parametrize(
-    ("spec", "points", "shown"),
+    ("spec", "ingress", "expected"),
     [
         (
             {"type": "ClusterIP", "clusterIPs": ["10.96.0.9"], "ports": PORTS},
@@ -415,14 +441,14 @@ PORTS = [{"port": 80, "protocol": "TCP", "nodePort": 30080}, {"port": 53, "proto
         ({"type": "ExternalName", "externalName": "db.x"}, [], ["ExternalName", "<none>", "db.x", "<none>"]),
     ],
 )
-def test_services(spec: JsonObject, points: list[JsonObject], shown: list[str]) -> None:
-    found = cells(
-        "", "Service", spec={**spec, "selector": {"c": "d", "a": "b"}}, status={"loadBalancer": {"ingress": points}}
+def test_service_row_shows_ips_and_ports(spec: JsonObject, ingress: list[JsonObject], expected: list[str]) -> None:
+    actual = cells(
+        "", "Service", spec={**spec, "selector": {"c": "d", "a": "b"}}, status={"loadBalancer": {"ingress": ingress}}
     )
-    assert found[1:] == [*shown, "60m", "a=b,c=d"]
+    assert actual[1:] == [*expected, "60m", "a=b,c=d"]
 
 
-def test_endpoints() -> None:
+def test_endpoints_row_shows_first_three_addresses() -> None:
     addresses = [{"ip": f"10.1.1.{i}"} for i in range(1, 5)]
     many = [{"addresses": addresses, "ports": [{"port": 80}, {"port": 443}]}]
     assert cells("", "Endpoints", subsets=many)[1] == "10.1.1.1:80,10.1.1.2:80,10.1.1.3:80 + 5 more..."
@@ -432,27 +458,27 @@ def test_endpoints() -> None:
     assert cells("", "Endpoints")[1] == "<none>"
 
 
-def test_endpoint_slices() -> None:
+def test_endpoint_slice_row_shows_ports_and_addresses() -> None:
     endpoints = [{"addresses": [f"10.1.1.{i}"]} for i in range(1, 6)]
     ports = [{"name": "x", "port": 80}, {"name": "y"}, {}]
-    found = cells("discovery.k8s.io", "EndpointSlice", addressType="IPv4", endpoints=endpoints, ports=ports)
-    assert found[1:4] == ["IPv4", "80,y,*", "10.1.1.1,10.1.1.2,10.1.1.3 + 2 more..."]
+    actual = cells("discovery.k8s.io", "EndpointSlice", addressType="IPv4", endpoints=endpoints, ports=ports)
+    assert actual[1:4] == ["IPv4", "80,y,*", "10.1.1.1,10.1.1.2,10.1.1.3 + 2 more..."]
     assert cells("discovery.k8s.io", "EndpointSlice", endpoints=[], ports=[])[2:4] == ["<unset>", "<unset>"]
 
 
 @pytest.mark.parametrize(
-    ("hosts", "shown"),
+    ("hosts", "expected"),
     [([], "*"), ([None], "*"), (["a", "b", "c"], "a,b,c"), (["a", None, "b", "c", None], "a,b,c + 2 more...")],
 )
-def test_hosts_of_an_ingress(hosts: list[str | None], shown: str) -> None:
+def test_ingress_row_shows_first_three_hosts(hosts: list[str | None], expected: str) -> None:
     rules = [{"host": host} if host else {} for host in hosts]
-    assert cells("networking.k8s.io", "Ingress", spec={"rules": rules})[2] == shown
+    assert cells("networking.k8s.io", "Ingress", spec={"rules": rules})[2] == expected
 
 
-def test_the_rest_of_networking() -> None:
+def test_networking_rows_show_spec_fields() -> None:
     spec = {"ingressClassName": "n", "tls": [{}]}
-    found = cells("networking.k8s.io", "Ingress", spec=spec, status={"loadBalancer": {"ingress": [{"ip": "1.2.3.4"}]}})
-    assert found[1:] == ["n", "*", "1.2.3.4", "80, 443", "60m"]
+    actual = cells("networking.k8s.io", "Ingress", spec=spec, status={"loadBalancer": {"ingress": [{"ip": "1.2.3.4"}]}})
+    assert actual[1:] == ["n", "*", "1.2.3.4", "80, 443", "60m"]
     assert cells("networking.k8s.io", "Ingress")[1:5] == ["<none>", "*", "", "80"]
     parameters = {"kind": "P", "name": "p", "apiGroup": "g.x"}
     assert cells("networking.k8s.io", "IngressClass", spec={"controller": "c", "parameters": parameters})[1:3] == [
@@ -468,7 +494,7 @@ def test_the_rest_of_networking() -> None:
     )
 
 
-def test_configuration() -> None:
+def test_config_namespace_and_quota_rows_show_summaries() -> None:
     assert cells("", "ConfigMap", data={"a": "", "b": ""}, binaryData={"c": ""}) == ["x", 3, "60m"]
     assert cells("", "Secret", type="Opaque", data={"a": ""}) == ["x", "Opaque", 1, "60m"]
     assert cells("", "ServiceAccount") == ["x", "60m"]
@@ -477,7 +503,7 @@ def test_configuration() -> None:
     assert cells("", "ResourceQuota", status=quota)[1:3] == ["cpu: 500m/1, pods: 1/4", "limits.cpu: 0/2"]
 
 
-def test_events() -> None:
+def test_event_row_shows_object_source_and_count() -> None:
     event = {
         "firstTimestamp": HOUR_AGO,
         "lastTimestamp": "2025-12-31T23:59:55Z",
@@ -488,7 +514,7 @@ def test_events() -> None:
         "involvedObject": {"kind": "Pod", "name": "p", "fieldPath": "spec.containers{a}"},
         "source": {"component": "scheduler", "host": "h"},
     }
-    shown = [
+    expected = [
         "5s",
         "Warning",
         "FailedScheduling",
@@ -500,10 +526,10 @@ def test_events() -> None:
         4,
         "x",
     ]
-    assert cells("", "Event", **event) == shown
+    assert cells("", "Event", **event) == expected
 
 
-def test_events_of_the_new_kind() -> None:
+def test_event_row_falls_back_to_event_time_and_series() -> None:
     event = {
         "eventTime": "2025-12-31T23:00:00.000000Z",
         "series": {"count": 9, "lastObservedTime": "2025-12-31T23:59:50.500000Z"},
@@ -518,11 +544,11 @@ def test_events_of_the_new_kind() -> None:
         "reportingComponent": "c",
         "involvedObject": {"kind": "A", "name": "b"},
     }
-    found = cells("", "Event", **single)
-    assert (found[0], found[5], found[7:9]) == ("60m", "c", ["60m", 1])
+    actual = cells("", "Event", **single)
+    assert (actual[0], actual[5], actual[7:9]) == ("60m", "c", ["60m", 1])
 
 
-def test_volumes() -> None:
+def test_volume_and_claim_rows_show_binding() -> None:
     spec = {
         "capacity": {"storage": "5Gi"},
         "accessModes": ["ReadWriteMany", "ReadWriteOnce"],
@@ -531,25 +557,25 @@ def test_volumes() -> None:
         "storageClassName": "slow",
         "volumeMode": "Filesystem",
     }
-    found = cells("", "PersistentVolume", spec=spec, status={"phase": "Bound"})
-    assert found[1:] == ["5Gi", "RWO,RWX", "Retain", "Bound", "n/c", "slow", "<unset>", "", "60m", "Filesystem"]
+    actual = cells("", "PersistentVolume", spec=spec, status={"phase": "Bound"})
+    assert actual[1:] == ["5Gi", "RWO,RWX", "Retain", "Bound", "n/c", "slow", "<unset>", "", "60m", "Filesystem"]
     claim = {"volumeName": "v", "storageClassName": "slow"}
     status = {"phase": "Bound", "capacity": {"storage": "5Gi"}, "accessModes": ["ReadWriteOncePod"]}
-    found = cells("", "PersistentVolumeClaim", spec=claim, status=status)
-    assert found[1:] == ["Bound", "v", "5Gi", "RWOP", "slow", "<unset>", "60m", "<unset>"]
-    found = cells("", "PersistentVolumeClaim", metadata={"deletionTimestamp": HOUR_AGO}, status={"phase": "Pending"})
-    assert found[1:5] == ["Terminating", "", "", ""]
+    actual = cells("", "PersistentVolumeClaim", spec=claim, status=status)
+    assert actual[1:] == ["Bound", "v", "5Gi", "RWOP", "slow", "<unset>", "60m", "<unset>"]
+    actual = cells("", "PersistentVolumeClaim", metadata={"deletionTimestamp": HOUR_AGO}, status={"phase": "Pending"})
+    assert actual[1:5] == ["Terminating", "", "", ""]
 
 
-def test_storage_classes() -> None:
+def test_storage_class_row_marks_default_class() -> None:
     marked = {"annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
-    found = cells("storage.k8s.io", "StorageClass", metadata=marked, provisioner="p", allowVolumeExpansion=True)
-    assert found == ["x (default)", "p", "Delete", "Immediate", True, "60m"]
-    found = cells("storage.k8s.io", "StorageClass", reclaimPolicy="Retain", volumeBindingMode="WaitForFirstConsumer")
-    assert found[:5] == ["x", "", "Retain", "WaitForFirstConsumer", False]
+    actual = cells("storage.k8s.io", "StorageClass", metadata=marked, provisioner="p", allowVolumeExpansion=True)
+    assert actual == ["x (default)", "p", "Delete", "Immediate", True, "60m"]
+    actual = cells("storage.k8s.io", "StorageClass", reclaimPolicy="Retain", volumeBindingMode="WaitForFirstConsumer")
+    assert actual[:5] == ["x", "", "Retain", "WaitForFirstConsumer", False]
 
 
-def test_csi_drivers() -> None:
+def test_csi_driver_row_shows_capabilities() -> None:
     assert cells("storage.k8s.io", "CSIDriver")[1:7] == [True, False, False, "<unset>", False, "<none>"]
     spec = {
         "attachRequired": False,
@@ -559,31 +585,33 @@ def test_csi_drivers() -> None:
     assert cells("storage.k8s.io", "CSIDriver", spec=spec)[1:7] == [False, False, False, "a,b", False, "Ephemeral"]
 
 
-def test_claims_of_devices() -> None:
-    gone = {"deletionTimestamp": HOUR_AGO}
+def test_resource_claim_row_shows_state() -> None:
+    deleting = {"deletionTimestamp": HOUR_AGO}
     assert cells("resource.k8s.io", "ResourceClaim")[1] == "pending"
-    assert cells("resource.k8s.io", "ResourceClaim", metadata=gone)[1] == "deleted"
+    assert cells("resource.k8s.io", "ResourceClaim", metadata=deleting)[1] == "deleted"
     status = {"allocation": {}, "reservedFor": [{}]}
-    assert cells("resource.k8s.io", "ResourceClaim", metadata=gone, status=status)[1] == "deleted,allocated,reserved"
+    assert (
+        cells("resource.k8s.io", "ResourceClaim", metadata=deleting, status=status)[1] == "deleted,allocated,reserved"
+    )
 
 
-def test_bindings() -> None:
+def test_role_binding_row_groups_subjects_by_kind() -> None:
     subjects = [
         {"kind": "User", "name": "u"},
         {"kind": "Group", "name": "g"},
         {"kind": "ServiceAccount", "namespace": "n", "name": "s"},
         {"kind": "User", "name": "v"},
     ]
-    found = cells("rbac.authorization.k8s.io", "RoleBinding", roleRef={"kind": "Role", "name": "r"}, subjects=subjects)
-    assert found == ["x", "Role/r", "60m", "u, v", "g", "n/s"]
+    actual = cells("rbac.authorization.k8s.io", "RoleBinding", roleRef={"kind": "Role", "name": "r"}, subjects=subjects)
+    assert actual == ["x", "Role/r", "60m", "u, v", "g", "n/s"]
 
 
-def test_policies_and_classes() -> None:
-    found = cells("policy", "PodDisruptionBudget", spec={"minAvailable": 2}, status={"disruptionsAllowed": 1})
-    assert found == ["x", "2", "N/A", 1, "60m"]
+def test_budget_priority_revision_and_lease_rows_show_key_fields() -> None:
+    actual = cells("policy", "PodDisruptionBudget", spec={"minAvailable": 2}, status={"disruptionsAllowed": 1})
+    assert actual == ["x", "2", "N/A", 1, "60m"]
     assert cells("policy", "PodDisruptionBudget", spec={"maxUnavailable": "50%"})[1:3] == ["N/A", "50%"]
-    found = cells("scheduling.k8s.io", "PriorityClass", value=-5, preemptionPolicy="Never")
-    assert found == ["x", -5, False, "60m", "Never"]
+    actual = cells("scheduling.k8s.io", "PriorityClass", value=-5, preemptionPolicy="Never")
+    assert actual == ["x", -5, False, "60m", "Never"]
     owners = [
         {"kind": "Pod", "name": "p"},
         {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "d", "controller": True},
@@ -595,7 +623,7 @@ def test_policies_and_classes() -> None:
     assert cells("coordination.k8s.io", "Lease", spec={"holderIdentity": "h"}) == ["x", "h", "60m"]
 
 
-def test_autoscalers() -> None:
+def test_autoscaler_row_shows_targets_and_replicas() -> None:
     metrics = [
         {"type": "Resource", "resource": {"name": "cpu", "target": {"averageUtilization": 80}}},
         {"type": "Pods", "pods": {"target": {"averageValue": "10"}}},
@@ -608,29 +636,29 @@ def test_autoscalers() -> None:
         "minReplicas": 1,
         "metrics": metrics,
     }
-    found = cells(
+    actual = cells(
         "autoscaling", "HorizontalPodAutoscaler", spec=spec, status={"currentReplicas": 2, "currentMetrics": current}
     )
-    assert found[1:] == ["Deployment/d", "cpu: 20%/80%, <unknown>/10 + 1 more...", "1", 4, 2, "60m"]
+    assert actual[1:] == ["Deployment/d", "cpu: 20%/80%, <unknown>/10 + 1 more...", "1", 4, 2, "60m"]
     old = {"targetCPUUtilizationPercentage": 50, "maxReplicas": 2}
     assert cells("autoscaling", "HorizontalPodAutoscaler", spec=old)[2:4] == ["cpu: <unknown>/50%", "<unset>"]
     assert cells("autoscaling", "HorizontalPodAutoscaler")[2] == "<none>"
 
 
-def test_signing_requests() -> None:
+def test_csr_row_shows_signer_and_condition() -> None:
     spec = {"signerName": "s", "username": "u", "expirationSeconds": 3600}
     status = {"conditions": [{"type": "Approved"}], "certificate": "QQ=="}
-    found = cells("certificates.k8s.io", "CertificateSigningRequest", spec=spec, status=status)
-    assert found == ["x", "60m", "s", "u", "60m", "Approved,Issued"]
+    actual = cells("certificates.k8s.io", "CertificateSigningRequest", spec=spec, status=status)
+    assert actual == ["x", "60m", "s", "u", "60m", "Approved,Issued"]
     assert cells("certificates.k8s.io", "CertificateSigningRequest")[2:] == ["<none>", "", "<none>", "Pending"]
 
 
-def test_admission_and_flow_control() -> None:
+def test_admission_and_flow_control_rows_show_spec_fields() -> None:
     group = "admissionregistration.k8s.io"
     assert cells(group, "MutatingWebhookConfiguration", webhooks=[{}, {}]) == ["x", 2, "60m"]
     policy = {"validations": [{}], "paramKind": {"apiVersion": "v1", "kind": "ConfigMap"}}
     assert cells(group, "ValidatingAdmissionPolicy", spec=policy) == ["x", 1, "v1/ConfigMap", "60m"]
-    for reference, shown in (
+    for reference, expected in (
         ({"name": "p"}, "*/p"),
         ({"name": "p", "namespace": "n"}, "n/p"),
         (
@@ -638,16 +666,16 @@ def test_admission_and_flow_control() -> None:
             "&LabelSelector{MatchLabels:map[string]string{a: b,},MatchExpressions:[]LabelSelectorRequirement{},}",
         ),
     ):
-        assert cells(group, "ValidatingAdmissionPolicyBinding", spec={"paramRef": reference})[2] == shown
+        assert cells(group, "ValidatingAdmissionPolicyBinding", spec={"paramRef": reference})[2] == expected
     flow = {"matchingPrecedence": 9, "priorityLevelConfiguration": {"name": "l"}}
     dangling = {"conditions": [{"type": "Dangling", "status": "False"}]}
-    found = cells("flowcontrol.apiserver.k8s.io", "FlowSchema", spec=flow, status=dangling)
-    assert found == ["x", "l", 9, "<none>", "60m", "False"]
-    found = cells("flowcontrol.apiserver.k8s.io", "PriorityLevelConfiguration", spec={"type": "Exempt"})
-    assert found == ["x", "Exempt", "<none>", "<none>", "<none>", "<none>", "60m"]
+    actual = cells("flowcontrol.apiserver.k8s.io", "FlowSchema", spec=flow, status=dangling)
+    assert actual == ["x", "l", 9, "<none>", "60m", "False"]
+    actual = cells("flowcontrol.apiserver.k8s.io", "PriorityLevelConfiguration", spec={"type": "Exempt"})
+    assert actual == ["x", "Exempt", "<none>", "<none>", "<none>", "<none>", "60m"]
 
 
-def test_aggregated_services() -> None:
+def test_apiservice_row_shows_backend_and_availability() -> None:
     assert cells("apiregistration.k8s.io", "APIService")[1:3] == ["Local", "Unknown"]
     service = {"service": {"namespace": "n", "name": "s"}}
     broken = {"conditions": [{"type": "Available", "status": "False", "reason": "R"}]}

@@ -1,4 +1,4 @@
-"""The roles and bindings of every API server, as rules of Kubernetes 1.36 that people go by."""
+"""Test the default roles and bindings of Kubernetes 1.36."""
 
 from __future__ import annotations
 
@@ -12,24 +12,24 @@ from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
 from kube32_sim.apis.rbac.bootstrap import bootstrap_objects
 from tests.support.rbac import binding
 
-OBJECTS = {(made.plural, made.namespace, made.obj["metadata"]["name"]): made.obj for made in bootstrap_objects()}
+OBJECTS = {(item.plural, item.namespace, item.obj["metadata"]["name"]): item.obj for item in bootstrap_objects()}
 
 
 @pytest.fixture(scope="module")
 def policy() -> RbacAuthorizer:
-    """Of them, with ann bound to view, bob to edit and cat to admin in namespace ns."""
-    made = RbacAuthorizer()
+    """The default policy, with ann bound to view, bob to edit and cat to admin in namespace ns."""
+    authorizer = RbacAuthorizer()
     for (plural, namespace, name), obj in OBJECTS.items():
         if plural.endswith("roles"):
-            made.put_role(namespace, name, obj["rules"])
+            authorizer.put_role(namespace, name, obj["rules"])
         else:
-            made.put_binding(namespace, name, obj)
+            authorizer.put_binding(namespace, name, obj)
     for user, role in (("ann", "view"), ("bob", "edit"), ("cat", "admin")):
-        made.put_binding("ns", role, binding(role, role, f"User:{user}"))
-    return made
+        authorizer.put_binding("ns", role, binding(role, role, f"User:{user}"))
+    return authorizer
 
 
-def test_they_are_marked_and_valid() -> None:
+def test_bootstrap_objects_are_labeled_and_valid() -> None:
     assert len(OBJECTS) > 130
     for (plural, namespace, name), obj in OBJECTS.items():
         metadata = obj["metadata"]
@@ -44,19 +44,19 @@ def test_they_are_marked_and_valid() -> None:
 
 
 @pytest.mark.parametrize("group", ["apps", "batch", "discovery.k8s.io", "networking.k8s.io", "policy", ""])
-def test_resources_are_such_as_the_server_has(group: str) -> None:
+def test_rules_refer_to_served_resources(group: str) -> None:
     table = builtin_table()
-    gone = {"bindings", "deployments/rollback"}
+    exempt = {"bindings", "deployments/rollback"}
     for (plural, _, name), obj in OBJECTS.items():
         for rule in obj["rules"] if plural.endswith("roles") else ():
             for resource in rule.get("resources", ()) if group in rule.get("apiGroups", ()) else ():
-                if "*" not in resource and resource not in gone and len(rule["apiGroups"]) == 1:
-                    row = table.by_group_resource((group, resource.partition("/")[0]))
-                    assert row is not None, (name, resource)
+                if "*" not in resource and resource not in exempt and len(rule["apiGroups"]) == 1:
+                    resource_type = table.by_group_resource((group, resource.partition("/")[0]))
+                    assert resource_type is not None, (name, resource)
 
 
 @pytest.mark.parametrize(
-    ("user", "asked", "allowed"),
+    ("user", "attributes", "allowed"),
     [
         (ADMIN, Attributes("delete", resource="nodes"), True),
         (ANONYMOUS, Attributes("get", path="/version"), True),
@@ -96,11 +96,13 @@ def test_resources_are_such_as_the_server_has(group: str) -> None:
         (User("cat"), Attributes("update", resource="pods", subresource="status", namespace="ns"), False),
     ],
 )
-def test_who_may_do_what(policy: RbacAuthorizer, user: User, asked: Attributes, allowed: bool) -> None:
-    assert policy.decide(user, asked).allowed is allowed
+def test_default_roles_grant_expected_permissions(
+    policy: RbacAuthorizer, user: User, attributes: Attributes, allowed: bool
+) -> None:
+    assert policy.decide(user, attributes).allowed is allowed
 
 
-def test_admin_is_made_of_edit_and_edit_of_view() -> None:
+def test_admin_includes_edit_and_edit_includes_view() -> None:
     view, edit, admin = (OBJECTS["clusterroles", "", name] for name in ("view", "edit", "admin"))
     assert all(rule in edit["rules"] for rule in view["rules"])
     assert all(rule in admin["rules"] for rule in edit["rules"])

@@ -1,4 +1,4 @@
-"""Who hands out permissions must hold them: what covers what, and what is told of the rest."""
+"""Test RBAC privilege escalation prevention and role aggregation."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ GROUP = "rbac.authorization.k8s.io"
 
 
 @pytest.mark.parametrize(
-    ("held", "wanted", "missing"),
+    ("held", "requested", "missing"),
     [
         (rule("*", "*", "*"), rule("get,list", "pods,pods/log", ",apps"), []),
         (rule("get", "*/log,pods"), rule("get", "pods/log,pods"), []),
@@ -45,136 +45,138 @@ GROUP = "rbac.authorization.k8s.io"
         (rule("get", "pods"), rule("*", "pods"), ['{APIGroups:[""], Resources:["pods"], Verbs:["*"]}']),
     ],
 )
-def test_what_covers_what(held: JsonObject, wanted: JsonObject, missing: list[str]) -> None:
-    assert describe_rules(find_uncovered_rules([held], [wanted])) == missing
+def test_uncovered_permissions_are_listed(held: JsonObject, requested: JsonObject, missing: list[str]) -> None:
+    assert describe_rules(find_uncovered_rules([held], [requested])) == missing
 
 
-def test_several_rules_cover_together_what_none_does_alone() -> None:
+def test_multiple_rules_combine_to_cover_a_rule() -> None:
     held = [rule("get", "pods"), rule("list", "pods,nodes")]
     assert find_uncovered_rules(held, [rule("get,list", "pods")]) == []
 
 
-def test_of_thousands_of_rules_those_that_cover_are_found_at_once() -> None:
-    """One by one this would be 400 million comparisons."""
+def test_coverage_check_scales_to_thousands_of_rules() -> None:
+    """A pairwise check would need 400 million comparisons."""
     held = [rule("get,list", f"r{number}", f"g{number}", names=f"n{number}") for number in range(10_000)]
     assert find_uncovered_rules(held, held) == []
     other = [rule("get,list", f"r{number}", f"g{number + 1}", names=f"n{number}") for number in range(5_000)]
     assert len(find_uncovered_rules(held, other)) == 10_000
 
 
-def test_a_rule_of_very_many_parts_is_not_taken_apart_where_another_covers_it() -> None:
-    many = rule(*(",".join(f"{what}{number}" for number in range(300)) for what in "vrg"))
-    assert find_uncovered_rules([rule("get", "pods"), many], [many] * 100) == []
+def test_covered_wide_rule_is_not_expanded() -> None:
+    wide = rule(*(",".join(f"{prefix}{number}" for number in range(300)) for prefix in "vrg"))
+    assert find_uncovered_rules([rule("get", "pods"), wide], [wide] * 100) == []
 
 
-class Asking(NamedTuple):
+class FakeWriteContext(NamedTuple):
     authorizer: Authorizer
     user: User = User("ann", "", ("devs",))
     namespace: str = ""
     name: str = "r"
 
 
-def asking(*rules: JsonObject, **fields: Any) -> Asking:
+def context_with(*rules: JsonObject, **fields: Any) -> FakeWriteContext:
     policy = RbacAuthorizer()
     policy.put_role("", "own", rules)
     policy.put_binding("", "own", binding("own", "own", "User:ann"))
     policy.put_role("ns", "reader", [rule("get", "secrets")])
-    return Asking(UnionAuthorizer([policy]), **fields)
+    return FakeWriteContext(UnionAuthorizer([policy]), **fields)
 
 
 def role(*rules: JsonObject, **fields: Any) -> JsonObject:
     return {"metadata": {"name": "r"}, "rules": list(rules), **fields}
 
 
-def refusal(error: pytest.ExceptionInfo[ApiError]) -> tuple[int, str]:
+def code_and_message(error: pytest.ExceptionInfo[ApiError]) -> tuple[int, str]:
     return error.value.code, error.value.message
 
 
-ATTEMPT = (
+ESCALATION_MESSAGE = (
     'is forbidden: user "ann" (groups=["devs"]) is attempting to grant RBAC permissions not currently held:\n'
     '{APIGroups:[""], Resources:["pods"], Verbs:["get"]}'
 )
 
 
-def test_a_role_gives_no_more_than_its_writer_has() -> None:
+def test_role_cannot_grant_permissions_writer_lacks() -> None:
     with pytest.raises(ApiError) as error:
-        check_role(role(rule("get", "pods")), None, asking(), "clusterroles")
-    assert refusal(error) == (403, f'clusterroles.{GROUP} "r" {ATTEMPT}')
-    check_role(role(rule("get", "pods")), None, asking(rule("get", "pods")), "clusterroles")
-    check_role(role(rule("get", "pods")), None, asking(user=ADMIN), "clusterroles")
+        check_role(role(rule("get", "pods")), None, context_with(), "clusterroles")
+    assert code_and_message(error) == (403, f'clusterroles.{GROUP} "r" {ESCALATION_MESSAGE}')
+    check_role(role(rule("get", "pods")), None, context_with(rule("get", "pods")), "clusterroles")
+    check_role(role(rule("get", "pods")), None, context_with(user=ADMIN), "clusterroles")
 
 
-def test_who_may_escalate_may_write_any_role() -> None:
-    may = rule("escalate", "clusterroles", GROUP, names="r")
+def test_escalate_verb_bypasses_check_for_named_role() -> None:
+    escalate = rule("escalate", "clusterroles", GROUP, names="r")
     new, old = role(rule("get", "pods")), role()
-    check_role(new, old, asking(may), "clusterroles")
+    check_role(new, old, context_with(escalate), "clusterroles")
     with pytest.raises(ApiError):
-        check_role(new, old, asking(may, name="other"), "clusterroles")
-    with pytest.raises(ApiError):  # a new object has no name yet
-        check_role(new, None, asking(may), "clusterroles")
+        check_role(new, old, context_with(escalate, name="other"), "clusterroles")
+    with pytest.raises(ApiError):  # resourceNames cannot match a create.
+        check_role(new, None, context_with(escalate), "clusterroles")
 
 
-def test_broken_bindings_are_told_with_the_refusal() -> None:
-    given = asking()
-    given.authorizer.rule_resolver.put_binding("", "x", binding("x", "gone", "User:ann"))  # type: ignore[attr-defined]
+def test_denial_includes_resolution_errors() -> None:
+    context = context_with()
+    context.authorizer.rule_resolver.put_binding("", "x", binding("x", "gone", "User:ann"))  # type: ignore[attr-defined]
     with pytest.raises(ApiError) as error:
-        check_role(role(rule("get", "pods")), None, given, "clusterroles")
+        check_role(role(rule("get", "pods")), None, context, "clusterroles")
     assert error.value.message.endswith(f'; resolution errors: [clusterrole.{GROUP} "gone" not found]')
 
 
-def test_only_who_may_do_everything_aggregates() -> None:
-    whole = role(aggregationRule={"clusterRoleSelectors": []})
+def test_aggregation_rule_requires_cluster_admin_or_escalate() -> None:
+    aggregated = role(aggregationRule={"clusterRoleSelectors": []})
     message = f'clusterroles.{GROUP} "r" is forbidden: must have cluster-admin privileges to use the aggregationRule'
-    for new, old in ((whole, None), (whole, role()), (role(), whole)):
+    for new, old in ((aggregated, None), (aggregated, role()), (role(), aggregated)):
         with pytest.raises(ApiError) as error:
-            check_role(new, old, asking(rule("get", "*", "*")), "clusterroles")
-        assert refusal(error) == (403, message)
-    check_role(whole, None, asking(rule("escalate", "clusterroles", GROUP)), "clusterroles")
+            check_role(new, old, context_with(rule("get", "*", "*")), "clusterroles")
+        assert code_and_message(error) == (403, message)
+    check_role(aggregated, None, context_with(rule("escalate", "clusterroles", GROUP)), "clusterroles")
 
 
-def test_clearing_away_is_no_handing_out() -> None:
+def test_garbage_collection_metadata_changes_skip_check() -> None:
     old = role(rule("get", "pods"))
     new = {**old, "metadata": {"name": "r", "finalizers": ["x"], "ownerReferences": [], "resourceVersion": "9"}}
-    check_role(new, old, asking(), "clusterroles")
+    check_role(new, old, context_with(), "clusterroles")
     with pytest.raises(ApiError):
-        check_role({**old, "metadata": {"name": "r", "labels": {"a": "b"}}}, old, asking(), "clusterroles")
+        check_role({**old, "metadata": {"name": "r", "labels": {"a": "b"}}}, old, context_with(), "clusterroles")
 
 
 @pytest.mark.parametrize("held", [rule("bind", "roles", GROUP), rule("get", "secrets"), rule("*", "*", "*")])
-def test_who_may_bind_a_role(held: JsonObject) -> None:
-    check_binding(binding("b", "reader", kind="Role"), None, asking(held, namespace="ns"), "rolebindings")
+def test_binding_is_allowed_with_bind_verb_or_role_permissions(held: JsonObject) -> None:
+    check_binding(binding("b", "reader", kind="Role"), None, context_with(held, namespace="ns"), "rolebindings")
 
 
-def test_who_may_not_bind_a_role() -> None:
-    given = asking(rule("bind", "clusterroles", GROUP), rule("bind", "roles", GROUP, names="else"), namespace="ns")
+def test_bind_verb_for_other_roles_is_insufficient() -> None:
+    context = context_with(
+        rule("bind", "clusterroles", GROUP), rule("bind", "roles", GROUP, names="else"), namespace="ns"
+    )
     with pytest.raises(ApiError) as error:
-        check_binding(binding("b", "reader", kind="Role"), None, given, "rolebindings")
-    text = ATTEMPT.replace("pods", "secrets")
-    assert refusal(error) == (403, f'rolebindings.{GROUP} "b" {text}')
+        check_binding(binding("b", "reader", kind="Role"), None, context, "rolebindings")
+    text = ESCALATION_MESSAGE.replace("pods", "secrets")
+    assert code_and_message(error) == (403, f'rolebindings.{GROUP} "b" {text}')
 
 
-def test_a_role_that_is_not_there_is_bound_by_who_may_bind_only() -> None:
+def test_binding_missing_role_requires_bind_verb() -> None:
     unknown = binding("b", "gone")
     with pytest.raises(ApiError) as error:
-        check_binding(unknown, None, asking(), "clusterrolebindings")
-    assert refusal(error) == (404, f'clusterroles.{GROUP} "gone" not found')
-    check_binding(unknown, None, asking(rule("bind", "clusterroles", GROUP, names="gone")), "clusterrolebindings")
+        check_binding(unknown, None, context_with(), "clusterrolebindings")
+    assert code_and_message(error) == (404, f'clusterroles.{GROUP} "gone" not found')
+    check_binding(unknown, None, context_with(rule("bind", "clusterroles", GROUP, names="gone")), "clusterrolebindings")
 
 
 def labelled(name: str, *rules: JsonObject, **labels: str) -> JsonObject:
     return {"metadata": {"name": name, "labels": labels}, "rules": list(rules)}
 
 
-def test_a_role_is_made_of_others_by_their_names_order() -> None:
+def test_aggregation_orders_and_deduplicates_rules() -> None:
     first, second, third = rule("get", "a"), rule("get", "b"), rule("get", "c")
     selectors = [{"matchLabels": {"two": "x"}}, {"matchExpressions": [{"key": "one", "operator": "Exists"}]}]
-    whole = {**labelled("whole", third, one="x"), "aggregationRule": {"clusterRoleSelectors": selectors}}
+    aggregated = {**labelled("whole", third, one="x"), "aggregationRule": {"clusterRoleSelectors": selectors}}
     others = [labelled("z", first, one="x"), labelled("a", second, first, one="y"), labelled("m", second, two="x")]
-    assert aggregate_rules(whole, [*others, whole, labelled("n", third)]) == [second, first]
+    assert aggregate_rules(aggregated, [*others, aggregated, labelled("n", third)]) == [second, first]
 
 
-def test_a_role_is_made_of_very_many_rules_at_once() -> None:
-    """Each compared with each other one this would be 200 million comparisons."""
+def test_aggregation_scales_to_thousands_of_rules() -> None:
+    """Pairwise deduplication would need 200 million comparisons."""
     rules = [rule("get", f"r{number}") for number in range(20_000)]
-    whole = {**labelled("whole"), "aggregationRule": {"clusterRoleSelectors": [{}]}}
-    assert aggregate_rules(whole, [labelled("a", *rules), labelled("b", *rules)]) == rules
+    aggregated = {**labelled("whole"), "aggregationRule": {"clusterRoleSelectors": [{}]}}
+    assert aggregate_rules(aggregated, [labelled("a", *rules), labelled("b", *rules)]) == rules

@@ -1,4 +1,4 @@
-"""What roles and bindings allow, and why, in upstream's words."""
+"""Test RBAC decisions and their upstream-compatible reasons."""
 
 from __future__ import annotations
 
@@ -21,16 +21,16 @@ ANN = User("ann", "", ("devs", "system:authenticated"))
 ROBOT = User("system:serviceaccount:ns:robot", "", ("system:serviceaccounts",))
 
 
-def policy_of(*rules: JsonObject, to: str = "User:ann", namespace: str = "") -> RbacAuthorizer:
-    """One role, bound to one subject."""
+def policy_of(*rules: JsonObject, subject: str = "User:ann", namespace: str = "") -> RbacAuthorizer:
+    """Build an authorizer with one role bound to one subject."""
     policy = RbacAuthorizer()
     policy.put_role("", "r", rules)
-    policy.put_binding(namespace, "b", binding("b", "r", to))
+    policy.put_binding(namespace, "b", binding("b", "r", subject))
     return policy
 
 
 @pytest.mark.parametrize(
-    ("given", "asked", "allowed"),
+    ("policy_rule", "attributes", "allowed"),
     [
         (rule("get", "pods"), Attributes("get", resource="pods"), True),
         (rule("*", "pods"), Attributes("made-up", resource="pods"), True),
@@ -56,15 +56,15 @@ def policy_of(*rules: JsonObject, to: str = "User:ann", namespace: str = "") -> 
         (rule("*", urls="*"), Attributes("get", resource="pods"), False),
     ],
 )
-def test_what_a_rule_allows(given: JsonObject, asked: Attributes, allowed: bool) -> None:
-    assert policy_of(given).decide(ANN, asked).allowed is allowed
+def test_rule_matches_request_attributes(policy_rule: JsonObject, attributes: Attributes, allowed: bool) -> None:
+    assert policy_of(policy_rule).decide(ANN, attributes).allowed is allowed
 
 
 READ = Attributes("get", resource="pods", namespace="ns")
 
 
 @pytest.mark.parametrize(
-    ("to", "namespace", "user", "reason"),
+    ("subject", "namespace", "user", "reason"),
     [
         ("User:ann", "", ANN, 'ClusterRoleBinding "b" of ClusterRole "r" to User "ann"'),
         ("Group:devs", "", ANN, 'ClusterRoleBinding "b" of ClusterRole "r" to Group "devs"'),
@@ -79,20 +79,20 @@ READ = Attributes("get", resource="pods", namespace="ns")
         (f"User:{ROBOT.name}", "", ROBOT, f'ClusterRoleBinding "b" of ClusterRole "r" to User "{ROBOT.name}"'),
     ],
 )
-def test_why_something_is_allowed(to: str, namespace: str, user: User, reason: str) -> None:
-    decision = policy_of(rule("get", "pods"), to=to, namespace=namespace).decide(user, READ)
+def test_allow_reason_names_binding_role_and_subject(subject: str, namespace: str, user: User, reason: str) -> None:
+    decision = policy_of(rule("get", "pods"), subject=subject, namespace=namespace).decide(user, READ)
     assert decision == Decision(True, f"RBAC: allowed by {reason}")
 
 
 @pytest.mark.parametrize(
-    ("to", "namespace"), [("User:bob", ""), ("User:ann", "other"), ("ServiceAccount:robot", ""), ("Robot:ann", "")]
+    ("subject", "namespace"), [("User:bob", ""), ("User:ann", "other"), ("ServiceAccount:robot", ""), ("Robot:ann", "")]
 )
-def test_who_is_nobody_in_a_binding(to: str, namespace: str) -> None:
-    policy = policy_of(rule("get", "pods"), to=to, namespace=namespace)
+def test_non_matching_binding_grants_nothing(subject: str, namespace: str) -> None:
+    policy = policy_of(rule("get", "pods"), subject=subject, namespace=namespace)
     assert policy.decide(ANN, READ) == policy.decide(ROBOT, READ) == Decision(False)
 
 
-def test_a_role_that_is_missing_is_told() -> None:
+def test_denial_reports_missing_roles() -> None:
     policy = RbacAuthorizer()
     for name in ("one", "two"):
         policy.put_binding("", name, binding(name, "gone", "User:ann"))
@@ -105,7 +105,7 @@ def test_a_role_that_is_missing_is_told() -> None:
     assert policy.decide(ANN, READ).allowed
 
 
-def test_rules_are_told_binding_by_binding() -> None:
+def test_rules_are_listed_per_binding() -> None:
     policy = policy_of(rule("get", "pods", names="a"), rule("get", urls="/api"))
     policy.put_binding("ns", "again", binding("again", "r", "Group:devs"))
     policy.put_binding("ns", "broken", binding("broken", "gone", "User:ann"))
@@ -116,9 +116,9 @@ def test_rules_are_told_binding_by_binding() -> None:
     assert policy.rules(ANN, "other").resource == [rule("get", "pods", names="a")]
 
 
-def test_a_very_wide_rule_is_read_as_it_is() -> None:
-    many = ",".join(f"r{number}" for number in range(MAX_RULE_EXPANSION))
-    wide = rule("get,list", many + ",pods/log", "a,b", names="n")
+def test_rule_above_expansion_limit_still_matches() -> None:
+    resources = ",".join(f"r{number}" for number in range(MAX_RULE_EXPANSION))
+    wide = rule("get,list", resources + ",pods/log", "a,b", names="n")
     grants = GrantIndex()
     grants.add("first", [wide])
     grants.add("second", [rule("get", "*", "*")])
@@ -129,20 +129,20 @@ def test_a_very_wide_rule_is_read_as_it_is() -> None:
     assert grants.decide(named._replace(name="o")) is None
 
 
-def test_whoever_asks_however_many_did_before_is_answered() -> None:
-    policy = policy_of(rule("get", "pods"), to="Group:devs")
+def test_decisions_stay_correct_when_user_cache_overflows() -> None:
+    policy = policy_of(rule("get", "pods"), subject="Group:devs")
     users = [User(f"user-{number}", "", ("devs",) if number % 2 else ()) for number in range(MAX_CACHED_USERS + 3)]
     for _ in range(2):
         assert [policy.decide(user, READ).allowed for user in users] == [bool(user.groups) for user in users]
 
 
-def test_the_modes_are_asked_in_order() -> None:
+def test_union_authorizer_consults_modes_in_order() -> None:
     policy = policy_of(rule("get", "pods"))
     assert UnionAuthorizer([policy]).decide(ADMIN, Attributes("x", resource="y")) == Decision(True)
     assert UnionAuthorizer([AlwaysDenyAuthorizer()]).decide(ADMIN, READ).allowed
     assert UnionAuthorizer([AlwaysDenyAuthorizer()]).decide(ANN, READ) == Decision(False, "Everything is forbidden.")
     assert UnionAuthorizer([AlwaysDenyAuthorizer(), policy]).decide(ANN, READ).allowed
-    broken = policy_of(to="User:bob")
+    broken = policy_of(subject="User:bob")
     broken.put_binding("", "c", binding("c", "gone", "User:ann"))
     assert UnionAuthorizer([AlwaysDenyAuthorizer(), broken]).decide(ANN, READ).reason == (
         'Everything is forbidden.\nRBAC: clusterrole.rbac.authorization.k8s.io "gone" not found'
@@ -151,13 +151,13 @@ def test_the_modes_are_asked_in_order() -> None:
     assert both.resource == [rule("*", "*", "*"), rule("get", "pods")]
 
 
-def test_everybody_may_look_at_health() -> None:
+def test_anonymous_user_can_get_healthz_but_not_subpaths() -> None:
     assert ALWAYS_ALLOW.decide(ANONYMOUS, Attributes("get", path="/healthz")).allowed
     assert not ALWAYS_ALLOW.decide(ANONYMOUS, Attributes("get", path="/healthz/ping")).allowed
     assert not ALWAYS_ALLOW.decide(ANONYMOUS, Attributes("post", path="/healthz")).allowed
 
 
-def test_refusals_in_upstream_s_words() -> None:
+def test_forbidden_messages_match_upstream() -> None:
     odd = User('<"&>')
     assert forbidden_message(odd, Attributes("get", path="/x"), "why <") == (
         'User "&lt;\\"&amp;&gt;" cannot get path "/x": why <'

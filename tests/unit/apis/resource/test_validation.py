@@ -1,4 +1,4 @@
-"""Claims on devices, their classes and slices: defaults, and what is refused in which words."""
+"""Test the defaults and validation of dynamic resource allocation types."""
 
 from __future__ import annotations
 
@@ -7,23 +7,23 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import changed, created, texts
+from tests.support.strategies import error_texts, run_create, run_update
 
-LABEL = (
+DNS_LABEL_MESSAGE = (
     "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with "
     "an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for validation is "
     "'[a-z0-9]([-a-z0-9]*[a-z0-9])?')"
 )
-PLACES = "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required"
+ONE_OF_MESSAGE = "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required"
 REQUESTS = "spec.devices.requests"
 
 
-def of(kind: str, **spec: Any) -> JsonObject:
+def manifest(kind: str, **spec: Any) -> JsonObject:
     return {"apiVersion": "resource.k8s.io/v1", "kind": kind, "metadata": {"name": "o"}, "spec": spec}
 
 
 def claim(*requests: JsonObject, **devices: Any) -> JsonObject:
-    return of("ResourceClaim", devices={"requests": list(requests)} | devices)
+    return manifest("ResourceClaim", devices={"requests": list(requests)} | devices)
 
 
 def request(name: str = "r", **exactly: Any) -> JsonObject:
@@ -32,7 +32,7 @@ def request(name: str = "r", **exactly: Any) -> JsonObject:
 
 def resource_slice(**spec: Any) -> JsonObject:
     pool = {"name": "p", "generation": 1, "resourceSliceCount": 1}
-    return of("ResourceSlice", **({"driver": "d.io", "pool": pool, "nodeName": "n"} | spec))
+    return manifest("ResourceSlice", **({"driver": "d.io", "pool": pool, "nodeName": "n"} | spec))
 
 
 @pytest.mark.parametrize(
@@ -42,7 +42,7 @@ def resource_slice(**spec: Any) -> JsonObject:
         (
             claim({"name": "A"}, {"name": "b", "exactly": {}, "firstAvailable": [{"name": "c"}]}),
             [
-                f'{REQUESTS}[0].name: Invalid value: "A": {LABEL}',
+                f'{REQUESTS}[0].name: Invalid value: "A": {DNS_LABEL_MESSAGE}',
                 f"{REQUESTS}[0]: Required value: exactly one of `exactly` or `firstAvailable` is required",
                 f"{REQUESTS}[1]: Invalid value: null: exactly one of `exactly` or `firstAvailable` is required, but "
                 "multiple fields are set",
@@ -67,13 +67,13 @@ def resource_slice(**spec: Any) -> JsonObject:
             ],
         ),
         (
-            of("DeviceClass", extendedResourceName="cpu"),
+            manifest("DeviceClass", extendedResourceName="cpu"),
             ['spec.extendedResourceName: Invalid value: "cpu": must be a valid extended resource name'],
         ),
         (
             resource_slice(allNodes=True, devices=[{"name": "a"}, {"name": "a"}]),
             [
-                f'spec: Invalid value: "{{`nodeName`, `allNodes`}}": {PLACES}, but multiple fields are set',
+                f'spec: Invalid value: "{{`nodeName`, `allNodes`}}": {ONE_OF_MESSAGE}, but multiple fields are set',
                 'spec.devices[1]: Duplicate value: "a"',
             ],
         ),
@@ -83,19 +83,19 @@ def resource_slice(**spec: Any) -> JsonObject:
         ),
     ],
 )
-def test_mistakes(body: JsonObject, expected: list[str]) -> None:
-    assert texts(created(body)[1]) == expected
+def test_create_reports_expected_field_errors(body: JsonObject, expected: list[str]) -> None:
+    assert error_texts(run_create(body)[1]) == expected
 
 
-def test_requests_of_a_template_have_defaults() -> None:
-    body = of("ResourceClaimTemplate", spec={"devices": {"requests": [request()]}})
-    obj, failures, _ = created(body)
+def test_claim_template_requests_get_defaults() -> None:
+    body = manifest("ResourceClaimTemplate", spec={"devices": {"requests": [request()]}})
+    obj, errors, _ = run_create(body)
     exact = obj["spec"]["spec"]["devices"]["requests"][0]["exactly"]
-    assert (exact["allocationMode"], exact["count"], failures) == ("ExactCount", 1, [])
+    assert (exact["allocationMode"], exact["count"], errors) == ("ExactCount", 1, [])
 
 
-def test_a_slice_stays_where_it_is() -> None:
-    old = created(resource_slice())[0]
-    assert texts(changed(old, resource_slice(nodeName="m"))[1]) == [
+def test_resource_slice_node_name_is_immutable() -> None:
+    old = run_create(resource_slice())[0]
+    assert error_texts(run_update(old, resource_slice(nodeName="m"))[1]) == [
         'spec.nodeName: Invalid value: "m": field is immutable'
     ]

@@ -1,4 +1,4 @@
-"""Volumes, claims, classes and drivers case by case: what is refused, in which words, and what may change."""
+"""Test the validation of volumes, claims, storage classes and CSI objects."""
 
 from __future__ import annotations
 
@@ -8,11 +8,10 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.objects import claim_manifest
-from tests.support.strategies import changed, created, texts
+from tests.support.strategies import error_texts, run_create, run_update
 
-NOWHERE = {"key": "z", "values": []}
 TOKENS = [{"audience": "a", "expirationSeconds": 5}, {"audience": "a"}]
-MODE_FIXED = 'volumeMode: Invalid value: "Block": field is immutable'
+MODE_IMMUTABLE = 'volumeMode: Invalid value: "Block": field is immutable'
 CSI = {"driver": "d.example.com", "volumeHandle": "h"}
 SUBDOMAIN = (
     "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and "
@@ -21,14 +20,14 @@ SUBDOMAIN = (
 )
 
 
-def of(kind: str, api_version: str = "storage.k8s.io/v1", **fields: Any) -> JsonObject:
+def manifest(kind: str, api_version: str = "storage.k8s.io/v1", **fields: Any) -> JsonObject:
     return {"apiVersion": api_version, "kind": kind, "metadata": {"name": "o"}} | fields
 
 
 def volume(**spec: Any) -> JsonObject:
     base = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}}
     given = {key: value for key, value in (base | spec).items() if value is not None}
-    return of("PersistentVolume", "v1", spec=given)
+    return manifest("PersistentVolume", "v1", spec=given)
 
 
 def sized(size: str) -> JsonObject:
@@ -167,9 +166,9 @@ def sized(size: str) -> JsonObject:
             ),
             ["spec: Invalid value: {}: must match dataSourceRef"],
         ),
-        (of("StorageClass"), ["provisioner: Required value"]),
+        (manifest("StorageClass"), ["provisioner: Required value"]),
         (
-            of("StorageClass", provisioner="a b", reclaimPolicy="Recycle", volumeBindingMode="Odd"),
+            manifest("StorageClass", provisioner="a b", reclaimPolicy="Recycle", volumeBindingMode="Odd"),
             [
                 "provisioner: Invalid value: \"a b\": name part must consist of alphanumeric characters, '-', '_' or "
                 "'.', and must start and end with an alphanumeric character (e.g. 'MyName',  or 'my.name',  or "
@@ -179,7 +178,7 @@ def sized(size: str) -> JsonObject:
             ],
         ),
         (
-            of(
+            manifest(
                 "StorageClass",
                 provisioner="p",
                 allowedTopologies=[{"matchLabelExpressions": [{"key": "z", "values": []}]}],
@@ -187,11 +186,11 @@ def sized(size: str) -> JsonObject:
             ["allowedTopologies[0].matchLabelExpressions[0].values: Required value"],
         ),
         (
-            of("VolumeAttributesClass"),
+            manifest("VolumeAttributesClass"),
             ["driverName: Required value", "parameters: Required value: must contain at least one key/value pair"],
         ),
         (
-            of("VolumeAttachment", spec={"source": {}}),
+            manifest("VolumeAttachment", spec={"source": {}}),
             [
                 "spec.attacher: Required value",
                 "spec.source: Required value: must specify exactly one of inlineVolumeSpec and persistentVolumeName",
@@ -200,7 +199,7 @@ def sized(size: str) -> JsonObject:
             ],
         ),
         (
-            of(
+            manifest(
                 "CSIDriver",
                 spec={
                     "fsGroupPolicy": "Odd",
@@ -218,14 +217,14 @@ def sized(size: str) -> JsonObject:
             ],
         ),
         (
-            of("CSINode", spec={"drivers": [{"name": "d", "nodeID": "", "allocatable": {"count": -1}}]}),
+            manifest("CSINode", spec={"drivers": [{"name": "d", "nodeID": "", "allocatable": {"count": -1}}]}),
             [
                 "spec.drivers[0].nodeID: Required value",
                 "spec.drivers[0].allocatable.count: Invalid value: -1: must be greater than or equal to 0",
             ],
         ),
         (
-            of("CSIStorageCapacity", storageClassName="", capacity="-1"),
+            manifest("CSIStorageCapacity", storageClassName="", capacity="-1"),
             [
                 f'storageClassName: Invalid value: "": {SUBDOMAIN}',
                 'capacity: Invalid value: "-1": must be greater than or equal to 0',
@@ -233,13 +232,13 @@ def sized(size: str) -> JsonObject:
         ),
     ],
 )
-def test_mistakes(body: JsonObject, expected: list[str]) -> None:
-    assert texts(created(body)[1]) == expected
+def test_create_reports_expected_field_errors(body: JsonObject, expected: list[str]) -> None:
+    assert error_texts(run_create(body)[1]) == expected
 
 
-def attached(node: str) -> JsonObject:
+def volume_attachment(node: str) -> JsonObject:
     spec = {"attacher": "d", "nodeName": node, "source": {"persistentVolumeName": "v"}}
-    return of("VolumeAttachment", spec=spec)
+    return manifest("VolumeAttachment", spec=spec)
 
 
 @pytest.mark.parametrize(
@@ -259,8 +258,8 @@ def attached(node: str) -> JsonObject:
             [],
         ),
         (
-            of("StorageClass", provisioner="p", parameters={"a": "b"}),
-            of("StorageClass", provisioner="q", reclaimPolicy="Retain", volumeBindingMode="WaitForFirstConsumer"),
+            manifest("StorageClass", provisioner="p", parameters={"a": "b"}),
+            manifest("StorageClass", provisioner="q", reclaimPolicy="Retain", volumeBindingMode="WaitForFirstConsumer"),
             [
                 "parameters: Invalid value: null: field is immutable",
                 'provisioner: Invalid value: "q": field is immutable',
@@ -269,33 +268,33 @@ def attached(node: str) -> JsonObject:
             ],
         ),
         (
-            of("VolumeAttributesClass", driverName="d", parameters={"a": "b"}),
-            of("VolumeAttributesClass", driverName="e", parameters={"a": "c"}),
+            manifest("VolumeAttributesClass", driverName="d", parameters={"a": "b"}),
+            manifest("VolumeAttributesClass", driverName="e", parameters={"a": "c"}),
             [
                 "driverName: Forbidden: updates to driverName are forbidden.",
                 "parameters: Forbidden: updates to parameters are forbidden.",
             ],
         ),
         (
-            attached("n"),
-            attached("m"),
+            volume_attachment("n"),
+            volume_attachment("m"),
             [
                 'spec: Invalid value: {"Attacher":"d","Source":{"PersistentVolumeName":"v","InlineVolumeSpec":null},'
                 '"NodeName":"m"}: field is immutable'
             ],
         ),
         (
-            of("CSIDriver", spec={}),
-            of("CSIDriver", spec={"attachRequired": False}),
+            manifest("CSIDriver", spec={}),
+            manifest("CSIDriver", spec={"attachRequired": False}),
             ["spec.attachedRequired: Invalid value: false: field is immutable"],
         ),
     ],
 )
-def test_what_may_not_change(before: JsonObject, after: JsonObject, expected: list[str]) -> None:
-    assert texts(changed(created(before)[0], after)[1]) == expected
+def test_update_rejects_immutable_field_changes(before: JsonObject, after: JsonObject, expected: list[str]) -> None:
+    assert error_texts(run_update(run_create(before)[0], after)[1]) == expected
 
 
-FIXED = (
+SPEC_IMMUTABLE = (
     "spec: Forbidden: spec is immutable after creation except resources.requests and volumeAttributesClassName for "
     "bound claims"
 )
@@ -306,10 +305,10 @@ FIXED = (
     [
         ({"phase": "Pending"}, {"volumeName": "v"}, []),
         ({"phase": "Pending"}, {"storageClassName": "fast"}, []),
-        ({"phase": "Pending"}, {"resources": sized("2Gi")}, [FIXED]),
+        ({"phase": "Pending"}, {"resources": sized("2Gi")}, [SPEC_IMMUTABLE]),
         ({"phase": "Bound"}, {"resources": sized("2Gi")}, []),
-        ({"phase": "Bound"}, {"resources": sized("2Gi") | {"limits": {"storage": "3Gi"}}}, [FIXED]),
-        ({"phase": "Bound"}, {"accessModes": ["ReadOnlyMany"]}, [FIXED]),
+        ({"phase": "Bound"}, {"resources": sized("2Gi") | {"limits": {"storage": "3Gi"}}}, [SPEC_IMMUTABLE]),
+        ({"phase": "Bound"}, {"accessModes": ["ReadOnlyMany"]}, [SPEC_IMMUTABLE]),
         (
             {"phase": "Bound", "capacity": {"storage": "1Gi"}},
             {"resources": sized("512Mi")},
@@ -320,34 +319,34 @@ FIXED = (
         (
             {"phase": "Bound"},
             {"volumeMode": "Block"},
-            [FIXED, MODE_FIXED],
+            [SPEC_IMMUTABLE, MODE_IMMUTABLE],
         ),
     ],
 )
-def test_what_may_change_of_a_claim(status: JsonObject, spec: JsonObject, expected: list[str]) -> None:
-    old = created(claim_manifest("o"))[0] | {"status": status}
-    assert texts(changed(old, claim_manifest("o", **spec))[1]) == expected
+def test_allowed_claim_updates_depend_on_phase(status: JsonObject, spec: JsonObject, expected: list[str]) -> None:
+    old = run_create(claim_manifest("o"))[0] | {"status": status}
+    assert error_texts(run_update(old, claim_manifest("o", **spec))[1]) == expected
 
 
-def test_an_old_kind_of_source_that_is_none_is_dropped() -> None:
-    spec = created(claim_manifest("o", dataSource={"kind": "Pod", "name": "p"}))[0]["spec"]
+def test_unsupported_data_source_is_dropped() -> None:
+    spec = run_create(claim_manifest("o", dataSource={"kind": "Pod", "name": "p"}))[0]["spec"]
     assert "dataSource" not in spec
     assert "dataSourceRef" not in spec
 
 
-def test_volumes_earn_warnings() -> None:
+def test_deprecated_volume_fields_produce_warnings() -> None:
     body = volume(rbd={"monitors": ["m"], "image": "i"}, persistentVolumeReclaimPolicy="Recycle")
-    assert created(body)[2] == [
+    assert run_create(body)[2] == [
         "spec.persistentVolumeReclaimPolicy: The Recycle reclaim policy is deprecated. Instead, the recommended "
         "approach is to use dynamic provisioning.",
         "spec.rbd: deprecated in v1.28, non-functional in v1.31+",
     ]
 
 
-def test_reports_about_attachments_are_bounded() -> None:
-    old = created(attached("n"))[0]
-    report = attached("n") | {"status": {"attached": False, "attachError": {"message": "x" * 1025}}}
-    assert texts(changed(old, report, "status")[1]) == [
+def test_attach_error_message_length_is_limited() -> None:
+    old = run_create(volume_attachment("n"))[0]
+    report = volume_attachment("n") | {"status": {"attached": False, "attachError": {"message": "x" * 1025}}}
+    assert error_texts(run_update(old, report, "status")[1]) == [
         "status.attachError.message: Too long: may not be more than 262144 bytes"
     ]
 
@@ -360,12 +359,12 @@ def test_reports_about_attachments_are_bounded() -> None:
         ({"iscsi": {"targetPortal": "t", "iqn": "q", "lun": 1}}, {"iscsiInterface": "default"}),
     ],
 )
-def test_sources_have_defaults(source: JsonObject, added: JsonObject) -> None:
+def test_volume_sources_get_defaults(source: JsonObject, added: JsonObject) -> None:
     kind = next(iter(source))
-    assert created(volume(**source))[0]["spec"][kind] == source[kind] | added
+    assert run_create(volume(**source))[0]["spec"][kind] == source[kind] | added
 
 
-def test_a_report_without_a_phase_is_of_the_first() -> None:
+def test_empty_status_defaults_to_pending() -> None:
     for body in (claim_manifest("o"), volume(csi=CSI)):
-        old = created(body)[0] | {"status": {"phase": "Bound"}}
-        assert changed(old, body | {"status": {}}, "status")[0]["status"]["phase"] == "Pending"
+        old = run_create(body)[0] | {"status": {"phase": "Bound"}}
+        assert run_update(old, body | {"status": {}}, "status")[0]["status"]["phase"] == "Pending"

@@ -19,30 +19,30 @@ from tests.support.strategies import NOW, TABLE
 Objects = dict[tuple[str, str], list[JsonObject]]
 
 
-class Stored:
-    """A cluster that holds what a test says, and an active namespace `ns`."""
+class FakeLookup:
+    """An object lookup with the given objects and an active namespace `ns`."""
 
     def __init__(self, objects: Objects) -> None:
         self.objects = {("", "namespaces"): [{"metadata": {"name": "ns"}, "status": {"phase": "Active"}}], **objects}
 
-    def get(self, storage: tuple[str, str], namespace: str, name: str) -> JsonObject | None:
-        return next((each for each in self.objects.get(storage, ()) if each["metadata"]["name"] == name), None)
+    def get(self, group_resource: tuple[str, str], namespace: str, name: str) -> JsonObject | None:
+        return next((obj for obj in self.objects.get(group_resource, ()) if obj["metadata"]["name"] == name), None)
 
-    def list(self, storage: tuple[str, str], namespace: str = "") -> Sequence[JsonObject]:
-        return self.objects.get(storage, [])
+    def list(self, group_resource: tuple[str, str], namespace: str = "") -> Sequence[JsonObject]:
+        return self.objects.get(group_resource, [])
 
 
 def context(plural: str, objects: Objects | None = None, group: str = "", **rest: Any) -> WriteContext:
-    row = TABLE.by_path(group, "v1", plural)
-    assert row is not None
+    resource_type = TABLE.by_path(group, "v1", plural)
+    assert resource_type is not None
     full = {
-        "namespace": "ns" if row.namespaced else "",
+        "namespace": "ns" if resource_type.namespaced else "",
         "name": "p",
         "now": NOW,
-        "cluster": Stored(objects or {}),
+        "cluster": FakeLookup(objects or {}),
         **rest,
     }
-    return WriteContext(row, **full)
+    return WriteContext(resource_type, **full)
 
 
 def pod(**spec: Any) -> JsonObject:
@@ -50,15 +50,15 @@ def pod(**spec: Any) -> JsonObject:
     return objects.pod("p", spec=copy.deepcopy(full))
 
 
-def mutated(obj: JsonObject, where: WriteContext, config: AdmissionConfig | None = None) -> list[str]:
-    return list(plugins.mutate("create", obj, None, where, config or AdmissionConfig()))
+def mutated(obj: JsonObject, write_context: WriteContext, config: AdmissionConfig | None = None) -> list[str]:
+    return list(plugins.mutate("create", obj, None, write_context, config or AdmissionConfig()))
 
 
-def refusal(obj: JsonObject, where: WriteContext, config: AdmissionConfig | None = None) -> ApiError:
-    """Why a create is refused, by mutation or after it."""
+def admission_error(obj: JsonObject, write_context: WriteContext, config: AdmissionConfig | None = None) -> ApiError:
+    """Run mutating and validating admission for a create, and return the expected error."""
     try:
-        mutated(obj, where, config)
-        plugins.validate("create", obj, None, where, config or AdmissionConfig())
+        mutated(obj, write_context, config)
+        plugins.validate("create", obj, None, write_context, config or AdmissionConfig())
     except ApiError as error:
         return error
     pytest.fail("the create was accepted")

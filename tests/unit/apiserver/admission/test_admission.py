@@ -1,4 +1,4 @@
-"""Admission: namespaces that are there, tolerations, priorities, limits, security levels, quotas."""
+"""Test the built-in admission plugins."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import format_violations
-from tests.unit.apiserver.admission.helpers import Objects, context, mutated, pod, refusal
+from tests.unit.apiserver.admission.helpers import Objects, admission_error, context, mutated, pod
 
 
-def test_a_namespace_must_be_there() -> None:
-    error = refusal(pod(), context("pods", namespace="absent"))
+def test_create_in_missing_namespace_is_rejected() -> None:
+    error = admission_error(pod(), context("pods", namespace="absent"))
     assert (error.code, error.message) == (404, 'namespaces "absent" not found')
 
 
-def test_nothing_new_in_a_namespace_that_ends() -> None:
-    ending: Objects = {("", "namespaces"): [{"metadata": {"name": "ns"}, "status": {"phase": "Terminating"}}]}
-    error = refusal({"metadata": {"name": "late"}}, context("configmaps", ending, name="late"))
+def test_terminating_namespace_rejects_creates_but_allows_updates() -> None:
+    terminating: Objects = {("", "namespaces"): [{"metadata": {"name": "ns"}, "status": {"phase": "Terminating"}}]}
+    error = admission_error({"metadata": {"name": "late"}}, context("configmaps", terminating, name="late"))
     assert error.code == 403
     assert error.message == (
         'configmaps "late" is forbidden: unable to create new content in namespace ns because it is being terminated'
@@ -37,36 +37,36 @@ def test_nothing_new_in_a_namespace_that_ends() -> None:
             }
         ],
     }
-    plugins.mutate("update", {"metadata": {}}, {"metadata": {}}, context("configmaps", ending), AdmissionConfig())
+    plugins.mutate("update", {"metadata": {}}, {"metadata": {}}, context("configmaps", terminating), AdmissionConfig())
 
 
 @pytest.mark.parametrize("name", ["default", "kube-system", "kube-public"])
-def test_some_namespaces_stay(name: str) -> None:
-    where = context("namespaces", name=name)
+def test_system_namespaces_cannot_be_deleted(name: str) -> None:
+    write_context = context("namespaces", name=name)
     with pytest.raises(ApiError, match="this namespace may not be deleted"):
-        plugins.validate("delete", {}, {}, where, AdmissionConfig())
+        plugins.validate("delete", {}, {}, write_context, AdmissionConfig())
     plugins.validate("delete", {}, {}, context("namespaces", name="kube-node-lease"), AdmissionConfig())
 
 
 NOT_READY, UNREACHABLE = "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"
 
 
-def tolerations(*given: JsonObject, seconds: int = 300) -> list[JsonObject]:
-    obj = pod(tolerations=list(given))
+def admitted_tolerations(*existing: JsonObject, seconds: int = 300) -> list[JsonObject]:
+    obj = pod(tolerations=list(existing))
     mutated(obj, context("pods"), AdmissionConfig(default_toleration_seconds=seconds))
-    found: list[JsonObject] = obj["spec"]["tolerations"]
-    return found
+    result: list[JsonObject] = obj["spec"]["tolerations"]
+    return result
 
 
-def test_default_tolerations() -> None:
-    assert tolerations(seconds=7) == [
+def test_pod_gets_default_tolerations() -> None:
+    assert admitted_tolerations(seconds=7) == [
         {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 7}
         for key in (NOT_READY, UNREACHABLE)
     ]
 
 
 @pytest.mark.parametrize(
-    ("given", "kept"),
+    ("toleration", "added_keys"),
     [
         ({"operator": "Exists"}, []),
         ({"key": NOT_READY, "value": "other"}, [UNREACHABLE]),
@@ -74,41 +74,41 @@ def test_default_tolerations() -> None:
         ({"key": "other"}, [NOT_READY, UNREACHABLE]),
     ],
 )
-def test_what_is_tolerated_already_gets_no_default(given: JsonObject, kept: list[str]) -> None:
-    assert [each.get("key") for each in tolerations(given)[1:]] == kept
+def test_existing_toleration_suppresses_default(toleration: JsonObject, added_keys: list[str]) -> None:
+    assert [item.get("key") for item in admitted_tolerations(toleration)[1:]] == added_keys
 
 
-def classes(*given: JsonObject) -> Objects:
-    return {("scheduling.k8s.io", "priorityclasses"): list(given)}
+def priority_classes(*items: JsonObject) -> Objects:
+    return {("scheduling.k8s.io", "priorityclasses"): list(items)}
 
 
-def test_priorities() -> None:
+def test_priority_is_resolved_from_named_or_default_class() -> None:
     high = {"metadata": {"name": "high"}, "value": 1000, "preemptionPolicy": "Never"}
     obj = pod(priorityClassName="high")
-    mutated(obj, context("pods", classes(high)))
+    mutated(obj, context("pods", priority_classes(high)))
     assert (obj["spec"]["priority"], obj["spec"]["preemptionPolicy"]) == (1000, "Never")
     obj = pod()
-    mutated(obj, context("pods", classes({**high, "globalDefault": True})))
+    mutated(obj, context("pods", priority_classes({**high, "globalDefault": True})))
     assert (obj["spec"]["priorityClassName"], obj["spec"]["priority"]) == ("high", 1000)
     obj = pod()
-    mutated(obj, context("pods", classes(high)))
+    mutated(obj, context("pods", priority_classes(high)))
     assert (obj["spec"]["priority"], obj["spec"]["preemptionPolicy"]) == (0, "PreemptLowerPriority")
 
 
-def test_priorities_are_not_invented() -> None:
+def test_unknown_priority_class_and_explicit_priority_are_rejected() -> None:
     text = 'pods "p" is forbidden: no PriorityClass with name odd was found'
-    assert refusal(pod(priorityClassName="odd"), context("pods")).message == text
-    assert refusal(pod(priority=3), context("pods")).message == (
+    assert admission_error(pod(priorityClassName="odd"), context("pods")).message == text
+    assert admission_error(pod(priority=3), context("pods")).message == (
         'pods "p" is forbidden: the integer value of priority (3) must not be provided in pod spec; priority admission '
         "controller computed 0 from the given PriorityClass name"
     )
 
 
-def test_one_default_class() -> None:
+def test_second_default_priority_class_is_rejected() -> None:
     first = {"metadata": {"name": "one"}, "value": 1, "globalDefault": True}
-    where = context("priorityclasses", classes(first), "scheduling.k8s.io", name="two")
+    write_context = context("priorityclasses", priority_classes(first), "scheduling.k8s.io", name="two")
     second = {"metadata": {"name": "two"}, "value": 2, "globalDefault": True}
-    assert refusal(second, where).message.endswith(
+    assert admission_error(second, write_context).message.endswith(
         "PriorityClass one is already marked as default. Only one default can exist"
     )
 
@@ -117,7 +117,7 @@ def limit_range(**limit: Any) -> Objects:
     return {("", "limitranges"): [{"metadata": {"name": "lr"}, "spec": {"limits": [{"type": "Container", **limit}]}}]}
 
 
-def test_limit_ranges_fill_in() -> None:
+def test_limit_range_sets_default_resources() -> None:
     obj = pod()
     mutated(obj, context("pods", limit_range(default={"cpu": "500m"}, defaultRequest={"memory": "1Mi", "cpu": "100m"})))
     assert obj["spec"]["containers"][0]["resources"] == {
@@ -153,28 +153,28 @@ def test_limit_ranges_fill_in() -> None:
         ),
     ],
 )
-def test_limit_ranges_refuse(limit: JsonObject, resources: JsonObject, text: str) -> None:
+def test_limit_range_rejects_container_outside_limits(limit: JsonObject, resources: JsonObject, text: str) -> None:
     obj = pod(containers=[{"name": "app", "image": "i", "resources": resources}])
-    assert refusal(obj, context("pods", limit_range(**limit))).message == f'pods "p" is forbidden: {text}'
+    assert admission_error(obj, context("pods", limit_range(**limit))).message == f'pods "p" is forbidden: {text}'
 
 
-def test_limits_of_whole_pods() -> None:
+def test_pod_limit_range_counts_containers_and_init_containers() -> None:
     containers = [{"name": name, "resources": {"limits": {"cpu": "2"}}} for name in "ab"]
-    first = [{"name": "i", "resources": {"limits": {"cpu": "5"}}}]
+    init_containers = [{"name": "i", "resources": {"limits": {"cpu": "5"}}}]
     text = "maximum cpu usage per Pod is 3, but limit is {}"
     limit: Objects = limit_range(type="Pod", max={"cpu": "3"})
-    assert text.format("4") in refusal(pod(containers=containers), context("pods", limit)).message
-    both = pod(containers=containers, initContainers=first)
-    assert text.format("5") in refusal(both, context("pods", limit)).message
+    assert text.format("4") in admission_error(pod(containers=containers), context("pods", limit)).message
+    both = pod(containers=containers, initContainers=init_containers)
+    assert text.format("5") in admission_error(both, context("pods", limit)).message
 
 
-def test_limits_of_claims() -> None:
+def test_limit_range_rejects_oversized_claim() -> None:
     claim = {"metadata": {"name": "c"}, "spec": {"resources": {"requests": {"storage": "3Gi"}}}}
-    where = context(
+    write_context = context(
         "persistentvolumeclaims", limit_range(type="PersistentVolumeClaim", max={"storage": "2Gi"}), name="c"
     )
     text = "maximum storage usage per PersistentVolumeClaim is 2Gi, but request is 3Gi"
-    assert text in refusal(claim, where).message
+    assert text in admission_error(claim, write_context).message
 
 
 RESTRICTED = (
@@ -186,17 +186,19 @@ RESTRICTED = (
 )
 
 
-def secured(**levels: str) -> Objects:
+def namespace_with_levels(**levels: str) -> Objects:
     labels = {f"pod-security.kubernetes.io/{mode}": level for mode, level in levels.items()}
     return {("", "namespaces"): [{"metadata": {"name": "ns", "labels": labels}, "status": {"phase": "Active"}}]}
 
 
-def test_security_levels_warn_and_refuse() -> None:
+def test_pod_security_warns_or_rejects_by_namespace_mode() -> None:
     text = f'would violate PodSecurity "restricted:latest": {RESTRICTED}'
-    assert mutated(pod(), context("pods", secured(warn="restricted"))) == [text]
+    assert mutated(pod(), context("pods", namespace_with_levels(warn="restricted"))) == [text]
     workload = {"metadata": {"name": "d"}, "spec": {"template": pod()}}
-    assert mutated(workload, context("deployments", secured(warn="restricted", enforce="baseline"), "apps")) == [text]
-    error = refusal(pod(hostNetwork=True), context("pods", secured(enforce="baseline")))
+    assert mutated(
+        workload, context("deployments", namespace_with_levels(warn="restricted", enforce="baseline"), "apps")
+    ) == [text]
+    error = admission_error(pod(hostNetwork=True), context("pods", namespace_with_levels(enforce="baseline")))
     assert error.message == (
         'pods "p" is forbidden: violates PodSecurity "baseline:latest": host namespaces (hostNetwork=true)'
     )
@@ -217,7 +219,7 @@ def test_security_levels_warn_and_refuse() -> None:
         ),
     ],
 )
-def test_baseline_of_pods(spec: JsonObject, text: str) -> None:
+def test_baseline_reports_pod_level_violations(spec: JsonObject, text: str) -> None:
     assert format_violations(spec, "baseline") == text
 
 
@@ -240,11 +242,11 @@ def test_baseline_of_pods(spec: JsonObject, text: str) -> None:
         ),
     ],
 )
-def test_baseline_of_containers(container: JsonObject, text: str) -> None:
+def test_baseline_reports_container_violations(container: JsonObject, text: str) -> None:
     assert format_violations({"containers": [{"name": "app", **container}]}, "baseline") == text
 
 
-def test_a_restricted_pod() -> None:
+def test_compliant_pod_passes_restricted_level() -> None:
     container = {
         "name": "app",
         "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
@@ -254,7 +256,7 @@ def test_a_restricted_pod() -> None:
     assert format_violations(spec, "restricted") == ""
 
 
-def test_new_nodes_are_tainted_where_wanted() -> None:
+def test_new_node_gets_not_ready_taint_if_enabled() -> None:
     taint = {"key": NOT_READY, "effect": "NoSchedule"}
     node: JsonObject = {"metadata": {"name": "n"}, "spec": {"taints": [{"key": "own", "effect": "NoExecute"}]}}
     mutated(node, context("nodes", name="n"))
@@ -266,17 +268,17 @@ def test_new_nodes_are_tainted_where_wanted() -> None:
     assert other["spec"] == {}
 
 
-def test_claims_are_protected_and_of_the_default_class() -> None:
+def test_claim_gets_protection_finalizer_and_newest_default_class() -> None:
     def storage_class(name: str, created: str, default: str = "true") -> JsonObject:
         annotations = {"storageclass.kubernetes.io/is-default-class": default}
         return {"metadata": {"name": name, "creationTimestamp": created, "annotations": annotations}}
 
-    found = [
+    storage_classes = [
         storage_class("old", "2026-01-01"),
         storage_class("new", "2026-01-02"),
         storage_class("x", "2026-01-03", "false"),
     ]
-    objects: Objects = {("storage.k8s.io", "storageclasses"): found}
+    objects: Objects = {("storage.k8s.io", "storageclasses"): storage_classes}
     claim: JsonObject = {"metadata": {"name": "c"}, "spec": {}}
     mutated(claim, context("persistentvolumeclaims", objects))
     assert claim["metadata"]["finalizers"] == ["kubernetes.io/pvc-protection"]
@@ -286,7 +288,7 @@ def test_claims_are_protected_and_of_the_default_class() -> None:
     assert classless["spec"]["storageClassName"] == ""
 
 
-def test_ingresses_are_of_the_default_class() -> None:
+def test_ingress_gets_default_class() -> None:
     annotations = {"ingressclass.kubernetes.io/is-default-class": "true"}
     objects: Objects = {
         ("networking.k8s.io", "ingressclasses"): [{"metadata": {"name": "c", "annotations": annotations}}]
@@ -299,7 +301,7 @@ def test_ingresses_are_of_the_default_class() -> None:
 ACCOUNTS = AdmissionConfig(service_accounts=True)
 
 
-def test_pods_run_as_the_default_account() -> None:
+def test_pod_gets_default_service_account_and_its_pull_secrets() -> None:
     account = {"metadata": {"name": "default"}, "imagePullSecrets": [{"name": "s"}]}
     obj = pod()
     mutated(obj, context("pods", {("", "serviceaccounts"): [account]}), ACCOUNTS)
@@ -311,60 +313,62 @@ def test_pods_run_as_the_default_account() -> None:
     assert "serviceAccountName" not in bare["spec"]
 
 
-def test_other_accounts_must_exist() -> None:
-    error = refusal(pod(serviceAccountName="sa"), context("pods"), ACCOUNTS)
+def test_missing_service_account_is_rejected() -> None:
+    error = admission_error(pod(serviceAccountName="sa"), context("pods"), ACCOUNTS)
     assert error.message == (
         'pods "p" is forbidden: error looking up service account ns/sa: serviceaccount "sa" not found'
     )
 
 
-def quota(hard: JsonObject, *there: JsonObject, plural: str = "pods", **spec: Any) -> Objects:
+def quota(hard: JsonObject, *existing: JsonObject, plural: str = "pods", **spec: Any) -> Objects:
     return {
         ("", "resourcequotas"): [{"metadata": {"name": "q"}, "spec": {"hard": hard, **spec}}],
-        ("", plural): list(there),
+        ("", plural): list(existing),
     }
 
 
-def asking(cpu: str, **more: Any) -> JsonObject:
-    return {**pod(containers=[{"name": "a", "resources": {"requests": {"cpu": cpu}}}]), **more}
+def pod_requesting(cpu: str, **fields: Any) -> JsonObject:
+    return {**pod(containers=[{"name": "a", "resources": {"requests": {"cpu": cpu}}}]), **fields}
 
 
-def test_quotas() -> None:
-    full = quota({"requests.cpu": "1", "pods": "2"}, asking("600m"))
-    error = refusal(asking("500m"), context("pods", full))
+def test_pod_exceeding_cpu_quota_is_rejected() -> None:
+    full = quota({"requests.cpu": "1", "pods": "2"}, pod_requesting("600m"))
+    error = admission_error(pod_requesting("500m"), context("pods", full))
     assert error.message == (
         'pods "p" is forbidden: exceeded quota: q, requested: requests.cpu=500m, used: requests.cpu=600m, '
         "limited: requests.cpu=1"
     )
-    plugins.validate("create", asking("400m"), None, context("pods", full), AdmissionConfig())
-    plugins.validate("create", asking("2"), None, context("pods", full), AdmissionConfig(resource_quota=False))
+    plugins.validate("create", pod_requesting("400m"), None, context("pods", full), AdmissionConfig())
+    plugins.validate("create", pod_requesting("2"), None, context("pods", full), AdmissionConfig(resource_quota=False))
 
 
-def test_ended_pods_leave_room() -> None:
-    ended = asking("1", status={"phase": "Succeeded"})
-    plugins.validate("create", asking("1"), None, context("pods", quota({"cpu": "1"}, ended)), AdmissionConfig())
+def test_finished_pods_do_not_count_toward_quota() -> None:
+    finished = pod_requesting("1", status={"phase": "Succeeded"})
+    plugins.validate(
+        "create", pod_requesting("1"), None, context("pods", quota({"cpu": "1"}, finished)), AdmissionConfig()
+    )
 
 
-def test_quotas_count_objects() -> None:
-    one: JsonObject = {"metadata": {"name": "a"}}
+def test_object_count_quota_is_enforced() -> None:
+    existing: JsonObject = {"metadata": {"name": "a"}}
     for hard in ("configmaps", "count/configmaps"):
-        error = refusal(
-            {"metadata": {"name": "b"}}, context("configmaps", quota({hard: "1"}, one, plural="configmaps"))
+        error = admission_error(
+            {"metadata": {"name": "b"}}, context("configmaps", quota({hard: "1"}, existing, plural="configmaps"))
         )
         assert error.message.endswith(f"exceeded quota: q, requested: {hard}=1, used: {hard}=1, limited: {hard}=1")
 
 
-def test_scoped_quotas() -> None:
+def test_quota_applies_only_to_pods_in_scope() -> None:
     scoped = quota({"pods": "0"}, scopes=["BestEffort"])
-    best = {**pod(), "status": {"qosClass": "BestEffort"}}
-    assert "exceeded quota" in refusal(best, context("pods", scoped)).message
+    best_effort = {**pod(), "status": {"qosClass": "BestEffort"}}
+    assert "exceeded quota" in admission_error(best_effort, context("pods", scoped)).message
     burstable = {**pod(), "status": {"qosClass": "Burstable"}}
     plugins.validate("create", burstable, None, context("pods", scoped), AdmissionConfig())
 
 
 @pytest.mark.parametrize("name", ["system-cluster-critical", "system-node-critical"])
-def test_the_system_s_priority_classes_stay(name: str) -> None:
-    where = context("priorityclasses", group="scheduling.k8s.io", name=name)
+def test_system_priority_classes_cannot_be_deleted(name: str) -> None:
+    write_context = context("priorityclasses", group="scheduling.k8s.io", name=name)
     message = f'priorityclasses.scheduling.k8s.io "{name}" is forbidden: this is a system priority class and cannot be'
     with pytest.raises(ApiError, match=message):
-        plugins.validate("delete", {}, {}, where, AdmissionConfig())
+        plugins.validate("delete", {}, {}, write_context, AdmissionConfig())

@@ -1,4 +1,4 @@
-"""Admission of pods: runtime classes, and security levels beyond the creation of pods."""
+"""Test RuntimeClass admission, and Pod Security for updates, namespaces and policy versions."""
 
 from __future__ import annotations
 
@@ -9,19 +9,21 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import format_violations, list_forbidden_reasons
-from tests.unit.apiserver.admission.helpers import Objects, context, mutated, pod, refusal
+from tests.unit.apiserver.admission.helpers import Objects, admission_error, context, mutated, pod
 
-LEVEL = "pod-security.kubernetes.io/"
-SLOW: JsonObject = {
+LABEL_PREFIX = "pod-security.kubernetes.io/"
+SLOW_RUNTIME_CLASS: JsonObject = {
     "metadata": {"name": "slow"},
     "handler": "h",
     "overhead": {"podFixed": {"cpu": "100m"}},
     "scheduling": {"nodeSelector": {"a": "b"}, "tolerations": [{"key": "k", "operator": "Exists"}]},
 }
-CLASSES: Objects = {("node.k8s.io", "runtimeclasses"): [SLOW, {"metadata": {"name": "plain"}, "handler": "h"}]}
+CLASSES: Objects = {
+    ("node.k8s.io", "runtimeclasses"): [SLOW_RUNTIME_CLASS, {"metadata": {"name": "plain"}, "handler": "h"}]
+}
 
 
-def test_a_runtime_class_adds_to_a_pod() -> None:
+def test_runtime_class_adds_overhead_selector_and_tolerations() -> None:
     obj = pod(runtimeClassName="slow", nodeSelector={"x": "y"}, overhead={"cpu": "0.1"})
     mutated(obj, context("pods", CLASSES))
     spec = obj["spec"]
@@ -32,7 +34,7 @@ def test_a_runtime_class_adds_to_a_pod() -> None:
 
 
 @pytest.mark.parametrize(
-    ("spec", "why"),
+    ("spec", "message"),
     [
         ({"runtimeClassName": "none"}, 'pod rejected: RuntimeClass "none" not found'),
         (
@@ -53,45 +55,50 @@ def test_a_runtime_class_adds_to_a_pod() -> None:
         ),
     ],
 )
-def test_runtime_classes_refuse(spec: JsonObject, why: str) -> None:
-    error = refusal(pod(**spec), context("pods", CLASSES))
-    assert (error.code, error.message) == (403, f'pods "p" is forbidden: {why}')
+def test_pod_conflicting_with_runtime_class_is_rejected(spec: JsonObject, message: str) -> None:
+    error = admission_error(pod(**spec), context("pods", CLASSES))
+    assert (error.code, error.message) == (403, f'pods "p" is forbidden: {message}')
 
 
-def enforcing(level: str, *pods: JsonObject) -> Objects:
-    namespace = {"metadata": {"name": "ns", "labels": {f"{LEVEL}enforce": level}}, "status": {"phase": "Active"}}
+def namespace_enforcing(level: str, *pods: JsonObject) -> Objects:
+    namespace = {"metadata": {"name": "ns", "labels": {f"{LABEL_PREFIX}enforce": level}}, "status": {"phase": "Active"}}
     return {("", "namespaces"): [namespace], ("", "pods"): list(pods)}
 
 
-def updated(new: JsonObject, old: JsonObject, subresource: str = "") -> str:
-    where = context("pods", enforcing("baseline"), subresource=subresource)
+def update_error(new: JsonObject, old: JsonObject, subresource: str = "") -> str:
+    write_context = context("pods", namespace_enforcing("baseline"), subresource=subresource)
     try:
-        plugins.validate("update", new, old, where, AdmissionConfig())
+        plugins.validate("update", new, old, write_context, AdmissionConfig())
     except ApiError as error:
         return error.message
     return ""
 
 
-def test_new_images_are_looked_at_again() -> None:
-    """A pod may have been let in before its namespace enforced anything."""
+def test_pod_security_is_rechecked_when_containers_change() -> None:
+    """The pod may have been admitted before its namespace enforced a level."""
     old = pod(hostPID=True)
-    assert updated(pod(hostPID=True, tolerations=[{"operator": "Exists"}]), old) == ""
+    assert update_error(pod(hostPID=True, tolerations=[{"operator": "Exists"}]), old) == ""
     changed = pod(hostPID=True)
     changed["spec"]["containers"][0]["image"] = "other"
-    refused = 'pods "p" is forbidden: violates PodSecurity "baseline:latest": host namespaces (hostPID=true)'
-    assert updated(changed, old) == refused
+    message = 'pods "p" is forbidden: violates PodSecurity "baseline:latest": host namespaces (hostPID=true)'
+    assert update_error(changed, old) == message
     debugged = pod(hostPID=True, ephemeralContainers=[{"name": "d", "image": "i"}])
-    assert updated(debugged, old, "ephemeralcontainers") == refused
-    assert updated(debugged, old, "status") == ""
+    assert update_error(debugged, old, "ephemeralcontainers") == message
+    assert update_error(debugged, old, "status") == ""
 
 
 def namespace(**labels: str) -> JsonObject:
-    return {"metadata": {"name": "ns", "labels": {LEVEL + key.replace("_", "-"): text for key, text in labels.items()}}}
+    return {
+        "metadata": {
+            "name": "ns",
+            "labels": {LABEL_PREFIX + key.replace("_", "-"): text for key, text in labels.items()},
+        }
+    }
 
 
-def test_labels_of_namespaces_are_levels_and_versions() -> None:
-    where = context("namespaces", name="ns")
-    error = refusal(namespace(enforce="odd", warn_version="1.2"), where)
+def test_invalid_pod_security_labels_are_rejected() -> None:
+    write_context = context("namespaces", name="ns")
+    error = admission_error(namespace(enforce="odd", warn_version="1.2"), write_context)
     assert (error.code, error.message) == (
         422,
         'Namespace "ns" is invalid: [metadata.labels[pod-security.kubernetes.io/enforce]: Invalid value: "odd": must '
@@ -99,42 +106,44 @@ def test_labels_of_namespaces_are_levels_and_versions() -> None:
         'value: "1.2": must be "latest" or "v1.x"]',
     )
     same = namespace(enforce="odd")
-    plugins.validate("update", same, same, where, AdmissionConfig())
-    plugins.validate("create", namespace(enforce="baseline", enforce_version="v1.30"), None, where, AdmissionConfig())
+    plugins.validate("update", same, same, write_context, AdmissionConfig())
+    plugins.validate(
+        "create", namespace(enforce="baseline", enforce_version="v1.30"), None, write_context, AdmissionConfig()
+    )
 
 
-def test_who_raises_a_level_is_told_of_the_pods_below_it() -> None:
+def test_raising_enforce_level_warns_about_existing_pods() -> None:
     pods = []
     for name, spec in (("b", {"hostPID": True}), ("a", {"hostPID": True}), ("c", {"hostIPC": True}), ("d", {})):
         pods.append({**pod(**spec), "metadata": {"name": name}})
-    where = context("namespaces", {("", "pods"): pods}, name="ns")
+    write_context = context("namespaces", {("", "pods"): pods}, name="ns")
 
-    def told(new: JsonObject, old: JsonObject) -> list[str]:
-        return list(plugins.mutate("update", new, old, where, AdmissionConfig()))
+    def warnings_for(new: JsonObject, old: JsonObject) -> list[str]:
+        return list(plugins.mutate("update", new, old, write_context, AdmissionConfig()))
 
-    assert told(namespace(enforce="baseline"), namespace()) == [
+    assert warnings_for(namespace(enforce="baseline"), namespace()) == [
         'existing pods in namespace "ns" violate the new PodSecurity enforce level "baseline:latest"',
         "a (and 2 other pods): host namespaces",
     ]
-    assert told(namespace(enforce="baseline"), namespace(enforce="baseline")) == []
-    assert told(namespace(enforce="baseline"), namespace(enforce="restricted")) == []
-    assert told(namespace(enforce="privileged"), namespace()) == []
+    assert warnings_for(namespace(enforce="baseline"), namespace(enforce="baseline")) == []
+    assert warnings_for(namespace(enforce="baseline"), namespace(enforce="restricted")) == []
+    assert warnings_for(namespace(enforce="privileged"), namespace()) == []
 
 
-def test_windows_has_no_capabilities_to_drop() -> None:
+def test_windows_pods_skip_linux_only_restrictions() -> None:
     container = {"name": "app", "image": "i", "securityContext": {"runAsNonRoot": True}}
     spec = {"containers": [container], "os": {"name": "windows"}}
     assert format_violations(spec, "restricted") == ""
     assert format_violations({"containers": [container]}, "restricted") != ""
 
 
-def test_host_ports_are_listed_as_text() -> None:
+def test_host_ports_are_sorted_as_strings() -> None:
     ports = [{"containerPort": number, "hostPort": number} for number in (90, 8080)]
     spec = {"containers": [{"name": "app", "image": "i", "ports": ports}]}
     assert format_violations(spec, "baseline") == 'hostPort (container "app" uses hostPorts 8080, 90)'
 
 
-def test_pods_with_users_of_their_own_may_be_root_within() -> None:
+def test_user_namespace_pods_may_run_as_root() -> None:
     container = {
         "name": "app",
         "securityContext": {
@@ -156,7 +165,7 @@ def test_pods_with_users_of_their_own_may_be_root_within() -> None:
     )
 
 
-def test_older_standards_forbid_less_or_more() -> None:
+def test_checks_depend_on_policy_version() -> None:
     spec = {
         "containers": [{"name": "app", "livenessProbe": {"httpGet": {"host": "h"}}}],
         "securityContext": {
@@ -176,14 +185,16 @@ def test_older_standards_forbid_less_or_more() -> None:
     assert list_forbidden_reasons(spec, "restricted", "v1.0") == ["seLinuxOptions", "forbidden sysctls"]
 
 
-def test_what_is_enforced_is_warned_of_too() -> None:
+def test_warn_level_defaults_to_enforce_level() -> None:
     workload = {"metadata": {"name": "d"}, "spec": {"template": pod(hostPID=True)}}
 
-    def told(**labels: str) -> list[str]:
-        where = context("deployments", {("", "namespaces"): [namespace(**labels)]}, "apps")
-        return list(plugins.mutate("create", workload, None, where, AdmissionConfig()))
+    def warnings_for(**labels: str) -> list[str]:
+        write_context = context("deployments", {("", "namespaces"): [namespace(**labels)]}, "apps")
+        return list(plugins.mutate("create", workload, None, write_context, AdmissionConfig()))
 
     text = "host namespaces (hostPID=true)"
-    assert told(enforce="baseline") == [f'would violate PodSecurity "baseline:latest": {text}']
-    assert told(enforce="baseline", enforce_version="v1.30") == [f'would violate PodSecurity "baseline:v1.30": {text}']
-    assert told(enforce="baseline", warn="privileged") == []
+    assert warnings_for(enforce="baseline") == [f'would violate PodSecurity "baseline:latest": {text}']
+    assert warnings_for(enforce="baseline", enforce_version="v1.30") == [
+        f'would violate PodSecurity "baseline:v1.30": {text}'
+    ]
+    assert warnings_for(enforce="baseline", warn="privileged") == []

@@ -1,4 +1,4 @@
-"""Annotations that steer the simulation: what fits, and who is warned of what does not."""
+"""Test the validation of `sim.kube32.io` annotations and the resulting warnings."""
 
 from __future__ import annotations
 
@@ -14,25 +14,28 @@ from kube32_sim.cluster.wiring import admission_config
 from kube32_sim.options import CONTROLLER_NAMES, ServeOptions
 from tests.support.objects import job
 from tests.support.strategies import NOW, TABLE
-from tests.unit.apiserver.admission.helpers import Stored
+from tests.unit.apiserver.admission.helpers import FakeLookup
 
 PODS, NODES, DEPLOYMENTS, JOBS = ("", "pods"), ("", "nodes"), ("apps", "deployments"), ("batch", "jobs")
-WARNING = AdmissionConfig(annotation_warnings=True)
+WARNINGS_ENABLED = AdmissionConfig(annotation_warnings=True)
 PREFIX = "sim.kube32.io/"
-FAULTS = [*steering.FAULT_KINDS, "brownout:10s", "brownout:24h", "slow:1ms", "slow:2.5", "slow:1h"]
-NO_FAULTS = ["broken", "Stopped", "", "stopped:5s", "slow:", "slow:0s", "slow:61m", "brownout:9s", "brownout:soon"]
+VALID_FAULTS = [*steering.FAULT_KINDS, "brownout:10s", "brownout:24h", "slow:1ms", "slow:2.5", "slow:1h"]
+INVALID_FAULTS = ["broken", "Stopped", "", "stopped:5s", "slow:", "slow:0s", "slow:61m", "brownout:9s", "brownout:soon"]
 
 
 def annotated(**annotations: str) -> JsonObject:
-    """metadata; annotations without their prefix, and `_` for `-`."""
+    """Build metadata with annotations, so that `run_seconds` becomes `sim.kube32.io/run-seconds`."""
     return {"name": "p", "annotations": {PREFIX + name.replace("_", "-"): text for name, text in annotations.items()}}
 
 
-def told(
-    storage: tuple[str, str], obj: JsonObject, old: JsonObject | None = None, config: AdmissionConfig = WARNING
+def warnings_for(
+    group_resource: tuple[str, str],
+    obj: JsonObject,
+    old: JsonObject | None = None,
+    config: AdmissionConfig = WARNINGS_ENABLED,
 ) -> list[str]:
-    row = TABLE.by_group_resource(storage)
-    context = WriteContext(row, "ns" if row.namespaced else "", "p", NOW, Stored({}))
+    resource_type = TABLE.by_group_resource(group_resource)
+    context = WriteContext(resource_type, "ns" if resource_type.namespaced else "", "p", NOW, FakeLookup({}))
     return list(plugins.collect_warnings(obj, old, context, config))
 
 
@@ -41,28 +44,28 @@ def pod(**annotations: str) -> JsonObject:
 
 
 @pytest.mark.parametrize(
-    ("kind", "name", "good", "bad", "why"),
+    ("kind", "name", "good", "bad", "reason"),
     [
-        ("Pod", "run-seconds", ["0", "1.5", "3600"], ["soon", "-1", "inf", "nan", ""], "no number of seconds"),
-        ("Pod", "ready-after-seconds", ["0", "2"], ["", "1s"], "no number of seconds"),
-        ("Pod", "exit-code", ["0", "255"], ["256", "-1", "²", "", "0001"], "no exit code between 0 and 255"),
+        ("Pod", "run-seconds", ["0", "1.5", "3600"], ["soon", "-1", "inf", "nan", ""], "not a valid number of seconds"),
+        ("Pod", "ready-after-seconds", ["0", "2"], ["", "1s"], "not a valid number of seconds"),
+        ("Pod", "exit-code", ["0", "255"], ["256", "-1", "²", "", "0001"], "not an exit code between 0 and 255"),
         ("Pod", "log", ["", "led on\n"], [], ""),
-        ("Node", "fault", FAULTS, NO_FAULTS, f"none of {steering.FAULT_SYNTAX}"),
+        ("Node", "fault", VALID_FAULTS, INVALID_FAULTS, f"not one of {steering.FAULT_SYNTAX}"),
     ],
 )
-def test_what_fits(kind: str, name: str, good: list[str], bad: list[str], why: str) -> None:
+def test_annotation_values_are_validated(kind: str, name: str, good: list[str], bad: list[str], reason: str) -> None:
     for text in good:
         assert steering.validate_sim_annotations(kind, {"annotations": {PREFIX + name: text}}) == []
     for text in bad:
         (problem,) = steering.validate_sim_annotations(kind, {"annotations": {PREFIX + name: text}})
-        assert problem == f"annotation {PREFIX}{name} is {why}: {text!r}"
+        assert problem == f"annotation {PREFIX}{name} is {reason}: {text!r}"
 
 
-def test_what_is_unknown() -> None:
+def test_unknown_or_misplaced_annotation_is_reported() -> None:
     (problem,) = steering.validate_sim_annotations("Pod", annotated(run_secs="1", log="x") | {"labels": {}})
     assert (
-        problem
-        == f"annotation {PREFIX}run-secs is unknown on a Pod; there are: {', '.join(steering.KNOWN_ANNOTATIONS['Pod'])}"
+        problem == f"annotation {PREFIX}run-secs is unknown on a Pod; supported annotations: "
+        f"{', '.join(steering.KNOWN_ANNOTATIONS['Pod'])}"
     )
     (problem,) = steering.validate_sim_annotations("Node", annotated(run_seconds="1"))
     assert problem == f"annotation {PREFIX}run-seconds belongs on a Pod, not on a Node"
@@ -70,78 +73,82 @@ def test_what_is_unknown() -> None:
         assert steering.validate_sim_annotations("Node", metadata) == []
 
 
-def test_who_writes_them_is_warned_as_long_as_they_are_new() -> None:
+def test_invalid_annotation_warns_only_when_new_or_changed() -> None:
     bad = pod(run_seconds="soon", exit_code="3")
-    (text,) = told(PODS, bad)
-    assert "run-seconds is no number of seconds: 'soon'" in text
-    assert told(PODS, bad, old=bad) == []
-    assert told(PODS, bad, old=pod(run_seconds="later")) == [text]
-    assert told(PODS, pod(run_seconds="1")) == []
-    assert len(told(NODES, {"metadata": annotated(fault="broken")}, {"metadata": {"name": "n"}})) == 1
+    (text,) = warnings_for(PODS, bad)
+    assert "run-seconds is not a valid number of seconds: 'soon'" in text
+    assert warnings_for(PODS, bad, old=bad) == []
+    assert warnings_for(PODS, bad, old=pod(run_seconds="later")) == [text]
+    assert warnings_for(PODS, pod(run_seconds="1")) == []
+    assert len(warnings_for(NODES, {"metadata": annotated(fault="broken")}, {"metadata": {"name": "n"}})) == 1
 
 
-@pytest.mark.parametrize("storage", POD_TEMPLATE_PATHS, ids="/".join)
-def test_templates_are_looked_at_too(storage: tuple[str, str]) -> None:
-    path = POD_TEMPLATE_PATHS[storage]
+@pytest.mark.parametrize("group_resource", POD_TEMPLATE_PATHS, ids="/".join)
+def test_pod_template_annotations_are_validated(group_resource: tuple[str, str]) -> None:
+    path = POD_TEMPLATE_PATHS[group_resource]
     obj: JsonObject = pod(log_text="x")
     for key in reversed(path):
         obj = {key: obj}
-    (text,) = told(storage, {"metadata": {"name": "w"}, **obj})
+    (text,) = warnings_for(group_resource, {"metadata": {"name": "w"}, **obj})
     assert text.startswith(f"{'.'.join(path)}.metadata.annotations: annotation {PREFIX}log-text is unknown")
-    (text,) = told(storage, {"metadata": annotated(log="x")})
-    kind = TABLE.by_group_resource(storage).kind
+    (text,) = warnings_for(group_resource, {"metadata": annotated(log="x")})
+    kind = TABLE.by_group_resource(group_resource).kind
+    assert text == f"annotation {PREFIX}log has no effect on a {kind}; move it to {'.'.join(path)}.metadata.annotations"
+
+
+def test_pod_template_hash_annotation_causes_no_warning() -> None:
     assert (
-        text
-        == f"annotation {PREFIX}log does nothing on a {kind}; it belongs into {'.'.join(path)}.metadata.annotations"
+        warnings_for(DEPLOYMENTS, {"metadata": annotated(pod_template_hash="abc"), "spec": {"template": pod()}}) == []
     )
 
 
-def test_the_mark_of_the_deployment_loop_is_no_mistake() -> None:
-    assert told(DEPLOYMENTS, {"metadata": annotated(pod_template_hash="abc"), "spec": {"template": pod()}}) == []
-
-
-ENDLESS = f"{PREFIX}run-seconds is not set: the containers run until the pod is deleted"
-ENDLESS_JOB = (
+POD_WARNING = f"{PREFIX}run-seconds is not set: the containers run until the pod is deleted"
+JOB_WARNING = (
     f"spec.template.metadata.annotations: {PREFIX}run-seconds is not set: the Job's pods run until they are deleted"
 )
 
 
-def once(policy: str = "Never", container: JsonObject | None = None, **annotations: str) -> JsonObject:
+def batch_pod(policy: str = "Never", container: JsonObject | None = None, **annotations: str) -> JsonObject:
     return {**pod(**annotations), "spec": {"restartPolicy": policy, "containers": [{"name": "c", **(container or {})}]}}
 
 
 @pytest.mark.parametrize("policy", ["Never", "OnFailure"])
-def test_containers_that_never_end_are_told_of_once(policy: str) -> None:
-    assert told(PODS, once(policy)) == [ENDLESS]
-    assert told(JOBS, job("j", once(policy))) == [ENDLESS_JOB]
+def test_missing_run_seconds_warns_on_create_only(policy: str) -> None:
+    assert warnings_for(PODS, batch_pod(policy)) == [POD_WARNING]
+    assert warnings_for(JOBS, job("j", batch_pod(policy))) == [JOB_WARNING]
     assert (
-        told(PODS, once(policy), old=once(policy))
-        == told(JOBS, job("j", once(policy)), old=job("j", once(policy)))
+        warnings_for(PODS, batch_pod(policy), old=batch_pod(policy))
+        == warnings_for(JOBS, job("j", batch_pod(policy)), old=job("j", batch_pod(policy)))
         == []
     )
-    assert told(PODS, once(policy), config=AdmissionConfig()) == []
+    assert warnings_for(PODS, batch_pod(policy), config=AdmissionConfig()) == []
 
 
-def test_containers_that_end_or_are_not_to_end_are_not() -> None:
-    for ending in (once(run_seconds="1"), once("OnFailure", {"stdinOnce": True}), once("Always"), pod()):
-        assert told(PODS, ending) == told(JOBS, job("j", ending)) == []
-    timed = once()
+def test_no_run_seconds_warning_for_bounded_or_long_running_pods() -> None:
+    for obj in (batch_pod(run_seconds="1"), batch_pod("OnFailure", {"stdinOnce": True}), batch_pod("Always"), pod()):
+        assert warnings_for(PODS, obj) == warnings_for(JOBS, job("j", obj)) == []
+    timed = batch_pod()
     timed["spec"]["activeDeadlineSeconds"] = 30
     assert (
-        told(PODS, timed) == told(JOBS, job("j", timed)) == told(JOBS, job("j", once(), activeDeadlineSeconds=30)) == []
+        warnings_for(PODS, timed)
+        == warnings_for(JOBS, job("j", timed))
+        == warnings_for(JOBS, job("j", batch_pod(), activeDeadlineSeconds=30))
+        == []
     )
-    assert told(DEPLOYMENTS, job("j", once())) == []
+    assert warnings_for(DEPLOYMENTS, job("j", batch_pod())) == []
 
 
 @pytest.mark.parametrize("owner", ["Job", "CronJob", "Workflow"])
-def test_what_has_an_owner_is_not_told_of(owner: str) -> None:
-    """kubectl 1.25 makes no controller of a CronJob when it creates a Job of it."""
-    for storage, obj in ((PODS, once()), (JOBS, job("j", once()))):
+def test_no_run_seconds_warning_for_owned_objects(owner: str) -> None:
+    """Any owner counts, because kubectl 1.25 omits `controller` when it creates a Job from a CronJob."""
+    for group_resource, obj in ((PODS, batch_pod()), (JOBS, job("j", batch_pod()))):
         obj["metadata"]["ownerReferences"] = [{"kind": owner, "name": "j", "uid": "u"}]
-        assert told(storage, obj) == []
+        assert warnings_for(group_resource, obj) == []
 
 
-def test_a_bare_server_does_not_warn() -> None:
-    assert told(PODS, pod(run_seconds="soon"), config=AdmissionConfig()) == []
+def test_warnings_are_disabled_without_controllers() -> None:
+    assert warnings_for(PODS, pod(run_seconds="soon"), config=AdmissionConfig()) == []
     assert not admission_config(ServeOptions(controllers="none")).annotation_warnings
-    assert all(admission_config(ServeOptions(controllers=loop)).annotation_warnings for loop in CONTROLLER_NAMES)
+    assert all(
+        admission_config(ServeOptions(controllers=controller)).annotation_warnings for controller in CONTROLLER_NAMES
+    )

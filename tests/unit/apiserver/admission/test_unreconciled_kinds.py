@@ -1,4 +1,4 @@
-"""Kinds that nothing acts on: who creates one is told."""
+"""Test the warning for creating an object that no controller reconciles."""
 
 from __future__ import annotations
 
@@ -14,31 +14,33 @@ from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.cluster.wiring import admission_config
 from kube32_sim.options import ServeOptions
 from tests.support.strategies import NOW, TABLE
-from tests.unit.apiserver.admission.helpers import Stored
+from tests.unit.apiserver.admission.helpers import FakeLookup
 
-WARNING = AdmissionConfig(unreconciled_warnings=True)
+WARNINGS_ENABLED = AdmissionConfig(unreconciled_warnings=True)
 
 
-def told(
-    plural: str, group: str, config: AdmissionConfig = WARNING, verb: str = "create", **metadata: Any
+def warnings_for(
+    plural: str, group: str, config: AdmissionConfig = WARNINGS_ENABLED, verb: str = "create", **metadata: Any
 ) -> list[str]:
-    row = TABLE.by_group_resource((group, plural))
+    resource_type = TABLE.by_group_resource((group, plural))
     obj = {"metadata": {"name": "p", **metadata}, "spec": {"template": {"spec": {"containers": []}}}}
     old = obj if verb == "update" else None
-    return list(plugins.mutate(verb, obj, old, context(row), config))
+    return list(plugins.mutate(verb, obj, old, context(resource_type), config))
 
 
-def context(row: ResourceType, subresource: str = "") -> WriteContext:
-    return WriteContext(row, "ns" if row.namespaced else "", "p", NOW, Stored({}), False, "admin", subresource)
+def context(resource_type: ResourceType, subresource: str = "") -> WriteContext:
+    return WriteContext(
+        resource_type, "ns" if resource_type.namespaced else "", "p", NOW, FakeLookup({}), False, "admin", subresource
+    )
 
 
-@pytest.mark.parametrize("storage", unreconciled_kinds.UNRECONCILED_KINDS, ids="/".join)
-def test_the_warning_names_the_kind(storage: tuple[str, str]) -> None:
-    group, plural = storage
-    (text,) = told(plural, group)
-    kinds, _ = unreconciled_kinds.UNRECONCILED_KINDS[storage]
+@pytest.mark.parametrize("group_resource", unreconciled_kinds.UNRECONCILED_KINDS, ids="/".join)
+def test_warning_names_the_kind(group_resource: tuple[str, str]) -> None:
+    group, plural = group_resource
+    (text,) = warnings_for(plural, group)
+    kinds, _ = unreconciled_kinds.UNRECONCILED_KINDS[group_resource]
     assert kinds.lower() == plural
-    assert kinds.startswith(TABLE.by_group_resource(storage).kind[:-1])
+    assert kinds.startswith(TABLE.by_group_resource(group_resource).kind[:-1])
     assert text.startswith(f"kube32-sim stores {kinds} but ")
 
 
@@ -54,21 +56,21 @@ def test_the_warning_names_the_kind(storage: tuple[str, str]) -> None:
         ("networkpolicies", "networking.k8s.io", "kube32-sim stores NetworkPolicies but does not enforce them"),
     ],
 )
-def test_the_warning_says_what_does_not_happen(plural: str, group: str, text: str) -> None:
-    assert told(plural, group) == [text]
+def test_warning_describes_missing_behavior(plural: str, group: str, text: str) -> None:
+    assert warnings_for(plural, group) == [text]
 
 
-def test_changes_are_not_warned_about_nor_are_creations_where_no_loops_run() -> None:
-    assert told("statefulsets", "apps", verb="update") == []
-    assert told("statefulsets", "apps", AdmissionConfig()) == []
-    assert told("deployments", "apps") == []
+def test_no_warning_on_update_or_without_controllers() -> None:
+    assert warnings_for("statefulsets", "apps", verb="update") == []
+    assert warnings_for("statefulsets", "apps", AdmissionConfig()) == []
+    assert warnings_for("deployments", "apps") == []
     assert admission_config(ServeOptions()).unreconciled_warnings
     assert admission_config(ServeOptions(controllers="job")).unreconciled_warnings
     assert not admission_config(ServeOptions(controllers="none")).unreconciled_warnings
 
 
-def test_a_replica_set_with_a_controller_is_that_controllers() -> None:
+def test_replica_set_with_controller_owner_causes_no_warning() -> None:
     owner = {"apiVersion": "example.com/v1", "kind": "Rollout", "name": "r", "uid": "u"}
-    assert told("replicasets", "apps", ownerReferences=[owner | {"controller": True}]) == []
-    assert len(told("replicasets", "apps", ownerReferences=[owner])) == 1
-    assert len(told("statefulsets", "apps", ownerReferences=[owner | {"controller": True}])) == 1
+    assert warnings_for("replicasets", "apps", ownerReferences=[owner | {"controller": True}]) == []
+    assert len(warnings_for("replicasets", "apps", ownerReferences=[owner])) == 1
+    assert len(warnings_for("statefulsets", "apps", ownerReferences=[owner | {"controller": True}])) == 1

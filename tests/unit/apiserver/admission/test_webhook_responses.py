@@ -1,4 +1,4 @@
-"""What webhooks answer, read without any network: only what makes sense counts, and nothing else breaks anything."""
+"""Test the parsing of admission webhook responses and configurations."""
 
 from __future__ import annotations
 
@@ -8,46 +8,48 @@ from typing import Any
 import orjson
 import pytest
 from hypothesis import given
-from hypothesis import strategies as some
+from hypothesis import strategies as st
 
 from kube32_sim.apiserver.admission.webhook import review
 from kube32_sim.apiserver.admission.webhook.configuration import REVIEW_VERSIONS, compile_webhooks
 
-JSON = some.recursive(
-    some.none() | some.booleans() | some.integers(-5, 700) | some.text(max_size=4),
-    lambda inner: some.lists(inner, max_size=3) | some.dictionaries(some.text(max_size=4), inner, max_size=3),
+JSON = st.recursive(
+    st.none() | st.booleans() | st.integers(-5, 700) | st.text(max_size=4),
+    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(max_size=4), inner, max_size=3),
     max_leaves=8,
 )
-RESPONSE = some.fixed_dictionaries(
+RESPONSE = st.fixed_dictionaries(
     {},
     optional={
-        "uid": some.just("u") | JSON,
+        "uid": st.just("u") | JSON,
         "allowed": JSON,
-        "status": some.fixed_dictionaries({}, optional=dict.fromkeys(("code", "message", "reason", "details"), JSON))
+        "status": st.fixed_dictionaries({}, optional=dict.fromkeys(("code", "message", "reason", "details"), JSON))
         | JSON,
-        "patch": some.sampled_from(["", "W10=", "e30=", "bnVsbA=="]) | JSON,
-        "patchType": some.just("JSONPatch") | JSON,
+        "patch": st.sampled_from(["", "W10=", "e30=", "bnVsbA=="]) | JSON,
+        "patchType": st.just("JSONPatch") | JSON,
         "warnings": JSON,
     },
 )
 
 
-@given(RESPONSE, some.sampled_from(REVIEW_VERSIONS), some.booleans())
-def test_any_answer_is_an_answer_or_unusable(response: dict[str, Any], version: str, mutating: bool) -> None:
-    whole = {"kind": "AdmissionReview", "apiVersion": f"admission.k8s.io/{version}", "response": response}
+@given(RESPONSE, st.sampled_from(REVIEW_VERSIONS), st.booleans())
+def test_arbitrary_response_is_parsed_or_rejected_cleanly(
+    response: dict[str, Any], version: str, mutating: bool
+) -> None:
+    body = {"kind": "AdmissionReview", "apiVersion": f"admission.k8s.io/{version}", "response": response}
     try:
-        answer = review.parse_response(200, orjson.dumps(whole), "u", version, mutating=mutating)
+        parsed = review.parse_response(200, orjson.dumps(body), "u", version, mutating=mutating)
     except review.InvalidResponseError:
         return
-    error = review.denied_error("w", answer.status)
+    error = review.denied_error("w", parsed.status)
     assert 400 <= error.code <= 599
     orjson.dumps(error.status())
-    assert all(isinstance(text, str) for text in answer.warnings)
-    assert answer.patch is None or all(isinstance(operation, dict) for operation in answer.patch)
+    assert all(isinstance(text, str) for text in parsed.warnings)
+    assert parsed.patch is None or all(isinstance(operation, dict) for operation in parsed.patch)
 
 
-@given(some.integers(100, 599), some.binary(max_size=40))
-def test_any_bytes_are_unusable(code: int, data: bytes) -> None:
+@given(st.integers(100, 599), st.binary(max_size=40))
+def test_arbitrary_bytes_are_rejected(code: int, data: bytes) -> None:
     with pytest.raises(review.InvalidResponseError):
         review.parse_response(code, data, "u", "v1", mutating=True)
 
@@ -56,7 +58,7 @@ def encoded(value: Any) -> str:
     return base64.b64encode(orjson.dumps(value)).decode()
 
 
-PATCHES = [
+INVALID_PATCHES = [
     (True, {"patch": "W10="}, "webhook returned response.patch but not response.patchType"),
     (True, {"patchType": "JSONPatch"}, "webhook returned response.patchType but not response.patch"),
     (True, {"patch": "W10=", "patchType": ""}, 'webhook returned invalid response.patchType of ""'),
@@ -70,21 +72,21 @@ PATCHES = [
 ]
 
 
-@pytest.mark.parametrize(("mutating", "response", "why"), PATCHES)
-def test_patches(mutating: bool, response: dict[str, Any], why: str) -> None:
-    whole = {"kind": "AdmissionReview", "apiVersion": "admission.k8s.io/v1", "response": {"uid": "u", **response}}
-    with pytest.raises(review.InvalidResponseError) as failure:
-        review.parse_response(200, orjson.dumps(whole), "u", "v1", mutating=mutating)
-    assert why in str(failure.value)
+@pytest.mark.parametrize(("mutating", "response", "message"), INVALID_PATCHES)
+def test_invalid_patch_response_is_rejected(mutating: bool, response: dict[str, Any], message: str) -> None:
+    body = {"kind": "AdmissionReview", "apiVersion": "admission.k8s.io/v1", "response": {"uid": "u", **response}}
+    with pytest.raises(review.InvalidResponseError) as caught:
+        review.parse_response(200, orjson.dumps(body), "u", "v1", mutating=mutating)
+    assert message in str(caught.value)
 
 
-def test_an_empty_patch_is_none() -> None:
+def test_empty_patch_is_ignored() -> None:
     response = {"uid": "u", "allowed": True, "patch": "W10=", "patchType": "JSONPatch"}
-    whole = {"kind": "AdmissionReview", "apiVersion": "admission.k8s.io/v1", "response": response}
-    assert not review.parse_response(200, orjson.dumps(whole), "u", "v1", mutating=True).patch
+    body = {"kind": "AdmissionReview", "apiVersion": "admission.k8s.io/v1", "response": response}
+    assert not review.parse_response(200, orjson.dumps(body), "u", "v1", mutating=True).patch
 
 
-HTTP = {
+MESSAGES_BY_STATUS = {
     400: "the server rejected our request for an unknown reason",
     403: "said",
     418: "the server responded with the status code 418 but did not return more information",
@@ -94,14 +96,14 @@ HTTP = {
 }
 
 
-@pytest.mark.parametrize("code", HTTP)
-def test_http_failures(code: int) -> None:
-    with pytest.raises(review.InvalidResponseError) as failure:
+@pytest.mark.parametrize("code", MESSAGES_BY_STATUS)
+def test_http_error_status_produces_upstream_message(code: int) -> None:
+    with pytest.raises(review.InvalidResponseError) as caught:
         review.parse_response(code, b" said\n", "u", "v1", mutating=False)
-    assert str(failure.value) == f"failed to call webhook: {HTTP[code]}"
+    assert str(caught.value) == f"failed to call webhook: {MESSAGES_BY_STATUS[code]}"
 
 
-def test_a_configuration_made_ready() -> None:
+def test_compile_webhooks_applies_settings_and_defaults() -> None:
     hooks: list[dict[str, Any]] = [
         {
             "name": "a",
@@ -112,11 +114,11 @@ def test_a_configuration_made_ready() -> None:
         {"name": "b", "sideEffects": "NoneOnDryRun", "reinvocationPolicy": "IfNeeded", "timeoutSeconds": 3},
         {"name": "c", "sideEffects": "None", "matchConditions": [{"name": "n", "expression": "true"}]},
     ]
-    made = compile_webhooks({"metadata": {"name": "m"}, "webhooks": hooks})
-    assert [one.key for one in made] == [("m", "a"), ("m", "b"), ("m", "c")]
-    assert [(one.version, one.timeout, one.fail_open, one.reinvoke, one.dry_run) for one in made] == [
+    compiled = compile_webhooks({"metadata": {"name": "m"}, "webhooks": hooks})
+    assert [hook.key for hook in compiled] == [("m", "a"), ("m", "b"), ("m", "c")]
+    assert [(hook.version, hook.timeout, hook.fail_open, hook.reinvoke, hook.dry_run) for hook in compiled] == [
         ("v1beta1", 10, True, False, False),
         ("", 3, False, True, True),
         ("", 10, False, False, True),
     ]
-    assert [one.conditions is not None for one in made] == [False, False, True]
+    assert [hook.conditions is not None for hook in compiled] == [False, False, True]

@@ -1,4 +1,4 @@
-"""Request bodies: JSON, YAML and protobuf, what they must say of themselves, unknown and repeated fields."""
+"""Test the decoding of JSON, YAML and protobuf request bodies."""
 
 from __future__ import annotations
 
@@ -21,28 +21,30 @@ WIDGET = ResourceType("x.io", "v1", "Widget", "widgets", "widget", namespaced=Tr
 UNRECOGNIZED = "the object provided is unrecognized (must be of type ConfigMap): couldn't get version/kind; "
 
 
-def body(data: Any, row: ResourceType = CONFIG_MAP, validation: str = "Warn", media: str = "json") -> Any:
+def decode(data: Any, resource_type: ResourceType = CONFIG_MAP, validation: str = "Warn", media: str = "json") -> Any:
     raw = data if isinstance(data, bytes) else json.dumps(data).encode()
-    return decode_body(raw, media, row, validation)
+    return decode_body(raw, media, resource_type, validation)
 
 
-def refusal(data: Any, row: ResourceType = CONFIG_MAP, validation: str = "Warn", media: str = "json") -> str:
+def decode_error(
+    data: Any, resource_type: ResourceType = CONFIG_MAP, validation: str = "Warn", media: str = "json"
+) -> str:
     with pytest.raises(ApiError) as raised:
-        body(data, row, validation, media)
+        decode(data, resource_type, validation, media)
     assert raised.value.code == 400
     return raised.value.message
 
 
-def test_an_object_leaves_without_version_and_kind() -> None:
-    given = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"k": "v"}}
-    assert body(given) == ({"metadata": {"name": "a"}, "data": {"k": "v"}}, [])
+def test_decoding_strips_api_version_and_kind() -> None:
+    manifest = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"k": "v"}}
+    assert decode(manifest) == ({"metadata": {"name": "a"}, "data": {"k": "v"}}, [])
 
 
 @pytest.mark.parametrize(
-    "given", [{}, {"apiVersion": "v1"}, {"kind": "ConfigMap"}, {"kind": None, "apiVersion": ""}, b"null", b" {} "]
+    "manifest", [{}, {"apiVersion": "v1"}, {"kind": "ConfigMap"}, {"kind": None, "apiVersion": ""}, b"null", b" {} "]
 )
-def test_version_and_kind_may_be_left_out(given: Any) -> None:
-    assert body(given) == ({"metadata": {}}, [])
+def test_api_version_and_kind_are_optional(manifest: Any) -> None:
+    assert decode(manifest) == ({"metadata": {}}, [])
 
 
 @pytest.mark.parametrize(
@@ -65,23 +67,23 @@ def test_version_and_kind_may_be_left_out(given: Any) -> None:
         ),
     ],
 )
-def test_what_is_no_object(data: bytes, rest: str) -> None:
-    assert refusal(data) == UNRECOGNIZED + rest
+def test_malformed_json_is_rejected_with_go_message(data: bytes, rest: str) -> None:
+    assert decode_error(data) == UNRECOGNIZED + rest
 
 
 @pytest.mark.parametrize("data", [b"[]", b'"text"', b"5", b"true"])
-def test_other_values_are_no_object(data: bytes) -> None:
-    assert refusal(data).startswith(UNRECOGNIZED + "json parse error: json: cannot unmarshal ")
+def test_non_object_json_is_rejected(data: bytes) -> None:
+    assert decode_error(data).startswith(UNRECOGNIZED + "json parse error: json: cannot unmarshal ")
 
 
 @pytest.mark.parametrize("depth", [300, 1100, 100_000])
-def test_deep_nesting_is_refused(depth: int) -> None:
-    assert "exceeded max depth" in refusal(b'{"a":' * depth + b"1" + b"}" * depth)
-    assert "exceeded max depth" in refusal(b'{"a":' + b"[" * depth + b"]" * depth + b"}")
+def test_deep_nesting_is_rejected(depth: int) -> None:
+    assert "exceeded max depth" in decode_error(b'{"a":' * depth + b"1" + b"}" * depth)
+    assert "exceeded max depth" in decode_error(b'{"a":' + b"[" * depth + b"]" * depth + b"}")
 
 
 @pytest.mark.parametrize(
-    ("version", "kind", "row", "message"),
+    ("version", "kind", "resource_type", "message"),
     [
         (
             "v1",
@@ -118,55 +120,62 @@ def test_deep_nesting_is_refused(depth: int) -> None:
         ),
     ],
 )
-def test_another_kind_or_version(version: str, kind: str, row: ResourceType, message: str) -> None:
-    assert refusal({"apiVersion": version, "kind": kind}, row) == message
+def test_mismatched_kind_or_version_is_rejected(
+    version: str, kind: str, resource_type: ResourceType, message: str
+) -> None:
+    assert decode_error({"apiVersion": version, "kind": kind}, resource_type) == message
 
 
-@pytest.mark.parametrize(("version", "kind", "row"), [("v2", "ConfigMap", CONFIG_MAP), ("v1", "pod", POD)])
-def test_a_kind_that_is_not_registered(version: str, kind: str, row: ResourceType) -> None:
-    start = f'{kind} in version "{version}" cannot be handled as a {row.kind}: no kind "{kind}" is registered for '
-    assert refusal({"apiVersion": version, "kind": kind}, row).startswith(f'{start}version "{version}" in scheme "')
+@pytest.mark.parametrize(("version", "kind", "resource_type"), [("v2", "ConfigMap", CONFIG_MAP), ("v1", "pod", POD)])
+def test_unregistered_kind_is_rejected(version: str, kind: str, resource_type: ResourceType) -> None:
+    start = (
+        f'{kind} in version "{version}" cannot be handled as a {resource_type.kind}: '
+        f'no kind "{kind}" is registered for '
+    )
+    assert decode_error({"apiVersion": version, "kind": kind}, resource_type).startswith(
+        f'{start}version "{version}" in scheme "'
+    )
 
 
-def test_evictions_come_in_every_version() -> None:
-    given = {"apiVersion": "policy/v1beta1", "kind": "Eviction", "metadata": {"name": "a"}}
-    assert body(given, build_body_type("policy", "v1", "Eviction"))[0] == {"metadata": {"name": "a"}}
+def test_eviction_accepts_v1beta1() -> None:
+    manifest = {"apiVersion": "policy/v1beta1", "kind": "Eviction", "metadata": {"name": "a"}}
+    assert decode(manifest, build_body_type("policy", "v1", "Eviction"))[0] == {"metadata": {"name": "a"}}
 
 
 def test_type_errors_name_the_kind() -> None:
-    assert refusal({"data": {"n": 5}}) == (
+    assert decode_error({"data": {"n": 5}}) == (
         'ConfigMap in version "v1" cannot be handled as a ConfigMap: '
         "json: cannot unmarshal number into Go struct field ConfigMap.data of type string"
     )
 
 
 @pytest.mark.parametrize("number", ["1.50", "1e1", "99999999999999999999", "-0.0"])
-def test_numbers_are_quoted_as_they_were_written(number: str) -> None:
+def test_type_error_quotes_number_as_written(number: str) -> None:
     data = f'{{"spec":{{"replicas":{number}}}}}'.encode()
-    assert f"cannot unmarshal number {number} into" in refusal(data, DEPLOYMENT)
+    assert f"cannot unmarshal number {number} into" in decode_error(data, DEPLOYMENT)
 
 
-def test_a_quantity_given_as_a_number_keeps_its_form() -> None:
+def test_numeric_quantity_keeps_its_notation() -> None:
     data = b'{"spec":{"containers":[{"name":"a","resources":{"limits":{"memory":1e6,"cpu":0.10}}}]}}'
-    limits = body(data, POD)[0]["spec"]["containers"][0]["resources"]["limits"]
+    limits = decode(data, POD)[0]["spec"]["containers"][0]["resources"]["limits"]
     assert limits == {"memory": "1e6", "cpu": "100m"}
 
 
-FAULTY = b'{"metadata":{"name":"d"},"data":{"a":"1","a":"2"},"data2":{"b":1,"b":2}}'
-FAULTS = ['duplicate field "data.a"', 'unknown field "data2"']
+BAD_FIELDS_BODY = b'{"metadata":{"name":"d"},"data":{"a":"1","a":"2"},"data2":{"b":1,"b":2}}'
+FIELD_WARNINGS = ['duplicate field "data.a"', 'unknown field "data2"']
 
 
-def test_unknown_and_repeated_fields() -> None:
+def test_unknown_and_duplicate_fields_follow_validation_mode() -> None:
     obj = {"metadata": {"name": "d"}, "data": {"a": "2"}}
-    assert body(FAULTY, validation="Warn") == (obj, FAULTS)
-    assert body(FAULTY, validation="Ignore") == (obj, [])
+    assert decode(BAD_FIELDS_BODY, validation="Warn") == (obj, FIELD_WARNINGS)
+    assert decode(BAD_FIELDS_BODY, validation="Ignore") == (obj, [])
     start = 'ConfigMap in version "v1" cannot be handled as a ConfigMap: strict decoding error: '
-    assert refusal(FAULTY, validation="Strict") == start + ", ".join(FAULTS)
+    assert decode_error(BAD_FIELDS_BODY, validation="Strict") == start + ", ".join(FIELD_WARNINGS)
 
 
-def test_faults_come_in_the_order_of_the_text() -> None:
+def test_field_warnings_are_in_document_order() -> None:
     data = b'{"odd":1,"spec":{"containers":[{"name":"a","x":1,"name":"b"},{"name":"c","name":"d"}]},"even":1}'
-    assert body(data, POD)[1] == [
+    assert decode(data, POD)[1] == [
         'unknown field "odd"',
         'unknown field "spec.containers[0].x"',
         'duplicate field "spec.containers[0].name"',
@@ -177,13 +186,13 @@ def test_faults_come_in_the_order_of_the_text() -> None:
 
 def test_repeated_objects_merge_as_in_go() -> None:
     data = b'{"metadata":{"name":"a","labels":{"x":"1"}},"metadata":{"namespace":"n","labels":{"y":"2"}}}'
-    assert body(data)[0] == {"metadata": {"name": "a", "labels": {"x": "1", "y": "2"}, "namespace": "n"}}
+    assert decode(data)[0] == {"metadata": {"name": "a", "labels": {"x": "1", "y": "2"}, "namespace": "n"}}
 
 
 def test_escaped_colons_do_not_hide_a_repeated_key() -> None:
     data = b'{"data":{"a":"\\u003a","a":"x"}}'
-    assert body(data)[1] == ['duplicate field "data.a"']
-    assert body(b'{"data":{"a":"\\u003A","b":"::"}}')[1] == []
+    assert decode(data)[1] == ['duplicate field "data.a"']
+    assert decode(b'{"data":{"a":"\\u003A","b":"::"}}')[1] == []
 
 
 KEYS = st.sampled_from(["a", "b", 'c":', "d"])
@@ -194,78 +203,80 @@ PAIRS = st.recursive(
 )
 
 
-def _text(value: Any) -> str:
+def _to_json(value: Any) -> str:
     if isinstance(value, tuple):
-        return "{" + ",".join(f"{json.dumps(name)} : {_text(item)}" for name, item in value) + "}"
-    return "[" + ",".join(map(_text, value)) + "]" if isinstance(value, list) else json.dumps(value)
+        return "{" + ",".join(f"{json.dumps(name)} : {_to_json(item)}" for name, item in value) + "}"
+    return "[" + ",".join(map(_to_json, value)) + "]" if isinstance(value, list) else json.dumps(value)
 
 
-def _repeats(value: Any) -> bool:
+def _has_duplicate_keys(value: Any) -> bool:
     if isinstance(value, tuple):
         names = [name for name, _ in value]
-        return len(set(names)) < len(names) or any(_repeats(item) for _, item in value)
-    return isinstance(value, list) and any(map(_repeats, value))
+        return len(set(names)) < len(names) or any(_has_duplicate_keys(item) for _, item in value)
+    return isinstance(value, list) and any(map(_has_duplicate_keys, value))
 
 
 @settings(max_examples=300)
 @given(PAIRS)
-def test_the_quick_look_for_repeated_keys_is_exact(value: Any) -> None:
-    data = _text(value).encode()
+def test_duplicate_key_precheck_is_exact(value: Any) -> None:
+    data = _to_json(value).encode()
     encoded = jsontext.check_limits(jsontext.loads(data))
-    assert jsontext.may_have_duplicate_keys(data, encoded) is _repeats(value)
-    assert bool(jsontext.index_paths(data)[1]) is _repeats(value)
+    assert jsontext.may_have_duplicate_keys(data, encoded) is _has_duplicate_keys(value)
+    assert bool(jsontext.index_paths(data)[1]) is _has_duplicate_keys(value)
 
 
 def test_broken_unicode_is_replaced() -> None:
-    assert body(b'{"data":{"a":"\xff","b":"\\ud800"}}')[0]["data"] == {"a": "\ufffd", "b": "\ufffd"}
+    assert decode(b'{"data":{"a":"\xff","b":"\\ud800"}}')[0]["data"] == {"a": "\ufffd", "b": "\ufffd"}
 
 
-def test_a_custom_resource_keeps_what_it_has() -> None:
-    given = {"apiVersion": "x.io/v1", "kind": "Widget", "metadata": {"name": "a", "odd": 1}, "spec": {"size": None}}
-    assert body(given, WIDGET) == (
+def test_custom_resource_keeps_all_but_unknown_metadata_fields() -> None:
+    manifest = {"apiVersion": "x.io/v1", "kind": "Widget", "metadata": {"name": "a", "odd": 1}, "spec": {"size": None}}
+    assert decode(manifest, WIDGET) == (
         {"metadata": {"name": "a"}, "spec": {"size": None}},
         ['unknown field "metadata.odd"'],
     )
 
 
-def test_a_custom_resource_must_say_what_it_is() -> None:
-    assert refusal({"metadata": {"name": "k"}, "spec": {"size": 3}}, WIDGET) == (
+def test_custom_resource_requires_matching_kind_and_version() -> None:
+    assert decode_error({"metadata": {"name": "k"}, "spec": {"size": 3}}, WIDGET) == (
         "the object provided is unrecognized (must be of type Widget): Object 'Kind' is missing in "
         '\'{"metadata": {"name": "k"}, "spec": {"size": 3}}\' ({"metadata": {"name": "k"}, "s ...)'
     )
-    assert "does not match the expected API version" in refusal({"apiVersion": "x.io/v2", "kind": "Widget"}, WIDGET)
+    assert "does not match the expected API version" in decode_error(
+        {"apiVersion": "x.io/v2", "kind": "Widget"}, WIDGET
+    )
     with pytest.raises(ApiError) as raised:
-        body({"apiVersion": "x.io/v1", "kind": "Other", "metadata": {"name": "k"}}, WIDGET)
+        decode({"apiVersion": "x.io/v1", "kind": "Other", "metadata": {"name": "k"}}, WIDGET)
     assert raised.value.message == 'Other.x.io "k" is invalid: kind: Invalid value: "Other": must be Widget'
 
 
-def test_yaml_bodies() -> None:
+def test_yaml_body_is_decoded_and_validated() -> None:
     text = b"apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: cm\ndata:\n  k: v\n  on: 'x'\nodd: 1\n"
-    assert body(text, media="yaml") == (
+    assert decode(text, media="yaml") == (
         {"metadata": {"name": "cm"}, "data": {"k": "v", "true": "x"}},
         ['unknown field "odd"'],
     )
-    assert body(b"", media="yaml") == ({"metadata": {}}, [])
+    assert decode(b"", media="yaml") == ({"metadata": {}}, [])
     repeated = b"data:\n  a: x\n  a: z\n"
-    assert body(repeated, media="yaml") == (
+    assert decode(repeated, media="yaml") == (
         {"data": {"a": "z"}, "metadata": {}},
         ['line 3: key "a" already set in map'],
     )
-    assert "already set in map" in refusal(repeated, media="yaml", validation="Strict")
-    assert refusal(b"a: [b", media="yaml").startswith(
+    assert "already set in map" in decode_error(repeated, media="yaml", validation="Strict")
+    assert decode_error(b"a: [b", media="yaml").startswith(
         "the object provided is unrecognized (must be of type ConfigMap): yaml: line "
     )
 
 
-def test_protobuf_bodies() -> None:
+def test_protobuf_body_is_decoded_and_validated() -> None:
     data = protobuf.encode("v1", "ConfigMap", {"metadata": {"name": "p"}, "data": {"k": "v"}})
-    assert body(data, media="protobuf") == ({"metadata": {"name": "p"}, "data": {"k": "v"}}, [])
+    assert decode(data, media="protobuf") == ({"metadata": {"name": "p"}, "data": {"k": "v"}}, [])
     secret = protobuf.encode("v1", "Secret", {"metadata": {"name": "p"}})
-    assert "unknown conversion" in refusal(secret, media="protobuf")
-    refusal(b"k8s\x00\xff\xff", media="protobuf")
+    assert "unknown conversion" in decode_error(secret, media="protobuf")
+    decode_error(b"k8s\x00\xff\xff", media="protobuf")
 
 
-def test_options_of_a_delete_are_read_as_they_are() -> None:
+def test_decode_untyped_preserves_all_fields() -> None:
     assert decode_untyped(b'{"kind":"Pod","apiVersion":"v1","x":[1]}', "json") == {
         "kind": "Pod",
         "apiVersion": "v1",
@@ -279,12 +290,12 @@ def test_options_of_a_delete_are_read_as_they_are() -> None:
 
 @settings(max_examples=300)
 @given(st.binary(max_size=40) | st.text(alphabet='{}[]":,aé1e.-\\u003\n &*!|', max_size=30).map(str.encode))
-def test_any_bytes_are_an_object_or_a_400(data: bytes) -> None:
+def test_arbitrary_bytes_decode_or_return_400(data: bytes) -> None:
     for media in ("json", "yaml", "protobuf"):
-        assert _code(data, media) in (201, 400)
+        assert _status_code(data, media) in (201, 400)
 
 
-def _code(data: bytes, media: str) -> int:
+def _status_code(data: bytes, media: str) -> int:
     try:
         decode_body(data, media, POD, "Strict")
     except ApiError as error:

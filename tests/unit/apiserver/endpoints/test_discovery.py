@@ -1,4 +1,4 @@
-"""Discovery documents."""
+"""Test the legacy and aggregated discovery documents."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def widget(version: str = "v1", group: str = "example.com") -> ResourceType:
     )
 
 
-def test_core(table: ResourceTable) -> None:
+def test_core_group_lists_resources_and_subresources(table: ResourceTable) -> None:
     document = get(DiscoveryHandler(table), "/api/v1")
     assert "apiVersion" not in document
     assert (document["kind"], document["groupVersion"]) == ("APIResourceList", "v1")
@@ -71,13 +71,12 @@ def test_core(table: ResourceTable) -> None:
         "verbs": ["create"],
     }
     assert "shortNames" not in entries["secrets"]
-    without = {name for name, entry in entries.items() if "storageVersionHash" not in entry and "/" not in name}
-    assert without == {"bindings", "componentstatuses"}
+    unhashed = {name for name, entry in entries.items() if "storageVersionHash" not in entry and "/" not in name}
+    assert unhashed == {"bindings", "componentstatuses"}
     assert not any("storageVersionHash" in entry for name, entry in entries.items() if "/" in name)
 
 
-def test_the_storage_version_is_that_of_the_stored_type(table: ResourceTable) -> None:
-    """Two versions, two groups, one storage: one hash."""
+def test_types_that_share_storage_have_same_version_hash(table: ResourceTable) -> None:
     discovery = DiscoveryHandler(table)
 
     def hash_of(path: str, name: str) -> str:
@@ -91,7 +90,7 @@ def test_the_storage_version_is_that_of_the_stored_type(table: ResourceTable) ->
     assert hash_of("/apis/apps/v1", "deployments") == "8aSe+NMegvE="
 
 
-def test_what_nobody_may_write_has_no_verbs_for_it(table: ResourceTable) -> None:
+def test_read_only_resources_list_no_write_verbs(table: ResourceTable) -> None:
     computed = {("", "endpoints"), ("discovery.k8s.io", "endpointslices")}
     discovery = DiscoveryHandler(table, read_only=computed)
     core = {entry["name"]: entry for entry in get(discovery, "/api/v1")["resources"]}
@@ -103,7 +102,7 @@ def test_what_nobody_may_write_has_no_verbs_for_it(table: ResourceTable) -> None
     assert slices["verbs"] == ["get", "list", "watch"]
 
 
-def test_groups(table: ResourceTable) -> None:
+def test_groups_and_versions_are_in_priority_order(table: ResourceTable) -> None:
     discovery = DiscoveryHandler(table)
     groups = get(discovery, "/apis")["groups"]
     assert [group["name"] for group in groups][:3] == ["apiregistration.k8s.io", "apps", "events.k8s.io"]
@@ -114,13 +113,13 @@ def test_groups(table: ResourceTable) -> None:
     assert get(discovery, "/apis/apps/v1")["apiVersion"] == "v1"
 
 
-def test_api_names_the_servers_address(table: ResourceTable) -> None:
+def test_api_root_includes_server_address(table: ResourceTable) -> None:
     document = get(DiscoveryHandler(table, "127.0.0.1:6443"), "/api")
     assert document["versions"] == ["v1"]
     assert document["serverAddressByClientCIDRs"] == [{"clientCIDR": "0.0.0.0/0", "serverAddress": "127.0.0.1:6443"}]
 
 
-def test_aggregated(table: ResourceTable) -> None:
+def test_aggregated_discovery_lists_groups_and_resources(table: ResourceTable) -> None:
     discovery = DiscoveryHandler(table)
     core = get(discovery, "/api", AGGREGATED)
     assert (core["kind"], core["apiVersion"]) == ("APIGroupDiscoveryList", "apidiscovery.k8s.io/v2")
@@ -138,12 +137,12 @@ def test_aggregated(table: ResourceTable) -> None:
     assert apis["items"][1]["versions"][0]["freshness"] == "Current"
 
 
-def test_custom_types_come_and_go(table: ResourceTable) -> None:
+def test_discovery_tracks_added_and_removed_custom_types(table: ResourceTable) -> None:
     discovery = DiscoveryHandler(table)
     before = discovery.handle(parse("GET", "/apis"), AGGREGATED)
     assert discovery.handle(parse("GET", "/apis"), AGGREGATED) is before
-    row = widget()
-    table.add(row)
+    resource_type = widget()
+    table.add(resource_type)
     assert get(discovery, "/apis/example.com/v1") == {
         "kind": "APIResourceList",
         "apiVersion": "v1",
@@ -173,11 +172,11 @@ def test_custom_types_come_and_go(table: ResourceTable) -> None:
         "version": "v1",
         "kind": "Widget",
     }
-    table.remove(row)
+    table.remove(resource_type)
     assert discovery.handle(parse("GET", "/apis"), AGGREGATED) == before
 
 
-def test_order_of_custom_groups_and_versions(table: ResourceTable) -> None:
+def test_custom_groups_sort_by_name_and_versions_by_priority(table: ResourceTable) -> None:
     for version in ("v1alpha1", "v1beta1", "v1", "other", "v2", "v1beta2"):
         table.add(widget(version, "zebra.example"))
     table.add(widget("v1", "ant.example"))
@@ -196,24 +195,24 @@ def test_order_of_custom_groups_and_versions(table: ResourceTable) -> None:
         ("DELETE", "/apis/apps/v1", 405),
     ],
 )
-def test_what_there_is_not(table: ResourceTable, method: str, path: str, code: int) -> None:
+def test_unknown_path_or_method_is_rejected(table: ResourceTable, method: str, path: str, code: int) -> None:
     with pytest.raises(ApiError) as caught:
         DiscoveryHandler(table).handle(parse(method, path), DEFAULT_FORMAT)
     assert caught.value.code == code
 
 
-def test_etags_tell_documents_apart(table: ResourceTable) -> None:
+def test_each_document_has_distinct_etag(table: ResourceTable) -> None:
     discovery = DiscoveryHandler(table)
     tags = {
-        discovery.handle(parse("GET", path), form).etag
+        discovery.handle(parse("GET", path), response_format).etag
         for path in ("/api", "/apis")
-        for form in (DEFAULT_FORMAT, AGGREGATED)
+        for response_format in (DEFAULT_FORMAT, AGGREGATED)
     }
     assert len(tags) == 4
     assert all(tag.startswith('"') and tag.endswith('"') for tag in tags)
 
 
-def test_version() -> None:
+def test_version_reports_kubernetes_1_36() -> None:
     document = build_version_info()
     assert document["gitVersion"].startswith("v1.36.")
     assert document["gitVersion"].endswith("+kube32-sim")

@@ -1,4 +1,4 @@
-"""What OpenAPI documents say about custom types: the rules of apiextensions-apiserver, one by one."""
+"""Tests that CRDs are published in OpenAPI as apiextensions-apiserver does."""
 
 from __future__ import annotations
 
@@ -32,37 +32,37 @@ def crd(schema: Any, *, list_kind: str = "WidgetList", **spec: Any) -> dict[str,
     }
 
 
-class Stored:
-    """CustomResourceDefinitions as a test has them."""
+class FakeCrdSource:
+    """A source of CRDs that counts how often they are loaded."""
 
     def __init__(self, *crds: dict[str, Any]) -> None:
         self.crds = list(crds)
-        self.asked = 0
+        self.load_count = 0
 
     def all(self) -> dict[Hashable, Callable[[], dict[str, Any]]]:
-        return {id(each): partial(self._load, each) for each in self.crds}
+        return {id(item): partial(self._load, item) for item in self.crds}
 
     def _load(self, definition: dict[str, Any]) -> dict[str, Any]:
-        self.asked += 1
+        self.load_count += 1
         return definition
 
 
-def made(schema: Any, flavour: OpenAPIVersion, **spec: Any) -> Any:
-    """The definition of Widget."""
-    (each,) = get_published_versions(crd(schema, **spec)).values()
-    return build_crd_definitions(each, flavour)["com.example.v1.Widget"]
+def widget_definition(schema: Any, version: OpenAPIVersion, **spec: Any) -> Any:
+    """Return the published definition of Widget."""
+    (item,) = get_published_versions(crd(schema, **spec)).values()
+    return build_crd_definitions(item, version)["com.example.v1.Widget"]
 
 
-def field(schema: dict[str, Any], flavour: OpenAPIVersion) -> Any:
-    """What becomes of one field."""
-    return made({"type": "object", "properties": {"it": schema}}, flavour)["properties"]["it"]
+def field(schema: dict[str, Any], version: OpenAPIVersion) -> Any:
+    """Return the published schema of a single field."""
+    return widget_definition({"type": "object", "properties": {"it": schema}}, version)["properties"]["it"]
 
 
 def get(path: str, openapi: OpenAPIHandler) -> Any:
     path, _, query = path.partition("?")
-    answer = openapi.handle(parse("GET", path), parse_query(query))
-    assert answer.status == 200, path
-    return json.loads(answer.body)
+    response = openapi.handle(parse("GET", path), parse_query(query))
+    assert response.status == 200, path
+    return json.loads(response.body)
 
 
 def widget() -> ResourceType:
@@ -86,20 +86,20 @@ def widget() -> ResourceType:
 SIZED = {"type": "object", "properties": {"size": {"type": "integer", "maximum": 5}}}
 
 
-def test_definitions_are_named_by_the_group_reversed() -> None:
-    (each,) = get_published_versions(crd(SIZED, list_kind="WidgetSet")).values()
-    for flavour, prefix in ((2, "#/definitions/"), (3, "#/components/schemas/")):
-        found = build_crd_definitions(each, flavour)  # type: ignore[arg-type]
-        assert list(found) == ["com.example.v1.Widget", "com.example.v1.WidgetSet"]
-        whole, listing = found.values()
-        assert whole["x-kubernetes-group-version-kind"] == [KIND]
-        assert whole["properties"]["size"] == {"type": "integer", "maximum": 5}
-        assert set(whole["properties"]) == {"apiVersion", "kind", "metadata", "size"}
+def test_definition_names_use_reversed_group() -> None:
+    (item,) = get_published_versions(crd(SIZED, list_kind="WidgetSet")).values()
+    for version, prefix in ((2, "#/definitions/"), (3, "#/components/schemas/")):
+        published = build_crd_definitions(item, version)  # type: ignore[arg-type]
+        assert list(published) == ["com.example.v1.Widget", "com.example.v1.WidgetSet"]
+        document, listing = published.values()
+        assert document["x-kubernetes-group-version-kind"] == [KIND]
+        assert document["properties"]["size"] == {"type": "integer", "maximum": 5}
+        assert set(document["properties"]) == {"apiVersion", "kind", "metadata", "size"}
         assert listing["x-kubernetes-group-version-kind"] == [{**KIND, "kind": "WidgetSet"}]
         assert listing["required"] == ["items"]
         assert listing["properties"]["items"]["items"] == {"$ref": f"{prefix}com.example.v1.Widget"}
-    assert made(SIZED, 3)["properties"]["metadata"]["allOf"] == [{"$ref": f"#/components/schemas/{META}"}]
-    assert made(SIZED, 2)["properties"]["metadata"]["$ref"] == f"#/definitions/{META}"
+    assert widget_definition(SIZED, 3)["properties"]["metadata"]["allOf"] == [{"$ref": f"#/components/schemas/{META}"}]
+    assert widget_definition(SIZED, 2)["properties"]["metadata"]["$ref"] == f"#/definitions/{META}"
 
 
 def test_only_served_versions_are_published() -> None:
@@ -111,7 +111,7 @@ def test_only_served_versions_are_published() -> None:
     assert [version for _, version, _ in get_published_versions(definition)] == ["v1", "v3"]
 
 
-def test_what_is_not_established_is_not_published() -> None:
+def test_unestablished_crd_is_not_published() -> None:
     definition = crd(SIZED)
     for status, count in (("False", 0), ("True", 1)):
         definition["status"] = {"conditions": [{"type": "NamesAccepted", "status": status}]}
@@ -120,43 +120,43 @@ def test_what_is_not_established_is_not_published() -> None:
         assert len(get_published_versions(definition)) == count
 
 
-@pytest.mark.parametrize("flavour", [2, 3])
-def test_without_a_schema_no_field_is_listed(flavour: OpenAPIVersion) -> None:
-    """kubectl would take the list for a complete one."""
-    assert made(None, flavour) == {"type": "object", "x-kubernetes-group-version-kind": [KIND]}
+@pytest.mark.parametrize("version", [2, 3])
+def test_crd_without_schema_lists_no_properties(version: OpenAPIVersion) -> None:
+    """Any list of properties would look complete to kubectl."""
+    assert widget_definition(None, version) == {"type": "object", "x-kubernetes-group-version-kind": [KIND]}
 
 
-def test_where_unknown_fields_are_kept_v2_lists_none() -> None:
+def test_v2_omits_properties_when_unknown_fields_are_preserved() -> None:
     bare = {"type": "object", "x-kubernetes-group-version-kind": [KIND]}
-    keeping = {**SIZED, PRESERVES: True}
-    assert made(keeping, 2) == bare
-    assert made(SIZED, 2, preserveUnknownFields=True) == bare
-    assert made(keeping, 3)[PRESERVES] is True
-    assert "size" in made(keeping, 3)["properties"]
+    preserving = {**SIZED, PRESERVES: True}
+    assert widget_definition(preserving, 2) == bare
+    assert widget_definition(SIZED, 2, preserveUnknownFields=True) == bare
+    assert widget_definition(preserving, 3)[PRESERVES] is True
+    assert "size" in widget_definition(preserving, 3)["properties"]
     inner = {"type": "object", "description": "x", PRESERVES: True, "properties": {"a": {"type": "string"}}}
     assert field(inner, 2) == {"description": "x", PRESERVES: True}
     assert field(inner, 3) == inner
-    kept = {"type": "array", PRESERVES: True, "items": {"type": "string"}}
-    assert field(kept, 2) == {PRESERVES: True}
+    retained = {"type": "array", PRESERVES: True, "items": {"type": "string"}}
+    assert field(retained, 2) == {PRESERVES: True}
 
 
-def test_what_may_be_null_has_no_type_in_v2() -> None:
+def test_v2_omits_type_of_nullable_fields() -> None:
     nullable = {"type": "object", "nullable": True, "properties": {"a": {"type": "string"}}, "maxProperties": 3}
     assert field(nullable, 2) == {"maxProperties": 3}
     assert field(nullable, 3) == nullable
     assert field({"type": "array", "nullable": True, "items": {"type": "string"}}, 2) == {}
-    whole = {
+    document = {
         "type": "object",
         "required": ["a", "b"],
         "properties": {"a": {"type": "string", "nullable": True}, "b": {"type": "string"}},
     }
-    assert field(whole, 2)["required"] == ["b"]
-    assert field(whole, 3)["required"] == ["a", "b"]
+    assert field(document, 2)["required"] == ["b"]
+    assert field(document, 3)["required"] == ["a", "b"]
     values = {"type": "object", "required": ["a"], "additionalProperties": {"type": "string", "nullable": True}}
     assert field(values, 2) == {"type": "object", "additionalProperties": {}}
 
 
-def test_alternatives_and_defaults_are_not_in_v2() -> None:
+def test_v2_omits_combinators_and_defaults() -> None:
     schema = {
         "type": "integer",
         "default": 0,
@@ -168,13 +168,13 @@ def test_alternatives_and_defaults_are_not_in_v2() -> None:
         "x-kubernetes-validations": [{"rule": "self < 5", "message": "too large"}],
     }
     assert field(schema, 3) == schema
-    kept = ("type", "minimum", "x-kubernetes-validations")
-    assert field(schema, 2) == {name: schema[name] for name in kept}
+    retained = ("type", "minimum", "x-kubernetes-validations")
+    assert field(schema, 2) == {name: schema[name] for name in retained}
     deep = {"type": "object", "properties": {"list": {"type": "array", "items": {"type": "string", "default": "x"}}}}
     assert field(deep, 2)["properties"]["list"]["items"] == {"type": "string"}
 
 
-def test_int_or_string_is_spelled_out_in_v3() -> None:
+def test_v3_expands_int_or_string_to_any_of() -> None:
     either = [{"type": "integer"}, {"type": "string"}]
     mark = {"x-kubernetes-int-or-string": True}
     assert field(mark, 2) == mark
@@ -185,20 +185,20 @@ def test_int_or_string_is_spelled_out_in_v3() -> None:
     assert field({**mark, "anyOf": others}, 3) == {**mark, "anyOf": others, "allOf": [{"anyOf": either}]}
 
 
-def test_objects_within_have_the_fields_of_objects() -> None:
+def test_embedded_resources_get_type_and_object_metadata() -> None:
     inner = {"type": "object", "x-kubernetes-embedded-resource": True, "properties": {"spec": {"type": "string"}}}
-    for flavour in (2, 3):
-        found = field(inner, flavour)  # type: ignore[arg-type]
-        assert set(found["properties"]) == {"apiVersion", "kind", "metadata", "spec"}
-        assert found["required"] == ["kind", "apiVersion"]
-    keeping = {**inner, PRESERVES: True}
-    assert "properties" not in field(keeping, 2)
-    assert "metadata" in field(keeping, 3)["properties"]
+    for version in (2, 3):
+        published = field(inner, version)  # type: ignore[arg-type]
+        assert set(published["properties"]) == {"apiVersion", "kind", "metadata", "spec"}
+        assert published["required"] == ["kind", "apiVersion"]
+    preserving = {**inner, PRESERVES: True}
+    assert "properties" not in field(preserving, 2)
+    assert "metadata" in field(preserving, 3)["properties"]
     listed = {"type": "array", "items": inner}
     assert "metadata" in field(listed, 3)["items"]["properties"]
 
 
-def test_what_is_no_part_of_a_structural_schema_is_left_out() -> None:
+def test_non_structural_keywords_are_omitted() -> None:
     assert field({"type": "string", "example": "x", "nullable": False, "uniqueItems": False}, 3) == {"type": "string"}
     assert field({"type": "string", "default": "", "enum": ["", "a"]}, 3)["default"] == ""
     assert field({"type": "object", "additionalProperties": False}, 3)["additionalProperties"] is False
@@ -226,22 +226,21 @@ def nested(depth: int, name: str) -> dict[str, Any]:
         ({"type": "object", "default": {"$ref": "#/components/schemas/nowhere"}}, "default"),
     ],
 )
-def test_no_definition_keeps_the_others_from_being_told(schema: Any, published_as: str | None) -> None:
-    """Whatever is stored, the documents can be made; what no schema can be is not told of."""
-    openapi = OpenAPIHandler(ResourceTable(), Stored(crd({"type": "object", "properties": {"it": schema}})))
+def test_unusual_crd_schema_does_not_break_documents(schema: Any, published_as: str | None) -> None:
+    openapi = OpenAPIHandler(ResourceTable(), FakeCrdSource(crd({"type": "object", "properties": {"it": schema}})))
     protobuf = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
     assert openapi.handle(parse("GET", "/openapi/v2"), {}, protobuf).status == 200
-    for flavour, path in ((2, "/openapi/v2"), (3, "/openapi/v3/apis/example.com/v1")):
-        whole = get(path, openapi)
-        found = whole["definitions"] if flavour == 2 else whole["components"]["schemas"]
-        listed = found["com.example.v1.Widget"].get("properties", {})
+    for version, path in ((2, "/openapi/v2"), (3, "/openapi/v3/apis/example.com/v1")):
+        document = get(path, openapi)
+        published = document["definitions"] if version == 2 else document["components"]["schemas"]
+        listed = published["com.example.v1.Widget"].get("properties", {})
         assert ("it" in listed) == (published_as is not None)
-        if flavour == 3 and published_as is not None:
+        if version == 3 and published_as is not None:
             assert published_as in listed["it"]
 
 
-def test_schemas_of_stored_definitions_are_there_before_they_are_served() -> None:
-    stored = Stored()
+def test_stored_crd_schema_is_published_before_type_is_served() -> None:
+    stored = FakeCrdSource()
     table = builtin_table()
     openapi = OpenAPIHandler(table, stored)
     before = get("/openapi/v3", openapi)["paths"]
@@ -249,66 +248,70 @@ def test_schemas_of_stored_definitions_are_there_before_they_are_served() -> Non
     after = get("/openapi/v3", openapi)["paths"]
     assert after.keys() - before.keys() == {"apis/example.com/v1"}
     assert {name: after[name] for name in before} == before
-    whole = get(after["apis/example.com/v1"]["serverRelativeURL"], openapi)
-    assert whole["info"] == {"title": "Kubernetes CRD Swagger", "version": "v0.1.0"}
-    assert whole["paths"] == {}
-    assert {"com.example.v1.Widget", "com.example.v1.WidgetList", META} <= set(whole["components"]["schemas"])
+    document = get(after["apis/example.com/v1"]["serverRelativeURL"], openapi)
+    assert document["info"] == {"title": "Kubernetes CRD Swagger", "version": "v0.1.0"}
+    assert document["paths"] == {}
+    assert {"com.example.v1.Widget", "com.example.v1.WidgetList", META} <= set(document["components"]["schemas"])
     assert "com.example.v1.Widget" in get("/openapi/v2", openapi)["definitions"]
     stored.crds.clear()
     assert get("/openapi/v3", openapi)["paths"] == before
     assert "com.example.v1.Widget" not in get("/openapi/v2", openapi)["definitions"]
 
 
-def test_documents_are_made_anew_only_where_something_changed() -> None:
+def test_only_changed_documents_are_rebuilt() -> None:
     other = crd(SIZED, group="other.example")
-    stored = Stored(crd(SIZED), other)
+    stored = FakeCrdSource(crd(SIZED), other)
     openapi = OpenAPIHandler(builtin_table(), stored)
     for path in ("/openapi/v3", "/openapi/v3", "/openapi/v3/apis/example.com/v1", "/openapi/v2"):
         get(path, openapi)
-    assert stored.asked == 2
+    assert stored.load_count == 2
     core = openapi.handle(parse("GET", "/openapi/v3/api/v1"), {}).body
     hashes = get("/openapi/v3", openapi)["paths"]
     stored.crds[0] = crd({"type": "object", "properties": {"colour": {"type": "string"}}})
     assert openapi.handle(parse("GET", "/openapi/v3/api/v1"), {}).body is core
     now = get("/openapi/v3", openapi)["paths"]
     assert [name for name in now if now[name] != hashes[name]] == ["apis/example.com/v1"]
-    assert stored.asked == 3
-    found = get("/openapi/v2", openapi)["definitions"]["com.example.v1.Widget"]["properties"]
-    assert "colour" in found
-    assert "size" not in found
+    assert stored.load_count == 3
+    published = get("/openapi/v2", openapi)["definitions"]["com.example.v1.Widget"]["properties"]
+    assert "colour" in published
+    assert "size" not in published
 
 
-def test_custom_types_that_are_served_have_paths() -> None:
+def test_served_custom_type_has_paths() -> None:
     table = builtin_table()
-    openapi = OpenAPIHandler(table, Stored(crd(SIZED, list_kind="WidgetSet")))
+    openapi = OpenAPIHandler(table, FakeCrdSource(crd(SIZED, list_kind="WidgetSet")))
     table.add(widget())
     for path in ("/openapi/v2", "/openapi/v3/apis/example.com/v1"):
-        paths = {path: each for path, each in get(path, openapi)["paths"].items() if "example.com" in path}
-        one = "/apis/example.com/v1/namespaces/{namespace}/widgets"
+        paths = {path: item for path, item in get(path, openapi)["paths"].items() if "example.com" in path}
+        base = "/apis/example.com/v1/namespaces/{namespace}/widgets"
         assert set(paths) == {
-            one, f"{one}/{{name}}", f"{one}/{{name}}/scale", f"{one}/{{name}}/status", "/apis/example.com/v1/widgets"
-        }  # fmt: skip
-        patch = paths[f"{one}/{{name}}"]["patch"]
-        taken = patch.get("consumes") or list(patch["requestBody"]["content"])
-        assert "application/strategic-merge-patch+json" not in taken
-        assert "application/apply-patch+yaml" in taken
+            base,
+            f"{base}/{{name}}",
+            f"{base}/{{name}}/scale",
+            f"{base}/{{name}}/status",
+            "/apis/example.com/v1/widgets",
+        }
+        patch = paths[f"{base}/{{name}}"]["patch"]
+        media_types = patch.get("consumes") or list(patch["requestBody"]["content"])
+        assert "application/strategic-merge-patch+json" not in media_types
+        assert "application/apply-patch+yaml" in media_types
         assert patch["x-kubernetes-group-version-kind"] == KIND
-        assert paths[one]["get"]["operationId"] == "listExampleComV1NamespacedWidget"
-        listed = json.dumps(paths[one]["get"]["responses"]["200"])
+        assert paths[base]["get"]["operationId"] == "listExampleComV1NamespacedWidget"
+        listed = json.dumps(paths[base]["get"]["responses"]["200"])
         assert "com.example.v1.WidgetSet" in listed
         assert "protobuf" not in json.dumps(paths)
-    whole = get("/openapi/v3/apis/example.com/v1", openapi)["components"]["schemas"]
-    assert "io.k8s.api.autoscaling.v1.Scale" in whole
+    document = get("/openapi/v3/apis/example.com/v1", openapi)["components"]["schemas"]
+    assert "io.k8s.api.autoscaling.v1.Scale" in document
     index = get("/openapi/v3", openapi)["paths"]
     assert "apis/example.com" not in index
 
 
-def test_a_custom_type_that_is_served_without_a_definition_is_an_object() -> None:
+def test_custom_type_without_crd_is_published_as_plain_object() -> None:
     table = builtin_table()
     openapi = OpenAPIHandler(table)
     before = get("/openapi/v3", openapi)["paths"]
     table.add(widget())
     after = get("/openapi/v3", openapi)["paths"]
     assert {name: after[name] for name in before} == before
-    whole = get("/openapi/v3/apis/example.com/v1", openapi)["components"]["schemas"]
-    assert whole["com.example.v1.Widget"] == {"type": "object", "x-kubernetes-group-version-kind": [KIND]}
+    document = get("/openapi/v3/apis/example.com/v1", openapi)["components"]["schemas"]
+    assert document["com.example.v1.Widget"] == {"type": "object", "x-kubernetes-group-version-kind": [KIND]}

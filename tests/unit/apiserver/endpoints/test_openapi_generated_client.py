@@ -1,8 +1,4 @@
-"""The operations in version 2 are those that a client was generated from, of Kubernetes' own document of this release.
-
-What the package kubernetes_asyncio calls says paths, methods, parameters and answers; its source is read, not run.
-pyproject.toml asks for the package of this release.
-"""
+"""Tests that the OpenAPI v2 operations match the generated source of the kubernetes_asyncio client."""
 
 from __future__ import annotations
 
@@ -20,17 +16,16 @@ from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler
 
-ALPHA = {"ignoreStoreReadErrorWithClusterBreakingPotential", "shardSelector"}
-"""Parameters of features that are off unless asked for: they do nothing here and are not told of."""
+ALPHA = {"ignoreStoreReadErrorWithClusterBreakingPotential", "shardSelector"}  # feature-gated, so not published
 _OPERATION = re.compile(r"\n    def (\w+)_with_http_info")
 _CALL = re.compile(r"call_api\(\s*'([^']+)', '([A-Z]+)'")
 _PARAMETERS = re.compile(r"(?:query_params\.append\(\(|path_params\[)'(\w+)'")
-_ANSWER = re.compile(r"\n            (\d+): (?:\"(\w+)\"|None)")
+_RESPONSE = re.compile(r"\n            (\d+): (?:\"(\w+)\"|None)")
 
 
 class Operation(NamedTuple):
     parameters: set[str]
-    answers: dict[str, str]
+    responses: dict[str, str]
 
 
 def generated() -> Iterator[tuple[tuple[str, str], Operation]]:
@@ -42,53 +37,57 @@ def generated() -> Iterator[tuple[tuple[str, str], Operation]]:
             call = _CALL.search(part)
             assert call is not None
             body = {"body"} if "local_var_params['body']" in part else set()
-            answers = {code: kind or "" for code, kind in _ANSWER.findall(part)}
-            yield (call[1], call[2]), Operation({*_PARAMETERS.findall(part), *body}, answers)
+            responses = {code: kind or "" for code, kind in _RESPONSE.findall(part)}
+            yield (call[1], call[2]), Operation({*_PARAMETERS.findall(part), *body}, responses)
 
 
 def served() -> Iterator[tuple[tuple[str, str], Operation]]:
     document: Any = json.loads(OpenAPIHandler(builtin_table()).handle(parse("GET", "/openapi/v2"), {}).body)
     for path, item in document["paths"].items():
-        for method, told in item.items():
+        for method, operation in item.items():
             if method != "parameters":
-                parameters = {each["name"] for each in (*item.get("parameters", ()), *told.get("parameters", ()))}
-                answers = {code: _model(answer.get("schema", {})) for code, answer in told["responses"].items()}
-                yield (path, method.upper()), Operation(parameters, answers)
+                parameters = {
+                    param["name"] for param in (*item.get("parameters", ()), *operation.get("parameters", ()))
+                }
+                responses = {
+                    code: _model(response.get("schema", {})) for code, response in operation["responses"].items()
+                }
+                yield (path, method.upper()), Operation(parameters, responses)
 
 
 def _model(schema: dict[str, str]) -> str:
-    """The name of the class that the client has for a schema; groups that have a kind in common stand before it."""
+    """Return the client's class name for a schema, without any group prefix."""
     if "$ref" not in schema:
         return {"string": "str"}.get(schema.get("type", ""), "")
     version, kind = schema["$ref"].split(".")[-2:]
     return "VersionInfo" if kind == "Info" else f"{version.capitalize()}{kind}"
 
 
-THEIRS, OURS = dict(generated()), dict(served())
+CLIENT_OPERATIONS, SERVED_OPERATIONS = dict(generated()), dict(served())
 VERSIONS = {row.api_version for row in builtin_table()}
 
 
-def of_served_versions(path: str) -> bool:
+def is_served_version(path: str) -> bool:
     info = parse("GET", path)
     return f"{info.group}/{info.version}".lstrip("/") in VERSIONS
 
 
-def test_every_operation_of_what_is_served_is_there() -> None:
-    assert len(THEIRS) > 900
-    assert {call for call in THEIRS if of_served_versions(call[0])} - OURS.keys() == set()
+def test_all_client_operations_of_served_versions_are_published() -> None:
+    assert len(CLIENT_OPERATIONS) > 900
+    assert {call for call in CLIENT_OPERATIONS if is_served_version(call[0])} - SERVED_OPERATIONS.keys() == set()
 
 
-def test_there_are_no_others_but_watches() -> None:
-    others = {path for path, method in OURS.keys() - THEIRS.keys()}
+def test_extra_operations_are_only_watches_and_simulator_apis() -> None:
+    others = {path for path, method in SERVED_OPERATIONS.keys() - CLIENT_OPERATIONS.keys()}
     assert {path for path in others if "/watch/" not in path and f"/{GROUP}/" not in path} == set()
 
 
 @pytest.mark.parametrize("method", ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"])
-def test_they_take_and_answer_the_same(method: str) -> None:
-    for call in THEIRS.keys() & OURS.keys():
+def test_parameters_and_responses_match_client(method: str) -> None:
+    for call in CLIENT_OPERATIONS.keys() & SERVED_OPERATIONS.keys():
         if call[1] == method:
-            theirs, ours = THEIRS[call], OURS[call]
-            assert theirs.parameters - ALPHA == ours.parameters, call
-            assert theirs.answers.keys() == ours.answers.keys(), call
-            for code, kind in theirs.answers.items():
-                assert kind.endswith(ours.answers[code]), (call, code)
+            expected, actual = CLIENT_OPERATIONS[call], SERVED_OPERATIONS[call]
+            assert expected.parameters - ALPHA == actual.parameters, call
+            assert expected.responses.keys() == actual.responses.keys(), call
+            for code, kind in expected.responses.items():
+                assert kind.endswith(actual.responses[code]), (call, code)

@@ -1,4 +1,4 @@
-"""What OpenAPI documents say about operations, fields and their values."""
+"""Tests for the operations, defaults and enums in the OpenAPI documents."""
 
 from __future__ import annotations
 
@@ -26,21 +26,21 @@ def paths(name: str) -> Any:
     return document(f"/openapi/{name}")["paths"]
 
 
-def names(told: Any) -> list[str]:
-    return [parameter["name"] for parameter in told.get("parameters", ())]
+def names(spec: Any) -> list[str]:
+    return [parameter["name"] for parameter in spec.get("parameters", ())]
 
 
 def properties(name: str, key: str) -> Any:
-    found = document(f"/openapi/{name}")
-    schemas = found.get("definitions") or found["components"]["schemas"]
+    spec = document(f"/openapi/{name}")
+    schemas = spec.get("definitions") or spec["components"]["schemas"]
     return schemas[key]["properties"]
 
 
 @pytest.mark.parametrize("name", ["v2", "v3/api/v1"])
-def test_what_all_operations_of_a_path_take_is_said_once(name: str) -> None:
+def test_shared_parameters_are_declared_on_path(name: str) -> None:
     pods = paths(name)["/api/v1/namespaces/{namespace}/pods"]
     assert names(pods) == ["namespace", "pretty"]
-    assert [each for each in names(pods["post"]) if each != "body"] == ["dryRun", "fieldManager", "fieldValidation"]
+    assert [item for item in names(pods["post"]) if item != "body"] == ["dryRun", "fieldManager", "fieldValidation"]
     assert "pretty" not in names(pods["get"])
     everywhere = paths(name)["/api/v1/pods"]
     assert names(everywhere["get"]) == []
@@ -62,23 +62,23 @@ def test_what_all_operations_of_a_path_take_is_said_once(name: str) -> None:
         (f"{POD}/exec", "post", ["200", "401"]),
     ],
 )
-def test_how_operations_may_answer(path: str, method: str, codes: list[str]) -> None:
+def test_operations_declare_response_codes(path: str, method: str, codes: list[str]) -> None:
     for name in ("v2", "v3/api/v1"):
         assert list(paths(name)[path][method]["responses"]) == codes
 
 
-def test_deleting_answers_with_the_object_where_its_kind_does() -> None:
-    def answered(path: str) -> str:
+def test_delete_response_schema_depends_on_kind() -> None:
+    def response_kind(path: str) -> str:
         schema: str = paths("v2")[path]["delete"]["responses"]["200"]["schema"]["$ref"]
         return schema.rpartition(".")[2]
 
-    assert answered(POD) == "Pod"
-    assert answered("/api/v1/namespaces/{namespace}/configmaps/{name}") == "Status"
-    assert answered("/api/v1/namespaces/{name}") == "Status"
+    assert response_kind(POD) == "Pod"
+    assert response_kind("/api/v1/namespaces/{namespace}/configmaps/{name}") == "Status"
+    assert response_kind("/api/v1/namespaces/{name}") == "Status"
 
 
-def test_old_watch_paths() -> None:
-    told = paths("v3/api/v1")
+def test_legacy_watch_paths_are_published() -> None:
+    spec = paths("v3/api/v1")
     ids = {
         "/api/v1/watch/pods": "watchCoreV1PodListForAllNamespaces",
         "/api/v1/watch/namespaces/{namespace}/pods": "watchCoreV1NamespacedPodList",
@@ -86,32 +86,32 @@ def test_old_watch_paths() -> None:
         "/api/v1/watch/nodes": "watchCoreV1NodeList",
         "/api/v1/watch/nodes/{name}": "watchCoreV1Node",
     }
-    assert {path: told[path]["get"]["operationId"] for path in ids} == ids
-    one = told["/api/v1/watch/namespaces/{namespace}/pods/{name}"]["get"]
-    assert one["x-kubernetes-action"] == "watch"
-    assert told["/api/v1/watch/pods"]["get"]["x-kubernetes-action"] == "watchlist"
-    answer = one["responses"]["200"]["content"]["application/json;stream=watch"]["schema"]
-    assert answer["$ref"].endswith(".WatchEvent")
+    assert {path: spec[path]["get"]["operationId"] for path in ids} == ids
+    operation = spec["/api/v1/watch/namespaces/{namespace}/pods/{name}"]["get"]
+    assert operation["x-kubernetes-action"] == "watch"
+    assert spec["/api/v1/watch/pods"]["get"]["x-kubernetes-action"] == "watchlist"
+    schema = operation["responses"]["200"]["content"]["application/json;stream=watch"]["schema"]
+    assert schema["$ref"].endswith(".WatchEvent")
 
 
-def test_requests_that_are_handed_on() -> None:
-    told = paths("v3/api/v1")
-    assert names(told[f"{POD}/exec"]) == [
+def test_exec_proxy_and_log_operations_are_published() -> None:
+    spec = paths("v3/api/v1")
+    assert names(spec[f"{POD}/exec"]) == [
         "command", "container", "name", "namespace", "stderr", "stdin", "stdout", "tty"
     ]  # fmt: skip
-    proxy = told[f"{POD}/proxy/{{path}}"]
+    proxy = spec[f"{POD}/proxy/{{path}}"]
     assert set(proxy) - {"parameters"} == {"get", "head", "options", "post", "put", "patch", "delete"}
     assert proxy["head"]["operationId"] == "connectCoreV1HeadNamespacedPodProxyWithPath"
-    log = told[f"{POD}/log"]
+    log = spec[f"{POD}/log"]
     assert {"follow", "tailLines", "previous", "sinceSeconds", "pretty"} <= set(names(log))
     assert log["get"]["responses"]["200"]["content"]["text/plain"]["schema"] == {"type": "string"}
 
 
-def test_forms_of_patches_and_of_answers() -> None:
+def test_patch_and_list_declare_media_types() -> None:
     for name, path in (("v2", POD), ("v3/api/v1", POD)):
         patch = paths(name)[path]["patch"]
-        taken = patch["consumes"] if name == "v2" else list(patch["requestBody"]["content"])
-        assert taken == [
+        media_types = patch["consumes"] if name == "v2" else list(patch["requestBody"]["content"])
+        assert media_types == [
             "application/json-patch+json",
             "application/merge-patch+json",
             "application/strategic-merge-patch+json",
@@ -122,17 +122,17 @@ def test_forms_of_patches_and_of_answers() -> None:
     assert "application/vnd.kubernetes.protobuf" in listing["produces"]
 
 
-def test_every_path_is_one_that_is_served() -> None:
-    for path, told in paths("v2").items():
+def test_every_published_resource_path_resolves() -> None:
+    for path, spec in paths("v2").items():
         methods = {"head": "GET", "options": "GET"}
-        for method in set(told) - {"parameters"}:
+        for method in set(spec) - {"parameters"}:
             info = parse(methods.get(method, method.upper()), path.replace("{", "").replace("}", ""))
             if info.kind == "resource":
                 resolve(TABLE, info)
 
 
-def test_the_documents_of_versions_and_groups() -> None:
-    told = paths("v2")
+def test_discovery_and_version_operations_are_published() -> None:
+    spec = paths("v2")
     ids = {
         "/api/": "getCoreAPIVersions",
         "/apis/": "getAPIVersions",
@@ -140,13 +140,13 @@ def test_the_documents_of_versions_and_groups() -> None:
         "/apis/apps/v1/": "getAppsV1APIResources",
         "/version/": "getCodeVersion",
     }
-    assert {path: told[path]["get"]["operationId"] for path in ids} == ids
+    assert {path: spec[path]["get"]["operationId"] for path in ids} == ids
     for name in ("api", "apis", "apis/apps", "version"):
         ((path, entry),) = paths(f"v3/{name}").items()
         assert entry["get"]["operationId"] == ids[path]
 
 
-def test_documents_have_the_definitions_that_they_refer_to_and_no_others() -> None:
+def test_v3_document_contains_only_referenced_definitions() -> None:
     reviews = document("/openapi/v3/apis/authentication.k8s.io/v1")["components"]["schemas"]
     kinds = {key.rpartition(".")[2] for key in reviews}
     assert {"TokenReview", "TokenReviewStatus", "UserInfo", "ObjectMeta", "APIResourceList"} <= kinds
@@ -174,11 +174,11 @@ def test_only_v3_states_defaults() -> None:
     resources = properties("v3/api/v1", "io.k8s.api.core.v1.ResourceRequirements")
     assert list(resources["limits"]["additionalProperties"]) == ["$ref"]
     for schema in document("/openapi/v2")["definitions"].values():
-        assert not any("default" in each for each in schema.get("properties", {}).values())
+        assert not any("default" in item for item in schema.get("properties", {}).values())
 
 
 @pytest.mark.parametrize("name", ["v2", "v3/api/v1"])
-def test_fields_of_fixed_values_name_them(name: str) -> None:
+def test_enum_fields_list_their_values(name: str) -> None:
     policy = properties(name, "io.k8s.api.core.v1.PodSpec")["restartPolicy"]
     assert policy["enum"] == ["Always", "Never", "OnFailure"]
     assert policy["description"].endswith('\n\nPossible enum values:\n - `"Always"`\n - `"Never"`\n - `"OnFailure"`')
@@ -187,12 +187,12 @@ def test_fields_of_fixed_values_name_them(name: str) -> None:
     assert properties(name, "io.k8s.api.core.v1.HostPathVolumeSource")["type"]["enum"][0] == ""
 
 
-def test_every_field_with_fixed_values_exists() -> None:
+def test_enum_tables_refer_to_existing_fields() -> None:
     kinds: dict[str, dict[str, Any]] = {}
     for key, schema in all_definitions().items():
         group, _, kind = key.rsplit(".", 3)[-3:]
         for name in (kind, f"{group}.{kind}"):
             kinds.setdefault(name, {}).update(schema.get("properties", {}))
-    for table, wanted in ((enums.FIELD_ENUMS, "string"), (enums.ITEM_ENUMS, "array")):
+    for table, expected in ((enums.FIELD_ENUMS, "string"), (enums.ITEM_ENUMS, "array")):
         for kind, field in table:
-            assert json_type(kinds[kind][field]) == wanted, (kind, field)
+            assert json_type(kinds[kind][field]) == expected, (kind, field)

@@ -1,4 +1,4 @@
-"""PATCH requests: media types, what the patched object must be, refusals."""
+"""Tests for decoding and applying PATCH requests."""
 
 from __future__ import annotations
 
@@ -28,27 +28,34 @@ OBJECT: dict[str, Any] = {
 
 
 def patch(
-    kind: str, body: Any, *, row: ResourceType = DEPLOYMENT, validation: str = "Warn", obj: dict[str, Any] = OBJECT
+    kind: str,
+    body: Any,
+    *,
+    resource_type: ResourceType = DEPLOYMENT,
+    validation: str = "Warn",
+    obj: dict[str, Any] = OBJECT,
 ) -> tuple[dict[str, Any], list[str]]:
     data = body if isinstance(body, bytes) else json.dumps(body).encode()
     suffix = "+json" if kind != "apply" else "+yaml"
-    return create_patcher(data, f"application/{kind}-patch{suffix}; charset=utf-8", row).apply(obj, validation)
+    return create_patcher(data, f"application/{kind}-patch{suffix}; charset=utf-8", resource_type).apply(
+        obj, validation
+    )
 
 
-def refused(kind: str, body: Any, code: int, **options: Any) -> ApiError:
+def patch_error(kind: str, body: Any, code: int, **options: Any) -> ApiError:
     with pytest.raises(ApiError) as raised:
         patch(kind, body, **options)
     assert raised.value.code == code
     return raised.value
 
 
-def test_the_result_is_decoded() -> None:
+def test_patched_object_is_normalized() -> None:
     obj, warnings = patch("merge", {"spec": {"replicas": 3, "paused": False}, "metadata": {"labels": {}}})
     assert obj == {**OBJECT, "spec": {**OBJECT["spec"], "replicas": 3}}
     assert warnings == []
 
 
-def test_the_patch_sees_version_and_kind() -> None:
+def test_patch_can_access_api_version_and_kind() -> None:
     assert patch("json", [{"op": "test", "path": "/kind", "value": "Deployment"}])[0] == OBJECT
     assert patch("merge", {"kind": "Deployment", "apiVersion": "apps/v1"})[0] == OBJECT
     assert patch("merge", {"kind": None})[0] == OBJECT
@@ -57,27 +64,29 @@ def test_the_patch_sees_version_and_kind() -> None:
 @pytest.mark.parametrize(
     ("kind", "body"), [("merge", {"spec": {"nope": 1}}), ("strategic-merge", {"spec": {"nope": 1}})]
 )
-def test_unknown_fields(kind: str, body: Any) -> None:
+def test_unknown_fields_follow_field_validation_mode(kind: str, body: Any) -> None:
     assert patch(kind, body) == (OBJECT, ['unknown field "spec.nope"'])
     assert patch(kind, body, validation="Ignore") == (OBJECT, [])
-    error = refused(kind, body, 422, validation="Strict")
+    error = patch_error(kind, body, 422, validation="Strict")
     assert error.message.startswith(' "" is invalid: patch: Invalid value: "')
     assert error.message.endswith('": strict decoding error: unknown field "spec.nope"')
 
 
-def test_what_a_refusal_shows() -> None:
-    error = refused("strategic-merge", {"spec": {"nope": 1}}, 422, validation="Strict")
+def test_patch_error_quotes_patch_or_patched_object() -> None:
+    error = patch_error("strategic-merge", {"spec": {"nope": 1}}, 422, validation="Strict")
     cause = 'Invalid value: "map[spec:map[nope:1]]": strict decoding error: unknown field "spec.nope"'
     assert error.details == {"causes": [{"field": "patch", "message": cause, "reason": "FieldValueInvalid"}]}
-    error = refused("merge", {"spec": {"replicas": "5"}}, 422)
+    error = patch_error("merge", {"spec": {"replicas": "5"}}, 422)
     assert '"{\\"apiVersion\\":\\"apps/v1\\",\\"kind\\":\\"Deployment\\"' in error.message
     assert error.message.endswith(
         "json: cannot unmarshal string into Go struct field DeploymentSpec.spec.replicas of type int32"
     )
 
 
-def test_type_errors_of_a_strategic_merge_patch() -> None:
-    error = refused("strategic-merge", {"data": {"a": 5}}, 422, row=CONFIG_MAP, obj={"metadata": {"name": "a"}})
+def test_strategic_merge_patch_reports_type_error() -> None:
+    error = patch_error(
+        "strategic-merge", {"data": {"a": 5}}, 422, resource_type=CONFIG_MAP, obj={"metadata": {"name": "a"}}
+    )
     assert error.message == (
         ' "" is invalid: patch: Invalid value: "map[data:map[a:5]]": cannot convert int64 to string'
     )
@@ -92,8 +101,8 @@ def test_type_errors_of_a_strategic_merge_patch() -> None:
         ({"kind": 5}, "couldn't get version/kind; json parse error: json: cannot unmarshal number"),
     ],
 )
-def test_a_patch_does_not_change_the_kind(body: Any, message: str) -> None:
-    assert message in refused("merge", body, 422).message
+def test_patch_cannot_change_kind(body: Any, message: str) -> None:
+    assert message in patch_error("merge", body, 422).message
 
 
 @pytest.mark.parametrize(
@@ -108,8 +117,8 @@ def test_a_patch_does_not_change_the_kind(body: Any, message: str) -> None:
         ("merge", b'{"a":' * 400 + b"1" + b"}" * 400, "error decoding patch: exceeded max depth"),
     ],
 )
-def test_what_is_no_patch(kind: str, body: bytes, message: str) -> None:
-    assert refused(kind, body, 400).message == message
+def test_malformed_patch_returns_400(kind: str, body: bytes, message: str) -> None:
+    assert patch_error(kind, body, 400).message == message
 
 
 def test_repeated_keys_in_a_patch_are_reported() -> None:
@@ -117,10 +126,10 @@ def test_repeated_keys_in_a_patch_are_reported() -> None:
     obj, warnings = patch("merge", body)
     assert obj["spec"]["replicas"] == 3
     assert warnings == ['duplicate field "spec.replicas"']
-    assert "duplicate field" in refused("merge", body, 422, validation="Strict").message
+    assert "duplicate field" in patch_error("merge", body, 422, validation="Strict").message
 
 
-def test_members_of_operations_are_known() -> None:
+def test_json_patch_reports_unknown_and_duplicate_members() -> None:
     body = b'[{"op":"add","path":"/spec/paused","value":true,"note":1,"op":"add"},{"op":"test","path":"/none","Op":""}]'
     obj, warnings = patch("json", body)
     assert obj["spec"]["paused"] is True
@@ -130,48 +139,47 @@ def test_members_of_operations_are_known() -> None:
         'json patch unknown field "[1].Op"',
     ]
     assert patch("json", body, validation="Ignore")[1] == []
-    strict = refused("json", body, 422, validation="Strict").message
+    strict = patch_error("json", body, 422, validation="Strict").message
     assert strict.endswith(f"strict decoding error: {', '.join(warnings)}")
 
 
 @pytest.mark.parametrize("member", ["op", "path", "from"])
-def test_members_of_operations_are_strings(member: str) -> None:
+def test_json_patch_rejects_non_string_members(member: str) -> None:
     body = [{"op": "add", "path": "/spec/paused", "value": True, member: 5}]
-    why = (
+    message = (
         f"error decoding patch: json: cannot unmarshal number into Go struct field jsonPatchOp.{member} of type string"
     )
-    assert refused("json", body, 400).message == why
+    assert patch_error("json", body, 400).message == message
 
 
 @pytest.mark.parametrize("media", ["application/json", "text/plain", "application/yaml", ""])
-def test_other_media_types(media: str) -> None:
+def test_unsupported_media_type_returns_415(media: str) -> None:
     with pytest.raises(ApiError) as raised:
         create_patcher(b"{}", media, DEPLOYMENT)
     assert (raised.value.code, raised.value.message) == (415, "415: Unsupported Media Type")
 
 
-def test_custom_resources() -> None:
+def test_custom_resource_accepts_merge_but_not_strategic_patch() -> None:
     obj = {"metadata": {"name": "w"}, "spec": {"list": [{"name": "a"}]}}
-    made, _ = patch("merge", {"spec": {"list": [{"name": "b"}], "n": 1}}, row=WIDGET, obj=obj)
-    assert made == {"metadata": {"name": "w"}, "spec": {"list": [{"name": "b"}], "n": 1}}
-    assert "application/merge-patch+json" in refused("strategic-merge", {}, 415, row=WIDGET).message
+    patched, _ = patch("merge", {"spec": {"list": [{"name": "b"}], "n": 1}}, resource_type=WIDGET, obj=obj)
+    assert patched == {"metadata": {"name": "w"}, "spec": {"list": [{"name": "b"}], "n": 1}}
+    assert "application/merge-patch+json" in patch_error("strategic-merge", {}, 415, resource_type=WIDGET).message
 
 
-def test_server_side_apply_is_told_apart() -> None:
-    # whether it is served is the server's business
+def test_apply_media_type_is_recognized() -> None:
     assert create_patcher(b"{}", "application/apply-patch+yaml", DEPLOYMENT).kind == "apply"
 
 
-def test_values_as_go_prints_them() -> None:
+def test_format_go_value_matches_go() -> None:
     value = {"b": [1, "x", None, True], "a": {"f": 1.5, "g": 1e21, "h": 2.0, "i": 1e-7}}
     assert format_go_value(value) == "map[a:map[f:1.5 g:1e+21 h:2 i:1e-07] b:[1 x <nil> true]]"
 
 
-def test_a_result_nested_too_deeply_is_refused() -> None:
+def test_deeply_nested_result_is_rejected() -> None:
     deep: Any = 1
     for _ in range(200):
         deep = {"a": deep}
     add = {"op": "add", "path": "/spec/deep", "value": deep}
     further = {"op": "add", "path": "/spec/deep" + "/a" * 199, "value": deep}
-    for row in (WIDGET, DEPLOYMENT):
-        assert "exceeded max depth" in refused("json", [add, further], 422, row=row).message
+    for resource_type in (WIDGET, DEPLOYMENT):
+        assert "exceeded max depth" in patch_error("json", [add, further], 422, resource_type=resource_type).message

@@ -1,4 +1,4 @@
-"""Scale objects, and the kinds that are answered without being stored."""
+"""Tests for the scale subresource, reviews and token requests."""
 
 from __future__ import annotations
 
@@ -28,13 +28,13 @@ from tests.support.strategies import NOW, TABLE, UID
 ADMIN = User("admin", "", ("system:masters", "system:authenticated"))
 
 
-def row(group: str, kind: str) -> ResourceType:
-    found = TABLE.by_kind(group, "v1", kind)
-    assert found is not None
-    return found
+def type_of(group: str, kind: str) -> ResourceType:
+    resource_type = TABLE.by_kind(group, "v1", kind)
+    assert resource_type is not None
+    return resource_type
 
 
-DEPLOYMENT = row("apps", "Deployment")
+DEPLOYMENT = type_of("apps", "Deployment")
 
 
 def deployment() -> JsonObject:
@@ -47,7 +47,7 @@ def deployment() -> JsonObject:
     }
 
 
-def test_a_scale_shows_what_counts() -> None:
+def test_to_scale_copies_identity_replicas_and_selector() -> None:
     assert to_scale(DEPLOYMENT, deployment()) == {
         "kind": "Scale",
         "apiVersion": "autoscaling/v1",
@@ -57,13 +57,13 @@ def test_a_scale_shows_what_counts() -> None:
     }
 
 
-def test_none_wanted_is_left_out() -> None:
+def test_to_scale_omits_zero_replicas() -> None:
     controller = {"metadata": {"name": "r"}, "spec": {"replicas": 0, "selector": {"x": "y"}}}
-    scale = to_scale(row("", "ReplicationController"), controller)
+    scale = to_scale(type_of("", "ReplicationController"), controller)
     assert (scale["spec"], scale["status"]) == ({}, {"replicas": 0, "selector": "x=y"})
 
 
-def test_a_scale_is_put_back() -> None:
+def test_apply_scale_sets_replicas() -> None:
     obj = deployment()
     scale = to_scale(DEPLOYMENT, obj)
     scale["spec"] = {}
@@ -88,31 +88,31 @@ def test_a_scale_is_put_back() -> None:
         ({"name": "d", "namespace": "o"}, 1, 400, "the namespace of the provided object does not match"),
     ],
 )
-def test_scales_are_refused(metadata: JsonObject, replicas: int, code: int, message: str) -> None:
+def test_apply_scale_rejects_invalid_scale(metadata: JsonObject, replicas: int, code: int, message: str) -> None:
     with pytest.raises(ApiError) as caught:
         apply_scale(DEPLOYMENT, deployment(), {"metadata": metadata, "spec": {"replicas": replicas}})
     assert (caught.value.code, caught.value.message[: len(message)]) == (code, message)
 
 
-class Fake:
-    """Knows one token, which is for whom it is asked for."""
+class FakeAuthenticator:
+    """Authenticator that accepts the token "known" for any audience."""
 
-    def known(self, token: str, audiences: Sequence[str] = ()) -> AuthenticationResult | None:
+    def authenticate_token(self, token: str, audiences: Sequence[str] = ()) -> AuthenticationResult | None:
         if token == "expired":
             return AuthenticationResult(None, failure="service account token has expired")
         return AuthenticationResult(User("ann", "7", ("devs",)), audiences or ["api"]) if token == "known" else None
 
 
-def asked(kind: str, **fields: Any) -> JsonObject:
+def submit_review(kind: str, **fields: Any) -> JsonObject:
     group = "authentication.k8s.io" if kind in ("TokenReview", "SelfSubjectReview") else "authorization.k8s.io"
-    return review(row(group, kind), fields, ReviewContext(ADMIN, NOW, ALWAYS_ALLOW, Fake()))
+    return review(type_of(group, kind), fields, ReviewContext(ADMIN, NOW, ALWAYS_ALLOW, FakeAuthenticator()))
 
 
 ATTRIBUTES = {"verb": "get", "resource": "pods", "namespace": "ns"}
 
 
-def test_who_am_i() -> None:
-    assert asked("SelfSubjectReview") == {
+def test_self_subject_review_returns_user() -> None:
+    assert submit_review("SelfSubjectReview") == {
         "kind": "SelfSubjectReview",
         "apiVersion": "authentication.k8s.io/v1",
         "metadata": {"creationTimestamp": NOW},
@@ -130,30 +130,30 @@ def test_who_am_i() -> None:
         ("LocalSubjectAccessReview", {"user": "ann"}, True),
     ],
 )
-def test_may_it(kind: str, spec: JsonObject, allowed: bool) -> None:
+def test_access_review_allows_only_authenticated_users(kind: str, spec: JsonObject, allowed: bool) -> None:
     metadata = {"namespace": "ns"} if kind.startswith("Local") else {}
-    answer = asked(kind, metadata=metadata, spec={**spec, "resourceAttributes": ATTRIBUTES})
-    assert answer["status"]["allowed"] is allowed
-    assert answer["spec"]["resourceAttributes"] == ATTRIBUTES
+    response = submit_review(kind, metadata=metadata, spec={**spec, "resourceAttributes": ATTRIBUTES})
+    assert response["status"]["allowed"] is allowed
+    assert response["spec"]["resourceAttributes"] == ATTRIBUTES
 
 
-def test_every_rule_of_an_administrator() -> None:
-    status = asked("SelfSubjectRulesReview", spec={"namespace": "ns"})["status"]
+def test_rules_review_returns_all_rules_and_requires_namespace() -> None:
+    status = submit_review("SelfSubjectRulesReview", spec={"namespace": "ns"})["status"]
     assert status["resourceRules"] == [{"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]}]
     with pytest.raises(ApiError, match="no namespace on request"):
-        asked("SelfSubjectRulesReview", spec={})
+        submit_review("SelfSubjectRulesReview", spec={})
 
 
-def test_questions_that_are_none() -> None:
+def test_access_review_rejects_missing_or_conflicting_attributes() -> None:
     with pytest.raises(ApiError) as caught:
-        asked("SubjectAccessReview", spec={})
+        submit_review("SubjectAccessReview", spec={})
     fields = [cause["field"] for cause in (caught.value.details or {})["causes"]]
     assert fields == ["spec.resourceAttributes", "spec.user"]
     both = {"user": "u", "resourceAttributes": ATTRIBUTES, "nonResourceAttributes": {"path": "/", "verb": "get"}}
     with pytest.raises(ApiError, match="cannot be specified in combination"):
-        asked("SubjectAccessReview", spec=both)
+        submit_review("SubjectAccessReview", spec=both)
     with pytest.raises(ApiError, match=r"must match metadata\.namespace"):
-        asked(
+        submit_review(
             "LocalSubjectAccessReview",
             metadata={"namespace": "other"},
             spec={"user": "u", "resourceAttributes": ATTRIBUTES},
@@ -212,17 +212,19 @@ def test_questions_that_are_none() -> None:
         ),
     ],
 )
-def test_questions_that_are_put_wrongly(kind: str, metadata: JsonObject, attributes: JsonObject, message: str) -> None:
+def test_access_review_rejects_invalid_metadata_and_selectors(
+    kind: str, metadata: JsonObject, attributes: JsonObject, message: str
+) -> None:
     spec = {"user": "u", "resourceAttributes": {**ATTRIBUTES, **attributes}}
     with pytest.raises(ApiError) as caught:
-        asked(kind, metadata=metadata, spec=spec)
+        submit_review(kind, metadata=metadata, spec=spec)
     assert caught.value.message == f'.authorization.k8s.io "" is invalid: {message}'
 
 
-def test_a_local_question_is_about_resources() -> None:
+def test_local_access_review_rejects_non_resource_attributes() -> None:
     spec = {"user": "u", "nonResourceAttributes": {"path": "/", "verb": "get"}}
     with pytest.raises(ApiError, match="disallowed on this kind of request") as caught:
-        asked("LocalSubjectAccessReview", metadata={"namespace": "ns"}, spec=spec)
+        submit_review("LocalSubjectAccessReview", metadata={"namespace": "ns"}, spec=spec)
     assert (caught.value.details or {})["causes"][0]["reason"] == "FieldValueInvalid"
 
 
@@ -230,11 +232,11 @@ ACCOUNT = {"metadata": {"name": "sa", "namespace": "ns", "uid": UID}}
 STARTED = parse_time(NOW)
 
 
-def test_a_token_is_known_again() -> None:
-    answer = issue_token({"spec": {"expirationSeconds": 600}}, ACCOUNT, STARTED, IdGenerator(1), {})
-    assert answer["spec"] == {"audiences": ["https://kubernetes.default.svc"], "expirationSeconds": 600}
-    assert answer["status"]["expirationTimestamp"] == "2026-01-01T00:10:00Z"
-    claims = verify_token(answer["status"]["token"]) or {}
+def test_issued_token_verifies_with_expected_claims() -> None:
+    response = issue_token({"spec": {"expirationSeconds": 600}}, ACCOUNT, STARTED, IdGenerator(1), {})
+    assert response["spec"] == {"audiences": ["https://kubernetes.default.svc"], "expirationSeconds": 600}
+    assert response["status"]["expirationTimestamp"] == "2026-01-01T00:10:00Z"
+    claims = verify_token(response["status"]["token"]) or {}
     assert (claims["sub"], claims["exp"] - claims["iat"]) == ("system:serviceaccount:ns:sa", 600)
     assert claims["kubernetes.io"] == {"namespace": "ns", "serviceaccount": {"name": "sa", "uid": UID}}
 
@@ -257,11 +259,11 @@ def test_a_token_is_known_again() -> None:
         ({"token": "other"}, {"user": {}, "error": "invalid bearer token"}),
     ],
 )
-def test_whose_a_token_is(spec: JsonObject, status: JsonObject) -> None:
-    assert asked("TokenReview", spec=spec)["status"] == status
+def test_token_review_reports_user_or_error(spec: JsonObject, status: JsonObject) -> None:
+    assert submit_review("TokenReview", spec=spec)["status"] == status
 
 
 @pytest.mark.parametrize("seconds", [10, 1 << 33])
-def test_how_long_a_token_may_last(seconds: int) -> None:
+def test_token_request_rejects_out_of_range_expiration(seconds: int) -> None:
     with pytest.raises(ApiError, match="may not specify a duration"):
         check_token_request({"spec": {"expirationSeconds": seconds}})

@@ -13,79 +13,79 @@ from kube32_sim.client.runtime.runner import ControllerRunner
 from kube32_sim.storage.memory import MemoryStore
 
 MAPS = Resource("", "v1", "configmaps")
-STORAGE = ("", "configmaps")
+GROUP_RESOURCE = ("", "configmaps")
 
 
-class Noted:
-    """A client and recorder that notes what it is asked for; `fails` maps a verb to the error it answers."""
+class FakeClient:
+    """Client and event recorder that records its calls. `fails` maps a verb to the error to raise."""
 
     def __init__(self):
         self.calls, self.fails = [], {}
 
-    def _answer(self, verb, *args):
+    def _record_call(self, verb, *args):
         self.calls.append((verb, *args))
         if verb in self.fails:
             raise self.fails[verb]
         return {"metadata": {"name": "made-up"}}
 
     async def create(self, resource, namespace, obj, *, subresource="", name=""):
-        return self._answer("create", namespace, obj["metadata"].get("name"), subresource)
+        return self._record_call("create", namespace, obj["metadata"].get("name"), subresource)
 
     async def update(self, resource, namespace, obj, *, subresource=""):
-        return self._answer("update", namespace, obj["metadata"]["name"], subresource)
+        return self._record_call("update", namespace, obj["metadata"]["name"], subresource)
 
     async def patch(self, resource, namespace, name, patch, *, subresource="", kind="merge"):
-        return self._answer("patch", namespace, name, patch)
+        return self._record_call("patch", namespace, name, patch)
 
     async def delete(self, resource, namespace, name, *, options=None):
-        return self._answer("delete", namespace, name, options)
+        return self._record_call("delete", namespace, name, options)
 
     def record(self, emit):
         self.calls.append(("event", emit.reason, emit.message))
 
 
-class Looking(Controller):
-    """A loop that notes (seconds since the start, key) and answers what `answer` says."""
+class FakeController(Controller):
+    """Controller that records (elapsed seconds, key) and delegates to `handler`."""
 
-    name = "looking"
+    name = "fake"
     watches = (MAPS,)
 
-    def __init__(self, answer=None):
-        self.seen, self.answer = [], answer or (lambda key, now: ReconcileResult())
+    def __init__(self, handler=None):
+        self.seen, self.handler = [], handler or (lambda key, now: ReconcileResult())
 
-    def keys(self, resource, obj, view):
+    def keys(self, resource, obj, lister):
         return (f"{obj['metadata']['namespace']}/{obj['metadata']['name']}",)
 
-    def reconcile(self, key, view, now):
+    def reconcile(self, key, lister, now):
         self.seen.append((round(now - EPOCH, 6), key))
-        return self.answer(key, now)
+        return self.handler(key, now)
 
 
-class Stage:
+class RunnerEnvironment:
     def __init__(self):
         self.clock = VirtualClock()
         self.store = MemoryStore(builtin_table(), self.clock)
-        self.client = Noted()
+        self.client = FakeClient()
         self.runners = []
 
-    def run(self, loop, interval):
-        runner = ControllerRunner(loop, StoreLister(self.store), self.client, self.client, self.clock, interval)
+    def run(self, controller, interval):
+        runner = ControllerRunner(controller, StoreLister(self.store), self.client, self.client, self.clock, interval)
         runner.start()
         self.runners.append(runner)
 
     async def put(self, name, **data):
         key, obj = f"d/{name}", {"metadata": {"name": name, "namespace": "d", "uid": name}, "data": data}
-        if self.store.get(STORAGE, key) is None:
-            await self.store.create(STORAGE, key, obj)
+        if self.store.get(GROUP_RESOURCE, key) is None:
+            await self.store.create(GROUP_RESOURCE, key, obj)
         else:
-            await self.store.update(STORAGE, key, lambda _: obj)
+            await self.store.update(GROUP_RESOURCE, key, lambda _: obj)
 
 
 @asynccontextmanager
-async def stage():
-    built = Stage()
+async def runner_environment():
+    env = RunnerEnvironment()
     try:
-        yield built
+        yield env
     finally:
-        for runner in built.runners:
+        for runner in env.runners:
             await runner.stop()

@@ -1,4 +1,4 @@
-"""The runner: when passes happen, which keys they look at, and what failures do to them."""
+"""Tests for controller scheduling, retries and applying actions."""
 
 import logging
 
@@ -19,291 +19,290 @@ from kube32_sim.client.runtime.controller import (
 )
 from kube32_sim.client.runtime.runner import DelayingQueue
 from kube32_sim.storage.interface import StoreUnavailableError
-from tests.unit.client.runtime.helpers import MAPS, Looking, Noted, stage
+from tests.unit.client.runtime.helpers import MAPS, FakeClient, FakeController, runner_environment
 
 
-async def test_first_pass_is_at_the_start_then_one_every_interval():
-    async with stage() as on:
-        await on.put("a")
-        loop = Looking()
-        on.run(loop, 1.0)
-        await on.clock.settle()
-        assert loop.seen == [(0.0, "d/a")]
-        await on.clock.advance(0.3)
-        await on.put("b")
-        await on.clock.advance(0.6)
-        assert len(loop.seen) == 1
-        await on.clock.advance(5.0)
-        assert loop.seen[1:] == [(1.0, "d/b")]
-        await on.put("a", x="1")
-        await on.put("a", x="2")
-        await on.clock.advance(5.0)
-        assert loop.seen[2:] == [(6.0, "d/a")]
+async def test_runner_reconciles_at_start_and_then_on_interval():
+    async with runner_environment() as env:
+        await env.put("a")
+        controller = FakeController()
+        env.run(controller, 1.0)
+        await env.clock.settle()
+        assert controller.seen == [(0.0, "d/a")]
+        await env.clock.advance(0.3)
+        await env.put("b")
+        await env.clock.advance(0.6)
+        assert len(controller.seen) == 1
+        await env.clock.advance(5.0)
+        assert controller.seen[1:] == [(1.0, "d/b")]
+        await env.put("a", x="1")
+        await env.put("a", x="2")
+        await env.clock.advance(5.0)
+        assert controller.seen[2:] == [(6.0, "d/a")]
 
 
-async def test_no_pass_where_nothing_changed_and_nothing_is_due():
-    async with stage() as on:
-        on.run(Looking(), 1.0)
-        await on.clock.settle()
-        assert not on.clock._due
+async def test_idle_runner_schedules_no_timer():
+    async with runner_environment() as env:
+        env.run(FakeController(), 1.0)
+        await env.clock.settle()
+        assert not env.clock._due
 
 
-async def test_without_interval_a_change_is_looked_at_at_once():
-    async with stage() as on:
-        loop = Looking()
-        on.run(loop, None)
-        await on.clock.advance(0.3)
-        await on.put("a")
-        await on.clock.settle()
-        assert loop.seen == [(0.3, "d/a")]
+async def test_runner_without_interval_reconciles_immediately():
+    async with runner_environment() as env:
+        controller = FakeController()
+        env.run(controller, None)
+        await env.clock.advance(0.3)
+        await env.put("a")
+        await env.clock.settle()
+        assert controller.seen == [(0.3, "d/a")]
 
 
-async def test_the_state_before_a_change_counts_too():
-    class ByData(Looking):
-        def keys(self, resource, obj, view):
+async def test_keys_come_from_old_and_new_object_states():
+    class ByData(FakeController):
+        def keys(self, resource, obj, lister):
             return (obj["data"]["belongs"],)
 
-    async with stage() as on:
-        await on.put("a", belongs="x")
-        loop = ByData()
-        on.run(loop, 1.0)
-        await on.clock.settle()
-        await on.put("a", belongs="between")
-        await on.put("a", belongs="y")
-        await on.clock.advance(1.0)
-        assert [key for _, key in loop.seen] == ["x", "x", "between", "y"]
+    async with runner_environment() as env:
+        await env.put("a", belongs="x")
+        controller = ByData()
+        env.run(controller, 1.0)
+        await env.clock.settle()
+        await env.put("a", belongs="between")
+        await env.put("a", belongs="y")
+        await env.clock.advance(1.0)
+        assert [key for _, key in controller.seen] == ["x", "x", "between", "y"]
 
 
-async def test_again_at_is_kept_to_the_interval_and_replaced_by_a_later_plan():
-    wanted = {"d/a": EPOCH + 2.5}
-    async with stage() as on:
-        await on.put("a")
-        loop = Looking(lambda key, now: ReconcileResult(requeue_at=wanted.pop(key, None)))
-        on.run(loop, 1.0)
-        await on.clock.advance(10.0)
-        assert [when for when, _ in loop.seen] == [0.0, 3.0]
-        wanted["d/a"] = EPOCH + 20
-        await on.put("a", x="1")
-        await on.clock.advance(1.0)
-        await on.put("a", x="2")
-        await on.clock.advance(30.0)
-        assert [when for when, _ in loop.seen] == [0.0, 3.0, 11.0, 12.0]
+async def test_requeue_time_is_aligned_to_interval_and_replaced_by_later_result():
+    requeue_times = {"d/a": EPOCH + 2.5}
+    async with runner_environment() as env:
+        await env.put("a")
+        controller = FakeController(lambda key, now: ReconcileResult(requeue_at=requeue_times.pop(key, None)))
+        env.run(controller, 1.0)
+        await env.clock.advance(10.0)
+        assert [when for when, _ in controller.seen] == [0.0, 3.0]
+        requeue_times["d/a"] = EPOCH + 20
+        await env.put("a", x="1")
+        await env.clock.advance(1.0)
+        await env.put("a", x="2")
+        await env.clock.advance(30.0)
+        assert [when for when, _ in controller.seen] == [0.0, 3.0, 11.0, 12.0]
 
 
-async def test_a_loop_that_is_due_all_the_time_lets_time_go_on():
-    async with stage() as on:
-        await on.put("a")
-        loop = Looking(lambda key, now: ReconcileResult(requeue_at=now))
-        on.run(loop, None)
-        await on.clock.advance(1.0)
-        assert 2 < len(loop.seen) < 200
+async def test_constant_requeue_does_not_block_clock():
+    async with runner_environment() as env:
+        await env.put("a")
+        controller = FakeController(lambda key, now: ReconcileResult(requeue_at=now))
+        env.run(controller, None)
+        await env.clock.advance(1.0)
+        assert 2 < len(controller.seen) < 200
 
 
-async def test_conflict_means_look_again():
-    async with stage() as on:
-        await on.put("a")
+async def test_conflict_requeues_key():
+    async with runner_environment() as env:
+        await env.put("a")
         obj = {"metadata": {"name": "a"}}
-        on.client.fails["update"] = errors.conflict("", "configmaps", "a", errors.OPTIMISTIC_LOCK_MSG)
-        loop = Looking(lambda key, now: ReconcileResult((Update(MAPS, "d", obj), Emit({}, "Normal", "Done", "", "x"))))
-        on.run(loop, 1.0)
-        await on.clock.settle()
-        assert on.client.calls == [("update", "d", "a", "")]
-        on.client.fails.clear()
-        await on.clock.advance(5.0)
-        assert [when for when, _ in loop.seen] == [0.0, 1.0]
-        assert on.client.calls[-1] == ("event", "Done", "")
+        env.client.fails["update"] = errors.conflict("", "configmaps", "a", errors.OPTIMISTIC_LOCK_MSG)
+        controller = FakeController(
+            lambda key, now: ReconcileResult((Update(MAPS, "d", obj), Emit({}, "Normal", "Done", "", "x")))
+        )
+        env.run(controller, 1.0)
+        await env.clock.settle()
+        assert env.client.calls == [("update", "d", "a", "")]
+        env.client.fails.clear()
+        await env.clock.advance(5.0)
+        assert [when for when, _ in controller.seen] == [0.0, 1.0]
+        assert env.client.calls[-1] == ("event", "Done", "")
 
 
-async def test_an_exception_is_logged_with_the_key_and_the_others_go_on(caplog):
-    async with stage() as on:
-        await on.put("a")
-        await on.put("b")
+async def test_exception_is_logged_and_other_keys_still_run(caplog):
+    async with runner_environment() as env:
+        await env.put("a")
+        await env.put("b")
 
-        def answer(key, now):
+        def reconcile(key, now):
             if key == "d/a":
                 raise RuntimeError("broken")
             return ReconcileResult()
 
-        loop = Looking(answer)
-        on.run(loop, 1.0)
-        await on.clock.settle()
-        assert [key for _, key in loop.seen] == ["d/a", "d/b"]
-        assert "looking: failed on d/a" in caplog.text
+        controller = FakeController(reconcile)
+        env.run(controller, 1.0)
+        await env.clock.settle()
+        assert [key for _, key in controller.seen] == ["d/a", "d/b"]
+        assert "fake: failed to reconcile d/a" in caplog.text
         assert "broken" in caplog.text
 
 
-async def test_a_store_that_is_away_is_told_of_by_the_store_and_not_once_for_each_key(caplog):
-    async with stage() as on:
+async def test_store_outage_is_retried_without_logging_per_key(caplog):
+    async with runner_environment() as env:
         for name in "abc":
-            await on.put(name)
-        away = [True]
+            await env.put(name)
+        unavailable = [True]
 
-        def answer(key, now):
-            if away:
+        def reconcile(key, now):
+            if unavailable:
                 raise StoreUnavailableError("etcd is away")
             return ReconcileResult()
 
-        loop = Looking(answer)
-        on.run(loop, 1.0)
-        await on.clock.settle()
-        assert len(loop.seen) == 3
+        controller = FakeController(reconcile)
+        env.run(controller, 1.0)
+        await env.clock.settle()
+        assert len(controller.seen) == 3
         assert caplog.messages == []
-        away.clear()
-        await on.clock.advance(10)
-        assert len(loop.seen) > 3, "it is tried again"
+        unavailable.clear()
+        await env.clock.advance(10)
+        assert len(controller.seen) > 3, "the keys are retried"
 
 
-async def test_a_key_that_fails_is_retried_ever_more_seldom_and_success_forgets_it():
-    async with stage() as on:
-        await on.put("a")
+async def test_failing_key_backs_off_exponentially_until_success():
+    async with runner_environment() as env:
+        await env.put("a")
         failing = [True]
 
-        def answer(key, now):
+        def reconcile(key, now):
             if failing:
                 raise errors.bad_request("no")
             return ReconcileResult()
 
-        loop = Looking(answer)
-        on.run(loop, None)
-        await on.clock.advance(600.0)
-        gaps = [later - earlier for (earlier, _), (later, _) in zip(loop.seen, loop.seen[1:], strict=False)]
+        controller = FakeController(reconcile)
+        env.run(controller, None)
+        await env.clock.advance(600.0)
+        gaps = [later - earlier for (earlier, _), (later, _) in zip(controller.seen, controller.seen[1:], strict=False)]
         assert gaps[:4] == pytest.approx([0.01, 0.02, 0.04, 0.08])
         assert max(gaps) == pytest.approx(60.0)
-        assert len(loop.seen) < 30
+        assert len(controller.seen) < 30
         failing.clear()
-        await on.clock.advance(60.0)
-        seen = len(loop.seen)
-        await on.clock.advance(600.0)
-        assert len(loop.seen) == seen
+        await env.clock.advance(60.0)
+        seen = len(controller.seen)
+        await env.clock.advance(600.0)
+        assert len(controller.seen) == seen
 
 
-async def test_a_failure_to_tell_keys_is_logged_and_survived(caplog):
-    class Confused(Looking):
-        def keys(self, resource, obj, view):
+async def test_error_in_keys_is_logged_and_skipped(caplog):
+    class Confused(FakeController):
+        def keys(self, resource, obj, lister):
             if obj["metadata"]["name"] == "a":
                 raise ValueError("confused")
-            return super().keys(resource, obj, view)
+            return super().keys(resource, obj, lister)
 
-    async with stage() as on:
-        await on.put("a")
-        await on.put("b")
-        loop = Confused()
-        on.run(loop, 1.0)
-        await on.clock.settle()
-        assert loop.seen == [(0.0, "d/b")]
-        assert "what a change of configmaps d/a concerns" in caplog.text
+    async with runner_environment() as env:
+        await env.put("a")
+        await env.put("b")
+        controller = Confused()
+        env.run(controller, 1.0)
+        await env.clock.settle()
+        assert controller.seen == [(0.0, "d/b")]
+        assert "failed to compute the keys for configmaps d/a" in caplog.text
 
 
-async def test_sweeping_loop_is_asked_at_each_pass_and_sees_its_own_effects():
-    class Sweeping(Looking, SweepingController):
-        def sweep(self, view, now):
+async def test_sweep_runs_each_pass_and_sees_earlier_reconciles():
+    class Sweeping(FakeController, SweepingController):
+        def sweep(self, lister, now):
             for key in ("x", None, "y"):
                 yield key if key != "y" else f"after-{len(self.seen)}"
 
-    async with stage() as on:
-        loop = Sweeping()
-        on.run(loop, 1.0)
-        await on.clock.advance(5.0)
-        assert loop.seen == [(0.0, "x"), (0.0, "after-1")]
-        await on.put("a")
-        await on.clock.advance(5.0)
-        assert loop.seen[2:] == [(6.0, "x"), (6.0, "after-3")]
+    async with runner_environment() as env:
+        controller = Sweeping()
+        env.run(controller, 1.0)
+        await env.clock.advance(5.0)
+        assert controller.seen == [(0.0, "x"), (0.0, "after-1")]
+        await env.put("a")
+        await env.clock.advance(5.0)
+        assert controller.seen[2:] == [(6.0, "x"), (6.0, "after-3")]
 
 
-async def test_a_broken_sweep_is_logged_and_due_keys_still_run(caplog):
-    class Broken(Looking, SweepingController):
-        def sweep(self, view, now):
+async def test_sweep_error_is_logged_and_due_keys_still_run(caplog):
+    class Broken(FakeController, SweepingController):
+        def sweep(self, lister, now):
             if not self.seen:
                 yield "x"
             raise RuntimeError("swept away")
 
-    async with stage() as on:
-        loop = Broken(lambda key, now: ReconcileResult(requeue_at=EPOCH + 3))
-        on.run(loop, 1.0)
-        await on.clock.advance(3.0)
-        assert [when for when, _ in loop.seen] == [0.0, 3.0]
+    async with runner_environment() as env:
+        controller = Broken(lambda key, now: ReconcileResult(requeue_at=EPOCH + 3))
+        env.run(controller, 1.0)
+        await env.clock.advance(3.0)
+        assert [when for when, _ in controller.seen] == [0.0, 3.0]
         assert "swept away" in caplog.text
 
 
-async def test_long_passes_let_others_run():
-    async with stage() as on:
+async def test_long_pass_yields_to_event_loop():
+    async with runner_environment() as env:
         for number in range(100):
-            await on.put(f"a{number:03}")
-        loop, seen = Looking(), []
+            await env.put(f"a{number:03}")
+        controller, seen = FakeController(), []
 
         async def other():
             for _ in range(8):
-                seen.append(len(loop.seen))
+                seen.append(len(controller.seen))
                 await yield_to_loop()
 
-        on.run(loop, 1.0)
-        on.clock.spawn(other(), "other")
-        await on.clock.settle()
-        assert len(loop.seen) == 100
+        env.run(controller, 1.0)
+        env.clock.spawn(other(), "other")
+        await env.clock.settle()
+        assert len(controller.seen) == 100
         assert any(0 < count < 100 for count in seen)
 
 
-async def test_a_clock_that_is_set_back_does_not_stop_the_passes():
-    async with stage() as on:
-        loop = Looking()
-        on.run(loop, 1.0)
-        await on.clock.advance(1000.0)
-        await on.put("a")
-        await on.clock.advance(1.0)
-        on.clock._now -= 900.0
-        await on.put("b")
-        await on.clock.advance(2.0)
-        assert [key for _, key in loop.seen] == ["d/a", "d/b"]
+async def test_runner_continues_after_clock_is_set_back():
+    async with runner_environment() as env:
+        controller = FakeController()
+        env.run(controller, 1.0)
+        await env.clock.advance(1000.0)
+        await env.put("a")
+        await env.clock.advance(1.0)
+        env.clock._now -= 900.0
+        await env.put("b")
+        await env.clock.advance(2.0)
+        assert [key for _, key in controller.seen] == ["d/a", "d/b"]
 
 
 @pytest.mark.parametrize("interval", [1.0, None])
-@pytest.mark.parametrize(("due", "looked_at"), [(100.0, {"d/a", "d/b"}), (None, {"d/b"})])
-async def test_what_is_due_or_has_changed_when_the_clock_is_set_back_is_looked_at_soon(due, looked_at, interval):
-    async with stage() as on:
-        loop = Looking(lambda key, now: ReconcileResult((), due and now + due))
-        on.run(loop, interval)
-        await on.clock.advance(1000.0)
-        await on.put("a")
-        await on.clock.advance(1.0)
-        await on.put("b")
-        on.clock._now -= 900.0
-        before = len(loop.seen)
-        await on.clock.advance(2.0)
-        assert {key for _, key in loop.seen[before:]} == looked_at
+@pytest.mark.parametrize(("due", "reconciled"), [(100.0, {"d/a", "d/b"}), (None, {"d/b"})])
+async def test_queued_and_changed_keys_run_soon_after_clock_is_set_back(due, reconciled, interval):
+    async with runner_environment() as env:
+        controller = FakeController(lambda key, now: ReconcileResult((), due and now + due))
+        env.run(controller, interval)
+        await env.clock.advance(1000.0)
+        await env.put("a")
+        await env.clock.advance(1.0)
+        await env.put("b")
+        env.clock._now -= 900.0
+        before = len(controller.seen)
+        await env.clock.advance(2.0)
+        assert {key for _, key in controller.seen[before:]} == reconciled
 
 
-def test_agenda_keeps_one_time_a_key_and_stays_small():
-    agenda = DelayingQueue()
+def test_delaying_queue_keeps_one_time_per_key_and_compacts_heap():
+    queue = DelayingQueue()
     for when in range(10_000):
-        agenda.set("a", float(when))
-    agenda.set("b", 5.0)
-    agenda.set("c", 5.0)
-    agenda.discard("c")
-    assert len(agenda._heap) < 200
-    assert agenda.first() == 5.0
-    assert list(agenda.take(10_000.0)) == ["b", "a"]
-    assert agenda.first() is None
+        queue.set("a", float(when))
+    queue.set("b", 5.0)
+    queue.set("c", 5.0)
+    queue.discard("c")
+    assert len(queue._heap) < 200
+    assert queue.next_due_time() == 5.0
+    assert list(queue.pop_due(10_000.0)) == ["b", "a"]
+    assert queue.next_due_time() is None
 
 
-# apply
-
-
-async def test_actions_happen_in_order():
-    client = Noted()
+async def test_apply_runs_actions_in_order():
+    client = FakeClient()
     emit = Emit({}, "Normal", "R", "m", "c")
     actions = (emit, Create(PODS, "d", {"metadata": {"name": "p"}}), Patch(PODS, "d", "p", {"x": 1}), emit)
     assert await apply(actions, client, client) is False
     assert [call[0] for call in client.calls] == ["event", "create", "patch", "event"]
 
 
-async def test_create_tells_how_it_went():
-    client = Noted()
+async def test_create_records_success_or_failure_event():
+    client = FakeClient()
     create = Create(
         PODS,
         "d",
         {"metadata": {"generateName": "p-"}},
         succeeded=Emit({}, "Normal", "Made", "made {name}", "c"),
-        refused=Emit({}, "Warning", "Refused", "not made: {error}", "c"),
+        failed=Emit({}, "Warning", "Refused", "not made: {error}", "c"),
     )
     await apply((create,), client, client)
     assert client.calls[-1] == ("event", "Made", "made made-up")
@@ -313,16 +312,16 @@ async def test_create_tells_how_it_went():
     assert client.calls[-1] == ("event", "Refused", "not made: no room")
 
 
-async def test_a_refused_create_keeps_only_others_of_its_type_from_being_made():
-    client = Noted()
+async def test_failed_create_skips_only_creates_of_same_resource():
+    client = FakeClient()
     client.fails["create"] = errors.bad_request("no room")
-    pod, told = {"metadata": {"name": "p"}}, {"status": {"why": ["{error}"], "n": 1}}
+    pod, failure_patch = {"metadata": {"name": "p"}}, {"status": {"why": ["{error}"], "n": 1}}
     actions = (
         Create(PODS, "d", pod),
         Create(PODS, "d", pod),
         Create(MAPS, "d", pod),
         Delete(PODS, "d", "q", "uid"),
-        Patch(PODS, "d", "q", {"status": {}}, "status", told),
+        Patch(PODS, "d", "q", {"status": {}}, "status", failure_patch),
         Patch(PODS, "d", "r", {"status": {}}, "status"),
         Emit({}, "Normal", "R", "m", "c"),
     )
@@ -333,36 +332,38 @@ async def test_a_refused_create_keeps_only_others_of_its_type_from_being_made():
         ("patch", "d", "q", {"status": {"why": ["no room"], "n": 1}}),
         ("patch", "d", "r", {"status": {}}),
     ]
-    assert told == {"status": {"why": ["{error}"], "n": 1}}
+    assert failure_patch == {"status": {"why": ["{error}"], "n": 1}}
 
 
-async def test_what_is_to_be_said_of_a_refusal_only_is_not_said_without_one():
-    client = Noted()
+async def test_failure_patch_is_not_sent_without_failure():
+    client = FakeClient()
     await apply((Patch(PODS, "d", "p", {}, "status", {"status": {"why": "{error}"}}),), client, client)
     assert client.calls == []
 
 
-async def test_a_refused_patch_or_update_ends_the_plan():
-    client = Noted()
+async def test_failed_patch_aborts_remaining_actions():
+    client = FakeClient()
     client.fails["patch"] = errors.bad_request("no")
     with pytest.raises(errors.ApiError):
         await apply((Patch(PODS, "d", "p", {"x": 1}), Delete(PODS, "d", "q", "uid")), client, client)
     assert [call[0] for call in client.calls] == ["patch"]
 
 
-async def test_a_key_that_fails_is_looked_at_by_the_time_its_loop_asked_for():
-    async with stage() as on:
-        await on.put("a")
-        on.client.fails["create"] = errors.bad_request("no")
+async def test_backoff_does_not_delay_requested_requeue():
+    async with runner_environment() as env:
+        await env.put("a")
+        env.client.fails["create"] = errors.bad_request("no")
         create = Create(PODS, "d", {"metadata": {"name": "p"}})
-        loop = Looking(lambda key, now: ReconcileResult((create,), EPOCH + 500 if now < EPOCH + 500 else None))
-        on.run(loop, None)
-        await on.clock.advance(600.0)
-        assert 500.0 in [when for when, _ in loop.seen]
+        controller = FakeController(
+            lambda key, now: ReconcileResult((create,), EPOCH + 500 if now < EPOCH + 500 else None)
+        )
+        env.run(controller, None)
+        await env.clock.advance(600.0)
+        assert 500.0 in [when for when, _ in controller.seen]
 
 
-async def test_what_is_there_or_gone_already_is_no_error():
-    client = Noted()
+async def test_already_exists_and_not_found_do_not_raise():
+    client = FakeClient()
     client.fails = {
         "create": errors.already_exists("", "pods", "p"),
         "delete": errors.not_found("", "pods", "p"),
@@ -373,21 +374,23 @@ async def test_what_is_there_or_gone_already_is_no_error():
     assert await apply((Delete(PODS, "d", "p", "uid"),), client, client) is True
 
 
-async def test_delete_is_for_that_uid_only():
-    client = Noted()
+async def test_delete_sends_uid_precondition():
+    client = FakeClient()
     await apply((Delete(PODS, "d", "p", "uid", 0, "Orphan"),), client, client)
     options = {"propagationPolicy": "Orphan", "preconditions": {"uid": "uid"}, "gracePeriodSeconds": 0}
     assert client.calls == [("delete", "d", "p", options)]
 
 
-async def test_refusals_are_warnings_conflicts_are_not(caplog):
+async def test_rejections_log_warning_and_conflicts_log_debug(caplog):
     caplog.set_level(logging.DEBUG)
-    async with stage() as on:
-        await on.put("a")
-        on.client.fails["update"] = errors.conflict("", "configmaps", "a", errors.OPTIMISTIC_LOCK_MSG)
-        on.run(Looking(lambda key, now: ReconcileResult((Update(MAPS, "d", {"metadata": {"name": "a"}}),))), 1.0)
-        await on.clock.settle()
-        assert [r.levelname for r in caplog.records if "looking" in r.message] == ["DEBUG"]
-        on.client.fails["update"] = errors.bad_request("never")
-        await on.clock.advance(1.0)
-        assert [r.levelname for r in caplog.records if "looking" in r.message] == ["DEBUG", "WARNING"]
+    async with runner_environment() as env:
+        await env.put("a")
+        env.client.fails["update"] = errors.conflict("", "configmaps", "a", errors.OPTIMISTIC_LOCK_MSG)
+        env.run(
+            FakeController(lambda key, now: ReconcileResult((Update(MAPS, "d", {"metadata": {"name": "a"}}),))), 1.0
+        )
+        await env.clock.settle()
+        assert [r.levelname for r in caplog.records if "fake" in r.message] == ["DEBUG"]
+        env.client.fails["update"] = errors.bad_request("never")
+        await env.clock.advance(1.0)
+        assert [r.levelname for r in caplog.records if "fake" in r.message] == ["DEBUG", "WARNING"]

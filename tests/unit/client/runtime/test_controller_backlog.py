@@ -1,4 +1,4 @@
-"""Loops with very much to do, or with failures that last: others get their turn, and the log stays short."""
+"""Tests for controllers with large workloads or persistent failures."""
 
 import asyncio
 import logging
@@ -8,18 +8,18 @@ from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client.runtime.apply import apply
 from kube32_sim.client.runtime.controller import Delete, ReconcileResult, Update
 from kube32_sim.client.runtime.lister import StoreLister
-from tests.unit.client.runtime.helpers import MAPS, STORAGE, Looking, Noted, stage
+from tests.unit.client.runtime.helpers import GROUP_RESOURCE, MAPS, FakeClient, FakeController, runner_environment
 
 
-async def test_a_long_plan_lets_others_run_and_can_be_stopped_in_between():
-    client = Noted()
+async def test_long_action_list_yields_and_can_be_cancelled():
+    client = FakeClient()
     actions = [Delete(MAPS, "d", str(number), "u") for number in range(100)]
     work = asyncio.ensure_future(apply(actions, client, client))
-    turns = 0
+    iterations = 0
     while not work.done():
         await yield_to_loop()
-        turns += 1
-    assert turns >= 10
+        iterations += 1
+    assert iterations >= 10
     client.calls.clear()
     work = asyncio.ensure_future(apply(actions, client, client))
     await yield_to_loop()
@@ -29,20 +29,20 @@ async def test_a_long_plan_lets_others_run_and_can_be_stopped_in_between():
     assert 0 < len(client.calls) < 20
 
 
-async def test_what_an_owner_has_plenty_of_is_read_step_by_step_yet_up_to_date():
-    async with stage() as on:
+async def test_prefetch_of_owned_objects_yields_and_stays_current():
+    async with runner_environment() as env:
         owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "o", "uid": "o"}
         for number in range(600):
-            await on.put(f"m{number:03}")
-            await on.store.update(STORAGE, f"d/m{number:03}", lambda old: _owned(old, owner))
-        view = StoreLister(on.store)
-        work = asyncio.ensure_future(view.read(MAPS, "o"))
+            await env.put(f"m{number:03}")
+            await env.store.update(GROUP_RESOURCE, f"d/m{number:03}", lambda old: _owned(old, owner))
+        lister = StoreLister(env.store)
+        work = asyncio.ensure_future(lister.read(MAPS, "o"))
         await yield_to_loop()
         assert not work.done()
         read = await work
-        await on.store.update(STORAGE, "d/m007", lambda old: {**old.copy(), "data": {"new": "1"}})
-        await on.store.delete(STORAGE, "d/m008", lambda _: None)
-        assert read.owned(MAPS, "o") == view.owned(MAPS, "o")
+        await env.store.update(GROUP_RESOURCE, "d/m007", lambda old: {**old.copy(), "data": {"new": "1"}})
+        await env.store.delete(GROUP_RESOURCE, "d/m008", lambda _: None)
+        assert read.owned(MAPS, "o") == lister.owned(MAPS, "o")
         assert len(read.owned(MAPS, "o")) == 599
 
 
@@ -52,38 +52,38 @@ def _owned(stored, owner):
     return obj
 
 
-async def test_a_loop_says_what_its_plan_will_read():
-    async with stage() as on:
-        await on.put("a")
-        loop = Looking()
-        asked = []
-        loop.owned_by = lambda key, view: asked.append(key) or (MAPS, "o")
-        on.run(loop, 1.0)
-        await on.clock.settle()
-        assert asked == ["d/a"]
-        assert len(loop.seen) == 1
+async def test_runner_calls_owned_by_for_each_key():
+    async with runner_environment() as env:
+        await env.put("a")
+        controller = FakeController()
+        keys = []
+        controller.owned_by = lambda key, lister: keys.append(key) or (MAPS, "o")
+        env.run(controller, 1.0)
+        await env.clock.settle()
+        assert keys == ["d/a"]
+        assert len(controller.seen) == 1
 
 
-async def test_a_failure_that_lasts_is_told_once_until_it_changes_or_ends(caplog):
-    async with stage() as on:
-        await on.put("a")
-        loop = Looking(lambda key, now: ReconcileResult((Update(MAPS, "d", {"metadata": {"name": "a"}}),)))
+async def test_repeated_failure_is_logged_once_until_it_changes_or_clears(caplog):
+    async with runner_environment() as env:
+        await env.put("a")
+        controller = FakeController(lambda key, now: ReconcileResult((Update(MAPS, "d", {"metadata": {"name": "a"}}),)))
 
-        async def refused(why):
+        async def warnings_for(reason):
             caplog.clear()
             for number in range(5):
-                on.client.fails["update"] = errors.bad_request(f'pods "a-{number}" {why}')
-                await on.clock.advance(130.0)
+                env.client.fails["update"] = errors.bad_request(f'pods "a-{number}" {reason}')
+                await env.clock.advance(130.0)
             return [record.message for record in caplog.records if record.levelno >= logging.WARNING]
 
-        on.run(loop, 1.0)
-        assert await refused("is empty") == ['looking: d/a: pods "a-0" is empty']
-        assert len(await refused("is full")) == 1
-        on.client.fails.clear()
-        await on.clock.advance(130.0)
-        await on.put("a", x="1")
-        assert len(await refused("is full")) == 1
-        on.client.fails["update"] = ValueError("odd")
+        env.run(controller, 1.0)
+        assert await warnings_for("is empty") == ['fake: d/a: pods "a-0" is empty']
+        assert len(await warnings_for("is full")) == 1
+        env.client.fails.clear()
+        await env.clock.advance(130.0)
+        await env.put("a", x="1")
+        assert len(await warnings_for("is full")) == 1
+        env.client.fails["update"] = ValueError("odd")
         caplog.clear()
-        await on.clock.advance(600.0)
+        await env.clock.advance(600.0)
         assert [record.levelno for record in caplog.records if record.levelno >= logging.WARNING] == [logging.ERROR]

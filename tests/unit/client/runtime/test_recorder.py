@@ -1,4 +1,4 @@
-"""Events: their form, counting, order, failures, and their end after an hour."""
+"""Tests for recording, deduplicating and expiring Events."""
 
 from contextlib import asynccontextmanager
 
@@ -12,12 +12,12 @@ from kube32_sim.client.runtime import recorder as recording
 from kube32_sim.client.runtime.controller import Delete, Emit, ReconcileResult
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.storage.interface import StoreUnavailableError
-from tests.support.events import POD, Kept, emit
+from tests.support.events import POD, FakeEventClient, emit
 
 
 @asynccontextmanager
 async def recorder():
-    clock, client = VirtualClock(), Kept()
+    clock, client = VirtualClock(), FakeEventClient()
     built = EventRecorder(client, clock)
     built.start()
     try:
@@ -26,7 +26,7 @@ async def recorder():
         await built.stop()
 
 
-async def test_form_of_an_event():
+async def test_recorded_event_has_expected_fields():
     async with recorder() as (record, client, clock):
         await clock.advance(1.5)
         record.record(emit())
@@ -50,7 +50,7 @@ async def test_form_of_an_event():
         }
 
 
-async def test_repeats_raise_the_count_and_the_last_time():
+async def test_repeat_updates_count_and_last_timestamp():
     async with recorder() as (record, client, clock):
         for version in ("7", "8", "9"):
             record.record(emit(about={**POD, "resourceVersion": version}))
@@ -68,22 +68,22 @@ async def test_repeats_raise_the_count_and_the_last_time():
         Emit(POD, "Warning", "Started", "m", "kubelet"),
     ],
 )
-async def test_what_differs_is_another_event(other):
+async def test_different_events_are_not_deduplicated(other):
     async with recorder() as (record, client, clock):
         record.record(emit())
         record.record(other)
         await clock.settle()
-        assert [count for _, count in client.told()] == [1, 1]
+        assert [count for _, count in client.message_counts()] == [1, 1]
 
 
-async def test_events_of_cluster_scoped_objects_are_in_default():
+async def test_events_of_cluster_scoped_objects_use_default_namespace():
     async with recorder() as (record, client, clock):
         record.record(emit(about={"kind": "Node", "apiVersion": "v1", "name": "n", "uid": "u"}))
         await clock.settle()
         assert [namespace for namespace, _ in client.events] == ["default"]
 
 
-async def test_names_differ_at_one_instant_and_are_never_too_long():
+async def test_event_names_are_unique_and_within_length_limit():
     async with recorder() as (record, client, clock):
         long = {**POD, "name": "x" * 253}
         for number in range(50):
@@ -93,82 +93,82 @@ async def test_names_differ_at_one_instant_and_are_never_too_long():
         assert all(len(name) <= 253 for _, name in client.events)
 
 
-async def test_order_is_kept_and_bursts_of_one_event_are_one_write():
+async def test_burst_is_coalesced_into_one_write_in_order():
     async with recorder() as (record, client, clock):
         for _ in range(1000):
             record.record(emit("a"))
         record.record(emit("b"))
         await clock.settle()
-        assert client.told() == [("a", 1000), ("b", 1)]
+        assert client.message_counts() == [("a", 1000), ("b", 1)]
         assert client.writes == 2
 
 
-async def test_an_event_that_was_deleted_is_told_anew():
+async def test_deleted_event_is_recreated():
     async with recorder() as (record, client, clock):
         record.record(emit())
         await clock.settle()
         client.events.clear()
         record.record(emit())
         await clock.settle()
-        assert client.told() == [("m", 1)]
+        assert client.message_counts() == [("m", 1)]
 
 
-async def test_after_an_hour_the_count_begins_anew():
+async def test_repeat_after_an_hour_creates_new_event():
     async with recorder() as (record, client, clock):
         record.record(emit())
         await clock.advance(3600.0)
         record.record(emit())
         await clock.settle()
-        assert client.told() == [("m", 1), ("m", 1)]
+        assert client.message_counts() == [("m", 1), ("m", 1)]
 
 
 @pytest.mark.parametrize(
-    ("refusal", "logged"),
+    ("error", "logged"),
     [
         (errors.forbidden("", "events", "", "namespace d is being terminated"), ""),
-        (errors.bad_request("odd"), "is refused: odd"),
-        (OSError("down"), "is lost"),
+        (errors.bad_request("odd"), "was rejected: odd"),
+        (OSError("down"), "failed to write event"),
     ],
 )
-async def test_a_refused_event_is_dropped_and_the_next_written(refusal, logged, caplog):
+async def test_failed_event_is_dropped_and_later_events_are_written(error, logged, caplog):
     async with recorder() as (record, client, clock):
-        client.refuses = refusal
+        client.write_error = error
         record.record(emit("a"))
         await clock.settle()
         assert logged in caplog.text
         assert bool(caplog.records) == bool(logged)
-        client.refuses = None
+        client.write_error = None
         record.record(emit("a"))
         record.record(emit("b"))
         await clock.settle()
-        assert client.told() == [("a", 1), ("b", 1)]
+        assert client.message_counts() == [("a", 1), ("b", 1)]
 
 
-async def test_events_of_an_outage_are_counted_once_it_is_over(caplog):
+async def test_events_lost_in_outage_are_logged_after_recovery(caplog):
     async with recorder() as (record, client, clock):
-        client.refuses = StoreUnavailableError("etcd is away")
+        client.write_error = StoreUnavailableError("etcd is away")
         for message in "abc":
             record.record(emit(message))
         await clock.settle()
         assert caplog.messages == []
-        client.refuses = None
+        client.write_error = None
         for message in "de":
             record.record(emit(message))
         await clock.settle()
-        assert caplog.messages == ["3 events are lost: they could not be written while the store was away"]
-        assert client.told() == [("d", 1), ("e", 1)]
+        assert caplog.messages == ["3 events were lost while the store was unavailable"]
+        assert client.message_counts() == [("d", 1), ("e", 1)]
 
 
-async def test_thousands_of_things_said_again_and_again_are_one_event_each():
+async def test_thousands_of_distinct_events_are_each_deduplicated():
     async with recorder() as (record, client, clock):
         for _ in range(3):
             for number in range(5000):
                 record.record(emit(str(number)))
             await clock.settle()
-        assert client.told() == [(str(number), 3) for number in range(5000)]
+        assert client.message_counts() == [(str(number), 3) for number in range(5000)]
 
 
-async def test_memory_is_bounded(monkeypatch, caplog):
+async def test_cache_and_queue_sizes_are_limited(monkeypatch, caplog):
     monkeypatch.setattr(recording, "MAX_CACHED_EVENTS", 10)
     monkeypatch.setattr(recording, "MAX_QUEUED_EVENTS", 20)
     async with recorder() as (record, client, clock):
@@ -177,21 +177,18 @@ async def test_memory_is_bounded(monkeypatch, caplog):
         assert len(record._entries) <= 10
         assert len(record._queue) == 20
         await clock.settle()
-        assert client.told() == [(str(number), 1) for number in range(20)]
+        assert client.message_counts() == [(str(number), 1) for number in range(20)]
         assert "30 events were dropped" in caplog.text
 
 
-async def test_the_recorder_is_at_rest_between_events():
+async def test_idle_recorder_schedules_no_timer():
     async with recorder() as (_record, client, clock):
         await clock.advance(100_000.0)
         assert not clock._due
         assert client.writes == 0
 
 
-# their end
-
-
-class One:
+class SingleEventLister:
     def __init__(self, event):
         self.event = event
 
@@ -206,7 +203,7 @@ def event(**times):
     }
 
 
-def test_the_latest_time_counts():
+def test_last_observed_time_uses_latest_valid_timestamp():
     assert last_observed_time(event()) == EPOCH
     assert last_observed_time(event(lastTimestamp="2026-01-01T00:00:05Z")) == EPOCH + 5
     assert last_observed_time(event(eventTime="2026-01-01T00:00:05.500000Z")) == EPOCH + 5.5
@@ -214,14 +211,14 @@ def test_the_latest_time_counts():
     assert last_observed_time(event(lastTimestamp="no time")) == EPOCH
 
 
-def test_events_go_an_hour_after_they_were_last_told():
-    view = One(event(lastTimestamp="2026-01-01T00:00:05Z"))
-    loop = EventTTLController()
-    assert loop.reconcile("d/e", view, EPOCH + 3604) == ReconcileResult(requeue_at=EPOCH + 3605)
-    assert loop.reconcile("d/e", view, EPOCH + 3605) == ReconcileResult((Delete(EVENTS, "d", "e", "u"),))
-    assert loop.reconcile("d/e", One(None), EPOCH) == ReconcileResult()
+def test_event_is_deleted_one_hour_after_last_observation():
+    lister = SingleEventLister(event(lastTimestamp="2026-01-01T00:00:05Z"))
+    controller = EventTTLController()
+    assert controller.reconcile("d/e", lister, EPOCH + 3604) == ReconcileResult(requeue_at=EPOCH + 3605)
+    assert controller.reconcile("d/e", lister, EPOCH + 3605) == ReconcileResult((Delete(EVENTS, "d", "e", "u"),))
+    assert controller.reconcile("d/e", SingleEventLister(None), EPOCH) == ReconcileResult()
 
 
-def test_an_event_from_the_future_is_kept_an_hour_from_now():
-    view = One(event(lastTimestamp="2036-01-01T00:00:00Z"))
-    assert EventTTLController().reconcile("d/e", view, EPOCH) == ReconcileResult(requeue_at=EPOCH + 3600)
+def test_future_event_is_requeued_one_hour_from_now():
+    lister = SingleEventLister(event(lastTimestamp="2036-01-01T00:00:00Z"))
+    assert EventTTLController().reconcile("d/e", lister, EPOCH) == ReconcileResult(requeue_at=EPOCH + 3600)

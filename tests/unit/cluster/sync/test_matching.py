@@ -1,4 +1,4 @@
-"""`matching` and `assert_object`: an object holds what is expected, or it is told where it does not."""
+"""Test partial object matching and its difference reports."""
 
 from __future__ import annotations
 
@@ -29,20 +29,20 @@ POD = {
         {"status": matching({"phase": "Running"})},
     ],
 )
-def test_what_is_held(expected: Any) -> None:
-    held = matching(expected)
-    assert held == POD
-    assert POD == held  # noqa: SIM300 - as tests write it
+def test_matching_accepts_subset_of_object(expected: Any) -> None:
+    matcher = matching(expected)
+    assert matcher == POD
+    assert POD == matcher  # noqa: SIM300  # users put the matcher on the right
 
 
 @pytest.mark.parametrize(
-    ("expected", "path", "wanted", "actual"),
+    ("expected", "path", "expected_text", "actual"),
     [
         ({"status": {"phase": "Failed"}}, ".status.phase", '"Failed"', '"Running"'),
         ({"status": {"ready": 1}}, ".status.ready", "1", "true"),
         ({"status": {"phase": None}}, ".status.phase", "nothing", '"Running"'),
         ({"status": {"message": ...}}, ".status.message", "anything", "null"),
-        ({"status": {"reason": "x"}}, ".status.reason", '"x"', "not there"),
+        ({"status": {"reason": "x"}}, ".status.reason", '"x"', "missing"),
         ({"status": {"phase": {"a": 1}}}, ".status.phase", '{"a": 1}', '"Running"'),
         (
             {"metadata": {"labels": {"app.kubernetes.io/name": "x"}}},
@@ -55,7 +55,7 @@ def test_what_is_held(expected: Any) -> None:
             {"spec": {"containers": [{"name": "c"}]}},
             ".spec.containers[name=c]",
             '{"name": "c"}',
-            "not there; there are: a, b",
+            "missing; found: a, b",
         ),
         ({"spec": {"containers": [{"image": "x"}, {}]}}, ".spec.containers[0].image", '"x"', '"one"'),
         (
@@ -66,14 +66,14 @@ def test_what_is_held(expected: Any) -> None:
         ),
     ],
 )
-def test_what_differs(expected: Any, path: str, wanted: str, actual: str) -> None:
-    assert list(find_differences(expected, POD)) == [(path, wanted, actual)]
+def test_difference_reports_path_expected_and_actual(expected: Any, path: str, expected_text: str, actual: str) -> None:
+    assert list(find_differences(expected, POD)) == [(path, expected_text, actual)]
     assert matching(expected) != POD
 
 
-def test_long_values_and_many_differences_are_cut() -> None:
-    found = list(find_differences({str(number): "x" * 1000 for number in range(MAX_DIFFERENCES + 5)}, {}))
-    lines = format_differences(found)
+def test_long_values_and_many_differences_are_truncated() -> None:
+    differences = list(find_differences({str(number): "x" * 1000 for number in range(MAX_DIFFERENCES + 5)}, {}))
+    lines = format_differences(differences)
     assert lines[-1] == "and 5 more differences"
     assert "(1002 characters)" in lines[1]
     assert len(lines) == 3 * MAX_DIFFERENCES + 1
@@ -86,13 +86,13 @@ TREES = st.recursive(
 
 
 @given(TREES, st.data())
-def test_every_part_of_a_value_is_held_by_it(value: Any, data: st.DataObject) -> None:
-    def part(of: Any) -> Any:
-        if isinstance(of, dict):
-            return {name: part(inner) for name, inner in of.items() if data.draw(st.booleans())}
-        return [part(inner) for inner in of] if isinstance(of, list) else of
+def test_value_matches_any_subset_of_itself(value: Any, data: st.DataObject) -> None:
+    def subset(node: Any) -> Any:
+        if isinstance(node, dict):
+            return {name: subset(inner) for name, inner in node.items() if data.draw(st.booleans())}
+        return [subset(inner) for inner in node] if isinstance(node, list) else node
 
-    assert list(find_differences(part(value), value)) == []
+    assert list(find_differences(subset(value), value)) == []
 
 
 def leaves(value: Any, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
@@ -101,15 +101,17 @@ def leaves(value: Any, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
 
 
 @given(st.dictionaries(st.sampled_from(["a", "b", "c"]), TREES, min_size=1, max_size=3), st.data())
-def test_one_change_is_one_difference(value: dict[str, Any], data: st.DataObject) -> None:
-    *way, last = data.draw(st.sampled_from(leaves(value)))
+def test_changing_one_leaf_yields_one_difference(value: dict[str, Any], data: st.DataObject) -> None:
+    *parents, last = data.draw(st.sampled_from(leaves(value)))
 
-    def changed(of: Any, steps: list[Any]) -> Any:
-        made = dict(of) if isinstance(of, dict) else list(of)
-        made[(steps or [last])[0]] = changed(of[steps[0]], steps[1:]) if steps else {"is": "another"}
-        return made
+    def changed(node: Any, steps: list[Any]) -> Any:
+        result = dict(node) if isinstance(node, dict) else list(node)
+        result[(steps or [last])[0]] = changed(node[steps[0]], steps[1:]) if steps else {"is": "another"}
+        return result
 
-    assert len(list(find_differences(value, changed(value, way)))) == (0 if leaf_of(value, [*way, last]) == {} else 1)
+    assert len(list(find_differences(value, changed(value, parents)))) == (
+        0 if leaf_of(value, [*parents, last]) == {} else 1
+    )
 
 
 def leaf_of(value: Any, steps: list[Any]) -> Any:

@@ -1,4 +1,4 @@
-"""What `wait_for` takes for a condition and a reference: kubectl's, and nothing else."""
+"""Test parsing the kubectl-style conditions and object references that `wait_for` accepts."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ WEB: dict[str, Any] = {
 
 
 @pytest.mark.parametrize(
-    ("condition", "holds"),
+    ("condition", "expected"),
     [
         ("condition=Available", True),
         ("condition=available=true", True),
@@ -49,11 +49,11 @@ WEB: dict[str, Any] = {
         (lambda web: web["status"]["missing"] == 3, False),
     ],
 )
-def test_conditions(condition: Any, holds: bool) -> None:
-    read = parse_condition(condition)
-    assert read.is_met(WEB) is holds
-    assert read.is_met(None) is (condition == "delete")
-    assert read.seen(WEB)
+def test_condition_is_evaluated_against_object(condition: Any, expected: bool) -> None:
+    parsed = parse_condition(condition)
+    assert parsed.is_met(WEB) is expected
+    assert parsed.is_met(None) is (condition == "delete")
+    assert parsed.describe(WEB)
 
 
 @pytest.mark.parametrize(
@@ -70,18 +70,18 @@ def test_conditions(condition: Any, holds: bool) -> None:
         "delete=1",
     ],
 )
-def test_what_is_no_condition(condition: str) -> None:
-    with pytest.raises(ValueError, match="is nothing to wait for; there are: condition=NAME"):
+def test_invalid_condition_is_rejected(condition: str) -> None:
+    with pytest.raises(ValueError, match=r"invalid wait condition .*: must be condition=NAME"):
         parse_condition(condition)
 
 
-def test_a_path_that_is_none() -> None:
+def test_invalid_jsonpath_is_rejected() -> None:
     with pytest.raises(ValueError, match="unrecognized"):
         parse_condition("jsonpath={.a[}=1")
 
 
 @pytest.mark.parametrize(
-    ("text", "meant"),
+    ("text", "expected"),
     [
         ("pod/web", "pod/web in shop"),
         ("pods", "pods in shop"),
@@ -94,26 +94,26 @@ def test_a_path_that_is_none() -> None:
         ("events.events.k8s.io", "events in shop"),
     ],
 )
-def test_references(text: str, meant: str) -> None:
-    assert parse_reference(builtin_table(), text, "shop").text == meant
+def test_reference_resolves_resource_aliases(text: str, expected: str) -> None:
+    assert parse_reference(builtin_table(), text, "shop").text == expected
 
 
 @pytest.mark.parametrize(
-    ("text", "why"),
+    ("text", "message"),
     [
-        ("", "names no object"),
-        ("pod/", "names no object"),
-        ("/web", "names no object"),
-        ("pod/a/b", "names no object"),
-        ("pds", "there is no type 'pds' in this cluster; did you mean '(pods|pdb)"),
-        ("deployments.batch/x", "there is no type 'deployments.batch'"),
+        ("", "does not name an object"),
+        ("pod/", "does not name an object"),
+        ("/web", "does not name an object"),
+        ("pod/a/b", "does not name an object"),
+        ("pds", "unknown resource type 'pds'; did you mean '(pods|pdb)"),
+        ("deployments.batch/x", "unknown resource type 'deployments.batch'"),
     ],
 )
-def test_what_is_no_reference(text: str, why: str) -> None:
-    with pytest.raises(ValueError, match=why):
+def test_invalid_reference_is_rejected(text: str, message: str) -> None:
+    with pytest.raises(ValueError, match=message):
         parse_reference(builtin_table(), text)
 
 
-def test_a_group_is_kept_apart() -> None:
+def test_group_suffix_disambiguates_resources() -> None:
     assert parse_reference(builtin_table(), "events.events.k8s.io").resource_type.group == "events.k8s.io"
     assert parse_reference(builtin_table(), "events").resource_type.group == ""

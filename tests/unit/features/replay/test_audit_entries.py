@@ -1,4 +1,4 @@
-"""Entries of audit logs: ours, and those of a real server."""
+"""Test parsing audit log entries from kube32-sim and kube-apiserver."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from kube32_sim.features.replay.audit import AuditEntry, InvalidAuditEntryError, from_json, to_json
 
-REAL = {
+UPSTREAM_ENTRY = {
     "kind": "Event",
     "apiVersion": "audit.k8s.io/v1",
     "level": "RequestResponse",
@@ -33,19 +33,19 @@ REAL = {
     verb=st.sampled_from(["create", "update", "patch", "delete", "deletecollection"]),
     body=st.one_of(st.none(), st.dictionaries(st.text(), st.text())),
     code=st.sampled_from([200, 201, 409, 422]),
-    made=st.text(),
+    created_name=st.text(),
     revision=st.integers(0, 10**9),
 )
-def test_what_is_written_is_read_back(
-    time: float, verb: str, body: dict[str, str] | None, code: int, made: str, revision: int
+def test_audit_entry_round_trips_through_json(
+    time: float, verb: str, body: dict[str, str] | None, code: int, created_name: str, revision: int
 ) -> None:
     uri, user = "/api/v1/namespaces/a/pods/b?fieldManager=x", {"username": "ada"}
-    entry = AuditEntry(time, verb, uri, user, "kubectl/1", body, "application/json", code, made, revision, "u")
+    entry = AuditEntry(time, verb, uri, user, "kubectl/1", body, "application/json", code, created_name, revision, "u")
     assert from_json(to_json(entry)) == entry
 
 
-def test_a_real_servers_entry() -> None:
-    entry = from_json(REAL)
+def test_kube_apiserver_entry_is_parsed() -> None:
+    entry = from_json(UPSTREAM_ENTRY)
     assert entry is not None
     assert (entry.verb, entry.path, entry.code, entry.created_name) == (
         "create",
@@ -59,8 +59,8 @@ def test_a_real_servers_entry() -> None:
 
 
 @pytest.mark.parametrize("change", [{"stage": "RequestReceived"}, {"verb": "list"}, {"verb": "watch"}])
-def test_what_is_no_finished_write_is_passed_over(change: dict[str, str]) -> None:
-    assert from_json({**REAL, **change}) is None
+def test_reads_and_incomplete_requests_are_skipped(change: dict[str, str]) -> None:
+    assert from_json({**UPSTREAM_ENTRY, **change}) is None
 
 
 @pytest.mark.parametrize(
@@ -74,12 +74,12 @@ def test_what_is_no_finished_write_is_passed_over(change: dict[str, str]) -> Non
         ({"user": "ada"}, "user"),
     ],
 )
-def test_what_is_wrong_is_named(change: dict[str, object], field: str | None) -> None:
+def test_parse_error_names_invalid_field(change: dict[str, object], field: str | None) -> None:
     if field is None:
-        assert from_json({**REAL, **change}) is not None
+        assert from_json({**UPSTREAM_ENTRY, **change}) is not None
         return
     with pytest.raises(InvalidAuditEntryError, match=f"^{field}: "):
-        from_json({**REAL, **change})
+        from_json({**UPSTREAM_ENTRY, **change})
 
 
 @pytest.mark.parametrize(
@@ -97,7 +97,7 @@ def test_what_is_wrong_is_named(change: dict[str, object], field: str | None) ->
         ),
     ],
 )
-def test_how_a_patch_of_a_real_log_is_meant(uri: str, body: object, kind: str) -> None:
-    entry = from_json({**REAL, "verb": "patch", "requestURI": uri, "requestObject": body})
+def test_patch_content_type_is_inferred(uri: str, body: object, kind: str) -> None:
+    entry = from_json({**UPSTREAM_ENTRY, "verb": "patch", "requestURI": uri, "requestObject": body})
     assert entry is not None
     assert entry.content_type == f"application/{kind}"

@@ -1,4 +1,4 @@
-"""Files of objects: what is read of them, and how what cannot be read is told."""
+"""Test reading and writing snapshot files."""
 
 from __future__ import annotations
 
@@ -29,15 +29,15 @@ def lines(*objects: object) -> bytes:
     return b"\n".join(orjson.dumps(obj) for obj in objects) + b"\n"
 
 
-def test_what_kubectl_prints_is_read(tmp_path: Path) -> None:
-    several = {"apiVersion": "v1", "kind": "List", "items": [A, B]}
+def test_json_yaml_list_and_gzip_formats_are_read(tmp_path: Path) -> None:
+    generic_list = {"apiVersion": "v1", "kind": "List", "items": [A, B]}
     typed = {"apiVersion": "v1", "kind": "ConfigMapList", "items": [{"metadata": {"name": "a"}}]}
     for name, data in {
         "lines.jsonl": lines(A, B),
         "crlf.jsonl": lines(A, B).replace(b"\n", b"\r\n"),
         "spaced.jsonl": b"\n" + lines(A) + b"\n\n" + lines(B).rstrip(),
-        "list.json": orjson.dumps(several, option=orjson.OPT_INDENT_2),
-        "one-line.json": orjson.dumps(several),
+        "list.json": orjson.dumps(generic_list, option=orjson.OPT_INDENT_2),
+        "one-line.json": orjson.dumps(generic_list),
         "two.json": orjson.dumps(A, option=orjson.OPT_INDENT_2) + b"\n" + orjson.dumps(B, option=orjson.OPT_INDENT_2),
         "list.yaml": b"apiVersion: v1\nkind: List\nitems:\n- " + lines(A) + b"- " + lines(B),
         "two.yaml": b"---\n" + lines(A) + b"---\n" + lines(B),
@@ -53,7 +53,7 @@ def test_what_kubectl_prints_is_read(tmp_path: Path) -> None:
     assert orjson.loads(line) == {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}}
 
 
-def test_definitions_come_first(tmp_path: Path) -> None:
+def test_crds_are_ordered_first(tmp_path: Path) -> None:
     (tmp_path / "one").write_bytes(lines(A))
     (tmp_path / "two").write_bytes(lines(B, DEFINITION))
     assert names(tmp_path / "one", tmp_path / "two") == ["x", "a", "b"]
@@ -64,28 +64,28 @@ def test_definitions_come_first(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("data", "told"),
+    ("data", "message"),
     [
-        (lines(A) + b'{"kind":', "line 2: it is no JSON"),
-        (lines(A) + b"[]", "line 2: it is no object"),
-        (lines(A) + b'{"apiVersion":"v1","kind":"ConfigMap","x":"\xff"}', "line 2: it is no UTF-8"),
+        (lines(A) + b'{"kind":', "line 2: invalid JSON"),
+        (lines(A) + b"[]", "line 2: expected an object"),
+        (lines(A) + b'{"apiVersion":"v1","kind":"ConfigMap","x":"\xff"}', "line 2: invalid UTF-8"),
         (lines(A) + b'{"apiVersion":"v1","kind":"List","items":7}', "line 2: items: must be an array"),
         (b"a: [", "document 1: "),
         (b"---\na: 1\n---\nb: [\n", "document 2: "),
-        (b"", "there is nothing in it"),
-        (gzip.compress(lines(A), mtime=0)[:-9], "the compressed file is damaged"),
+        (b"", "the file is empty"),
+        (gzip.compress(lines(A), mtime=0)[:-9], "the gzip data is corrupt"),
     ],
 )
-def test_damaged_files_are_named(tmp_path: Path, data: bytes, told: str) -> None:
+def test_corrupt_file_error_includes_path_and_location(tmp_path: Path, data: bytes, message: str) -> None:
     file = tmp_path / "state"
     file.write_bytes(data)
     with pytest.raises(CommandError) as caught:
         read_snapshot([str(file)])
     assert str(caught.value).startswith(f"{file}")
-    assert told in str(caught.value)
+    assert message in str(caught.value)
 
 
-def test_files_that_are_not_there_are_named(tmp_path: Path) -> None:
+def test_missing_file_and_repeated_stdin_are_rejected(tmp_path: Path) -> None:
     with pytest.raises(CommandError, match="gone: No such file or directory"):
         read_snapshot([str(tmp_path / "gone")])
     with pytest.raises(CommandError, match="stdin can be read only once"):
@@ -98,12 +98,12 @@ def test_standard_input_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
     assert [str(source) for source in objects.sources] == ["stdin, line 1", "stdin, line 2"]
 
 
-def test_a_file_without_a_header_tells_its_time() -> None:
+def test_time_is_inferred_for_file_without_header() -> None:
     objects = read_snapshot([KIND])
     assert (objects.time, objects.foreign, objects.complete) == ("2026-03-02T10:15:03Z", True, False)
 
 
-def test_a_file_is_written_as_a_whole_or_not_at_all(tmp_path: Path) -> None:
+def test_file_is_written_atomically(tmp_path: Path) -> None:
     file = tmp_path / "state.jsonl"
     with open_writer(str(file)) as writer:
         writer.write(A)

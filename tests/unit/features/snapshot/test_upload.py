@@ -1,4 +1,4 @@
-"""The parts in which objects are sent: all of them, in order, each made while the simulator looks at the one before."""
+"""Test uploading a snapshot in pipelined parts."""
 
 from __future__ import annotations
 
@@ -19,26 +19,25 @@ from tests.support.waiting import eventually
 
 
 class Lines(list[bytes]):
-    """taken: how many of them were put into parts."""
+    """A list that tracks in `taken` how many lines have been sliced into parts."""
 
     taken = 0
 
-    def __getitem__(self, place: Any) -> Any:
-        if isinstance(place, slice):
-            self.taken = place.stop
-        return super().__getitem__(place)
+    def __getitem__(self, index: Any) -> Any:
+        if isinstance(index, slice):
+            self.taken = index.stop
+        return super().__getitem__(index)
 
 
 class Simulator:
-    """Answers parts.  wrong: the line at which it finds something, counted from 0.  sent: the specs that came."""
+    """A fake server that records each part and rejects the zero-based `invalid_line`."""
 
-    def __init__(self, lines: Lines, wrong: int = -1) -> None:
+    def __init__(self, lines: Lines, invalid_line: int = -1) -> None:
         self.sent: list[JsonObject] = []
-        self.ahead: list[int] = []
-        """How many lines were put into the next part while one was looked at."""
-        self._lines, self._wrong = lines, wrong
+        self.ahead: list[int] = []  # lines prepared for the next part during each request
+        self._lines, self._invalid_line = lines, invalid_line
 
-    async def ask(
+    async def request(
         self, method: str, path: str, query: Mapping[str, str] | None = None, *, body: JsonObject | None = None
     ) -> JsonObject:
         assert body is not None
@@ -47,20 +46,20 @@ class Simulator:
         self.sent.append(spec)
         after = first + len(spec["lines"].splitlines())
         if after < len(self._lines):
-            await eventually(lambda: self._lines.taken > after, "the next part is made")
+            await eventually(lambda: self._lines.taken > after, "the next part is prepared")
             self.ahead.append(self._lines.taken - after)
-        if first <= self._wrong < after:
-            cause = {"field": f"spec.lines[{self._wrong}].data", "message": "is wrong"}
+        if first <= self._invalid_line < after:
+            cause = {"field": f"spec.lines[{self._invalid_line}].data", "message": "is wrong"}
             raise ApiError(422, "Invalid", "", {"causes": [cause]})
         return {"status": {"loaded": after}}
 
 
 @pytest.fixture
 def lines(monkeypatch: pytest.MonkeyPatch) -> Lines:
-    """Seven, of which three make a part."""
-    made = Lines(orjson.dumps(config_map(f"c-{number}")) for number in range(7))
-    monkeypatch.setattr(loading, "MAX_PART_BYTES", 4 * len(made[0]))
-    return made
+    """Seven lines, with a size limit that allows three per part."""
+    result = Lines(orjson.dumps(config_map(f"c-{number}")) for number in range(7))
+    monkeypatch.setattr(loading, "MAX_PART_BYTES", 4 * len(result[0]))
+    return result
 
 
 async def send(simulator: Simulator, lines: Lines) -> LoadResult:
@@ -70,7 +69,7 @@ async def send(simulator: Simulator, lines: Lines) -> LoadResult:
     return await load(simulator, "test", objects, LoadOptions("Skip"), lambda sent: None)
 
 
-async def test_a_part_is_made_while_the_one_before_is_looked_at(lines: Lines) -> None:
+async def test_next_part_is_prepared_during_current_request(lines: Lines) -> None:
     simulator = Simulator(lines)
     assert (await send(simulator, lines)).loaded == 7
     assert simulator.ahead == [3, 1]
@@ -82,14 +81,14 @@ async def test_a_part_is_made_while_the_one_before_is_looked_at(lines: Lines) ->
     assert all("onConflict" not in part for part in parts)
 
 
-async def test_nothing_is_stored_where_an_earlier_part_had_a_problem(lines: Lines) -> None:
-    simulator = Simulator(lines, wrong=4)
+async def test_load_is_not_committed_after_invalid_part(lines: Lines) -> None:
+    simulator = Simulator(lines, invalid_line=4)
     with pytest.raises(CommandError, match=r"a.jsonl, line 5: data: is wrong\nnothing was loaded"):
         await send(simulator, lines)
     assert [spec["more"] for spec in simulator.sent] == [True, True, True]
 
 
-async def test_files_with_nothing_in_them_are_one_part() -> None:
+async def test_empty_snapshot_is_sent_as_one_part() -> None:
     lines = Lines()
     simulator = Simulator(lines)
     assert (await send(simulator, lines)).loaded == 0

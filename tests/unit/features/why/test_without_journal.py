@@ -1,4 +1,4 @@
-"""What objects and events tell where nothing was noted, and how it is joined with what was."""
+"""Test inferring causal links from pods and events, and merging them with journal entries."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.util.clock import EPOCH, rfc3339
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink
 from kube32_sim.features.why.resource import links_from_events, links_from_pod, merge_chains
 
-ABOUT = ObjectRef("Pod", "default", "p", "u")
+POD_REF = ObjectRef("Pod", "default", "p", "u")
 
 
 def at(seconds: float) -> str:
@@ -28,58 +28,58 @@ def pod(conditions: list[JsonObject] | None = None, node: str = "", **metadata: 
     }
 
 
-def link(seconds: float, reason: str, because: tuple[int, ...] = ()) -> CausalLink:
-    return CausalLink(EPOCH + seconds, "x", reason, "", ABOUT, cause_indexes=because)
+def link(seconds: float, reason: str, causes: tuple[int, ...] = ()) -> CausalLink:
+    return CausalLink(EPOCH + seconds, "x", reason, "", POD_REF, cause_indexes=causes)
 
 
-def test_the_first_manager_made_it_for_its_owner() -> None:
+def test_creation_is_attributed_to_first_manager_and_controller_owner() -> None:
     managers = [
         {"manager": "kubelet", "time": at(-5), "subresource": "status"},
         {"manager": "late", "time": at(9)},
         {"manager": "helm", "time": at(0)},
     ]
     owners = [{"kind": "Other", "name": "o"}, {"kind": "Job", "name": "j", "controller": True}]
-    (only,) = links_from_pod(pod(managedFields=managers, ownerReferences=owners), scheduled=False)
-    assert only.message == "created by helm for Job j, which owns it"
-    assert (only.actor, only.source, only.at) == ("helm", OBJECT, EPOCH)
+    (created,) = links_from_pod(pod(managedFields=managers, ownerReferences=owners), scheduled=False)
+    assert created.message == "created by helm for Job j, which owns it"
+    assert (created.actor, created.source, created.at) == ("helm", OBJECT, EPOCH)
 
 
-def test_a_binding_is_told_unless_somebody_else_tells_it() -> None:
+def test_binding_is_inferred_unless_scheduling_is_known() -> None:
     bound = pod([{"type": "PodScheduled", "status": "True", "lastTransitionTime": at(3)}], node="n")
-    _, told = links_from_pod(bound, scheduled=False)
-    assert (told.reason, told.node, told.at) == ("Bound", "n", EPOCH + 3)
-    assert [one.reason for one in links_from_pod(bound, scheduled=True)] == ["Created"]
+    _, inferred = links_from_pod(bound, scheduled=False)
+    assert (inferred.reason, inferred.node, inferred.at) == ("Bound", "n", EPOCH + 3)
+    assert [item.reason for item in links_from_pod(bound, scheduled=True)] == ["Created"]
 
 
-def test_a_disruption_and_a_deletion_are_told() -> None:
+def test_disruption_and_deletion_are_inferred() -> None:
     conditions = [{"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI", "message": "why"}]
-    going = pod(conditions, deletionTimestamp=at(50), deletionGracePeriodSeconds=30)
-    found = [(one.reason, one.message, one.at - EPOCH) for one in links_from_pod(going, scheduled=False)][1:]
-    assert found == [("EvictionByEvictionAPI", "why", 0), ("Deleted", "its deletion was asked for", 20)]
+    terminating = pod(conditions, deletionTimestamp=at(50), deletionGracePeriodSeconds=30)
+    actual = [(item.reason, item.message, item.at - EPOCH) for item in links_from_pod(terminating, scheduled=False)][1:]
+    assert actual == [("EvictionByEvictionAPI", "why", 0), ("Deleted", "deletion was requested", 20)]
 
 
 @pytest.mark.parametrize("time", ["", None, 5, "yesterday"])
-def test_times_that_are_none_do_no_harm(time: Any) -> None:
-    odd = pod([{"type": "PodScheduled", "status": "True", "lastTransitionTime": time}], node="n")
-    odd["metadata"]["creationTimestamp"] = time
-    assert len(list(links_from_pod(odd, scheduled=False))) == 2
+def test_invalid_timestamps_are_tolerated(time: Any) -> None:
+    malformed = pod([{"type": "PodScheduled", "status": "True", "lastTransitionTime": time}], node="n")
+    malformed["metadata"]["creationTimestamp"] = time
+    assert len(list(links_from_pod(malformed, scheduled=False))) == 2
     event = {"metadata": {}, "reason": "Scheduled", "message": "assigned default/p to n", "firstTimestamp": time}
-    (told,) = links_from_events([event], ABOUT)
-    assert (told.node, told.source, told.actor) == ("n", EVENT, "unknown")
+    (inferred,) = links_from_events([event], POD_REF)
+    assert (inferred.node, inferred.source, inferred.actor) == ("n", EVENT, "unknown")
 
 
-def test_events_that_tell_of_something_else_are_left_out() -> None:
-    assert list(links_from_events([{"metadata": {}, "reason": "Pulled", "message": ""}], ABOUT)) == []
+def test_unrelated_events_are_ignored() -> None:
+    assert list(links_from_events([{"metadata": {}, "reason": "Pulled", "message": ""}], POD_REF)) == []
 
 
-def test_what_was_noted_follows_what_is_left_and_its_causes_move() -> None:
+def test_merge_puts_inferred_links_first_and_shifts_cause_indexes() -> None:
     earlier = [link(5, "Scheduled"), link(0, "Created"), link(30, "Evicted")]
-    noted = [link(20.5, "Deleted"), link(21, "Removed", (0,))]
-    joined = merge_chains(earlier, noted)
-    assert [one.reason for one in joined] == ["Created", "Scheduled", "Deleted", "Removed"]
+    recorded = [link(20.5, "Deleted"), link(21, "Removed", (0,))]
+    joined = merge_chains(earlier, recorded)
+    assert [item.reason for item in joined] == ["Created", "Scheduled", "Deleted", "Removed"]
     assert joined[-1].cause_indexes == (2,)
 
 
-def test_what_was_noted_is_not_told_again_of_the_same_second() -> None:
+def test_merge_drops_inferred_duplicate_of_recorded_link() -> None:
     joined = merge_chains([link(20, "Deleted"), link(20, "Created")], [link(20.5, "Deleted")])
-    assert [one.reason for one in joined] == ["Created", "Deleted"]
+    assert [item.reason for item in joined] == ["Created", "Deleted"]

@@ -12,14 +12,14 @@ def config_map(name: str, **data: str) -> JsonObject:
     return {"metadata": {"name": name, "namespace": "a", "uid": f"uid-{name}"}, "data": data}
 
 
-def counted(current) -> JsonObject:
+def increment_counter(current) -> JsonObject:
     obj = current.copy()
     obj["data"]["n"] = str(int(obj["data"].get("n", "0")) + 1)
     return obj
 
 
-class Deaf:
-    """A store that does not hear what etcd tells it, until it is told again."""
+class PausedWatch:
+    """Buffers a store's etcd watch responses until `resume` is called."""
 
     def __init__(self, store) -> None:
         self._store = store
@@ -28,20 +28,20 @@ class Deaf:
         self._missed: list = []
         self._watcher._on_response = self._missed.append
 
-    def waits(self) -> bool:
-        """For something to be heard."""
-        return bool(self._store._waiting or self._store._event_waiters)
+    def has_waiters(self) -> bool:
+        """Return whether the store is waiting for a watch response."""
+        return bool(self._store._revision_waiters or self._store._event_waiters)
 
-    def hears_again(self) -> None:
+    def resume(self) -> None:
         for response in self._missed:
             self._on_response(response)
         self._watcher._on_response = self._on_response
 
 
-async def answered_late(deaf: Deaf, work):
-    """The outcome of what a store can answer only when it has heard what it missed."""
+async def await_after_resume(paused: PausedWatch, work):
+    """Assert that `work` blocks on the paused watch, then resume the watch and return the result."""
     task = asyncio.ensure_future(work)
-    await eventually(lambda: deaf.waits() or task.done(), "it waits")
-    assert not task.done(), "it did not know what it answered"
-    deaf.hears_again()
+    await eventually(lambda: paused.has_waiters() or task.done(), "the store waits for its watch")
+    assert not task.done(), "the store returned before catching up"
+    paused.resume()
     return await task

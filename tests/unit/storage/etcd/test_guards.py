@@ -1,4 +1,4 @@
-"""Taking turns at decisions, whatever becomes of those who wait."""
+"""Guard locks stay usable when a waiter is cancelled."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ import pytest
 
 from kube32_sim.storage.etcd.guards import GuardManager
 from kube32_sim.storage.etcd.keys import KeyLayout
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import WAIT_TIMEOUT
 
 
-@pytest.mark.parametrize("turns", range(8))
-async def test_who_is_called_off_as_his_turn_comes_keeps_nobody_waiting(turns: int) -> None:
+@pytest.mark.parametrize("iterations", range(8))
+async def test_cancelled_waiter_does_not_block_later_waiters(iterations: int) -> None:
     guards, end = GuardManager(KeyLayout("/test")), asyncio.Event()
 
     async def decide(until: asyncio.Event | None = None) -> None:
@@ -26,10 +26,10 @@ async def test_who_is_called_off_as_his_turn_comes_keeps_nobody_waiting(turns: i
     for _ in range(4):
         await asyncio.sleep(0)
     end.set()
-    for _ in range(turns):
+    for _ in range(iterations):
         await asyncio.sleep(0)
     second.cancel()
     await asyncio.gather(first, second, return_exceptions=True)
-    async with asyncio.timeout(PATIENCE):
+    async with asyncio.timeout(WAIT_TIMEOUT):
         await third
         await decide()

@@ -1,4 +1,4 @@
-"""etcd goes away, hangs, forgets its history, loses its data: what is said meanwhile, and that it goes on by itself."""
+"""Errors and recovery of the store when etcd is down, hangs, compacts its history or loses data."""
 
 from __future__ import annotations
 
@@ -17,120 +17,114 @@ from kube32_sim.storage.etcd.store import EtcdStore
 from kube32_sim.storage.interface import CompactedError, StoreError, StoreUnavailableError
 from tests.support.etcd import Etcd, Stores, running_etcd, stores_on
 from tests.support.store_model import MAPS
-from tests.support.waiting import NEVER, PATIENCE, eventually
-from tests.unit.storage.etcd.helpers import config_map, counted
+from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
+from tests.unit.storage.etcd.helpers import config_map, increment_counter
 
 
 @pytest.fixture
 def own_etcd(tmp_path: Path) -> Iterator[Etcd]:
-    """One that a test may mistreat."""
+    """Start a dedicated etcd that the test may kill or pause."""
     with running_etcd(tmp_path) as running:
         yield running
 
 
 @pytest_asyncio.fixture
 async def stores(own_etcd: Etcd) -> AsyncIterator[Stores]:
-    async with stores_on(own_etcd) as made:
-        yield made
+    async with stores_on(own_etcd) as opened:
+        yield opened
 
 
-async def test_while_etcd_is_away_writes_say_so_and_reads_go_on_and_then_all_is_well(
-    stores: Stores, own_etcd: Etcd
-) -> None:
+async def test_outage_fails_writes_serves_reads_and_recovers(stores: Stores, own_etcd: Etcd) -> None:
     one, other = await stores.open(), await stores.open()
     await one.create(MAPS, "a/x", config_map("x"))
-    await stores.agree()
+    await stores.wait_until_all_synced()
     last = one.revision
     own_etcd.kill()
-    await eventually(lambda: one.health_error and other.health_error, "both notice")
-    where = f"etcd at 127.0.0.1:{own_etcd.port} cannot be reached: "
-    await eventually(lambda: one.health_error == f"{where}connection refused", "why, without what is gRPC's own")
-    with pytest.raises(StoreUnavailableError, match=where) as refused:
+    await eventually(lambda: one.health_error and other.health_error, "both stores are unhealthy")
+    message = f"etcd at 127.0.0.1:{own_etcd.port} cannot be reached: "
+    await eventually(lambda: one.health_error == f"{message}connection refused", "the error omits gRPC details")
+    with pytest.raises(StoreUnavailableError, match=message) as caught:
         await one.create(MAPS, "a/y", config_map("y"))
-    assert "may or may not" not in refused.value.message
-    with pytest.raises(StoreUnavailableError, match=where):
+    assert "may or may not" not in caught.value.message
+    with pytest.raises(StoreUnavailableError, match=message):
         await one.update(MAPS, "a/x", lambda current: None)
     assert one.get(MAPS, "a/x") is not None
     assert one.events_since(MAPS, last - 1)[-1].stored.key == "a/x"
     own_etcd.start()
-    await eventually(lambda: not (one.health_error or other.health_error), "both follow again")
+    await eventually(lambda: not (one.health_error or other.health_error), "both stores recover")
     await one.create(MAPS, "a/y", config_map("y"))
-    await other.update(MAPS, "a/x", counted)
-    await stores.agree()
+    await other.update(MAPS, "a/x", increment_counter)
+    await stores.wait_until_all_synced()
     for store in (one, other):
         store.check()
         assert [e.stored.key for e in store.events_since(MAPS, last)] == ["a/y", "a/x"]
 
 
-async def test_what_is_written_while_a_store_hears_nothing_is_heard_afterwards(stores: Stores) -> None:
+async def test_restarted_watch_delivers_missed_writes(stores: Stores) -> None:
     one, other = await stores.open(), await stores.open()
     await one._watcher.stop()
     for number in range(10):
         await other.create(MAPS, f"a/{number}", config_map(str(number)))
     one._watcher.start()
-    await stores.agree()
+    await stores.wait_until_all_synced()
     assert [e.stored.key for e in one.events_since(MAPS, 0 + one.oldest(MAPS))] == [f"a/{n}" for n in range(10)]
 
 
-async def test_what_is_known_not_to_answer_is_sent_nothing_that_it_would_store_later(
+async def test_writes_are_not_sent_to_unresponsive_etcd(
     stores: Stores, own_etcd: Etcd, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watcher, "PROBE_INTERVAL", 0.1)
     store = await stores.open()
     own_etcd.pause()
     try:
-        await eventually(lambda: store.health_error, "that it hangs is noticed")
+        await eventually(lambda: store.health_error, "the hang is detected")
         with pytest.raises(StoreUnavailableError, match=r"; nothing was written$"):
             await store.create(MAPS, "a/refused", config_map("refused"))
-        monkeypatch.setattr("kube32_sim.storage.etcd.store.RECONNECT_TIMEOUT", PATIENCE)
-        waits = asyncio.create_task(store.create(MAPS, "a/waited", config_map("waited")))
+        monkeypatch.setattr("kube32_sim.storage.etcd.store.RECONNECT_TIMEOUT", WAIT_TIMEOUT)
+        pending = asyncio.create_task(store.create(MAPS, "a/waited", config_map("waited")))
         await asyncio.sleep(0)
     finally:
-        own_etcd.go_on()
-    await waits
+        own_etcd.resume()
+    await pending
     assert [stored.name for stored in store.list(MAPS)] == ["waited"]
-    assert not store._watcher._waiting
+    assert not store._watcher._reconnect_waiters
 
 
-async def test_of_a_write_without_an_answer_it_is_said_that_it_may_have_been_stored(
-    stores: Stores, own_etcd: Etcd
-) -> None:
+async def test_write_timeout_reports_unknown_outcome(stores: Stores, own_etcd: Etcd) -> None:
     store = await stores.open()
     store._etcd.timeout = 0.3
     own_etcd.pause()
     try:
-        with pytest.raises(
-            StoreUnavailableError, match=r"no answer within 0\.3 s; what was to be written may or may not have"
-        ):
+        with pytest.raises(StoreUnavailableError, match=r"no response within 0\.3 s; the write may or may not have"):
             await store.create(MAPS, "a/x", config_map("x"))
-        with pytest.raises(StoreUnavailableError, match=r"no answer within 0\.3 s$"):
+        with pytest.raises(StoreUnavailableError, match=r"no response within 0\.3 s$"):
             await store.get_or_create_private("key", bytes)
     finally:
-        own_etcd.go_on()
-    store._etcd.timeout = PATIENCE
+        own_etcd.resume()
+    store._etcd.timeout = WAIT_TIMEOUT
     await store.create(MAPS, "a/y", config_map("y"))
     store.check()
 
 
-async def test_an_etcd_that_hangs_is_noticed_although_nobody_writes(
+async def test_hanging_etcd_is_detected_without_writes(
     stores: Stores, own_etcd: Etcd, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watcher, "PROBE_INTERVAL", 0.1)
     store = await stores.open()
     store._etcd.timeout = NEVER  # Only the progress requests may detect the hang.
-    answers: list = []
-    monkeypatch.setattr(store._watcher, "_on_response", answers.append)
-    await eventually(lambda: len(answers) > 4 and not store.health_error, "etcd responds to progress requests")
+    responses: list = []
+    monkeypatch.setattr(store._watcher, "_on_response", responses.append)
+    await eventually(lambda: len(responses) > 4 and not store.health_error, "etcd responds to progress requests")
     own_etcd.pause()
     try:
-        await eventually(lambda: store.health_error, "that it hangs is noticed")
-        assert store.health_error == f"etcd at 127.0.0.1:{own_etcd.port} is not followed: it does not answer"
+        await eventually(lambda: store.health_error, "the hang is detected")
+        assert store.health_error == f"cannot watch etcd at 127.0.0.1:{own_etcd.port}: no response"
     finally:
-        own_etcd.go_on()
-    await eventually(lambda: not store.health_error, "it is followed again")
+        own_etcd.resume()
+    await eventually(lambda: not store.health_error, "the watch recovers")
 
 
-async def test_an_etcd_that_takes_no_question_is_noticed_too(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_blocked_progress_request_is_detected(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     async def stuck(stream: object) -> None:
         await asyncio.get_running_loop().create_future()
 
@@ -138,117 +132,117 @@ async def test_an_etcd_that_takes_no_question_is_noticed_too(stores: Stores, mon
     monkeypatch.setattr(watcher, "PROBE_INTERVAL", 0.1)
     with monkeypatch.context() as patched:
         patched.setattr(watcher, "_request_progress", stuck)
-        await eventually(lambda: "it does not answer" in store.health_error, "that it does not answer is noticed")
-    await eventually(lambda: not store.health_error, "it is followed again")
+        await eventually(lambda: ": no response" in store.health_error, "the hang is detected")
+    await eventually(lambda: not store.health_error, "the watch recovers")
 
 
-async def test_missed_history_that_etcd_has_forgotten_becomes_the_differences(stores: Stores) -> None:
+async def test_compacted_missed_history_is_replayed_as_diff(stores: Stores) -> None:
     one, other = await stores.open(), await stores.open()
     for name in ("stays", "changes", "goes", "comes-again"):
         await one.create(MAPS, f"a/{name}", config_map(name))
-    await stores.agree()
+    await stores.wait_until_all_synced()
     since = one.revision
-    heard: list = []
-    one.subscribe(lambda event: heard.append((event.type, event.stored.name, event.revision)))
+    received: list = []
+    one.subscribe(lambda event: received.append((event.type, event.stored.name, event.revision)))
     await one._watcher.stop()
-    await other.update(MAPS, "a/changes", counted)
-    await other.update(MAPS, "a/changes", counted)
+    await other.update(MAPS, "a/changes", increment_counter)
+    await other.update(MAPS, "a/changes", increment_counter)
     await other.delete(MAPS, "a/goes", lambda _: None)
     await other.delete(MAPS, "a/comes-again", lambda _: None)
     await other.create(MAPS, "a/comes-again", config_map("comes-again", again="yes"))
     await other.create(MAPS, "a/new", config_map("new"))
     await other._etcd.compact(requests.compaction_request(other.revision))
     one._watcher.start()
-    await eventually(lambda: one.get(MAPS, "a/new"), "it has caught up")
+    await eventually(lambda: one.get(MAPS, "a/new"), "the store catches up")
     one.check()
     assert [s.raw for s in one.list(MAPS)] == [s.raw for s in other.list(MAPS)]
-    told = [(kind, name) for kind, name, _ in heard]
-    assert sorted(told) == sorted([
+    changes = [(kind, name) for kind, name, _ in received]
+    assert sorted(changes) == sorted([
         ("MODIFIED", "changes"), ("DELETED", "goes"), ("DELETED", "comes-again"), ("ADDED", "comes-again"),
         ("ADDED", "new"),
     ])  # fmt: skip
-    assert told.index(("DELETED", "comes-again")) < told.index(("ADDED", "comes-again"))
-    revisions = [revision for _, _, revision in heard]
+    assert changes.index(("DELETED", "comes-again")) < changes.index(("ADDED", "comes-again"))
+    revisions = [revision for _, _, revision in received]
     assert revisions == sorted(set(revisions))
     assert revisions[0] > since
     with pytest.raises(CompactedError):
         one.events_since(MAPS, since)
-    await eventually(lambda: not one.health_error, "it follows again")
-    assert (await one.update(MAPS, "a/new", counted)).changed
+    await eventually(lambda: not one.health_error, "the watch recovers")
+    assert (await one.update(MAPS, "a/new", increment_counter)).changed
 
 
-async def test_history_is_compacted_from_time_to_time(stores: Stores) -> None:
+async def test_history_is_compacted_periodically(stores: Stores) -> None:
     store = await stores.open(compaction=0.05)
     await store.create(MAPS, "a/x", config_map("x"))
     first = store.revision
-    await store.update(MAPS, "a/x", counted)
+    await store.update(MAPS, "a/x", increment_counter)
 
-    async def forgotten() -> bool:
+    async def is_compacted() -> bool:
         try:
             await store._etcd.range(requests.page_request(store.keys.root, store.keys.end, first, 1))
         except StoreUnavailableError as error:
             return "compacted" in error.message
         return False
 
-    await eventually(forgotten, "the history is compacted")
-    assert store.events_since(MAPS, first), "what is known here goes back further"
+    await eventually(is_compacted, "the history is compacted")
+    assert store.events_since(MAPS, first), "local history is retained"
 
 
-async def test_an_etcd_that_has_lost_what_was_seen_is_not_followed(stores: Stores, own_etcd: Etcd) -> None:
+async def test_watcher_detects_etcd_data_loss(stores: Stores, own_etcd: Etcd) -> None:
     store = await stores.open()
     for number in range(5):
         await store.create(MAPS, f"a/{number}", config_map(str(number)))
     own_etcd.kill()
     shutil.rmtree(own_etcd.directory / "data")
     own_etcd.start()
-    await eventually(lambda: "so it has lost data; restart kube32-sim" in store.health_error, "that is noticed")
+    await eventually(lambda: "so data was lost; restart kube32-sim" in store.health_error, "data loss is detected")
     assert store.count(MAPS) == 5
 
 
-async def test_another_member_is_asked_when_one_does_not_answer(own_etcd: Etcd) -> None:
+async def test_store_fails_over_to_next_endpoint(own_etcd: Etcd) -> None:
     endpoints = [("127.0.0.1", 1), own_etcd.endpoint]
     store = await EtcdStore.open(builtin_table(), RealClock(), endpoints, "/x")
     try:
         await store.create(MAPS, "a/x", config_map("x"))
         await store.create(MAPS, "a/y", config_map("y"))
-        await eventually(lambda: not store.health_error, "it is followed")
+        await eventually(lambda: not store.health_error, "the watch is established")
     finally:
         await store.close()
 
 
-async def test_a_store_that_cannot_be_reached_is_not_opened(tmp_path: Path) -> None:
+async def test_open_fails_if_no_endpoint_is_reachable(tmp_path: Path) -> None:
     with pytest.raises(StoreError, match=r"--store: etcd at 127\.0\.0\.1:1, \[::1\]:1 cannot be reached: "):
         await EtcdStore.open(builtin_table(), RealClock(), [("127.0.0.1", 1), ("::1", 1)], "/x")
 
 
-async def test_a_name_that_leads_nowhere_is_told_as_that() -> None:
-    with pytest.raises(StoreError) as refused:
+async def test_open_reports_dns_failure() -> None:
+    with pytest.raises(StoreError) as caught:
         await EtcdStore.open(builtin_table(), RealClock(), [("nowhere.invalid", 2379)], "/x")
-    assert str(refused.value) == "--store: etcd at nowhere.invalid:2379 cannot be reached: its name leads to no address"
+    assert str(caught.value) == "--store: etcd at nowhere.invalid:2379 cannot be reached: DNS resolution failed"
 
 
-async def test_what_has_lost_its_data_is_not_written_to(stores: Stores, own_etcd: Etcd) -> None:
+async def test_writes_are_rejected_after_etcd_data_loss(stores: Stores, own_etcd: Etcd) -> None:
     store = await stores.open()
     for number in range(5):
         await store.create(MAPS, f"a/{number}", config_map(str(number)))
-    await store._watcher.stop()  # so nobody has noticed it before the first write
+    await store._watcher.stop()  # so that a write is the first to detect the loss
     own_etcd.kill()
     shutil.rmtree(own_etcd.directory / "data")
     own_etcd.start()
 
-    async def refused() -> str:
+    async def write_error() -> str:
         with pytest.raises(StoreUnavailableError) as caught:
             await store.create(MAPS, "a/new", config_map("new"))
         return caught.value.message
 
-    where = "has lost data that was seen here before; restart kube32-sim"
-    assert where in await refused()
-    again = await stores.open()
-    assert again.count(MAPS) == 0
-    for number in range(store.revision):  # its revisions are beyond those of before
-        await again.create(MAPS, f"b/{number}", config_map(str(number)))
-    assert f"{where}; nothing was written" in await refused()
+    message = "has lost data that this server read earlier; restart kube32-sim"
+    assert message in await write_error()
+    fresh = await stores.open()
+    assert fresh.count(MAPS) == 0
+    for number in range(store.revision):  # Advance etcd beyond its previous revision.
+        await fresh.create(MAPS, f"b/{number}", config_map(str(number)))
+    assert f"{message}; nothing was written" in await write_error()
     store._watcher.start()
-    await eventually(lambda: "what was seen here before has gone" in store.health_error, "it is noticed")
-    assert (await refused()).endswith("so it has lost data; restart kube32-sim; nothing was written")
-    assert {stored.namespace for stored in store.list(MAPS)} == {"a"}, "nor is it followed"
+    await eventually(lambda: "origin key is missing or changed" in store.health_error, "data loss is detected")
+    assert (await write_error()).endswith("so data was lost; restart kube32-sim; nothing was written")
+    assert {stored.namespace for stored in store.list(MAPS)} == {"a"}, "the new data is not synced"

@@ -1,4 +1,4 @@
-"""Missed history told as events: whatever happened, they are in order, each under a revision of its own."""
+"""Events synthesized for missed history are ordered and have unique revisions."""
 
 from __future__ import annotations
 
@@ -14,28 +14,28 @@ MAPS = ("", "configmaps")
     before=st.sets(st.sampled_from("abcdef")),
     steps=st.lists(st.tuples(st.sampled_from("abcdefgh"), st.booleans())),
 )
-def test_the_events_lead_from_what_was_known_to_what_is_there(before: set, steps: list) -> None:
+def test_missed_events_transform_cached_state_into_current_state(before: set, steps: list) -> None:
     since = 10
-    known = {(MAPS, key): place + 1 for place, key in enumerate(sorted(before))}
-    there = {place: EtcdValue(b"0", revision, revision) for place, revision in known.items()}
+    cached = {(MAPS, key): slot + 1 for slot, key in enumerate(sorted(before))}
+    current = {slot: EtcdValue(b"0", revision, revision) for slot, revision in cached.items()}
     for revision, (key, delete) in enumerate(steps, since + 1):
-        place = (MAPS, key)
+        slot = (MAPS, key)
         if not delete:
-            created = there[place].created if place in there else revision
-            there[place] = EtcdValue(b"%d" % revision, created, revision)
+            created = current[slot].created if slot in current else revision
+            current[slot] = EtcdValue(b"%d" % revision, created, revision)
         else:
-            there.pop(place, None)
-    events = compute_missed_events(known, there, since)
+            current.pop(slot, None)
+    events = compute_missed_events(cached, current, since)
     revisions = [event.revision for event in events]
     assert revisions == sorted(set(revisions))
     assert all(since < revision <= since + len(steps) for revision in revisions)
-    state = {place: (b"0", revision) for place, revision in known.items()}
+    state = {slot: (b"0", revision) for slot, revision in cached.items()}
     for event in events:
         if event.content is None:
             del state[event.object_key]
         else:
             state[event.object_key] = (event.content, event.revision)
-    assert state == {place: (found.content, found.revision) for place, found in there.items()}
-    again = [place for place in known if place in there and there[place].created > since]
-    for place in again:
-        assert [event.content is None for event in events if event.object_key == place] == [True, False]
+    assert state == {slot: (value.content, value.revision) for slot, value in current.items()}
+    recreated = [slot for slot in cached if slot in current and current[slot].created > since]
+    for slot in recreated:
+        assert [event.content is None for event in events if event.object_key == slot] == [True, False]

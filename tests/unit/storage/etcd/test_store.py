@@ -1,4 +1,4 @@
-"""The store on a real etcd: the store's promises, and those between several stores on one prefix."""
+"""Test the store against a real etcd, alone and with several replicas on one prefix."""
 
 from __future__ import annotations
 
@@ -28,37 +28,40 @@ from tests.support.etcd import Etcd, Stores, stores_on
 from tests.support.seeds import seeds
 from tests.support.store_model import MAPS, PODS, Model, step
 from tests.support.waiting import eventually
-from tests.unit.storage.etcd.helpers import Deaf, answered_late, config_map, counted
+from tests.unit.storage.etcd.helpers import PausedWatch, await_after_resume, config_map, increment_counter
 
 
 @pytest_asyncio.fixture
 async def stores(etcd: Etcd) -> AsyncIterator[Stores]:
-    async with stores_on(etcd) as made:
-        yield made
+    async with stores_on(etcd) as factory:
+        yield factory
 
 
-def history(store, storage, since: int) -> list[tuple]:
+def history(store, group_resource, since: int) -> list[tuple]:
     return [
-        (e.revision, e.type, e.stored.raw, e.previous and e.previous.raw) for e in store.events_since(storage, since)
+        (e.revision, e.type, e.stored.raw, e.previous and e.previous.raw)
+        for e in store.events_since(group_resource, since)
     ]
 
 
 @pytest.mark.parametrize("seed", seeds(range(4)))
-async def test_it_agrees_with_a_plain_model_and_so_does_another_that_follows(stores: Stores, seed: int) -> None:
+async def test_writer_and_replica_match_reference_model(stores: Stores, seed: int) -> None:
     rng, model = random.Random(seed), Model()
     store, other = await stores.open(), await stores.open()
-    await stores.agree()
+    await stores.wait_until_all_synced()
     first = store.revision
     model.remember(first)
     for _ in range(120):
         await step(rng, store, model)
-    await stores.agree()
-    for one in (store, other):
-        one.check()
-        for storage in (PODS, MAPS):
-            assert [s.copy() for s in one.list(storage)] == model.listed(storage, "")
+    await stores.wait_until_all_synced()
+    for replica in (store, other):
+        replica.check()
+        for group_resource in (PODS, MAPS):
+            assert [s.copy() for s in replica.list(group_resource)] == model.listed(group_resource, "")
             for revision in rng.sample(sorted(model.past), 10):
-                assert [s.copy() for s in one.snapshot(storage, "", revision)] == model.listed(storage, "", revision)
+                assert [s.copy() for s in replica.snapshot(group_resource, "", revision)] == model.listed(
+                    group_resource, "", revision
+                )
     assert history(store, PODS, first) == history(other, PODS, first)
     late = await stores.open()
     late.check()
@@ -66,7 +69,7 @@ async def test_it_agrees_with_a_plain_model_and_so_does_another_that_follows(sto
     assert late.oldest(PODS) == late.revision
 
 
-async def test_who_writes_reads_what_he_wrote(stores: Stores) -> None:
+async def test_store_reads_its_own_writes(stores: Stores) -> None:
     store = await stores.open()
     for number in range(50):
         change = await store.create(MAPS, f"a/{number}", config_map(str(number)))
@@ -75,122 +78,122 @@ async def test_who_writes_reads_what_he_wrote(stores: Stores) -> None:
         assert [e.revision for e in store.events_since(MAPS, change.stored.revision - 1)] == [change.stored.revision]
 
 
-async def test_updates_from_everywhere_lose_nothing(stores: Stores) -> None:
-    everywhere = [await stores.open() for _ in range(3)]
-    await everywhere[0].create(MAPS, "a/x", config_map("x"))
+async def test_concurrent_updates_from_replicas_are_not_lost(stores: Stores) -> None:
+    replicas = [await stores.open() for _ in range(3)]
+    await replicas[0].create(MAPS, "a/x", config_map("x"))
 
     async def count(store) -> None:
         for _ in range(15):
-            await store.update(MAPS, "a/x", counted)
+            await store.update(MAPS, "a/x", increment_counter)
 
-    await asyncio.gather(*(count(store) for store in everywhere for _ in range(2)))
-    await stores.agree()
-    for store in everywhere:
+    await asyncio.gather(*(count(store) for store in replicas for _ in range(2)))
+    await stores.wait_until_all_synced()
+    for store in replicas:
         assert store.get(MAPS, "a/x").object()["data"]["n"] == "90"
         store.check()
 
 
-async def test_of_several_who_create_the_same_one_wins(stores: Stores) -> None:
-    everywhere = [await stores.open() for _ in range(3)]
+async def test_only_one_concurrent_create_succeeds(stores: Stores) -> None:
+    replicas = [await stores.open() for _ in range(3)]
     for number in range(20):
-        made = [
-            store.create(MAPS, f"a/{number}", config_map(str(number), by=str(place)))
-            for place, store in enumerate(everywhere)
+        creates = [
+            store.create(MAPS, f"a/{number}", config_map(str(number), by=str(index)))
+            for index, store in enumerate(replicas)
         ]
-        outcomes = await asyncio.gather(*made, return_exceptions=True)
-        winners = [place for place, outcome in enumerate(outcomes) if not isinstance(outcome, BaseException)]
+        outcomes = await asyncio.gather(*creates, return_exceptions=True)
+        winners = [index for index, outcome in enumerate(outcomes) if not isinstance(outcome, BaseException)]
         assert len(winners) == 1
-        assert all(isinstance(o, KeyExistsError) for place, o in enumerate(outcomes) if place != winners[0])
-        await stores.agree()
-        for store in everywhere:
+        assert all(isinstance(o, KeyExistsError) for index, o in enumerate(outcomes) if index != winners[0])
+        await stores.wait_until_all_synced()
+        for store in replicas:
             assert store.get(MAPS, f"a/{number}").object()["data"] == {"by": str(winners[0])}
 
 
-async def test_what_is_there_is_not_missing_because_it_has_not_been_heard_of(stores: Stores) -> None:
-    one, other = await stores.open(), await stores.open()
-    deaf = Deaf(other)
-    await one.create(MAPS, "a/x", config_map("x"))
-    change = await answered_late(deaf, other.update(MAPS, "a/x", counted))
+async def test_update_on_stale_replica_uses_latest_object(stores: Stores) -> None:
+    store, other = await stores.open(), await stores.open()
+    paused = PausedWatch(other)
+    await store.create(MAPS, "a/x", config_map("x"))
+    change = await await_after_resume(paused, other.update(MAPS, "a/x", increment_counter))
     assert change.stored.object()["data"] == {"n": "1"}
-    deaf = Deaf(other)
-    await one.update(MAPS, "a/x", counted)
-    change = await answered_late(deaf, other.update(MAPS, "a/x", counted))
+    paused = PausedWatch(other)
+    await store.update(MAPS, "a/x", increment_counter)
+    change = await await_after_resume(paused, other.update(MAPS, "a/x", increment_counter))
     assert change.stored.object()["data"] == {"n": "3"}
-    deaf = Deaf(other)
-    await one.update(MAPS, "a/x", counted)
-    change = await answered_late(deaf, other.update(MAPS, "a/x", lambda current: config_map("x", n="3")))
-    assert change.changed, "what was the same is another one now"
+    paused = PausedWatch(other)
+    await store.update(MAPS, "a/x", increment_counter)
+    change = await await_after_resume(paused, other.update(MAPS, "a/x", lambda current: config_map("x", n="3")))
+    assert change.changed, "the update is a no-op only against the stale object"
     assert change.previous.object()["data"] == {"n": "4"}
 
 
-async def test_what_has_gone_is_not_in_the_way_because_that_has_not_been_heard(stores: Stores) -> None:
-    one, other = await stores.open(), await stores.open()
-    await one.create(MAPS, "a/x", config_map("x"))
-    await stores.agree()
-    deaf = Deaf(other)
-    await one.delete(MAPS, "a/x", lambda current: None)
-    change = await answered_late(deaf, other.create(MAPS, "a/x", config_map("x", again="yes")))
+async def test_write_on_stale_replica_accounts_for_deletion(stores: Stores) -> None:
+    store, other = await stores.open(), await stores.open()
+    await store.create(MAPS, "a/x", config_map("x"))
+    await stores.wait_until_all_synced()
+    paused = PausedWatch(other)
+    await store.delete(MAPS, "a/x", lambda current: None)
+    change = await await_after_resume(paused, other.create(MAPS, "a/x", config_map("x", again="yes")))
     assert change.previous is None
-    await stores.agree()
-    deaf = Deaf(other)
-    await one.update(MAPS, "a/x", lambda current: Remove())
+    await stores.wait_until_all_synced()
+    paused = PausedWatch(other)
+    await store.update(MAPS, "a/x", lambda current: Remove())
     with pytest.raises(KeyNotFoundError):
-        await answered_late(deaf, other.delete(MAPS, "a/x", lambda current: None))
+        await await_after_resume(paused, other.delete(MAPS, "a/x", lambda current: None))
 
 
-async def test_a_decision_that_another_has_outrun_is_made_anew(stores: Stores) -> None:
-    one, other = await stores.open(), await stores.open()
-    await one.create(MAPS, "a/x", config_map("x"))
-    await stores.agree()
-    deaf = Deaf(other)
-    async with one.guard("seats"):
-        await one.create(MAPS, "a/y", config_map("y"))
+async def test_guarded_write_conflicts_or_retries_after_concurrent_guarded_write(stores: Stores) -> None:
+    store, other = await stores.open(), await stores.open()
+    await store.create(MAPS, "a/x", config_map("x"))
+    await stores.wait_until_all_synced()
+    paused = PausedWatch(other)
+    async with store.guard("seats"):
+        await store.create(MAPS, "a/y", config_map("y"))
     async with other.guard("seats"):
         with pytest.raises(TransactionConflictError):
-            await answered_late(deaf, other.create(MAPS, "a/z", config_map("z")))
-        assert other.get(MAPS, "a/y") is not None, "who decides anew knows what outran him"
+            await await_after_resume(paused, other.create(MAPS, "a/z", config_map("z")))
+        assert other.get(MAPS, "a/y") is not None, "the conflicting write must be visible before the retry"
         await other.create(MAPS, "a/z", config_map("z"))
-    await stores.agree()
-    deaf, asked = Deaf(other), []
-    async with one.guard("seats"):
-        await one.create(MAPS, "a/w", config_map("w"))
+    await stores.wait_until_all_synced()
+    paused, observed_counts = PausedWatch(other), []
+    async with store.guard("seats"):
+        await store.create(MAPS, "a/w", config_map("w"))
 
     def change(current):
-        asked.append(other.count(MAPS))
-        return counted(current)
+        observed_counts.append(other.count(MAPS))
+        return increment_counter(current)
 
     async with other.guard("seats"):
-        await answered_late(deaf, other.update(MAPS, "a/x", change))
-    assert asked == [3, 4]
+        await await_after_resume(paused, other.update(MAPS, "a/x", change))
+    assert observed_counts == [3, 4]
 
 
-async def test_what_a_function_raises_is_raised_when_it_rests_on_the_last_state(stores: Stores) -> None:
-    one, other = await stores.open(), await stores.open()
-    await one.create(MAPS, "a/x", config_map("x", open="no"))
+async def test_updater_exception_propagates_only_for_latest_state(stores: Stores) -> None:
+    store, other = await stores.open(), await stores.open()
+    await store.create(MAPS, "a/x", config_map("x", open="no"))
 
-    def through(current) -> JsonObject:
+    def updater(current) -> JsonObject:
         if current.object()["data"]["open"] == "no":
             raise LookupError("closed")
-        return counted(current)
+        return increment_counter(current)
 
     with pytest.raises(LookupError):
-        await one.update(MAPS, "a/x", through)
+        await store.update(MAPS, "a/x", updater)
     await other.update(MAPS, "a/x", lambda current: config_map("x", open="yes"))
-    await one.update(MAPS, "a/x", through)
+    await store.update(MAPS, "a/x", updater)
 
 
-class Seats:
-    """A decision that rests on many objects: no more than so many config maps are created."""
+class ConfigMapQuota:
+    """A limit on the number of ConfigMaps, enforced under a store guard."""
 
-    MOST = 10
+    LIMIT = 10
 
     def __init__(self, store) -> None:
         self.store = store
 
-    async def take(self, name: str) -> bool:
+    async def try_create(self, name: str) -> bool:
         while True:
             async with self.store.guard("seats"):
-                if self.store.count(MAPS) >= self.MOST:
+                if self.store.count(MAPS) >= self.LIMIT:
                     return False
                 try:
                     await self.store.create(MAPS, f"a/{name}", config_map(name))
@@ -199,108 +202,114 @@ class Seats:
                     continue
 
 
-async def test_decisions_on_many_objects_are_made_one_after_the_other_everywhere(stores: Stores) -> None:
-    everywhere = [await stores.open() for _ in range(3)]
+async def test_guard_serializes_quota_check_across_replicas(stores: Stores) -> None:
+    replicas = [await stores.open() for _ in range(3)]
     taken = await asyncio.gather(
-        *(Seats(store).take(f"{place}-{n}") for n in range(8) for place, store in enumerate(everywhere))
+        *(ConfigMapQuota(store).try_create(f"{index}-{n}") for n in range(8) for index, store in enumerate(replicas))
     )
-    assert sum(taken) == Seats.MOST
-    await stores.agree()
-    assert {store.count(MAPS) for store in everywhere} == {Seats.MOST}
+    assert sum(taken) == ConfigMapQuota.LIMIT
+    await stores.wait_until_all_synced()
+    assert {store.count(MAPS) for store in replicas} == {ConfigMapQuota.LIMIT}
 
 
-async def test_a_decision_makes_several_writes_and_its_tasks_are_no_part_of_it_afterwards(stores: Stores) -> None:
-    one, other = await stores.open(), await stores.open()
-    begin = asyncio.Event()
+async def test_task_spawned_in_guard_is_unguarded_after_exit(stores: Stores) -> None:
+    store, other = await stores.open(), await stores.open()
+    proceed = asyncio.Event()
 
-    async def later() -> None:
-        await begin.wait()
-        await one.create(MAPS, "a/later", config_map("later"))
+    async def write_later() -> None:
+        await proceed.wait()
+        await store.create(MAPS, "a/later", config_map("later"))
 
-    async with one.guard("a", "b"):
-        await one.create(MAPS, "a/x", config_map("x"))
-        await one.update(MAPS, "a/x", counted)
-        task = asyncio.create_task(later())
-    await stores.agree()
+    async with store.guard("a", "b"):
+        await store.create(MAPS, "a/x", config_map("x"))
+        await store.update(MAPS, "a/x", increment_counter)
+        task = asyncio.create_task(write_later())
+    await stores.wait_until_all_synced()
     async with other.guard("b"):
         await other.create(MAPS, "a/y", config_map("y"))
-    deaf = Deaf(one)
-    begin.set()
-    await eventually(lambda: task.done() or deaf.waits(), "its write is made")
-    deaf.hears_again()
-    await task  # not outrun by the other's decision: it decides nothing
+    paused = PausedWatch(store)
+    proceed.set()
+    await eventually(lambda: task.done() or paused.has_waiters(), "the task has sent its write")
+    paused.resume()
+    await task  # an unguarded write cannot conflict
 
 
-async def test_a_watch_of_the_past_is_the_same_everywhere_though_many_write(stores: Stores) -> None:
-    everywhere = [await stores.open() for _ in range(3)]
-    await stores.agree()
-    first = everywhere[0].revision
-    heard: dict[int, list] = {place: [] for place in range(3)}
-    for place, store in enumerate(everywhere):
-        store.subscribe(lambda event, place=place: heard[place].append((event.revision, event.type, event.stored.raw)))
+async def test_replicas_see_same_event_history_under_concurrent_writes(stores: Stores) -> None:
+    replicas = [await stores.open() for _ in range(3)]
+    await stores.wait_until_all_synced()
+    first = replicas[0].revision
+    received: dict[int, list] = {index: [] for index in range(3)}
+    for index, store in enumerate(replicas):
+        store.subscribe(
+            lambda event, index=index: received[index].append((event.revision, event.type, event.stored.raw))
+        )
 
-    async def write(place: int, store) -> None:
+    async def write(index: int, store) -> None:
         for number in range(15):
-            key = f"a/{number % 4}-{place % 2}"
+            key = f"a/{number % 4}-{index % 2}"
             try:
-                await store.create(MAPS, key, config_map(key[2:], by=str(place)))
+                await store.create(MAPS, key, config_map(key[2:], by=str(index)))
             except KeyExistsError:
-                with_more = store.update(MAPS, key, counted) if number % 3 else store.delete(MAPS, key, lambda _: None)
-                await asyncio.gather(with_more, return_exceptions=True)
+                fallback = (
+                    store.update(MAPS, key, increment_counter)
+                    if number % 3
+                    else store.delete(MAPS, key, lambda _: None)
+                )
+                await asyncio.gather(fallback, return_exceptions=True)
 
-    await asyncio.gather(*(write(place, store) for place, store in enumerate(everywhere)))
-    await stores.agree()
-    assert heard[0] == heard[1] == heard[2]
-    histories = [history(store, MAPS, first) for store in everywhere]
+    await asyncio.gather(*(write(index, store) for index, store in enumerate(replicas)))
+    await stores.wait_until_all_synced()
+    assert received[0] == received[1] == received[2]
+    histories = [history(store, MAPS, first) for store in replicas]
     assert histories[0] == histories[1] == histories[2]
-    assert [entry[:3] for entry in histories[0]] == heard[0]
+    assert [entry[:3] for entry in histories[0]] == received[0]
 
 
-async def test_what_is_kept_besides_objects_is_the_same_for_all(stores: Stores) -> None:
-    everywhere = [await stores.open() for _ in range(3)]
-    kept = await asyncio.gather(
-        *(store.get_or_create_private("key", str(n).encode) for n, store in enumerate(everywhere))
+async def test_replicas_agree_on_private_values(stores: Stores) -> None:
+    replicas = [await stores.open() for _ in range(3)]
+    values = await asyncio.gather(
+        *(store.get_or_create_private("key", str(n).encode) for n, store in enumerate(replicas))
     )
-    assert len(set(kept)) == 1
-    assert await (await stores.open()).get_or_create_private("key", lambda: b"another") == kept[0]
-    assert await everywhere[0].get_or_create_private("other", lambda: b"another") == b"another"
+    assert len(set(values)) == 1
+    assert await (await stores.open()).get_or_create_private("key", lambda: b"another") == values[0]
+    assert await replicas[0].get_or_create_private("other", lambda: b"another") == b"another"
 
 
-async def test_a_revision_that_another_has_told_of_is_waited_for(stores: Stores) -> None:
-    one, other = await stores.open(), await stores.open()
-    assert await one.wait_for_revision(other.revision), "where a store begins the others come too"
+async def test_replica_waits_for_revision_of_another_replica(stores: Stores) -> None:
+    store, other = await stores.open(), await stores.open()
+    assert await store.wait_for_revision(other.revision), "a replica must reach another's initial revision"
     for number in range(20):
-        revision = (await one.create(MAPS, f"a/{number}", config_map(str(number)))).stored.revision
+        revision = (await store.create(MAPS, f"a/{number}", config_map(str(number)))).stored.revision
         assert await other.wait_for_revision(revision)
         assert other.get(MAPS, f"a/{number}").revision == revision
 
 
-async def test_who_is_no_longer_the_leader_writes_nothing(stores: Stores) -> None:
-    one, other = await stores.open(), await stores.open()
+async def test_fencing_rejects_writes_of_former_leader(stores: Stores) -> None:
+    store, other = await stores.open(), await stores.open()
     with fence_writes("one-1"), pytest.raises(LeadershipLostError):
-        await one.create(MAPS, "a/early", config_map("early"))
+        await store.create(MAPS, "a/early", config_map("early"))
     with acquire_term("one-1"):
-        await one.create(MAPS, "a/lease", config_map("lease"))
+        await store.create(MAPS, "a/lease", config_map("lease"))
     with fence_writes("one-1"):
-        await one.create(MAPS, "a/x", config_map("x"))
-        task = asyncio.create_task(one.update(MAPS, "a/x", counted))  # what it starts is its own work too
+        await store.create(MAPS, "a/x", config_map("x"))
+        task = asyncio.create_task(store.update(MAPS, "a/x", increment_counter))  # tasks inherit the fence
     await task
     with acquire_term("other-2"):
-        await other.update(MAPS, "a/lease", counted)
+        await other.update(MAPS, "a/lease", increment_counter)
     with fence_writes("one-1"):
         with pytest.raises(LeadershipLostError, match="no longer the leader"):
-            await one.update(MAPS, "a/x", counted)
+            await store.update(MAPS, "a/x", increment_counter)
         with pytest.raises(LeadershipLostError):
-            await one.delete(MAPS, "a/x", lambda current: None)
+            await store.delete(MAPS, "a/x", lambda current: None)
         with pytest.raises(LeadershipLostError):
-            await one.create(MAPS, "a/y", config_map("y"))
-    await one.create(MAPS, "a/z", config_map("z"))  # as anybody may
+            await store.create(MAPS, "a/y", config_map("y"))
+    await store.create(MAPS, "a/z", config_map("z"))  # unfenced writes still succeed
     with fence_writes("other-2"):
-        await other.update(MAPS, "a/x", counted)
+        await other.update(MAPS, "a/x", increment_counter)
     assert other.get(MAPS, "a/x").object()["data"] == {"n": "2"}
 
 
-async def test_who_fails_to_write_the_lease_does_not_take_the_lead(stores: Stores) -> None:
+async def test_failed_lease_write_does_not_acquire_term(stores: Stores) -> None:
     store = await stores.open()
     with acquire_term("one"):
         await store.create(MAPS, "a/lease", config_map("lease"))
@@ -310,61 +319,61 @@ async def test_who_fails_to_write_the_lease_does_not_take_the_lead(stores: Store
         await store.create(MAPS, "a/x", config_map("x"))
 
 
-async def test_prefixes_do_not_see_each_other(etcd: Etcd) -> None:
-    async with stores_on(etcd) as here, stores_on(etcd) as there:
-        one, other = await here.open(), await there.open()
-        await one.create(MAPS, "a/x", config_map("x"))
+async def test_prefixes_are_isolated(etcd: Etcd) -> None:
+    async with stores_on(etcd) as first_prefix, stores_on(etcd) as second_prefix:
+        store, other = await first_prefix.open(), await second_prefix.open()
+        await store.create(MAPS, "a/x", config_map("x"))
         await other.create(MAPS, "a/x", config_map("x"))
         assert other.count(MAPS) == 1
 
 
-async def test_what_a_newer_version_has_written_is_refused_and_left_alone(stores: Stores) -> None:
+async def test_newer_storage_format_is_rejected_without_writes(stores: Stores) -> None:
     store = await stores.open()
     await store.create(MAPS, "a/x", config_map("x"))
     await store._etcd.txn(Transaction().put(store.keys.format, b"2").message)
     before = store.revision
-    with pytest.raises(StoreError, match=f"{stores.prefix}/ has the format 2, and this version knows 1 only"):
+    with pytest.raises(StoreError, match=f"{stores.prefix}/ has format 2, but this version supports only 1"):
         await stores.open()
-    await store.update(MAPS, "a/x", counted)
-    assert store.revision - before <= 2, "nothing was written by who was refused"
+    await store.update(MAPS, "a/x", increment_counter)
+    assert store.revision - before <= 2, "the failed open must not write"
 
 
-async def test_forgotten_history_is_said_to_be(stores: Stores) -> None:
+async def test_history_before_open_is_compacted(stores: Stores) -> None:
     store = await stores.open()
-    begin = store.revision
+    start = store.revision
     await store.create(MAPS, "a/x", config_map("x"))
     with pytest.raises(CompactedError):
-        store.events_since(MAPS, begin - 1)
-    assert len(store.events_since(MAPS, begin)) == 1
+        store.events_since(MAPS, start - 1)
+    assert len(store.events_since(MAPS, start)) == 1
 
 
-async def test_objects_of_a_type_that_is_not_served_yet_are_kept_until_it_is(stores: Stores) -> None:
+async def test_objects_of_unregistered_type_are_loaded(stores: Stores) -> None:
     widgets = ("example.com", "widgets")
-    one = await stores.open()
-    await one.create(widgets, "a/w", {"metadata": {"name": "w", "namespace": "a", "uid": "w"}, "spec": {"size": 1}})
+    store = await stores.open()
+    await store.create(widgets, "a/w", {"metadata": {"name": "w", "namespace": "a", "uid": "w"}, "spec": {"size": 1}})
     late = await stores.open()
     assert [s.object()["spec"] for s in late.list(widgets, "a")] == [{"size": 1}]
     assert late.by_uid("w") is not None
 
 
-async def test_what_etcd_does_not_take_is_too_large(stores: Stores) -> None:
+async def test_object_above_etcd_limit_returns_413(stores: Stores) -> None:
     store = await stores.open()
     for size in (1_600_000, 3_000_000):
-        with pytest.raises(ApiError, match="etcd takes no object that large") as refused:
+        with pytest.raises(ApiError, match="the object is too large for etcd") as caught:
             await store.create(MAPS, "a/x", config_map("x", much="x" * size))
-        assert refused.value.code == 413
+        assert caught.value.code == 413
     await store.create(MAPS, "a/x", config_map("x", much="x" * 1_400_000))
     late = await stores.open()
     assert late.get(MAPS, "a/x").raw == store.get(MAPS, "a/x").raw
 
 
-async def test_what_is_no_object_is_named(stores: Stores, caplog) -> None:
+async def test_corrupt_value_is_logged_at_runtime_and_fails_open(stores: Stores, caplog) -> None:
     store = await stores.open()
     await store._etcd.txn(Transaction().put(store.keys.object(MAPS, "a/x"), b"[]").message)
     await store.create(MAPS, "a/y", config_map("y"))
-    assert store.count(MAPS) == 1, "it goes on"
-    assert f"what etcd holds at {stores.prefix}/objects/core/configmaps/a/x is no object" in caplog.text
-    with pytest.raises(StoreError, match="/objects/core/configmaps/a/x is no object: "):
+    assert store.count(MAPS) == 1, "the store must keep working"
+    assert f"the value of etcd key {stores.prefix}/objects/core/configmaps/a/x is not a valid object" in caplog.text
+    with pytest.raises(StoreError, match="/objects/core/configmaps/a/x is not a valid object: "):
         await stores.open()
 
 
@@ -372,46 +381,48 @@ META = '"metadata": {"name": "x", "namespace": "a", "uid": "u"'
 
 
 @pytest.mark.parametrize(
-    ("value", "why"),
+    ("value", "message"),
     [
-        ("{}", "there is no 'metadata'"),
+        ("{}", "missing field 'metadata'"),
         ("null", "'NoneType' object is not subscriptable"),
-        ('{"metadata": {"name": "x", "namespace": "a"}}', "there is no 'uid'"),
-        ('{"metadata": {"name": "x", "namespace": "b", "uid": "u"}}', "metadata.namespace is not that of the key"),
+        ('{"metadata": {"name": "x", "namespace": "a"}}', "missing field 'uid'"),
+        ('{"metadata": {"name": "x", "namespace": "b", "uid": "u"}}', "metadata.namespace does not match the key"),
         ('{"metadata": {"name": 5, "namespace": "a", "uid": "u"}}', "metadata.name or "),
-        ('{"metadata": {"name": "x", "namespace": "a", "uid": 5}}', "metadata.uid is no text"),
-        (f'{{{META}, "labels": 5}}}}', "labels is no object"),
-        (f'{{{META}}}, "spec": 7}}', "spec is no object"),
-        (f'{{{META}}}, "status": []}}', "status is no object"),
+        ('{"metadata": {"name": "x", "namespace": "a", "uid": 5}}', "metadata.uid must be a string"),
+        (f'{{{META}, "labels": 5}}}}', "labels must be an object"),
+        (f'{{{META}}}, "spec": 7}}', "spec must be an object"),
+        (f'{{{META}}}, "status": []}}', "status must be an object"),
     ],
 )
-async def test_why_a_value_is_no_object(stores: Stores, value: str, why: str) -> None:
+async def test_corrupt_value_error_states_cause(stores: Stores, value: str, message: str) -> None:
     store = await stores.open()
     await store._etcd.txn(Transaction().put(store.keys.object(MAPS, "a/x"), value.encode()).message)
     await store.create(MAPS, "a/y", config_map("y"))
-    assert store.count(MAPS) == 1, "it goes on"
-    with pytest.raises(StoreError, match=rf"/objects/core/configmaps/a/x is no object: .*{re.escape(why)}"):
+    assert store.count(MAPS) == 1, "the store must keep working"
+    with pytest.raises(
+        StoreError, match=rf"/objects/core/configmaps/a/x is not a valid object: .*{re.escape(message)}"
+    ):
         await stores.open()
 
 
-async def test_objects_of_custom_types_may_hold_anything(stores: Stores) -> None:
+async def test_custom_object_may_have_any_spec_and_status(stores: Stores) -> None:
     store, boards = await stores.open(), ("example.com", "boards")
     value = f'{{{META}}}, "spec": 7, "status": null}}'
     await store._etcd.txn(Transaction().put(store.keys.object(boards, "a/x"), value.encode()).message)
     late = await stores.open()
-    await stores.agree()
+    await stores.wait_until_all_synced()
     assert late.get(boards, "a/x").object()["spec"] == store.get(boards, "a/x").object()["spec"] == 7
 
 
-async def test_a_key_that_can_be_none_of_ours_is_named(stores: Stores) -> None:
+async def test_malformed_key_fails_open(stores: Stores) -> None:
     store = await stores.open()
     await store._etcd.txn(Transaction().put(store.keys.objects + b"odd", b"{}").message)
     await store.create(MAPS, "a/y", config_map("y"))
-    with pytest.raises(StoreError, match="/objects/odd is no object: "):
+    with pytest.raises(StoreError, match="/objects/odd is not a valid object: "):
         await stores.open()
 
 
-async def test_a_guard_that_somebody_has_removed_stops_nobody(stores: Stores) -> None:
+async def test_deleted_guard_key_does_not_block_writes(stores: Stores) -> None:
     store = await stores.open()
     async with store.guard("pods"):
         await store.create(MAPS, "a/x", config_map("x"))
@@ -419,38 +430,38 @@ async def test_a_guard_that_somebody_has_removed_stops_nobody(stores: Stores) ->
     await store.create(MAPS, "a/y", config_map("y"))
     async with store.guard("pods"):
         await store.create(MAPS, "a/z", config_map("z"))
-    assert [stored.name for stored in (await stores.open()).list(MAPS)] == ["x", "y", "z"], "etcd has them all"
+    assert [stored.name for stored in (await stores.open()).list(MAPS)] == ["x", "y", "z"], "all writes must persist"
 
 
-async def test_who_is_served_from_what_has_been_deleted_is_told(stores: Stores, caplog) -> None:
+async def test_deleting_prefix_makes_store_unavailable(stores: Stores, caplog) -> None:
     store, other = await stores.open(), await stores.open()
     await other.create(MAPS, "a/x", config_map("x"))
-    await stores.agree()  # so it follows what happens, and hears of the deletion
+    await stores.wait_until_all_synced()  # the watch must be established before the deletion
     everything = rpc.RequestOp(
         request_delete_range=rpc.DeleteRangeRequest(key=store.keys.root, range_end=store.keys.end)
     )
     await store._etcd.txn(rpc.TxnRequest(success=[everything]))
-    await eventually(lambda: store.health_error.endswith("restart kube32-sim"), "that is noticed")
-    assert f"somebody has deleted what etcd held under {stores.prefix}/; restart kube32-sim" in caplog.text
+    await eventually(lambda: store.health_error.endswith("restart kube32-sim"), "the deletion is detected")
+    assert f"etcd data was deleted under prefix {stores.prefix}/; restart kube32-sim" in caplog.text
     with pytest.raises(StoreUnavailableError, match="restart kube32-sim; nothing was written"):
         await store.create(MAPS, "a/y", config_map("y"))
 
 
-async def test_who_waits_in_vain_leaves_nothing_behind(stores: Stores) -> None:
+async def test_timed_out_waits_leave_no_waiters(stores: Stores) -> None:
     store = await stores.open()
     assert not any(await asyncio.gather(*(store.wait_until_synced(store.revision + n, 0.01) for n in range(1, 20))))
     assert not await store.wait_until(lambda: False, 0.01)
-    assert not store._waiting
+    assert not store._revision_waiters
     assert not store._event_waiters
 
 
-async def test_nobody_waits_for_long_behind_those_whom_etcd_does_not_answer(stores: Stores, monkeypatch) -> None:
+async def test_guard_times_out_and_releases_partial_locks(stores: Stores, monkeypatch) -> None:
     monkeypatch.setattr("kube32_sim.storage.etcd.guards.REQUEST_TIMEOUT", 0.05)
     store = await stores.open()
     async with store.guard("seats"):
-        with pytest.raises(StoreUnavailableError, match="too many decide on seats at once"):
+        with pytest.raises(StoreUnavailableError, match="timed out waiting for the lock on seats"):
             async with store.guard("rows", "seats"):
-                pytest.fail("another decides")
+                pytest.fail("the guard is already held")
         async with store.guard("rows"):
             pass
     async with store.guard("rows", "seats"):

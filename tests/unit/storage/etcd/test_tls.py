@@ -1,4 +1,4 @@
-"""etcd behind TLS: known by its authority, and wanting a certificate."""
+"""Test connections to etcd over mutual TLS."""
 
 from __future__ import annotations
 
@@ -11,43 +11,43 @@ from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.cluster.store_factory import open_store
 from kube32_sim.options import EtcdTlsOptions, OptionError, ServeOptions
 from kube32_sim.storage.interface import Store, StoreError
-from tests.support.certificates import Maker, certificates_for
+from tests.support.certificates import CertificateAuthority, certificates_for
 from tests.support.etcd import running_etcd
 from tests.support.store_model import MAPS
 from tests.unit.storage.etcd.helpers import config_map
 
 
-async def test_etcd_and_its_callers_know_each_other_by_certificates(tmp_path: Path) -> None:
+async def test_etcd_connection_requires_valid_ca_and_client_certificate(tmp_path: Path) -> None:
     authority, certificate, key = certificates_for("127.0.0.1")
     for name, content in (("authority", authority), ("certificate", certificate), ("key", key)):
         (tmp_path / name).write_bytes(content)
-    callers = Maker(tmp_path, "callers")
-    ours = callers.client("kube32-sim")
+    client_ca = CertificateAuthority(tmp_path, "callers")
+    client_cert = client_ca.client("kube32-sim")
     options = ("--cert-file", tmp_path / "certificate", "--key-file", tmp_path / "key")
-    wanted = ("--client-cert-auth", "--trusted-ca-file", callers.file)
+    client_auth_flags = ("--client-cert-auth", "--trusted-ca-file", client_ca.file)
 
-    async def opened(access: EtcdTlsOptions) -> Store:
+    async def connect(access: EtcdTlsOptions) -> Store:
         host, port = etcd.endpoint
-        place = ServeOptions(store=f"etcd://{host}:{port}/x", etcd=access).store_place
-        return await open_store(place, builtin_table(), RealClock())
+        config = ServeOptions(store=f"etcd://{host}:{port}/x", etcd=access).store_config
+        return await open_store(config, builtin_table(), RealClock())
 
-    good = EtcdTlsOptions(etcd_cafile=tmp_path / "authority", etcd_certfile=ours, etcd_keyfile=ours)
-    with running_etcd(tmp_path, [str(word) for word in (*options, *wanted)]) as etcd:
-        store = await opened(good)
+    good = EtcdTlsOptions(etcd_cafile=tmp_path / "authority", etcd_certfile=client_cert, etcd_keyfile=client_cert)
+    with running_etcd(tmp_path, [str(flag) for flag in (*options, *client_auth_flags)]) as etcd:
+        store = await connect(good)
         await store.create(MAPS, "a/x", config_map("x"))
         await store.close()
         for bad in (
             EtcdTlsOptions(),
             EtcdTlsOptions(etcd_cafile=tmp_path / "authority"),
-            EtcdTlsOptions(etcd_cafile=callers.file, etcd_certfile=ours, etcd_keyfile=ours),
+            EtcdTlsOptions(etcd_cafile=client_ca.file, etcd_certfile=client_cert, etcd_keyfile=client_cert),
         ):
             with pytest.raises(StoreError, match=r"--store: etcd at 127\.0\.0\.1:[0-9]+ cannot be reached: "):
-                await opened(bad)
+                await connect(bad)
         with pytest.raises(StoreError, match="--etcd-cafile /nowhere: No such file or directory"):
-            await opened(EtcdTlsOptions(etcd_cafile=Path("/nowhere")))
+            await connect(EtcdTlsOptions(etcd_cafile=Path("/nowhere")))
 
 
-def test_options_that_do_not_go_together() -> None:
+def test_inconsistent_etcd_tls_options_are_rejected() -> None:
     file = Path("x.pem")
     with pytest.raises(ValueError, match="--etcd-certfile and --etcd-keyfile must be used together"):
         EtcdTlsOptions(etcd_cafile=file, etcd_certfile=file)

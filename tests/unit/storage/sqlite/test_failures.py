@@ -1,4 +1,4 @@
-"""A store that cannot be written: nothing half done, everything said, and it goes on by itself when it can."""
+"""Test that the SQLite store rolls back failed commits, reports them and recovers."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from kube32_sim.storage.interface import CompactedError, KeyNotFoundError, Store
 from kube32_sim.storage.objects import Event, Heartbeat
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
-from tests.support.stores import picture
+from tests.support.stores import dump_store
 from tests.support.waiting import eventually
 
 MAPS, LEASES = ("", "configmaps"), ("coordination.k8s.io", "leases")
@@ -27,27 +27,27 @@ def config_map(name: str, size: int = 0, **data: str) -> dict[str, Any]:
     return {"metadata": metadata, "data": {**data, "room": "x" * size}}
 
 
-def told(events: list[Event]) -> list[tuple[str, str, int]]:
+def summarize(events: list[Event]) -> list[tuple[str, str, int]]:
     return [(event.type, event.stored.name, event.revision) for event in events]
 
 
-class Rig:
-    """A store that is full as soon as it is told so."""
+class StoreHarness:
+    """A store whose disk can be filled on demand."""
 
     def __init__(self, path: Path, **history: int) -> None:
         self.path, self.history = path, history
         self.store = SqliteStore(path, builtin_table(), VirtualClock(), **history)
-        self.heard: list[Event] = []
-        self.heard_kept: list[Event] = []
-        self.store.subscribe(self.heard.append, None, [LEASES])
-        self.store.subscribe(self.heard_kept.append, None, [LEASES], kept=True)
+        self.events: list[Event] = []
+        self.durable_events: list[Event] = []
+        self.store.subscribe(self.events.append, None, [LEASES])
+        self.store.subscribe(self.durable_events.append, None, [LEASES], durable_only=True)
 
-    def fill(self) -> None:
+    def fill_disk(self) -> None:
         database = self.store.journal._file.database
         pages = database.execute("PRAGMA page_count").fetchone()[0]
         database.execute(f"PRAGMA max_page_count = {pages}")
 
-    def make_room(self) -> None:
+    def free_disk(self) -> None:
         self.store.journal._file.database.execute("PRAGMA max_page_count = 1000000")
 
     async def create(self, name: str, size: int = 0) -> int:
@@ -58,277 +58,284 @@ class Rig:
         change = await self.store.update(MAPS, f"a/{name}", lambda stored: {**config_map(name, size, **data)})
         return change.stored.revision
 
-    async def recovered(self) -> None:
-        """Wait for that."""
+    async def wait_until_recovered(self) -> None:
         await eventually(lambda: not self.store.journal.health_error, "the store can be written again")
 
-    async def reopened(self) -> SqliteStore:
+    async def reopen(self) -> SqliteStore:
         await self.store.close()
         return SqliteStore(self.path, builtin_table(), VirtualClock(), **self.history)
 
 
 @pytest.fixture
-def rig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Rig:
+def harness(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> StoreHarness:
     monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.05)
-    return Rig(tmp_path / "store")
+    return StoreHarness(tmp_path / "store")
 
 
-async def test_what_cannot_be_kept_is_undone_and_said(rig: Rig) -> None:
+async def test_failed_commit_rolls_back_writes_and_notifies_listeners(harness: StoreHarness) -> None:
     for name in ("stays", "changes", "goes"):
-        await rig.create(name)
-    await rig.store.wait_until_durable(rig.store.revision)
-    before = picture(rig.store)
-    rig.fill()
-    rig.heard.clear()
-    last = rig.store.revision
-    revisions = [await rig.create("new", 1 << 20), await rig.change("changes", more="data"), await rig.change("new")]
-    await rig.store.delete(MAPS, "a/goes", lambda stored: None)
-    revisions.append(rig.store.revision)
-    waiting = [asyncio.ensure_future(rig.store.wait_until_durable(revision)) for revision in (*revisions, last)]
-    answers = await asyncio.gather(*waiting, return_exceptions=True)
-    for answer in answers[:-1]:
-        assert isinstance(answer, StoreUnavailableError)
-        assert "database or disk is full" in answer.message
-        assert str(rig.path) in answer.message
-    assert answers[-1] is None
-    assert picture(rig.store) == before
-    assert told(rig.heard) == [
+        await harness.create(name)
+    await harness.store.wait_until_durable(harness.store.revision)
+    before = dump_store(harness.store)
+    harness.fill_disk()
+    harness.events.clear()
+    last = harness.store.revision
+    revisions = [
+        await harness.create("new", 1 << 20),
+        await harness.change("changes", more="data"),
+        await harness.change("new"),
+    ]
+    await harness.store.delete(MAPS, "a/goes", lambda stored: None)
+    revisions.append(harness.store.revision)
+    waiting = [asyncio.ensure_future(harness.store.wait_until_durable(revision)) for revision in (*revisions, last)]
+    results = await asyncio.gather(*waiting, return_exceptions=True)
+    for result in results[:-1]:
+        assert isinstance(result, StoreUnavailableError)
+        assert "database or disk is full" in result.message
+        assert str(harness.path) in result.message
+    assert results[-1] is None
+    assert dump_store(harness.store) == before
+    assert summarize(harness.events) == [
         *[("ADDED", "new", last + 1), ("MODIFIED", "changes", last + 2), ("MODIFIED", "new", last + 3)],
         *[("DELETED", "goes", last + 4)],
         *[("ADDED", "goes", last), ("MODIFIED", "new", last + 1), ("MODIFIED", "changes", last - 1)],
         *[("DELETED", "new", last + 1)],
     ]
-    assert told(rig.heard_kept) == [
+    assert summarize(harness.durable_events) == [
         ("ADDED", name, last - 2 + i) for i, name in enumerate(("stays", "changes", "goes"))
     ]
-    with pytest.raises(CompactedError):  # nobody goes on from what never was
-        rig.store.events_since(MAPS, last + 2)
-    again = await rig.reopened()
-    assert picture(again) == before
-    await again.close()
+    with pytest.raises(CompactedError):  # a watch cannot resume from a rolled-back revision
+        harness.store.events_since(MAPS, last + 2)
+    reopened = await harness.reopen()
+    assert dump_store(reopened) == before
+    await reopened.close()
 
 
-async def test_while_it_cannot_be_written_reads_go_on_and_writes_are_refused_at_once(rig: Rig) -> None:
-    await rig.create("there")
-    await rig.store.wait_until_durable(rig.store.revision)
-    rig.fill()
-    undone = await rig.create("large", 1 << 20)
+async def test_full_disk_rejects_writes_but_serves_reads_until_recovery(harness: StoreHarness) -> None:
+    await harness.create("there")
+    await harness.store.wait_until_durable(harness.store.revision)
+    harness.fill_disk()
+    rolled_back = await harness.create("large", 1 << 20)
     with pytest.raises(StoreUnavailableError):
-        await rig.store.wait_until_durable(undone)
-    heard = len(rig.heard)
-    for refused in (rig.create("small"), rig.change("there", a="b"), rig.store.delete(MAPS, "a/there", lambda _: None)):
+        await harness.store.wait_until_durable(rolled_back)
+    event_count = len(harness.events)
+    for write in (
+        harness.create("small"),
+        harness.change("there", a="b"),
+        harness.store.delete(MAPS, "a/there", lambda _: None),
+    ):
         with pytest.raises(StoreUnavailableError, match="database or disk is full"):
-            await refused
+            await write
     with pytest.raises(StoreUnavailableError):
-        await rig.store.get_or_create_private("key", lambda: b"secret")
+        await harness.store.get_or_create_private("key", lambda: b"secret")
     with pytest.raises(StoreUnavailableError):
-        await rig.store.persist_time(0)
-    assert len(rig.heard) == heard
-    await rig.store.wait_until_durable(rig.store.revision)
-    assert [stored.name for stored in rig.store.list(MAPS)] == ["there"]
-    rig.make_room()
-    await rig.recovered()
-    later = await rig.create("small")
-    assert later > undone  # which is not given out again
-    await rig.store.wait_until_durable(later)
-    assert rig.store.durable_revision == later
-    with pytest.raises(StoreUnavailableError):  # though the store has gone on, that write is not in it
-        await rig.store.wait_until_durable(undone)
-    assert await rig.store.get_or_create_private("key", lambda: b"secret") == b"secret"
-    before = picture(rig.store)
-    again = await rig.reopened()
-    assert picture(again) == before
-    assert await again.get_or_create_private("key", lambda: b"another") == b"secret"
-    await again.close()
+        await harness.store.persist_time(0)
+    assert len(harness.events) == event_count
+    await harness.store.wait_until_durable(harness.store.revision)
+    assert [stored.name for stored in harness.store.list(MAPS)] == ["there"]
+    harness.free_disk()
+    await harness.wait_until_recovered()
+    later = await harness.create("small")
+    assert later > rolled_back  # revisions are not reused
+    await harness.store.wait_until_durable(later)
+    assert harness.store.durable_revision == later
+    with pytest.raises(StoreUnavailableError):  # the rolled-back write stays failed after recovery
+        await harness.store.wait_until_durable(rolled_back)
+    assert await harness.store.get_or_create_private("key", lambda: b"secret") == b"secret"
+    before = dump_store(harness.store)
+    reopened = await harness.reopen()
+    assert dump_store(reopened) == before
+    assert await reopened.get_or_create_private("key", lambda: b"another") == b"secret"
+    await reopened.close()
 
 
-async def test_heartbeats_that_cannot_be_kept_are_undone_and_pulses_end(rig: Rig) -> None:
+async def test_failed_commit_rolls_back_heartbeats_and_invalidates_writer(harness: StoreHarness) -> None:
     lease = {
         "metadata": {"name": "n", "namespace": "x", "uid": "lease"},
         "spec": {"holderIdentity": "n", "renewTime": FIRST},
     }
-    created = (await rig.store.create(LEASES, "x/n", lease)).stored
-    pulse = rig.store.heartbeat_writer(LEASES, "x/n", created.revision, Heartbeat("renewTime", FIRST))
-    assert pulse is not None
-    assert pulse.beat(SECOND)
-    await rig.store.wait_until_durable(pulse.revision)
-    before, kept = picture(rig.store), pulse.revision
-    rig.fill()
-    await rig.create("large", 1 << 20)
-    assert pulse.beat(THIRD)
+    created = (await harness.store.create(LEASES, "x/n", lease)).stored
+    writer = harness.store.heartbeat_writer(LEASES, "x/n", created.revision, Heartbeat("renewTime", FIRST))
+    assert writer is not None
+    assert writer.beat(SECOND)
+    await harness.store.wait_until_durable(writer.revision)
+    before, durable_revision = dump_store(harness.store), writer.revision
+    harness.fill_disk()
+    await harness.create("large", 1 << 20)
+    assert writer.beat(THIRD)
     with pytest.raises(StoreUnavailableError):
-        await rig.store.wait_until_durable(pulse.revision)
-    assert picture(rig.store) == before
-    assert [event.heartbeat for event in rig.heard if event.heartbeat] == [SECOND, THIRD, SECOND]
-    assert not pulse.beat(THIRD)
-    assert rig.store.heartbeat_writer(LEASES, "x/n", kept, Heartbeat("renewTime", FIRST)) is None
-    again = rig.store.heartbeat_writer(LEASES, "x/n", kept, Heartbeat("renewTime", SECOND))
-    assert again is not None
-    assert not again.beat(THIRD)
-    rig.make_room()
-    await rig.recovered()
-    assert again.beat(THIRD)
-    await rig.store.wait_until_durable(again.revision)
-    rig.store.check()
-    before = picture(rig.store)
-    reopened = await rig.reopened()
-    assert picture(reopened) == before
+        await harness.store.wait_until_durable(writer.revision)
+    assert dump_store(harness.store) == before
+    assert [event.heartbeat for event in harness.events if event.heartbeat] == [SECOND, THIRD, SECOND]
+    assert not writer.beat(THIRD)
+    assert harness.store.heartbeat_writer(LEASES, "x/n", durable_revision, Heartbeat("renewTime", FIRST)) is None
+    new_writer = harness.store.heartbeat_writer(LEASES, "x/n", durable_revision, Heartbeat("renewTime", SECOND))
+    assert new_writer is not None
+    assert not new_writer.beat(THIRD)
+    harness.free_disk()
+    await harness.wait_until_recovered()
+    assert new_writer.beat(THIRD)
+    await harness.store.wait_until_durable(new_writer.revision)
+    harness.store.check()
+    before = dump_store(harness.store)
+    reopened = await harness.reopen()
+    assert dump_store(reopened) == before
     await reopened.close()
 
 
-async def test_history_that_was_forgotten_for_writes_that_were_undone(tmp_path: Path, monkeypatch) -> None:
-    """The state that an undone write had replaced is there again, though the history had dropped both."""
+async def test_rollback_restores_object_after_history_was_trimmed(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.05)
-    rig = Rig(tmp_path / "store", history_events=2)
-    await rig.create("a")
-    await rig.store.wait_until_durable(rig.store.revision)
-    rig.fill()
+    harness = StoreHarness(tmp_path / "store", history_events=2)
+    await harness.create("a")
+    await harness.store.wait_until_durable(harness.store.revision)
+    harness.fill_disk()
     for number in range(6):
-        await rig.change("a", 1 << 18, number=str(number))
+        await harness.change("a", 1 << 18, number=str(number))
     with pytest.raises(StoreUnavailableError):
-        await rig.store.wait_until_durable(rig.store.revision)
-    rig.store.check()
-    assert rig.store.list(MAPS)[0].object()["data"] == {"room": ""}
-    assert rig.store.events_since(MAPS, rig.store.revision) == []
-    rig.make_room()
-    await rig.recovered()
+        await harness.store.wait_until_durable(harness.store.revision)
+    harness.store.check()
+    assert harness.store.list(MAPS)[0].object()["data"] == {"room": ""}
+    assert harness.store.events_since(MAPS, harness.store.revision) == []
+    harness.free_disk()
+    await harness.wait_until_recovered()
     for number in range(6):
-        await rig.change("a", number=str(number))
-    await rig.store.wait_until_durable(rig.store.revision)
-    before = picture(rig.store)
-    again = await rig.reopened()
-    assert picture(again) == before
-    await again.close()
+        await harness.change("a", number=str(number))
+    await harness.store.wait_until_durable(harness.store.revision)
+    before = dump_store(harness.store)
+    reopened = await harness.reopen()
+    assert dump_store(reopened) == before
+    await reopened.close()
 
 
-async def test_what_waits_for_the_disk_is_bounded(tmp_path: Path, monkeypatch) -> None:
+async def test_pending_writes_are_bounded(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(journal, "MAX_PENDING_WRITES", 10)
-    rig = Rig(tmp_path / "store")
+    harness = StoreHarness(tmp_path / "store")
     for number in range(100):
-        await rig.create(f"m{number}")  # never lets the loop turn
-        assert len(rig.store.journal._next.written) <= 11
-    assert len(rig.heard_kept) >= 70
-    await rig.store.close()
-    assert len(rig.heard_kept) == 100
+        await harness.create(f"m{number}")  # never yields to the event loop
+        assert len(harness.store.journal._next.written) <= 11
+    assert len(harness.durable_events) >= 70
+    await harness.store.close()
+    assert len(harness.durable_events) == 100
 
 
-async def test_a_disk_that_fills_up_while_writers_are_held_up(tmp_path: Path, monkeypatch) -> None:
+async def test_throttled_writer_fails_when_disk_fills(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(journal, "MAX_PENDING_WRITES", 10)
-    rig = Rig(tmp_path / "store")
-    await rig.create("first")
-    await rig.store.wait_until_durable(rig.store.revision)
-    rig.fill()
+    harness = StoreHarness(tmp_path / "store")
+    await harness.create("first")
+    await harness.store.wait_until_durable(harness.store.revision)
+    harness.fill_disk()
 
-    async def much() -> None:
+    async def write_many() -> None:
         for number in range(100):
-            await rig.create(f"m{number}", 1 << 16)
+            await harness.create(f"m{number}", 1 << 16)
 
     with pytest.raises(StoreUnavailableError):
-        await much()
-    rig.store.check()
-    assert [stored.name for stored in rig.store.list(MAPS)] == ["first"]
-    await rig.store.close()
+        await write_many()
+    harness.store.check()
+    assert [stored.name for stored in harness.store.list(MAPS)] == ["first"]
+    await harness.store.close()
 
 
-async def test_a_store_that_is_closed_says_so(rig: Rig) -> None:
-    await rig.create("a")
-    await rig.store.close()
+async def test_closed_store_rejects_writes(harness: StoreHarness) -> None:
+    await harness.create("a")
+    await harness.store.close()
     with pytest.raises(StoreUnavailableError, match="closed"):
-        await rig.create("b")
+        await harness.create("b")
     with pytest.raises(StoreUnavailableError, match="closed"):
-        await rig.store.update(MAPS, "a/none", lambda stored: None)
-    await rig.store.close()
+        await harness.store.update(MAPS, "a/none", lambda stored: None)
+    await harness.store.close()
 
 
-async def test_whoever_gives_up_waiting_disturbs_nobody(rig: Rig) -> None:
-    revision = await rig.create("a")
-    impatient = asyncio.ensure_future(rig.store.wait_until_durable(revision))
-    patient = asyncio.ensure_future(rig.store.wait_until_durable(revision))
+async def test_cancelled_durability_wait_does_not_affect_other_waiters(harness: StoreHarness) -> None:
+    revision = await harness.create("a")
+    cancelled = asyncio.ensure_future(harness.store.wait_until_durable(revision))
+    waiter = asyncio.ensure_future(harness.store.wait_until_durable(revision))
     await asyncio.sleep(0)
-    impatient.cancel()
-    await patient
+    cancelled.cancel()
+    await waiter
     with pytest.raises(KeyNotFoundError):
-        await rig.store.update(MAPS, "a/none", lambda stored: None)
-    await rig.store.close()
+        await harness.store.update(MAPS, "a/none", lambda stored: None)
+    await harness.store.close()
 
 
-async def test_what_is_written_together_is_kept_as_a_whole_or_not_at_all(tmp_path: Path, monkeypatch) -> None:
+async def test_atomic_block_is_persisted_completely_or_not_at_all(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(journal, "MAX_PENDING_WRITES", 10)
     monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.05)
-    rig = Rig(tmp_path / "store", history_events=20)
-    await rig.create("first")
-    await rig.store.wait_until_durable(rig.store.revision)
-    before = picture(rig.store)
-    rig.fill()
-    with rig.store.atomic():
+    harness = StoreHarness(tmp_path / "store", history_events=20)
+    await harness.create("first")
+    await harness.store.wait_until_durable(harness.store.revision)
+    before = dump_store(harness.store)
+    harness.fill_disk()
+    with harness.store.atomic():
         for number in range(100):
-            await rig.create(f"m{number}", 1 << 16)
-    last = rig.store.revision
+            await harness.create(f"m{number}", 1 << 16)
+    last = harness.store.revision
     with pytest.raises(StoreUnavailableError):
-        await rig.store.wait_until_durable(last)
-    assert picture(rig.store)["objects"] == before["objects"]
-    rig.make_room()
-    await rig.recovered()
-    with rig.store.atomic():
+        await harness.store.wait_until_durable(last)
+    assert dump_store(harness.store)["objects"] == before["objects"]
+    harness.free_disk()
+    await harness.wait_until_recovered()
+    with harness.store.atomic():
         for number in range(100):
-            await rig.create(f"m{number}", 1 << 16)
-        assert not rig.heard_kept[1:]
-    await rig.store.wait_until_durable(rig.store.revision)
-    before = picture(rig.store)
-    again = await rig.reopened()
-    assert picture(again) == before
-    await again.close()
+            await harness.create(f"m{number}", 1 << 16)
+        assert not harness.durable_events[1:]
+    await harness.store.wait_until_durable(harness.store.revision)
+    before = dump_store(harness.store)
+    reopened = await harness.reopen()
+    assert dump_store(reopened) == before
+    await reopened.close()
 
 
-async def test_a_commit_that_fails_meanwhile_ends_what_is_written_together(rig: Rig, monkeypatch) -> None:
+async def test_earlier_commit_failure_aborts_open_atomic_block(harness: StoreHarness, monkeypatch) -> None:
     def full() -> None:
         raise sqlite3.OperationalError("full")
 
-    await rig.create("first")
-    await rig.store.wait_until_durable(rig.store.revision)
+    await harness.create("first")
+    await harness.store.wait_until_durable(harness.store.revision)
     with monkeypatch.context() as broken:
-        broken.setattr(rig.store.journal._file, "commit", full)
-        revision = await rig.create("lost")
+        broken.setattr(harness.store.journal._file, "commit", full)
+        revision = await harness.create("lost")
         await asyncio.sleep(0)
-    assert rig.store.journal._in_flight is not None
-    with rig.store.atomic():
+    assert harness.store.journal._in_flight is not None
+    with harness.store.atomic():
         with pytest.raises(StoreUnavailableError):
-            await rig.store.wait_until_durable(revision)
-        await rig.recovered()
+            await harness.store.wait_until_durable(revision)
+        await harness.wait_until_recovered()
         with pytest.raises(StoreUnavailableError):
-            await rig.create("part")
-    await rig.create("later")
-    assert [stored.name for stored in rig.store.list(MAPS)] == ["first", "later"]
-    await rig.store.close()
+            await harness.create("part")
+    await harness.create("later")
+    assert [stored.name for stored in harness.store.list(MAPS)] == ["first", "later"]
+    await harness.store.close()
 
 
-async def test_who_asks_for_a_key_that_is_being_kept_waits_as_well(rig: Rig) -> None:
-    """And nobody is given one that the file does not have."""
-    await rig.store.wait_until_durable(rig.store.revision)
-    rig.fill()
-    await rig.create("large", 1 << 20)
-    asked = [asyncio.ensure_future(rig.store.get_or_create_private("key", lambda: b"lost")) for _ in range(2)]
-    answers = await asyncio.gather(*asked, return_exceptions=True)
-    assert [type(answer) for answer in answers] == [StoreUnavailableError, StoreUnavailableError]
-    rig.make_room()
-    await rig.recovered()
-    first, second = (asyncio.ensure_future(rig.store.get_or_create_private("key", lambda: b"secret")) for _ in range(2))
+async def test_private_value_is_returned_only_once_durable(harness: StoreHarness) -> None:
+    await harness.store.wait_until_durable(harness.store.revision)
+    harness.fill_disk()
+    await harness.create("large", 1 << 20)
+    requests = [asyncio.ensure_future(harness.store.get_or_create_private("key", lambda: b"lost")) for _ in range(2)]
+    results = await asyncio.gather(*requests, return_exceptions=True)
+    assert [type(result) for result in results] == [StoreUnavailableError, StoreUnavailableError]
+    harness.free_disk()
+    await harness.wait_until_recovered()
+    first, second = (
+        asyncio.ensure_future(harness.store.get_or_create_private("key", lambda: b"secret")) for _ in range(2)
+    )
     await asyncio.wait([second], return_when=asyncio.FIRST_COMPLETED)
-    assert rig.store.journal._file.read_private() == {"key": b"secret"}
+    assert harness.store.journal._file.read_private() == {"key": b"secret"}
     assert (await first, await second) == (b"secret", b"secret")
-    await rig.store.close()
+    await harness.store.close()
 
 
-async def test_what_is_forgotten_up_to_an_undone_revision_can_be_watched_from_there(rig: Rig) -> None:
-    await rig.create("a")
-    await rig.store.wait_until_durable(rig.store.revision)
-    rig.fill()
-    undone = await rig.create("large", 1 << 20)
+async def test_watch_resumes_after_compaction_to_rolled_back_revision(harness: StoreHarness) -> None:
+    await harness.create("a")
+    await harness.store.wait_until_durable(harness.store.revision)
+    harness.fill_disk()
+    rolled_back = await harness.create("large", 1 << 20)
     with pytest.raises(StoreUnavailableError):
-        await rig.store.wait_until_durable(undone)
-    rig.make_room()
-    await rig.recovered()
-    await rig.create("b")
-    rig.store.compact(undone)
-    assert [event.stored.name for event in rig.store.events_since(MAPS, rig.store.oldest(MAPS))] == ["b"]
-    await rig.store.close()
+        await harness.store.wait_until_durable(rolled_back)
+    harness.free_disk()
+    await harness.wait_until_recovered()
+    await harness.create("b")
+    harness.store.compact(rolled_back)
+    assert [event.stored.name for event in harness.store.events_since(MAPS, harness.store.oldest(MAPS))] == ["b"]
+    await harness.store.close()

@@ -1,4 +1,4 @@
-"""Whatever is written, forgotten, closed, cut off or refused: what is opened again is what was there."""
+"""Check that reopening restores the durable state after random writes, failures, compactions and crashes."""
 
 from __future__ import annotations
 
@@ -18,23 +18,23 @@ from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.store_model import MAPS, PODS, Model, step
-from tests.support.stores import picture
+from tests.support.stores import dump_store
 
-ACTIONS = ("write", "write", "write", "keep", "fail", "cut off", "reopen", "compact", "advance")
+ACTIONS = ("write", "write", "write", "flush", "fail", "crash", "reopen", "compact", "advance")
 
 
-class Life:
-    """A store and what it should hold.  known: its picture when all was kept last."""
+class StoreDriver:
+    """Random operations on a store and its model. `durable_dump` is the last durable state."""
 
     def __init__(self, directory: Path, seed: int, history: dict[str, Any]) -> None:
         self.directory, self.rng, self.history = directory, random.Random(seed), history
         self.model, self.number = Model(), 0
         self.clock = VirtualClock()
-        self.store = self.opened(directory / "store")
-        self.known = picture(self.store)
-        self.wanted: dict[Any, Any] = {}
+        self.store = self.open_store(directory / "store")
+        self.durable_dump = dump_store(self.store)
+        self.durable_objects: dict[Any, Any] = {}
 
-    def opened(self, path: Path) -> SqliteStore:
+    def open_store(self, path: Path) -> SqliteStore:
         self.clock = VirtualClock()
         return SqliteStore(path, builtin_table(), self.clock, **self.history)
 
@@ -42,35 +42,37 @@ class Life:
         for _ in range(self.rng.randrange(1, 12)):
             await step(self.rng, self.store, self.model)
 
-    async def keep(self) -> None:
+    async def flush(self) -> None:
         await self.store.wait_until_durable(self.store.revision)
         self.remember()
 
     def remember(self) -> None:
-        self.known, self.wanted = picture(self.store), dict(self.model.now)
+        self.durable_dump, self.durable_objects = dump_store(self.store), dict(self.model.now)
 
     async def fail(self) -> None:
-        """Whatever is written now is undone."""
-        await self.keep()
+        """Make a commit fail, and check that its writes are rolled back."""
+        await self.flush()
         file = self.store.journal._file
-        real, file.commit = file.commit, _broken  # type: ignore[method-assign]
+        real, file.commit = file.commit, _failing_commit  # type: ignore[method-assign]
         await self.write()
         with pytest.raises(StoreUnavailableError):
             await self.store.journal.wait_for_commit()
         file.commit = real  # type: ignore[method-assign]
-        self.model.now = dict(self.wanted)
-        self.model.pulses.clear()
-        for storage in (PODS, MAPS):
-            assert [stored.copy() for stored in self.store.list(storage)] == self.model.listed(storage, "")
+        self.model.now = dict(self.durable_objects)
+        self.model.heartbeat_writers.clear()
+        for group_resource in (PODS, MAPS):
+            assert [stored.copy() for stored in self.store.list(group_resource)] == self.model.listed(
+                group_resource, ""
+            )
         self.store.check()
         self.store.journal._retry()
         await asyncio.wrap_future(self.store.journal._in_flight.commit)  # type: ignore[union-attr,arg-type]
         await self.store.journal.wait_for_commit()
         self.remember()
 
-    async def cut_off(self) -> None:
-        """What a kill at this moment leaves, with a transaction that was begun: all that was kept, and no more."""
-        await self.keep()
+    async def crash(self) -> None:
+        """Copy the files in mid-transaction, and check that the copy has exactly the durable state."""
+        await self.flush()
         self.store._trim(self.clock.now())
         self.remember()
         await self.write()
@@ -79,29 +81,29 @@ class Life:
         batch.revision = self.store.revision
         journal._stage(batch)
         self.number += 1
-        left, path = self.directory / "store", self.directory / f"left-{self.number}"
-        for end in ("", "-wal"):
-            shutil.copy(f"{left}{end}", f"{path}{end}")
+        source, path = self.directory / "store", self.directory / f"left-{self.number}"
+        for suffix in ("", "-wal"):
+            shutil.copy(f"{source}{suffix}", f"{path}{suffix}")
         journal._in_flight = batch
         journal._commit(batch, journal._file.commit)
         clock = VirtualClock()
-        again = SqliteStore(path, builtin_table(), clock, **self.history)
-        again._trim(clock.now())  # what has been forgotten since the last write may be there again
-        assert picture(again) == self.known
-        await again.close()
-        await self.keep()
+        recovered = SqliteStore(path, builtin_table(), clock, **self.history)
+        recovered._trim(clock.now())  # history that was trimmed after the last commit may reappear
+        assert dump_store(recovered) == self.durable_dump
+        await recovered.close()
+        await self.flush()
 
     async def reopen(self) -> None:
         self.store._trim(self.clock.now())
-        before = picture(self.store)
+        before = dump_store(self.store)
         await self.store.close()
-        self.store = self.opened(self.directory / "store")
-        assert picture(self.store) == before
-        self.model.pulses.clear()
+        self.store = self.open_store(self.directory / "store")
+        assert dump_store(self.store) == before
+        self.model.heartbeat_writers.clear()
         self.remember()
 
     async def compact(self) -> None:
-        await self.keep()
+        await self.flush()
         self.store.compact(self.store.revision - self.rng.randrange(5))
         await self.store.journal.wait_for_commit()
         self.remember()
@@ -112,7 +114,7 @@ class Life:
         self.store._trim(self.clock.now())
 
 
-def _broken() -> None:
+def _failing_commit() -> None:
     raise OSError("no")
 
 
@@ -122,19 +124,21 @@ def _broken() -> None:
     st.lists(st.sampled_from(ACTIONS), min_size=3, max_size=14),
     st.sampled_from([{}, {"history_events": 7}, {"history_bytes": 2000}, {"history_seconds": 300}]),
 )
-def test_what_is_opened_again_is_what_was_there(seed: int, actions: list[str], history: dict[str, Any]) -> None:
-    async def live() -> None:
+def test_reopened_store_matches_durable_state(seed: int, actions: list[str], history: dict[str, Any]) -> None:
+    async def run_actions() -> None:
         with tempfile.TemporaryDirectory() as directory:
-            life = Life(Path(directory), seed, history)
+            driver = StoreDriver(Path(directory), seed, history)
             for action in actions:
-                await getattr(life, action.replace(" ", "_"))()
-            await life.reopen()
-            ledger, log = life.store.journal._ledger, life.store._log
+                await getattr(driver, action)()
+            await driver.reopen()
+            ledger, log = driver.store.journal._ledger, driver.store._log
             states = {event.previous.revision for event in log if event.previous is not None}
-            present = {stored.revision for place in (PODS, MAPS) for stored in life.store.list(place)}
+            present = {
+                stored.revision for group_resource in (PODS, MAPS) for stored in driver.store.list(group_resource)
+            }
             needed = states | present | {event.revision for event in log}
             assert ledger.rows == len(needed | set(ledger._bases))
-            assert all(base.alone == (revision not in needed) for revision, base in ledger._bases.items())
-            await life.store.close()
+            assert all(base.released == (revision not in needed) for revision, base in ledger._bases.items())
+            await driver.store.close()
 
-    asyncio.run(live())
+    asyncio.run(run_actions())

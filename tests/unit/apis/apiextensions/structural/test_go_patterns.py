@@ -1,4 +1,4 @@
-"""Patterns in Go's syntax: what matches, and what Go says of those it refuses."""
+"""Tests for Go regular expression matching and syntax errors."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ NOT_MATCHING = [
     (r"^[^\d\s]$", "1"),
     (r"\bé", " é "),
 ]
-REFUSED = {
+INVALID = {
     "a)": "unexpected ): `a)`",
     "(a": "missing closing ): `(a`",
     "[a": "missing closing ]: `[a`",
@@ -101,48 +101,47 @@ REFUSED = {
 
 
 @pytest.mark.parametrize(("pattern", "text"), MATCHING)
-def test_a_text_that_matches(pattern: str, text: str) -> None:
+def test_pattern_matches_like_go(pattern: str, text: str) -> None:
     assert compile_matcher(pattern)(text)
 
 
 @pytest.mark.parametrize(("pattern", "text"), NOT_MATCHING)
-def test_a_text_that_does_not_match(pattern: str, text: str) -> None:
+def test_pattern_fails_to_match_like_go(pattern: str, text: str) -> None:
     assert not compile_matcher(pattern)(text)
 
 
-@pytest.mark.parametrize(("pattern", "why"), REFUSED.items())
-def test_a_pattern_that_go_refuses(pattern: str, why: str) -> None:
-    with pytest.raises(PatternError) as refused:
+@pytest.mark.parametrize(("pattern", "message"), INVALID.items())
+def test_invalid_pattern_raises_go_error_message(pattern: str, message: str) -> None:
+    with pytest.raises(PatternError) as raised:
         compile_matcher(pattern)
-    assert str(refused.value) == f"error parsing regexp: {why}"
+    assert str(raised.value) == f"error parsing regexp: {message}"
 
 
-def test_a_pattern_that_searches_every_way_takes_no_time() -> None:
-    """An engine that tries all ways would never be done."""
+def test_matching_avoids_catastrophic_backtracking() -> None:
     assert not compile_matcher("^(a+)+$")("a" * 1_000_000 + "b")
     assert not compile_matcher("(a|b)*a(a|b){20}$")("ab" * 100_000 + "c")
 
 
 @pytest.mark.parametrize("pattern", ["a{1000}" * 4000, r"\pL{1000}" * 100, r"\pL" * 100_000], ids=lambda text: text[:9])
-def test_a_pattern_that_would_take_all_memory_is_refused(pattern: str) -> None:
-    with pytest.raises(PatternError) as refused:
+def test_oversized_pattern_is_rejected(pattern: str) -> None:
+    with pytest.raises(PatternError) as raised:
         compile_matcher(pattern)
-    assert str(refused.value) == f"error parsing regexp: expression too large: `{pattern}`"
+    assert str(raised.value) == f"error parsing regexp: expression too large: `{pattern}`"
 
 
-def test_groups_are_nested_a_thousand_deep_at_most() -> None:
+def test_group_nesting_depth_is_limited() -> None:
     assert compile_matcher("(" * 999 + "a" + ")" * 999)("a")
     with pytest.raises(PatternError, match="expression nests too deeply"):
         compile_matcher("(" * 1000 + "a" + ")" * 1000)
 
 
-def test_no_pattern_is_told_of_on_standard_error(capfd: pytest.CaptureFixture[str]) -> None:
+def test_invalid_pattern_writes_nothing_to_stderr(capfd: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(PatternError):
         compile_matcher("(a|(b[")
     assert capfd.readouterr().err == ""
 
 
-def test_nothing_is_found_where_a_match_has_just_ended() -> None:
+def test_find_all_skips_adjacent_empty_matches_and_honors_limit() -> None:
     assert find_all("a*", "baaac") == ["", "aaa", ""]
     assert find_all("", "éé") == ["", "", ""]
     assert find_all("(?U)a+", "aab", 1) == ["a"]

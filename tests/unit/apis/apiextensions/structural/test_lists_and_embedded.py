@@ -1,4 +1,4 @@
-"""Lists without repetitions, resources within resources, and what of an object is managed by itself."""
+"""Tests for list types, embedded resources and managed field shapes."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from kube32_sim.apis.apiextensions.structural import StructuralSchema
 
 STRING = {"type": "string"}
 SET = {"type": "array", "items": STRING, "x-kubernetes-list-type": "set"}
-KEEPING = {"x-kubernetes-preserve-unknown-fields": True}
+PRESERVE = {"x-kubernetes-preserve-unknown-fields": True}
 EMBEDDED = {"type": "object", "x-kubernetes-embedded-resource": True}
 
 
@@ -22,21 +22,21 @@ def keyed(*keys: str) -> JsonObject:
     return {"type": "array", "items": items, **kind}
 
 
-def texts(schema: JsonObject, value: Any) -> list[str]:
-    found = StructuralSchema({"type": "object", "properties": {"spec": schema}}).validate({"spec": value})
-    return [str(fault) for fault in found]
+def validate(schema: JsonObject, value: Any) -> list[str]:
+    errors = StructuralSchema({"type": "object", "properties": {"spec": schema}}).validate({"spec": value})
+    return [str(error) for error in errors]
 
 
 LISTS: list[tuple[JsonObject, Any, list[str]]] = [
     (SET, ["a", "b", "a", "a", "b"], ['spec[2]: Duplicate value: "a"', 'spec[4]: Duplicate value: "b"']),
     ({**SET, "items": {}}, [1, 1.0, True, "1"], []),
-    ({**SET, "items": KEEPING}, [{"b": 1, "a": 2}, {"a": 2, "b": 1}], ['spec[1]: Duplicate value: {"a":2,"b":1}']),
+    ({**SET, "items": PRESERVE}, [{"b": 1, "a": 2}, {"a": 2, "b": 1}], ['spec[1]: Duplicate value: {"a":2,"b":1}']),
     (keyed("k"), [{"k": "a"}, {"k": "b"}], []),
     (keyed("k"), [{"k": "a", "v": 1}, {"k": "a"}], ['spec[1]: Duplicate value: {"k":"a"}']),
     (keyed("k"), [{}, {"v": 1}], ["spec[1]: Duplicate value: {}"]),
     (keyed("p", "k"), [{"k": 1, "p": 2}, {"k": 1, "p": 2}], ['spec[1]: Duplicate value: {"k":1,"p":2}']),
     (
-        {**keyed("k"), "items": KEEPING},
+        {**keyed("k"), "items": PRESERVE},
         ["a"],
         ['spec[0]: Invalid value: "a": must be an object for an array of list-type map'],
     ),
@@ -50,8 +50,8 @@ LISTS: list[tuple[JsonObject, Any, list[str]]] = [
 
 
 @pytest.mark.parametrize(("schema", "value", "expected"), LISTS)
-def test_a_list_with_repetitions(schema: JsonObject, value: Any, expected: list[str]) -> None:
-    assert texts(schema, value) == expected
+def test_set_and_map_lists_reject_duplicates(schema: JsonObject, value: Any, expected: list[str]) -> None:
+    assert validate(schema, value) == expected
 
 
 RESOURCES: list[tuple[JsonObject, list[str]]] = [
@@ -80,8 +80,8 @@ RESOURCES: list[tuple[JsonObject, list[str]]] = [
 
 
 @pytest.mark.parametrize(("value", "expected"), RESOURCES)
-def test_an_embedded_resource(value: JsonObject, expected: list[str]) -> None:
-    assert texts({**EMBEDDED, **KEEPING}, value) == expected
+def test_embedded_resource_type_and_metadata_are_validated(value: JsonObject, expected: list[str]) -> None:
+    assert validate({**EMBEDDED, **PRESERVE}, value) == expected
 
 
 def test_shapes_follow_list_types_and_map_types() -> None:
@@ -89,7 +89,7 @@ def test_shapes_follow_list_types_and_map_types() -> None:
     spec = {
         "type": "object",
         "properties": {"set": SET, "map": keyed("k"), "list": {"type": "array", "items": STRING}, "atomic": atomic}
-        | {"port": {"x-kubernetes-int-or-string": True}, "open": {"type": "object", **KEEPING}},
+        | {"port": {"x-kubernetes-int-or-string": True}, "open": {"type": "object", **PRESERVE}},
     }
     shape = StructuralSchema({"type": "object", "properties": {"spec": spec}}).shape()
     inner = shape.child("spec")
@@ -107,15 +107,15 @@ def test_shapes_follow_list_types_and_map_types() -> None:
     }
     assert shape.child("other") is None
     assert shape.child("apiVersion") is not None
-    typed, known = shape.child("metadata"), shapes.custom_shape().child("metadata")
-    assert typed is known
+    typed, expected = shape.child("metadata"), shapes.custom_shape().child("metadata")
+    assert typed is expected
 
 
-def test_shapes_of_what_nobody_knows_and_of_embedded_resources() -> None:
+def test_unknown_fields_are_free_form_and_embedded_metadata_is_typed() -> None:
     assert StructuralSchema({}).shape() is shapes.custom_shape()
-    keeping = StructuralSchema({"type": "object", **KEEPING}).shape()
-    assert keeping.child("anything") is shapes.FREE_SHAPE
-    schema = {"type": "object", "properties": {"list": {"type": "array", "items": {**EMBEDDED, **KEEPING}}}}
+    preserving = StructuralSchema({"type": "object", **PRESERVE}).shape()
+    assert preserving.child("anything") is shapes.FREE_SHAPE
+    schema = {"type": "object", "properties": {"list": {"type": "array", "items": {**EMBEDDED, **PRESERVE}}}}
     lists = StructuralSchema(schema).shape().child("list")
     assert lists is not None
     assert lists.item is not None

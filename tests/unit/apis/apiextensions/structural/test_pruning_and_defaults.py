@@ -1,4 +1,4 @@
-"""What is left of an object that a schema does not know all of, and what comes into it."""
+"""Tests for pruning and defaulting by structural schemas."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
 
 STRING = {"type": "string"}
-KEEPING = "x-kubernetes-preserve-unknown-fields"
+PRESERVE = "x-kubernetes-preserve-unknown-fields"
 EMBEDDED = {"type": "object", "x-kubernetes-embedded-resource": True}
 
 
 def pruned(spec: JsonObject, value: Any) -> tuple[Any, list[str]]:
-    """The `spec` that is left, by its schema."""
-    made, unknown = StructuralSchema({"type": "object", "properties": {"spec": spec}}).prune({"spec": value})
-    return made.get("spec"), unknown
+    """Prune a `spec` value and return it with the paths of the unknown fields."""
+    result, unknown = StructuralSchema({"type": "object", "properties": {"spec": spec}}).prune({"spec": value})
+    return result.get("spec"), unknown
 
 
 PRUNED: list[tuple[JsonObject, Any, Any, list[str]]] = [
@@ -32,9 +32,9 @@ PRUNED: list[tuple[JsonObject, Any, Any, list[str]]] = [
         ["spec[1].b"],
     ),
     ({"type": "object"}, {"b": 1, "a": 1}, {}, ["spec.a", "spec.b"]),
-    ({"type": "object", KEEPING: True}, {"a": [{"b": None}]}, {"a": [{"b": None}]}, []),
+    ({"type": "object", PRESERVE: True}, {"a": [{"b": None}]}, {"a": [{"b": None}]}, []),
     (
-        {"type": "object", KEEPING: True, "properties": {"a": {"type": "object"}}},
+        {"type": "object", PRESERVE: True, "properties": {"a": {"type": "object"}}},
         {"a": {"b": 1}, "c": {"d": 1}},
         {"a": {}, "c": {"d": 1}},
         ["spec.a.b"],
@@ -58,7 +58,7 @@ PRUNED: list[tuple[JsonObject, Any, Any, list[str]]] = [
         ["spec.more", "spec.metadata.odd"],
     ),
     (
-        {**EMBEDDED, KEEPING: True},
+        {**EMBEDDED, PRESERVE: True},
         {"kind": "K", "apiVersion": "v1", "metadata": {"creationTimestamp": None}, "data": {"a": 1}},
         {"kind": "K", "apiVersion": "v1", "metadata": {}, "data": {"a": 1}},
         [],
@@ -66,13 +66,15 @@ PRUNED: list[tuple[JsonObject, Any, Any, list[str]]] = [
 ]
 
 
-@pytest.mark.parametrize(("schema", "value", "left", "unknown"), PRUNED)
-def test_what_is_left(schema: JsonObject, value: Any, left: Any, unknown: list[str]) -> None:
-    assert pruned(schema, value) == (left, unknown)
+@pytest.mark.parametrize(("schema", "value", "expected", "unknown"), PRUNED)
+def test_prune_removes_and_reports_unknown_fields(
+    schema: JsonObject, value: Any, expected: Any, unknown: list[str]
+) -> None:
+    assert pruned(schema, value) == (expected, unknown)
 
 
 @pytest.mark.parametrize(
-    ("value", "why"),
+    ("value", "message"),
     [
         ({"kind": 1}, "spec.kind: Invalid value: 1: must be a string"),
         (
@@ -82,38 +84,38 @@ def test_what_is_left(schema: JsonObject, value: Any, left: Any, unknown: list[s
         ),
     ],
 )
-def test_an_embedded_resource_that_cannot_be_decoded(value: JsonObject, why: str) -> None:
-    with pytest.raises(DecodeError) as refused:
-        pruned({**EMBEDDED, KEEPING: True}, value)
-    assert str(refused.value) == why
+def test_malformed_embedded_resource_raises_decode_error(value: JsonObject, message: str) -> None:
+    with pytest.raises(DecodeError) as raised:
+        pruned({**EMBEDDED, PRESERVE: True}, value)
+    assert str(raised.value) == message
 
 
-def test_an_embedded_resource_that_was_stored_before_loses_what_cannot_be_decoded() -> None:
-    schema = StructuralSchema({"type": "object", "properties": {"a": {**EMBEDDED, KEEPING: True}, "b": EMBEDDED}})
+def test_stored_embedded_resource_drops_malformed_fields() -> None:
+    schema = StructuralSchema({"type": "object", "properties": {"a": {**EMBEDDED, PRESERVE: True}, "b": EMBEDDED}})
     bad = {"kind": 1, "apiVersion": "v1", "metadata": {"name": 1, "labels": {"a": "b"}}}
-    made, unknown = schema.prune({"metadata": {}, "a": bad, "b": {"metadata": "x"}}, stored=True)
-    assert made == {"metadata": {}, "a": {"apiVersion": "v1", "metadata": {"labels": {"a": "b"}}}, "b": {}}
+    result, unknown = schema.prune({"metadata": {}, "a": bad, "b": {"metadata": "x"}}, stored=True)
+    assert result == {"metadata": {}, "a": {"apiVersion": "v1", "metadata": {"labels": {"a": "b"}}}, "b": {}}
     assert unknown == []
 
 
-def test_metadata_stays_as_it_is_and_what_is_preserved_is_a_copy() -> None:
+def test_prune_shares_metadata_and_copies_preserved_fields() -> None:
     obj: JsonObject = {"metadata": {"name": "a"}, "spec": {"a": [1]}, "other": {"b": 1}}
-    made, unknown = StructuralSchema({"type": "object"}).prune(obj, preserve=True)
-    assert made == obj
+    result, unknown = StructuralSchema({"type": "object"}).prune(obj, preserve=True)
+    assert result == obj
     assert unknown == []
-    assert made["metadata"] is obj["metadata"]
-    assert made["spec"]["a"] is not obj["spec"]["a"]
-    made, unknown = StructuralSchema({"type": "object"}).prune(obj)
-    assert made == {"metadata": {"name": "a"}}
+    assert result["metadata"] is obj["metadata"]
+    assert result["spec"]["a"] is not obj["spec"]["a"]
+    result, unknown = StructuralSchema({"type": "object"}).prune(obj)
+    assert result == {"metadata": {"name": "a"}}
     assert unknown == ["other", "spec"]
 
 
-def test_an_object_that_is_too_deep_is_refused() -> None:
+def test_prune_rejects_deeply_nested_object() -> None:
     deep: list[Any] = []
     for _ in range(5000):
         deep = [deep]
     with pytest.raises(DecodeError):
-        pruned({"type": "object", KEEPING: True}, {"a": deep})
+        pruned({"type": "object", PRESERVE: True}, {"a": deep})
 
 
 def defaulted(schema: JsonObject, value: Any) -> Any:
@@ -138,21 +140,21 @@ DEFAULTED: list[tuple[JsonObject, Any, Any]] = [
 ]
 
 
-@pytest.mark.parametrize(("schema", "value", "made"), DEFAULTED)
-def test_what_comes_in(schema: JsonObject, value: Any, made: Any) -> None:
-    assert defaulted(schema, value) == made
+@pytest.mark.parametrize(("schema", "value", "expected"), DEFAULTED)
+def test_defaults_fill_missing_and_null_fields(schema: JsonObject, value: Any, expected: Any) -> None:
+    assert defaulted(schema, value) == expected
 
 
-def test_a_default_in_metadata_does_not_change_the_metadata_that_others_hold() -> None:
+def test_defaulting_does_not_mutate_shared_metadata() -> None:
     metadata = {"properties": {"name": {**STRING, "default": "x"}}}
-    held: JsonObject = {}
-    obj = {"metadata": held}
+    shared: JsonObject = {}
+    obj = {"metadata": shared}
     StructuralSchema({"type": "object", "properties": {"metadata": metadata}}).default(obj)
     assert obj == {"metadata": {"name": "x"}}
-    assert held == {}
+    assert shared == {}
 
 
-def test_whether_a_schema_has_defaults() -> None:
+def test_has_defaults_detects_nested_defaults() -> None:
     assert not StructuralSchema({"type": "object", "properties": {"a": STRING}}).has_defaults
     assert StructuralSchema({"type": "object", "properties": {"a": {"items": {"default": 1}}}}).has_defaults
     StructuralSchema({}).default({"metadata": {}})
@@ -169,9 +171,9 @@ def test_whether_a_schema_has_defaults() -> None:
         (STRING, 1.0, "1.0"),
         ({"type": "array", "items": {"type": "number"}}, [1.0, 1.5], "[1,1.5]"),
         ({"type": "array", "items": STRING}, [1.0], "[1.0]"),
-        ({"type": "object", KEEPING: True}, {"a": [{"b": 1.0}], "c": 2.0}, '{"a":[{"b":1}],"c":2}'),
+        ({"type": "object", PRESERVE: True}, {"a": [{"b": 1.0}], "c": 2.0}, '{"a":[{"b":1}],"c":2}'),
     ],
 )
-def test_numbers_have_no_fraction_that_says_nothing(schema: JsonObject, value: Any, text: str) -> None:
-    """What Go has read it writes without: its clients refuse `1.0` for an integer."""
+def test_prune_converts_whole_floats_to_integers(schema: JsonObject, value: Any, text: str) -> None:
+    """Go clients reject `1.0` for an integer field."""
     assert orjson.dumps(pruned(schema, value)[0]).decode() == text

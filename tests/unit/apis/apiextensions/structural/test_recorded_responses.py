@@ -1,4 +1,4 @@
-"""Answers of a Kubernetes 1.36 API server to custom resources, given by the schema alone."""
+"""Tests that schema validation matches responses recorded from Kubernetes 1.36."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ WIDGET = StructuralSchema(
 )
 
 INVALID, TYPE = "FieldValueInvalid", "FieldValueTypeInvalid"
-REFUSED: list[tuple[JsonObject, list[Cause]]] = [
+REJECTED: list[tuple[JsonObject, list[Cause]]] = [
     ({}, [("spec.size", "Required value", "FieldValueRequired")]),
     ({"size": None}, [("spec.size", "Required value", "FieldValueRequired")]),
     (
@@ -88,22 +88,24 @@ STORED: list[tuple[JsonObject, JsonObject, list[str]]] = [
 ]
 
 
-@pytest.mark.parametrize(("spec", "causes"), REFUSED)
-def test_what_is_refused(spec: JsonObject, causes: list[Cause]) -> None:
-    made, _ = WIDGET.prune({"metadata": {"name": "a"}, "spec": spec})
-    WIDGET.default(made)
-    assert [(fault.field, fault.message, fault.reason) for fault in WIDGET.validate(made)] == causes
+@pytest.mark.parametrize(("spec", "causes"), REJECTED)
+def test_invalid_spec_gives_recorded_causes(spec: JsonObject, causes: list[Cause]) -> None:
+    obj, _ = WIDGET.prune({"metadata": {"name": "a"}, "spec": spec})
+    WIDGET.default(obj)
+    assert [(error.field, error.message, error.reason) for error in WIDGET.validate(obj)] == causes
 
 
 @pytest.mark.parametrize(("spec", "stored", "unknown"), STORED)
-def test_what_is_stored(spec: JsonObject, stored: JsonObject, unknown: list[str]) -> None:
-    made, dropped = WIDGET.prune({"metadata": {"name": "a"}, "spec": spec})
-    WIDGET.default(made)
-    assert WIDGET.validate(made) == []
-    assert (made["spec"], dropped) == (stored, unknown)
+def test_valid_spec_is_pruned_and_defaulted_as_recorded(
+    spec: JsonObject, stored: JsonObject, unknown: list[str]
+) -> None:
+    obj, dropped = WIDGET.prune({"metadata": {"name": "a"}, "spec": spec})
+    WIDGET.default(obj)
+    assert WIDGET.validate(obj) == []
+    assert (obj["spec"], dropped) == (stored, unknown)
 
 
-def test_no_spec_gets_no_defaults() -> None:
-    made, dropped = WIDGET.prune({"metadata": {"name": "a"}, "zzz": 1})
-    WIDGET.default(made)
-    assert (made, dropped) == ({"metadata": {"name": "a"}}, ["zzz"])
+def test_missing_spec_is_not_defaulted() -> None:
+    obj, dropped = WIDGET.prune({"metadata": {"name": "a"}, "zzz": 1})
+    WIDGET.default(obj)
+    assert (obj, dropped) == ({"metadata": {"name": "a"}}, ["zzz"])

@@ -1,4 +1,4 @@
-"""Defaults that a schema may not have."""
+"""Tests for validating the default values in a schema."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from kube32_sim.apis.apiextensions.structural.defaults import validate_defaults
 
 STRING = {"type": "string"}
 EMBEDDED = {"type": "object", "x-kubernetes-embedded-resource": True}
-KEEPING = {"x-kubernetes-preserve-unknown-fields": True}
+PRESERVE = {"x-kubernetes-preserve-unknown-fields": True}
 
 
 def spec(schema: JsonObject) -> JsonObject:
@@ -42,16 +42,16 @@ CASES: list[tuple[JsonObject, list[str]]] = [
     ),
     (spec({"type": "object", "additionalProperties": {**STRING, "default": 5}}), []),
     (
-        spec({**EMBEDDED, **KEEPING, "default": {"kind": "K"}}),
+        spec({**EMBEDDED, **PRESERVE, "default": {"kind": "K"}}),
         ["s.properties[spec].default.apiVersion: Required value"],
     ),
     (
-        spec({**EMBEDDED, **KEEPING, "default": {"kind": 5}}),
+        spec({**EMBEDDED, **PRESERVE, "default": {"kind": 5}}),
         ["s.properties[spec].default.kind: Invalid value: 5: must be a string"],
     ),
-    (spec({**EMBEDDED, **KEEPING, "properties": named("good")}), []),
+    (spec({**EMBEDDED, **PRESERVE, "properties": named("good")}), []),
     (
-        spec({**EMBEDDED, **KEEPING, "properties": named("a/b")}),
+        spec({**EMBEDDED, **PRESERVE, "properties": named("a/b")}),
         [
             's.properties[spec].properties[metadata].properties[name].default: Invalid value: "a/b": must result in '
             "valid metadata: metadata.name: Invalid value: \"a/b\": may not contain '/'"
@@ -68,8 +68,8 @@ CASES: list[tuple[JsonObject, list[str]]] = [
 
 
 @pytest.mark.parametrize(("schema", "expected"), CASES)
-def test_the_defaults_of_a_schema(schema: JsonObject, expected: list[str]) -> None:
-    found = [str(fault) for fault in validate_defaults(schema, "s")]
-    assert len(found) == len(expected)
-    for text, start in zip(found, expected, strict=True):
+def test_defaults_must_satisfy_their_schema(schema: JsonObject, expected: list[str]) -> None:
+    errors = [str(error) for error in validate_defaults(schema, "s")]
+    assert len(errors) == len(expected)
+    for text, start in zip(errors, expected, strict=True):
         assert text.startswith(start)

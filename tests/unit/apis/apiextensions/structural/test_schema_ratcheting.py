@@ -1,4 +1,4 @@
-"""What did not change is not held against an update; what cannot be told apart from what was there before is."""
+"""Validation ratcheting ignores errors in values that can be correlated and are unchanged."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ AS_SET = {"type": "array", "items": SHORT, "x-kubernetes-list-type": "set"}
 PLAIN = {"type": "array", "items": SHORT}
 
 
-def faults(schema: JsonObject, new: Any, old: Any) -> list[str]:
+def error_fields(schema: JsonObject, new: Any, old: Any) -> list[str]:
     root = {"type": "object", "properties": {"spec": schema}}
     compiled = StructuralSchema(root)
-    found = compiled.validate({"metadata": {"generation": 2}, "spec": new}, {"metadata": {}, "spec": old})
-    return [fault.field for fault in found]
+    errors = compiled.validate({"metadata": {"generation": 2}, "spec": new}, {"metadata": {}, "spec": old})
+    return [error.field for error in errors]
 
 
 OBJECT = {"type": "object", "properties": {"a": SHORT, "b": SHORT}, "required": ["b"]}
@@ -65,15 +65,17 @@ CASES: list[tuple[JsonObject, Any, Any, list[str]]] = [
 
 
 @pytest.mark.parametrize(("schema", "new", "old", "expected"), CASES)
-def test_an_update(schema: JsonObject, new: Any, old: Any, expected: list[str]) -> None:
-    assert faults(schema, new, old) == expected
+def test_update_ignores_only_errors_in_unchanged_values(
+    schema: JsonObject, new: Any, old: Any, expected: list[str]
+) -> None:
+    assert error_fields(schema, new, old) == expected
 
 
-def test_what_is_missing_at_the_root_is_never_pardoned() -> None:
+def test_missing_root_field_is_not_ratcheted() -> None:
     schema = StructuralSchema({"type": "object", "required": ["spec"], "properties": {"spec": {"type": "object"}}})
-    assert [fault.field for fault in schema.validate({"metadata": {}}, {"metadata": {}})] == ["spec"]
+    assert [error.field for error in schema.validate({"metadata": {}}, {"metadata": {}})] == ["spec"]
 
 
-def test_repetitions_are_pardoned_where_the_old_object_has_any() -> None:
-    assert faults(AS_SET, ["a", "b", "b"], ["a", "a"]) == []
-    assert faults(AS_SET, ["a", "b", "b"], ["a"]) == ["spec[2]"]
+def test_duplicates_are_ratcheted_if_old_object_has_any() -> None:
+    assert error_fields(AS_SET, ["a", "b", "b"], ["a", "a"]) == []
+    assert error_fields(AS_SET, ["a", "b", "b"], ["a"]) == ["spec[2]"]

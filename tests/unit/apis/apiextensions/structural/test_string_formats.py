@@ -1,4 +1,4 @@
-"""Formats of strings: texts that upstream accepts, and texts that it refuses."""
+"""String formats accept and reject the same values as upstream."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
 
-GOOD = {
+VALID = {
     "bsonobjectid": ["507f1f77bcf86cd799439011"],
     "uri": [
         "http://somewhere.com",
@@ -55,7 +55,7 @@ GOOD = {
     "k8s-short-name": ["a", "0--1", "a" * 63],
     "k8s-long-name": ["a.b", f"{'a' * 70}.b", "1.2"],
 }
-BAD = {
+INVALID = {
     "bsonobjectid": ["507f1f77bcf86cd79943901", "z07f1f77bcf86cd799439011"],
     "uri": [
         "",
@@ -118,29 +118,28 @@ BAD = {
 }
 
 
-@pytest.mark.parametrize(("name", "text"), [(name, text) for name, texts in GOOD.items() for text in texts])
-def test_a_good_text(name: str, text: str) -> None:
+@pytest.mark.parametrize(("name", "text"), [(name, text) for name, texts in VALID.items() for text in texts])
+def test_format_accepts_valid_string(name: str, text: str) -> None:
     check = get_format_checker(name)
     assert check is not None
     assert check(text)
 
 
-@pytest.mark.parametrize(("name", "text"), [(name, text) for name, texts in BAD.items() for text in texts])
-def test_a_bad_text(name: str, text: str) -> None:
+@pytest.mark.parametrize(("name", "text"), [(name, text) for name, texts in INVALID.items() for text in texts])
+def test_format_rejects_invalid_string(name: str, text: str) -> None:
     check = get_format_checker(name)
     assert check is not None
     assert not check(text)
 
 
-def test_a_format_that_nobody_knows() -> None:
+def test_unknown_format_has_no_checker() -> None:
     assert get_format_checker("int-or-string") is None
 
 
 @pytest.mark.parametrize(
     "text", ["1" * 1_000_000 + "!", "0" * 1_000_000 + "!", "1." + "0" * 1_000_000 + "E1!"], ids=len
 )
-def test_a_long_text_that_is_no_quantity(text: str) -> None:
-    """One that is read in every way would never be done."""
-    fits = get_format_checker("quantity")
-    assert fits is not None
-    assert not fits(text)
+def test_long_invalid_quantity_is_rejected_without_backtracking(text: str) -> None:
+    check = get_format_checker("quantity")
+    assert check is not None
+    assert not check(text)

@@ -1,4 +1,4 @@
-"""Changes of CustomResourceDefinitions: what stays, what may stay bad, and writes of their status."""
+"""CRD updates: immutable fields, ratcheting and status writes."""
 
 from __future__ import annotations
 
@@ -7,15 +7,23 @@ import copy
 import pytest
 
 from kube32_sim.apis.builtin import builtin_table
-from tests.support.crd_objects import AT, LOWER, change_refusals, crd, stored, version, with_fields
-from tests.support.strategies import changed
+from tests.support.crd_objects import (
+    DNS_1035_MESSAGE,
+    SCHEMA_PATH,
+    crd,
+    crd_update_errors,
+    stored,
+    version,
+    with_fields,
+)
+from tests.support.strategies import run_update
 
 SCHEMA_2 = {"type": "object", "properties": {"a": {"type": "string"}}}
 IMMUTABLE = "field is immutable"
 
 
 @pytest.mark.parametrize(
-    ("spec", "free", "established"),
+    ("spec", "unestablished", "established"),
     [
         ({"scope": "Cluster"}, [], [f'spec.scope: Invalid value: "Cluster": {IMMUTABLE}']),
         (
@@ -30,30 +38,30 @@ IMMUTABLE = "field is immutable"
         ),
     ],
 )
-def test_what_stays(spec, free, established) -> None:
-    assert change_refusals(stored(crd()), crd(**spec)) == free
-    assert change_refusals(stored(crd(), "Established"), crd(**spec)) == established
+def test_immutable_fields_depend_on_established_condition(spec, unestablished, established) -> None:
+    assert crd_update_errors(stored(crd()), crd(**spec)) == unestablished
+    assert crd_update_errors(stored(crd(), "Established"), crd(**spec)) == established
 
 
-def test_a_new_storage_version_is_one_that_things_are_stored_in() -> None:
+def test_new_storage_version_is_added_to_stored_versions() -> None:
     old = stored(crd())
     both = crd(versions=[version(storage=False), version("v2", SCHEMA_2, storage=True)])
-    obj, failures = changed(old, both)
-    assert failures == []
+    obj, errors = run_update(old, both)
+    assert errors == []
     assert obj["status"]["storedVersions"] == ["v1", "v2"]
     assert old["status"]["storedVersions"] == ["v1"]
     assert obj["metadata"]["generation"] == 2
-    assert change_refusals(obj, crd(versions=[version("v2", SCHEMA_2, storage=True)])) == [
+    assert crd_update_errors(obj, crd(versions=[version("v2", SCHEMA_2, storage=True)])) == [
         'status.storedVersions[0]: Invalid value: "v1": missing from spec.versions; v1 was previously a storage '
         "version, and must remain in spec.versions until a storage migration ensures no data remains persisted in v1 "
         "and removes v1 from status.storedVersions"
     ]
     migrated = obj | {"status": obj["status"] | {"storedVersions": ["v2"]}}
-    assert change_refusals(migrated, crd(versions=[version("v2", SCHEMA_2, storage=True)])) == []
+    assert crd_update_errors(migrated, crd(versions=[version("v2", SCHEMA_2, storage=True)])) == []
 
 
-def _put_into(old, schema):
-    """The stored definition with a schema that no request could bring there any more."""
+def _with_legacy_schema(old, schema):
+    """Return a copy of a stored CRD with a schema that bypasses validation."""
     obj = copy.deepcopy(old)
     obj["spec"]["versions"][0]["schema"] = schema if schema is None else {"openAPIV3Schema": schema}
     return obj
@@ -82,54 +90,54 @@ def _put_into(old, schema):
         },
     ],
 )
-def test_what_was_bad_before_may_stay(schema) -> None:
+def test_existing_invalid_schema_may_be_kept(schema) -> None:
     body = crd(schema, names={"plural": "widgets", "kind": "Widget", "shortNames": ["w"]})
-    assert change_refusals(stored(crd()), body)
-    assert change_refusals(_put_into(stored(crd()), schema), body) == []
+    assert crd_update_errors(stored(crd()), body)
+    assert crd_update_errors(_with_legacy_schema(stored(crd()), schema), body) == []
 
 
-def test_a_definition_that_lacks_a_schema_needs_one_for_what_it_serves() -> None:
-    old = _put_into(stored(crd()), None)
+def test_legacy_crd_needs_schema_only_for_served_versions() -> None:
+    old = _with_legacy_schema(stored(crd()), None)
     body = crd(versions=[version() | {"schema": None}])
-    why = "because otherwise all fields are pruned"
-    assert change_refusals(old, body) == [f"spec.versions[0].schema.openAPIV3Schema: Required value: {why}"]
+    reason = "because otherwise all fields are pruned"
+    assert crd_update_errors(old, body) == [f"spec.versions[0].schema.openAPIV3Schema: Required value: {reason}"]
     body["spec"]["versions"][0]["served"] = False
-    assert change_refusals(old, body) == []
+    assert crd_update_errors(old, body) == []
 
 
-def test_preserving_everything_may_stay() -> None:
+def test_preserve_unknown_fields_may_be_kept_but_not_enabled() -> None:
     old = stored(crd())
     old["spec"] |= {"preserveUnknownFields": True}
-    assert change_refusals(old, crd(preserveUnknownFields=True)) == []
-    assert len(change_refusals(stored(crd()), crd(preserveUnknownFields=True))) == 1
+    assert crd_update_errors(old, crd(preserveUnknownFields=True)) == []
+    assert len(crd_update_errors(stored(crd()), crd(preserveUnknownFields=True))) == 1
 
 
-def test_approval_is_asked_of_who_changes_it() -> None:
+def test_approval_annotation_is_validated_only_if_changed() -> None:
     def body(value: str | None):
         annotations = {} if value is None else {"api-approved.kubernetes.io": value}
         return crd(group="x.k8s.io") | {"metadata": {"name": "widgets.x.k8s.io", "annotations": annotations}}
 
     old = stored(body("unapproved, for now"))
-    assert change_refusals(old, body("unapproved, still")) == []
-    assert len(change_refusals(old, body(None))) == 1
+    assert crd_update_errors(old, body("unapproved, still")) == []
+    assert len(crd_update_errors(old, body(None))) == 1
     missing = old | {"metadata": {key: value for key, value in old["metadata"].items() if key != "annotations"}}
-    assert change_refusals(missing, body(None)) == []
+    assert crd_update_errors(missing, body(None)) == []
 
 
-def test_a_change_that_changes_nothing_is_no_new_generation() -> None:
-    obj, failures = changed(stored(crd()), crd())
-    assert (failures, obj["metadata"]["generation"]) == ([], 1)
+def test_noop_update_keeps_generation() -> None:
+    obj, errors = run_update(stored(crd()), crd())
+    assert (errors, obj["metadata"]["generation"]) == ([], 1)
 
 
-def test_only_formats_that_are_new_are_told() -> None:
-    row = builtin_table().by_kind("apiextensions.k8s.io", "v1", "CustomResourceDefinition")
-    assert row is not None
+def test_crd_update_warns_only_about_new_unknown_formats() -> None:
+    resource_type = builtin_table().by_kind("apiextensions.k8s.io", "v1", "CustomResourceDefinition")
+    assert resource_type is not None
     old = stored(with_fields(a={"type": "string", "format": "odd"}))
     new = stored(with_fields(a={"type": "string", "format": "odd"}, b={"type": "string", "format": "new"}))
-    assert row.strategy.warnings(new, old, None) == ['unrecognized format "new"']
+    assert resource_type.strategy.warnings(new, old, None) == ['unrecognized format "new"']
 
 
-def test_a_status_write_brings_conditions_names_and_versions() -> None:
+def test_status_update_changes_status_but_not_spec() -> None:
     old = stored(crd())
     condition = {"type": "Established", "status": "True", "reason": "InitialNamesAccepted", "message": "m"}
     status = {
@@ -137,31 +145,31 @@ def test_a_status_write_brings_conditions_names_and_versions() -> None:
         "acceptedNames": old["spec"]["names"],
         "storedVersions": ["v1"],
     }
-    obj, failures = changed(old, crd(scope="Cluster") | {"status": status}, "status")
-    assert failures == []
+    obj, errors = run_update(old, crd(scope="Cluster") | {"status": status}, "status")
+    assert errors == []
     assert (obj["status"], obj["spec"], obj["metadata"]["generation"]) == (status, old["spec"], 1)
 
 
-def test_a_status_write_takes_finalizers_away() -> None:
+def test_status_update_can_remove_finalizers() -> None:
     old = stored(crd())
     old["metadata"] |= {"finalizers": ["customresourcecleanup.apiextensions.k8s.io"]}
-    obj, _ = changed(old, crd() | {"status": old["status"]}, "status")
+    obj, _ = run_update(old, crd() | {"status": old["status"]}, "status")
     assert not obj["metadata"].get("finalizers")
 
 
-def test_names_in_the_status_are_checked() -> None:
+def test_status_update_validates_accepted_names() -> None:
     body = crd() | {"status": {"acceptedNames": {"plural": "A", "kind": ""}}}
-    _, failures = changed(stored(crd()), body, "status")
-    assert [str(each) for each in failures] == [f'status.acceptedNames.plural: Invalid value: "A": {LOWER}']
+    _, errors = run_update(stored(crd()), body, "status")
+    assert [str(error) for error in errors] == [f'status.acceptedNames.plural: Invalid value: "A": {DNS_1035_MESSAGE}']
 
 
-def test_a_status_without_stored_versions_gets_the_one_that_is_stored() -> None:
-    obj, failures = changed(stored(crd()), crd() | {"status": {"storedVersions": []}}, "status")
-    assert (failures, obj["status"]["storedVersions"]) == ([], ["v1"])
+def test_empty_stored_versions_default_to_storage_version() -> None:
+    obj, errors = run_update(stored(crd()), crd() | {"status": {"storedVersions": []}}, "status")
+    assert (errors, obj["status"]["storedVersions"]) == ([], ["v1"])
 
 
-def test_a_change_is_validated_like_a_new_one() -> None:
+def test_update_validates_schema_like_create() -> None:
     body = with_fields(a={})
-    assert change_refusals(stored(crd()), body) == [
-        f"{AT}.properties[a].type: Required value: must not be empty for specified object fields"
+    assert crd_update_errors(stored(crd()), body) == [
+        f"{SCHEMA_PATH}.properties[a].type: Required value: must not be empty for specified object fields"
     ]

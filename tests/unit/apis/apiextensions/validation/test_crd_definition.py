@@ -1,30 +1,38 @@
-"""CustomResourceDefinition: names, versions, columns, subresources, conversion, and what a new one gets."""
+"""Defaults and validation of new CRDs: names, versions, columns, subresources and conversion."""
 
 from __future__ import annotations
 
 import pytest
 
-from tests.support.crd_objects import AT, LOWER, crd, one_version, refusals, version, with_fields
-from tests.support.strategies import created
+from tests.support.crd_objects import (
+    DNS_1035_MESSAGE,
+    SCHEMA_PATH,
+    crd,
+    crd_create_errors,
+    one_version,
+    version,
+    with_fields,
+)
+from tests.support.strategies import run_create
 
 COLUMN = {"name": "Size", "type": "integer", "jsonPath": ".spec.size"}
 SCALE = {"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"}
 HOOK = {"clientConfig": {"url": "https://hook.example.com/x"}, "conversionReviewVersions": ["v1"]}
 NO_STORED = "status.storedVersions: Invalid value: null: must have at least one stored version"
-SHOWN = (
+STORAGE_JSON = (
     '{"Name":"v1","Served":true,"Storage":true,"Deprecated":false,"DeprecationWarning":null,"Schema":null,'
     '"Subresources":null,"AdditionalPrinterColumns":null,"SelectableFields":null}'
 )
-SHOWN_2 = SHOWN.replace('"Storage":true', '"Storage":false')
+SERVED_JSON = STORAGE_JSON.replace('"Storage":true', '"Storage":false')
 MIXED = "may have mixed case, but should otherwise match:"
 NAME = 'must be spec.names.plural+"."+spec.group'
 SEE = "see https://github.com/kubernetes/enhancements/pull/1111"
 APPROVAL = 'protected groups must have approval annotation "api-approved.kubernetes.io"'
 
 
-def test_a_new_definition_gets_its_defaults() -> None:
-    obj, failures, warnings = created(crd())
-    assert (failures, warnings) == ([], [])
+def test_create_applies_defaults() -> None:
+    obj, errors, warnings = run_create(crd())
+    assert (errors, warnings) == ([], [])
     names = {"kind": "Widget", "listKind": "WidgetList", "plural": "widgets", "singular": "widget"}
     assert obj["spec"]["names"] == names
     assert obj["spec"]["conversion"] == {"strategy": "None"}
@@ -64,23 +72,26 @@ def test_a_new_definition_gets_its_defaults() -> None:
         ),
         (
             {"versions": [version(), version() | {"storage": False}]},
-            [f"spec.versions: Invalid value: [{SHOWN},{SHOWN_2}]: must contain unique version names"],
+            [f"spec.versions: Invalid value: [{STORAGE_JSON},{SERVED_JSON}]: must contain unique version names"],
         ),
         (
             {"versions": [version("V1", storage=True)]},
-            [f'spec.versions[0].name: Invalid value: "V1": {LOWER}', f'spec.version: Invalid value: "V1": {LOWER}'],
+            [
+                f'spec.versions[0].name: Invalid value: "V1": {DNS_1035_MESSAGE}',
+                f'spec.version: Invalid value: "V1": {DNS_1035_MESSAGE}',
+            ],
         ),
     ],
 )
-def test_what_a_spec_is_refused_for(spec, expected) -> None:
-    found = refusals(crd(**spec))
+def test_invalid_spec_is_rejected(spec, expected) -> None:
+    errors = crd_create_errors(crd(**spec))
     if spec.get("group") == "nodots":
-        found = found[1:]
-    assert found == expected
+        errors = errors[1:]
+    assert errors == expected
 
 
-def test_two_versions_that_are_stored() -> None:
-    first, second = refusals(crd(versions=[version(), version("v2", storage=True)]))
+def test_two_storage_versions_are_rejected() -> None:
+    first, second = crd_create_errors(crd(versions=[version(), version("v2", storage=True)]))
     assert first.endswith("must have exactly one version marked as storage version")
     assert second == 'status.storedVersions: Invalid value: ["v1"]: must have the storage version v2'
 
@@ -99,21 +110,21 @@ def test_two_versions_that_are_stored() -> None:
         (
             {"kind": "My_Kind", "singular": "w"},
             [
-                f'spec.names.kind: Invalid value: "My_Kind": {MIXED} {LOWER}',
-                f'spec.names.listKind: Invalid value: "My_KindList": {MIXED} {LOWER}',
+                f'spec.names.kind: Invalid value: "My_Kind": {MIXED} {DNS_1035_MESSAGE}',
+                f'spec.names.listKind: Invalid value: "My_KindList": {MIXED} {DNS_1035_MESSAGE}',
             ],
         ),
         (
             {"listKind": "Widget"},
             ['spec.names.listKind: Invalid value: "Widget": kind and listKind may not be the same'],
         ),
-        ({"singular": "A"}, [f'spec.names.singular: Invalid value: "A": {LOWER}']),
-        ({"shortNames": ["w", "W"]}, [f'spec.names.shortNames[1]: Invalid value: "W": {LOWER}']),
-        ({"categories": ["all", ""]}, [f'spec.names.categories[1]: Invalid value: "": {LOWER}']),
+        ({"singular": "A"}, [f'spec.names.singular: Invalid value: "A": {DNS_1035_MESSAGE}']),
+        ({"shortNames": ["w", "W"]}, [f'spec.names.shortNames[1]: Invalid value: "W": {DNS_1035_MESSAGE}']),
+        ({"categories": ["all", ""]}, [f'spec.names.categories[1]: Invalid value: "": {DNS_1035_MESSAGE}']),
     ],
 )
-def test_names(names, expected) -> None:
-    assert refusals(crd(names={"plural": "widgets", "kind": "Widget"} | names)) == expected
+def test_invalid_names_are_rejected(names, expected) -> None:
+    assert crd_create_errors(crd(names={"plural": "widgets", "kind": "Widget"} | names)) == expected
 
 
 @pytest.mark.parametrize(
@@ -131,18 +142,18 @@ def test_names(names, expected) -> None:
         ({"priority": 1, "format": "int32"}, []),
     ],
 )
-def test_printer_columns(column, expected) -> None:
-    found = refusals(one_version(additionalPrinterColumns=[COLUMN, COLUMN | column]))
-    assert found == [f"spec.additionalPrinterColumns[1].{each}" for each in expected]
+def test_printer_columns_are_validated(column, expected) -> None:
+    errors = crd_create_errors(one_version(additionalPrinterColumns=[COLUMN, COLUMN | column]))
+    assert errors == [f"spec.additionalPrinterColumns[1].{text}" for text in expected]
 
 
-def test_what_versions_do_not_have_in_common_stays_with_them() -> None:
+def test_errors_in_differing_versions_use_per_version_paths() -> None:
     bad = COLUMN | {"name": ""}
-    found = refusals(crd(versions=[version(additionalPrinterColumns=[bad]), version("v2")]))
-    assert found == ["spec.versions[0].additionalPrinterColumns[0].name: Required value"]
+    errors = crd_create_errors(crd(versions=[version(additionalPrinterColumns=[bad]), version("v2")]))
+    assert errors == ["spec.versions[0].additionalPrinterColumns[0].name: Required value"]
     typeless = {"type": "object", "properties": {"a": {}}}
-    found = refusals(crd(versions=[version(schema=typeless), version("v2")]))
-    assert found == [
+    errors = crd_create_errors(crd(versions=[version(schema=typeless), version("v2")]))
+    assert errors == [
         "spec.versions[0].schema.openAPIV3Schema.properties[a].type: Required value: must not be empty for specified "
         "object fields"
     ]
@@ -172,9 +183,9 @@ def test_what_versions_do_not_have_in_common_stays_with_them() -> None:
         ({"labelSelectorPath": ""}, None),
     ],
 )
-def test_scale(scale, expected) -> None:
-    found = refusals(one_version(subresources={"scale": SCALE | scale}))
-    assert found == ([f"spec.subresources.scale.{expected}"] if expected else [])
+def test_scale_paths_are_validated(scale, expected) -> None:
+    errors = crd_create_errors(one_version(subresources={"scale": SCALE | scale}))
+    assert errors == ([f"spec.subresources.scale.{expected}"] if expected else [])
 
 
 @pytest.mark.parametrize(
@@ -190,10 +201,10 @@ def test_scale(scale, expected) -> None:
         ({"deprecated": True, "deprecationWarning": "use v2, please"}, None),
     ],
 )
-def test_deprecation_warnings(fields, expected) -> None:
-    found = [each.partition(": ") for each in refusals(one_version(**fields))]
-    assert [path for path, _, _ in found] == ["spec.versions[0].deprecationWarning"] * bool(expected)
-    assert all(why.endswith(f": {expected}") for _, _, why in found)
+def test_deprecation_warning_is_validated(fields, expected) -> None:
+    errors = [text.partition(": ") for text in crd_create_errors(one_version(**fields))]
+    assert [path for path, _, _ in errors] == ["spec.versions[0].deprecationWarning"] * bool(expected)
+    assert all(detail.endswith(f": {expected}") for _, _, detail in errors)
 
 
 @pytest.mark.parametrize(
@@ -228,21 +239,18 @@ def test_deprecation_warnings(fields, expected) -> None:
         ),
         (
             {"strategy": "Webhook", "webhook": HOOK},
-            [
-                'strategy: Invalid value: "Webhook": kube32-sim converts with strategy None only and calls no '
-                "conversion webhooks"
-            ],
+            ['strategy: Invalid value: "Webhook": kube32-sim does not support conversion webhooks; use strategy None'],
         ),
     ],
 )
-def test_conversion(conversion, expected) -> None:
-    assert refusals(crd(conversion=conversion)) == [f"spec.conversion.{each}" for each in expected]
+def test_invalid_or_webhook_conversion_is_rejected(conversion, expected) -> None:
+    assert crd_create_errors(crd(conversion=conversion)) == [f"spec.conversion.{text}" for text in expected]
 
 
-def test_the_port_of_a_conversion_webhook_has_a_default() -> None:
+def test_conversion_webhook_port_defaults_to_443() -> None:
     service = {"name": "s", "namespace": "n"}
     hook = HOOK | {"clientConfig": {"service": service}}
-    obj, _, _ = created(crd(conversion={"strategy": "Webhook", "webhook": hook}))
+    obj, _, _ = run_create(crd(conversion={"strategy": "Webhook", "webhook": hook}))
     assert obj["spec"]["conversion"]["webhook"]["clientConfig"]["service"]["port"] == 443
 
 
@@ -258,15 +266,17 @@ def test_the_port_of_a_conversion_webhook_has_a_default() -> None:
         ({"api-approved.kubernetes.io": "unapproved, experimental-only"}, []),
     ],
 )
-def test_groups_of_kubernetes_want_approval(annotations, expected) -> None:
+def test_protected_group_requires_approval_annotation(annotations, expected) -> None:
     body = crd(group="x.k8s.io") | {"metadata": {"name": "widgets.x.k8s.io", "annotations": annotations}}
-    assert refusals(body) == [f"metadata.annotations[api-approved.kubernetes.io]: {each}" for each in expected]
+    assert crd_create_errors(body) == [f"metadata.annotations[api-approved.kubernetes.io]: {text}" for text in expected]
 
 
-def test_preserving_everything_allows_neither_defaults_nor_conversion() -> None:
+def test_preserve_unknown_fields_forbids_defaults_and_conversion() -> None:
     schema = {"type": "object", "properties": {"a": {"type": "string", "default": "x"}}}
-    found = refusals(crd(schema, preserveUnknownFields=True, conversion={"strategy": "Webhook", "webhook": HOOK}))
-    assert [each.rpartition(": ")[2] for each in found[:2]] == [
+    errors = crd_create_errors(
+        crd(schema, preserveUnknownFields=True, conversion={"strategy": "Webhook", "webhook": HOOK})
+    )
+    assert [text.rpartition(": ")[2] for text in errors[:2]] == [
         "must be false in order to use defaults in the schema",
         "must be None if spec.preserveUnknownFields is true",
     ]
@@ -295,7 +305,7 @@ def test_preserving_everything_allows_neither_defaults_nor_conversion() -> None:
         (".spec.labels.x", None),
     ],
 )
-def test_selectable_fields(path, expected) -> None:
+def test_selectable_field_path_is_validated(path, expected) -> None:
     spec = {
         "size": {"type": "integer"},
         "ratio": {"type": "number"},
@@ -303,46 +313,53 @@ def test_selectable_fields(path, expected) -> None:
     }
     metadata = {"type": "object", "properties": {"name": {"type": "string"}}}
     schema = {"type": "object", "properties": {"spec": {"type": "object", "properties": spec}, "metadata": metadata}}
-    found = refusals(one_version(schema=schema, selectableFields=[{"jsonPath": ".spec.size"}, {"jsonPath": path}]))
-    assert found == ([f"spec.selectableFields[1].jsonPath: {expected}"] if expected else [])
+    errors = crd_create_errors(
+        one_version(schema=schema, selectableFields=[{"jsonPath": ".spec.size"}, {"jsonPath": path}])
+    )
+    assert errors == ([f"spec.selectableFields[1].jsonPath: {expected}"] if expected else [])
 
 
-def test_selectable_fields_are_eight_different_ones_and_have_a_schema() -> None:
+def test_selectable_fields_are_limited_unique_and_need_schema() -> None:
     fields = {f"f{index}": {"type": "string"} for index in range(9)}
     many = [{"jsonPath": f".f{index}"} for index in range(9)]
     schema = {"type": "object", "properties": fields}
-    found = refusals(one_version(schema=schema, selectableFields=many))
-    assert found == ["spec.selectableFields: Too many: 9: must have at most 8 items"]
-    found = refusals(one_version(schema=schema, selectableFields=[*many[:8], many[0]]))
-    assert found == ['spec.selectableFields[8].jsonPath: Duplicate value: ".f0"']
-    found = refusals(crd(versions=[version(selectableFields=many) | {"schema": None}]))
-    assert found[1:] == [
+    errors = crd_create_errors(one_version(schema=schema, selectableFields=many))
+    assert errors == ["spec.selectableFields: Too many: 9: must have at most 8 items"]
+    errors = crd_create_errors(one_version(schema=schema, selectableFields=[*many[:8], many[0]]))
+    assert errors == ['spec.selectableFields[8].jsonPath: Duplicate value: ".f0"']
+    errors = crd_create_errors(crd(versions=[version(selectableFields=many) | {"schema": None}]))
+    assert errors[1:] == [
         'spec.selectableFields: Invalid value: "": selectableFields may only be set when validations.schema is included'
     ]
 
 
-def test_the_root_says_little_where_the_status_is_apart() -> None:
+def test_status_subresource_restricts_root_schema_keywords() -> None:
     status = {"subresources": {"status": {}}}
-    assert refusals(one_version(schema={"type": "object", "maxProperties": 3})) == []
-    (found,) = refusals(one_version(schema={"type": "object", "maxProperties": 3, "description": "d"}, **status))
-    assert found.startswith(f'{AT}: Invalid value: {{"ID":"","Schema":"","Ref":null,"Description":"d","Type":"object",')
-    assert '"MaxProperties":3,' in found
-    assert found.endswith(
+    assert crd_create_errors(one_version(schema={"type": "object", "maxProperties": 3})) == []
+    (error,) = crd_create_errors(
+        one_version(schema={"type": "object", "maxProperties": 3, "description": "d"}, **status)
+    )
+    assert error.startswith(
+        f'{SCHEMA_PATH}: Invalid value: {{"ID":"","Schema":"","Ref":null,"Description":"d","Type":"object",'
+    )
+    assert '"MaxProperties":3,' in error
+    assert error.endswith(
         "only [Description Type Format Title Maximum ExclusiveMaximum Minimum ExclusiveMinimum MaxLength MinLength "
         "Pattern MaxItems MinItems UniqueItems MultipleOf Required Items Properties ExternalDocs Example "
         "XPreserveUnknownFields XValidations] fields are allowed at the root of the schema if the status subresource "
         "is enabled"
     )
-    assert refusals(one_version(schema={"type": "string"}, **status)) == [
-        f'{AT}.type: Invalid value: "string": only "object" is allowed as the type at the root of the schema if the '
+    assert crd_create_errors(one_version(schema={"type": "string"}, **status)) == [
+        f'{SCHEMA_PATH}.type: Invalid value: "string": only "object" is allowed as the type '
+        "at the root of the schema if the "
         "status subresource is enabled",
-        f'{AT}.type: Invalid value: "string": must be object at the root',
+        f'{SCHEMA_PATH}.type: Invalid value: "string": must be object at the root',
     ]
 
 
-def test_formats_that_nothing_knows_are_told() -> None:
+def test_unknown_formats_produce_warnings() -> None:
     known = {"a": {"type": "string", "format": "date-time"}, "b": {"type": "integer", "format": "int64"}}
-    assert created(with_fields(**known))[2] == []
+    assert run_create(with_fields(**known))[2] == []
     odd = {"type": "string", "format": "odd"}
     body = with_fields(a=odd, b={"type": "array", "items": odd}, c={"type": "string", "format": "phone"})
-    assert sorted(created(body)[2]) == ['unrecognized format "odd"', 'unrecognized format "phone"']
+    assert sorted(run_create(body)[2]) == ['unrecognized format "odd"', 'unrecognized format "phone"']

@@ -1,4 +1,4 @@
-"""Rules when their definition is stored: what is said of those that do not compile, cannot work or cost too much."""
+"""Compile errors and cost limits of CEL rules when a CRD is written."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ from kube32_sim.apis.cel.rules import normalize_field_path
 _INT = {"type": "integer"}
 
 
-def _told(schema: JsonObject, old: JsonObject | None = None) -> list[tuple[str, str]]:
-    return [(fault.field, fault.message) for fault in check_schema_rules(schema, "s", old)]
+def _rule_errors(schema: JsonObject, old: JsonObject | None = None) -> list[tuple[str, str]]:
+    return [(error.field, error.message) for error in check_schema_rules(schema, "s", old)]
 
 
-def _with(rule: str, schema: JsonObject, **more: Any) -> JsonObject:
-    return {**schema, "x-kubernetes-validations": [{"rule": rule, **more}]}
+def _with_rule(rule: str, schema: JsonObject, **fields: Any) -> JsonObject:
+    return {**schema, "x-kubernetes-validations": [{"rule": rule, **fields}]}
 
 
-def _shown(rule: str, message: str = "", optional: bool | None = None) -> str:
+def _format_rule(rule: str, message: str = "", optional: bool | None = None) -> str:
     fields = {"Rule": rule, "Message": "", "MessageExpression": message, "Reason": None, "FieldPath": ""}
     return json.dumps({**fields, "OptionalOldSelf": optional}, separators=(",", ":"))
 
@@ -61,8 +61,8 @@ _TYPES: JsonObject = {
         "has(self.n) && self.?n.orValue(1) == 1 && self == oldSelf",
     ],
 )
-def test_rules_about_values_of_all_types_compile(rule: str) -> None:
-    assert _told(_with(rule, _TYPES)) == []
+def test_rules_compile_for_all_schema_types(rule: str) -> None:
+    assert _rule_errors(_with_rule(rule, _TYPES)) == []
 
 
 @pytest.mark.parametrize(
@@ -78,33 +78,35 @@ def test_rules_about_values_of_all_types_compile(rule: str) -> None:
         ("object.n == 1", "undeclared reference to 'object' (in container '')"),
     ],
 )
-def test_a_rule_that_does_not_fit_the_schema_is_refused(rule: str, message: str) -> None:
-    (field, told), *_ = _told(_with(rule, _TYPES))
+def test_rule_that_does_not_match_schema_is_rejected(rule: str, message: str) -> None:
+    (field, detail), *_ = _rule_errors(_with_rule(rule, _TYPES))
     assert field == "s.x-kubernetes-validations[0].rule"
-    assert told.startswith(f"Invalid value: {_shown(rule)}: compilation failed: ERROR: <input>:1:")
-    assert f": {message}\n | {rule}\n | " in told
+    assert detail.startswith(f"Invalid value: {_format_rule(rule)}: compilation failed: ERROR: <input>:1:")
+    assert f": {message}\n | {rule}\n | " in detail
 
 
-def test_what_rules_and_messages_evaluate_to() -> None:
-    at = "s.x-kubernetes-validations[0]"
-    assert _told(_with("self.n", _TYPES)) == [
-        (f"{at}.rule", f"Invalid value: {_shown('self.n')}: cel expression must evaluate to a bool")
+def test_rule_must_return_bool_and_message_expression_string() -> None:
+    path = "s.x-kubernetes-validations[0]"
+    assert _rule_errors(_with_rule("self.n", _TYPES)) == [
+        (f"{path}.rule", f"Invalid value: {_format_rule('self.n')}: cel expression must evaluate to a bool")
     ]
-    assert _told(_with("true", _TYPES, messageExpression="self.n")) == [
+    assert _rule_errors(_with_rule("true", _TYPES, messageExpression="self.n")) == [
         (
-            f"{at}.messageExpression",
-            f"Invalid value: {_shown('true', 'self.n')}: messageExpression must evaluate to a string",
+            f"{path}.messageExpression",
+            f"Invalid value: {_format_rule('true', 'self.n')}: messageExpression must evaluate to a string",
         )
     ]
-    ((field, told),) = _told(_with("true", _TYPES, messageExpression="self.nope"))
-    assert field == f"{at}.messageExpression"
-    assert told.startswith(f"Invalid value: {_shown('true', 'self.nope')}: messageExpression compilation failed: ERROR")
+    ((field, detail),) = _rule_errors(_with_rule("true", _TYPES, messageExpression="self.nope"))
+    assert field == f"{path}.messageExpression"
+    assert detail.startswith(
+        f"Invalid value: {_format_rule('true', 'self.nope')}: messageExpression compilation failed: ERROR"
+    )
 
 
-def test_the_old_value_is_optional_where_the_rule_says_so() -> None:
-    assert _told(_with("oldSelf.orValue(1) == self", _INT, optionalOldSelf=True)) == []
-    assert len(_told(_with("oldSelf.orValue(1) == self", _INT))) == 1
-    assert _told(_with("self == 1", _INT, optionalOldSelf=False)) == [
+def test_optional_old_self_changes_type_and_requires_old_self() -> None:
+    assert _rule_errors(_with_rule("oldSelf.orValue(1) == self", _INT, optionalOldSelf=True)) == []
+    assert len(_rule_errors(_with_rule("oldSelf.orValue(1) == self", _INT))) == 1
+    assert _rule_errors(_with_rule("self == 1", _INT, optionalOldSelf=False)) == [
         (
             "s.x-kubernetes-validations[0].optionalOldSelf",
             "Invalid value: false: may not be set if oldSelf is not used in rule",
@@ -112,66 +114,67 @@ def test_the_old_value_is_optional_where_the_rule_says_so() -> None:
     ]
 
 
-@pytest.mark.parametrize(("kind", "faults"), [("map", 0), ("set", 1), ("atomic", 1), (None, 1)])
-def test_only_items_of_maps_have_an_old_value(kind: str | None, faults: int) -> None:
-    items = {"type": "object", "properties": {"k": _with("self == oldSelf", _INT)}}
+@pytest.mark.parametrize(("kind", "error_count"), [("map", 0), ("set", 1), ("atomic", 1), (None, 1)])
+def test_old_self_is_allowed_only_in_items_of_map_lists(kind: str | None, error_count: int) -> None:
+    items = {"type": "object", "properties": {"k": _with_rule("self == oldSelf", _INT)}}
     listed = {"type": "array", "maxItems": 3, "items": items, "x-kubernetes-list-map-keys": ["k"]}
     schema = {"type": "object", "properties": {"l": {**listed, "x-kubernetes-list-type": kind}}}
-    found = _told({**schema, "properties": {"l": {**listed, **({"x-kubernetes-list-type": kind} if kind else {})}}})
-    told = "oldSelf cannot be used on the uncorrelatable portion of the schema within s.properties[l]"
-    at = "s.properties[l].items.properties[k].x-kubernetes-validations[0].rule"
-    assert found == [(at, f'Invalid value: "self == oldSelf": {told}')] * faults
+    errors = _rule_errors(
+        {**schema, "properties": {"l": {**listed, **({"x-kubernetes-list-type": kind} if kind else {})}}}
+    )
+    detail = "oldSelf cannot be used on the uncorrelatable portion of the schema within s.properties[l]"
+    path = "s.properties[l].items.properties[k].x-kubernetes-validations[0].rule"
+    assert errors == [(path, f'Invalid value: "self == oldSelf": {detail}')] * error_count
 
 
 _TEXTS = {"type": "array", "items": {"type": "string"}}
-_DEAR = {"type": "object", "properties": {"l": _with("self.all(x, x.contains('a'))", _TEXTS)}}
+_EXPENSIVE = {"type": "object", "properties": {"l": _with_rule("self.all(x, x.contains('a'))", _TEXTS)}}
 
 
-def test_a_rule_that_may_cost_too_much_is_refused() -> None:
-    found = _told(_DEAR)
-    at = "s.properties[l].x-kubernetes-validations[0].rule"
+def test_rule_over_cost_limit_is_rejected() -> None:
+    errors = _rule_errors(_EXPENSIVE)
+    path = "s.properties[l].x-kubernetes-validations[0].rule"
     exceeds = (
         "exceeds budget by factor of more than 100x (try simplifying the rule, or adding maxItems, maxProperties, "
     )
-    whole = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema"
-    assert [field for field, _ in found] == [at, at, "s"]
-    assert found[0][1].startswith(f"Forbidden: estimated rule cost {exceeds}")
-    assert found[2][1].startswith(f"Forbidden: {whole} {exceeds}")
+    total = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema"
+    assert [field for field, _ in errors] == [path, path, "s"]
+    assert errors[0][1].startswith(f"Forbidden: estimated rule cost {exceeds}")
+    assert errors[2][1].startswith(f"Forbidden: {total} {exceeds}")
 
 
-def test_what_was_there_before_may_cost_more() -> None:
-    """A single rule may, where the schema of the version did not change."""
+def test_per_rule_cost_limit_is_skipped_for_unchanged_schema() -> None:
     cheaper = {"type": "array", "items": {"type": "string", "maxLength": 100}}
-    dear = _with("self.all(x, x.contains('a'))", cheaper)
-    assert [message.split(" ")[1] for _, message in _told(dear)] == ["estimated"]
-    assert _told(dear, dear) == []
-    assert len(_told(dear, {**dear, "description": "before"})) == 1
+    expensive = _with_rule("self.all(x, x.contains('a'))", cheaper)
+    assert [message.split(" ")[1] for _, message in _rule_errors(expensive)] == ["estimated"]
+    assert _rule_errors(expensive, expensive) == []
+    assert len(_rule_errors(expensive, {**expensive, "description": "before"})) == 1
 
 
-def test_defaults_must_keep_the_rules() -> None:
-    schema = {"type": "object", "properties": {"n": _with("self > 5", {**_INT, "default": 1})}}
-    assert _told(schema) == [("s.properties[n].default", 'Invalid value: "integer": failed rule: self > 5')]
+def test_defaults_must_satisfy_rules() -> None:
+    schema = {"type": "object", "properties": {"n": _with_rule("self > 5", {**_INT, "default": 1})}}
+    assert _rule_errors(schema) == [("s.properties[n].default", 'Invalid value: "integer": failed rule: self > 5')]
 
 
-def test_rules_want_values_of_a_known_type() -> None:
-    schema = {"type": "object", "properties": {"u": _with("true", {"x-kubernetes-preserve-unknown-fields": True})}}
-    told = "Internal error: internal error: failed to retrieve type information for x-kubernetes-validations"
-    assert _told(schema) == [("s.properties[u].x-kubernetes-validations", told)]
+def test_rule_on_untyped_value_is_rejected() -> None:
+    schema = {"type": "object", "properties": {"u": _with_rule("true", {"x-kubernetes-preserve-unknown-fields": True})}}
+    detail = "Internal error: internal error: failed to retrieve type information for x-kubernetes-validations"
+    assert _rule_errors(schema) == [("s.properties[u].x-kubernetes-validations", detail)]
 
 
-def test_an_object_of_very_many_fields_is_not_checked() -> None:
+def test_object_with_too_many_fields_is_not_type_checked() -> None:
     schema = {"type": "object", "properties": {f"f{index}": _INT for index in range(5000)}}
-    assert _told(_with("self.f1 == 'x'", schema)) == []
+    assert _rule_errors(_with_rule("self.f1 == 'x'", schema)) == []
 
 
-def test_rules_in_all_of_are_about_the_schema_around_them() -> None:
+def test_rules_in_all_of_use_enclosing_schema() -> None:
     nested = {"x-kubernetes-validations": [{"rule": "self.n == 1"}, {"rule": "self.nope == 1"}]}
-    ((field, _),) = _told({**_TYPES, "allOf": [nested]})
+    ((field, _),) = _rule_errors({**_TYPES, "allOf": [nested]})
     assert field == "s.allOf[0].x-kubernetes-validations[1].rule"
 
 
 @pytest.mark.parametrize(
-    ("path", "shown"),
+    ("path", "expected"),
     [
         (".n", "n"),
         (".a-b.if", "a-b.if"),
@@ -184,5 +187,5 @@ def test_rules_in_all_of_are_about_the_schema_around_them() -> None:
         (".map[0]", ""),
     ],
 )
-def test_field_paths(path: str, shown: str) -> None:
-    assert normalize_field_path(path, _TYPES) == shown
+def test_field_path_is_normalized_against_schema(path: str, expected: str) -> None:
+    assert normalize_field_path(path, _TYPES) == expected

@@ -1,4 +1,4 @@
-"""Definitions with the features of those that people install are accepted, and every schema gets an answer."""
+"""CRDs modeled on popular projects are accepted, and arbitrary schemas never crash validation."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.crd_objects import change_refusals, crd, refusals, stored, version
-from tests.support.strategies import changed, created
+from tests.support.crd_objects import crd, crd_create_errors, crd_update_errors, stored, version
+from tests.support.strategies import run_create, run_update
 
 STRING: JsonObject = {"type": "string"}
 STATUS = {"status": {}}
@@ -39,20 +39,20 @@ CONDITIONS: JsonObject = {
 }
 
 
-def obj(*needed: str, **properties: JsonObject) -> JsonObject:
-    return {"type": "object", "properties": properties} | ({"required": list(needed)} if needed else {})
+def obj(*required: str, **properties: JsonObject) -> JsonObject:
+    return {"type": "object", "properties": properties} | ({"required": list(required)} if required else {})
 
 
-def many(items: JsonObject, **more: Any) -> JsonObject:
-    return {"type": "array", "items": items} | more
+def array(items: JsonObject, **extra: Any) -> JsonObject:
+    return {"type": "array", "items": items} | extra
 
 
-def whole(spec: JsonObject, **more: JsonObject) -> JsonObject:
-    return obj("spec", apiVersion=STRING, kind=STRING, metadata={"type": "object"}, spec=spec, **more)
+def root_schema(spec: JsonObject, **extra: JsonObject) -> JsonObject:
+    return obj("spec", apiVersion=STRING, kind=STRING, metadata={"type": "object"}, spec=spec, **extra)
 
 
 def certificate() -> JsonObject:
-    """cert-manager: columns of conditions, enums, durations, several resources' secrets."""
+    """Model cert-manager: condition columns, enums and selectable fields."""
     column = {"name": "Ready", "type": "string", "jsonPath": '.status.conditions[?(@.type == "Ready")].status'}
     issuer = obj("name", name=STRING, kind=STRING, group=STRING)
     key = obj(
@@ -67,46 +67,46 @@ def certificate() -> JsonObject:
         issuerRef=issuer,
         secretName=STRING,
         privateKey=key,
-        dnsNames=many(STRING),
+        dnsNames=array(STRING),
         secretTemplate=obj(annotations=labels, labels=labels),
         revisionHistoryLimit={"type": "integer", "format": "int32", "minimum": 1},
     )
     status = obj(conditions=CONDITIONS, revision={"type": "integer"}, notAfter=STRING | {"format": "date-time"})
-    schema = whole(spec, status=status)
+    schema = root_schema(spec, status=status)
     fields = [{"jsonPath": ".spec.issuerRef.name"}]
     return version(schema=schema, subresources=STATUS, additionalPrinterColumns=[column], selectableFields=fields)
 
 
 def service_monitor() -> JsonObject:
-    """The Prometheus operator: integers or strings, quantities, patterns, atomic maps."""
+    """Model the Prometheus operator: int-or-string, quantities, patterns and atomic maps."""
     reference = obj("key", key=STRING, name=STRING | {"default": ""}, optional={"type": "boolean"})
     reference |= {"x-kubernetes-map-type": "atomic"}
     duration = STRING | {"pattern": "^(0|(([0-9]+)y)?(([0-9]+)w)?(([0-9]+)d)?(([0-9]+)h)?(([0-9]+)m)?(([0-9]+)s)?)$"}
     port = {"anyOf": [{"type": "integer"}, {"type": "string"}], "x-kubernetes-int-or-string": True}
-    values = {"type": "object", "additionalProperties": many(STRING)}
+    values = {"type": "object", "additionalProperties": array(STRING)}
     endpoint = obj(port=STRING, targetPort=port, interval=duration, params=values, bearerTokenSecret=reference)
-    expression = obj("key", "operator", key=STRING, operator=STRING, values=many(STRING, **ATOMIC_LIST))
-    selector = obj(matchLabels={"type": "object", "additionalProperties": STRING}, matchExpressions=many(expression))
+    expression = obj("key", "operator", key=STRING, operator=STRING, values=array(STRING, **ATOMIC_LIST))
+    selector = obj(matchLabels={"type": "object", "additionalProperties": STRING}, matchExpressions=array(expression))
     selector["properties"]["matchExpressions"] |= ATOMIC_LIST
     selector |= {"x-kubernetes-map-type": "atomic"}
-    spec = obj("endpoints", "selector", endpoints=many(endpoint), selector=selector, limit=QUANTITY)
-    return version(schema=whole(spec))
+    spec = obj("endpoints", "selector", endpoints=array(endpoint), selector=selector, limit=QUANTITY)
+    return version(schema=root_schema(spec))
 
 
 ATOMIC_LIST = {"x-kubernetes-list-type": "atomic"}
 
 
 def application() -> JsonObject:
-    """Argo CD: `operation` beside spec, anything as values, no status subresource, column of a nested field."""
-    source = obj("repoURL", repoURL=STRING, helm=obj(valuesObject=PRESERVED, parameters=many(obj(name=STRING))))
-    spec = obj("project", project=STRING, source=source, sources=many(source), info=many(obj("name", name=STRING)))
+    """Model Argo CD: a top-level `operation`, free-form values and no status subresource."""
+    source = obj("repoURL", repoURL=STRING, helm=obj(valuesObject=PRESERVED, parameters=array(obj(name=STRING))))
+    spec = obj("project", project=STRING, source=source, sources=array(source), info=array(obj("name", name=STRING)))
     columns = [{"name": "Sync Status", "type": "string", "jsonPath": ".status.sync.status", "priority": 10}]
-    schema = whole(spec, operation=obj(sync=obj(revision=STRING)), status=obj(sync=obj(status=STRING)))
+    schema = root_schema(spec, operation=obj(sync=obj(revision=STRING)), status=obj(sync=obj(status=STRING)))
     return version(schema=schema, subresources={}, additionalPrinterColumns=columns)
 
 
 def http_route() -> JsonObject:
-    """The Gateway API: rules in CEL on lists and on the root of objects, defaults of objects, sets of maps."""
+    """Model the Gateway API: CEL rules on lists and objects, and nested defaults."""
     path = obj(
         type=STRING | {"default": "PathPrefix", "enum": ["Exact", "PathPrefix"]}, value=STRING | {"maxLength": 99}
     )
@@ -117,7 +117,7 @@ def http_route() -> JsonObject:
         ],
     }
     ref = obj("name", name=STRING | {"maxLength": 253}, sectionName=STRING | {"maxLength": 253})
-    parents = many(ref, maxItems=32) | ATOMIC_LIST
+    parents = array(ref, maxItems=32) | ATOMIC_LIST
     parents["x-kubernetes-validations"] = [
         {
             "message": "sectionName must be unique",
@@ -126,24 +126,24 @@ def http_route() -> JsonObject:
         },
     ]
     match = obj(path=path) | {"type": "object"}
-    rules = many(obj(matches=many(match, maxItems=8) | {"default": [{"path": {"type": "PathPrefix", "value": "/"}}]}))
+    rules = array(obj(matches=array(match, maxItems=8) | {"default": [{"path": {"type": "PathPrefix", "value": "/"}}]}))
     rules |= {"maxItems": 16, "default": [{"matches": [{"path": {"type": "PathPrefix", "value": "/"}}]}]}
-    spec = obj(parentRefs=parents, hostnames=many(STRING | {"maxLength": 253}, maxItems=16), rules=rules)
-    return version(schema=whole(spec, status=obj("parents", parents=CONDITIONS)), subresources=STATUS)
+    spec = obj(parentRefs=parents, hostnames=array(STRING | {"maxLength": 253}, maxItems=16), rules=rules)
+    return version(schema=root_schema(spec, status=obj("parents", parents=CONDITIONS)), subresources=STATUS)
 
 
 def kopf() -> JsonObject:
-    """What tutorials of operators write: an open spec and an open status."""
+    """Model an operator tutorial: a schemaless spec and status."""
     return version(schema=obj(spec=PRESERVED, status=PRESERVED))
 
 
 def workflow() -> JsonObject:
-    """Whole resources inside, one of them open; and a scale."""
+    """Model a workflow engine: embedded resources and a scale subresource."""
     embedded = PRESERVED | {"x-kubernetes-embedded-resource": True}
     closed = {"type": "object", "x-kubernetes-embedded-resource": True, "properties": {"spec": obj(x=STRING)}}
     scale = {"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"}
     spec = obj(template=embedded, other=closed, replicas={"type": "integer", "default": 1})
-    schema = whole(spec, status=obj(replicas={"type": "integer"}))
+    schema = root_schema(spec, status=obj(replicas={"type": "integer"}))
     return version(schema=schema, subresources={"status": {}, "scale": scale})
 
 
@@ -151,18 +151,18 @@ REAL = [certificate, service_monitor, application, http_route, kopf, workflow]
 
 
 @pytest.mark.parametrize("make", REAL, ids=lambda make: make.__name__)
-def test_definitions_that_people_install(make) -> None:
+def test_realistic_crds_are_accepted(make) -> None:
     body = crd(versions=[make()], names={"plural": "widgets", "kind": "Widget", "categories": ["all"]})
-    obj_, failures, warnings = created(body)
-    assert ([str(each) for each in failures], warnings) == ([], [])
-    assert changed(obj_, body)[1] == []
+    obj_, errors, warnings = run_create(body)
+    assert ([str(error) for error in errors], warnings) == ([], [])
+    assert run_update(obj_, body)[1] == []
 
 
-def test_versions_with_schemas_of_their_own() -> None:
+def test_versions_may_have_different_schemas() -> None:
     old = certificate() | {"name": "v1alpha1", "storage": False, "deprecated": True, "deprecationWarning": "use v1"}
-    assert refusals(crd(versions=[old, certificate()])) == []
+    assert crd_create_errors(crd(versions=[old, certificate()])) == []
     other = http_route() | {"name": "v1beta1", "storage": False, "subresources": None}
-    assert refusals(crd(versions=[other, certificate()])) == []
+    assert crd_create_errors(crd(versions=[other, certificate()])) == []
 
 
 LEAVES = st.fixed_dictionaries(
@@ -184,7 +184,7 @@ LEAVES = st.fixed_dictionaries(
 )
 
 
-def _deeper(inner: st.SearchStrategy[JsonObject]) -> st.SearchStrategy[JsonObject]:
+def _nested_schemas(inner: st.SearchStrategy[JsonObject]) -> st.SearchStrategy[JsonObject]:
     named = st.dictionaries(st.sampled_from(["a", "b", "metadata", "kind"]), inner, max_size=3)
     several = st.lists(inner, min_size=1, max_size=2)
     parts = {
@@ -198,13 +198,13 @@ def _deeper(inner: st.SearchStrategy[JsonObject]) -> st.SearchStrategy[JsonObjec
         "definitions": named,
         "dependencies": st.dictionaries(st.just("a"), st.one_of(inner, st.just(["b"])), max_size=1),
     }
-    return st.builds(lambda leaf, more: leaf | more, LEAVES, st.fixed_dictionaries({}, optional=parts))
+    return st.builds(lambda leaf, extra: leaf | extra, LEAVES, st.fixed_dictionaries({}, optional=parts))
 
 
 @settings(max_examples=100)
-@given(schema=st.recursive(LEAVES, _deeper, max_leaves=12), apart=st.booleans())
-def test_every_schema_gets_an_answer(schema: JsonObject, apart: bool) -> None:
+@given(schema=st.recursive(LEAVES, _nested_schemas, max_leaves=12), apart=st.booleans())
+def test_validation_handles_arbitrary_schemas(schema: JsonObject, apart: bool) -> None:
     body = crd(versions=[version(schema=schema, subresources=STATUS if apart else None)])
-    found = refusals(body)
-    if not found:
-        assert change_refusals(stored(body), body) == []
+    errors = crd_create_errors(body)
+    if not errors:
+        assert crd_update_errors(stored(body), body) == []

@@ -1,64 +1,70 @@
-"""What schemas of CustomResourceDefinitions are refused for: structure, extensions, rules' fields."""
+"""Test the validation of CRD schemas: structure, Kubernetes extensions and validation rule fields."""
 
 from __future__ import annotations
 
 import pytest
 
-from tests.support.crd_objects import AT, crd, one_version, refusals, version, with_fields
+from tests.support.crd_objects import SCHEMA_PATH, crd, crd_create_errors, one_version, version, with_fields
 
-PRESERVES = "x-kubernetes-preserve-unknown-fields"
+PRESERVE_UNKNOWN = "x-kubernetes-preserve-unknown-fields"
 EMBEDDED = "x-kubernetes-embedded-resource"
-EITHER = "x-kubernetes-int-or-string"
+INT_OR_STRING = "x-kubernetes-int-or-string"
 STRING = {"type": "string"}
-INT_OR_STRING = [{"type": "integer"}, {"type": "string"}]
+INT_OR_STRING_TYPES = [{"type": "integer"}, {"type": "string"}]
 TYPES = '"array", "boolean", "integer", "number", "object", "string"'
-FIELDS = "must not be empty for specified object fields"
+TYPE_REQUIRED = "must not be empty for specified object fields"
 
 
-def of_field(schema):
-    """Refusals of a definition whose field `a` has this schema, without the path of it."""
-    return [each.removeprefix(f"{AT}.properties[a]").removeprefix(".") for each in refusals(with_fields(a=schema))]
+def field_errors(schema):
+    """Return the errors for a CRD with one field of this schema, with paths relative to that field."""
+    return [
+        error.removeprefix(f"{SCHEMA_PATH}.properties[a]").removeprefix(".")
+        for error in crd_create_errors(with_fields(a=schema))
+    ]
 
 
-def of_root(schema):
-    return [each.removeprefix(AT).removeprefix(".") for each in refusals(crd({"type": "object"} | schema))]
+def root_errors(schema):
+    return [
+        error.removeprefix(SCHEMA_PATH).removeprefix(".")
+        for error in crd_create_errors(crd({"type": "object"} | schema))
+    ]
 
 
 @pytest.mark.parametrize(
     ("schema", "expected"),
     [
-        ({}, f"type: Required value: {FIELDS}"),
+        ({}, f"type: Required value: {TYPE_REQUIRED}"),
         ({"type": "array"}, "items: Required value: must be specified"),
         ({"type": "array", "items": {}}, "items.type: Required value: must not be empty for specified array items"),
-        ({"type": "object", "additionalProperties": {}}, f"additionalProperties.type: Required value: {FIELDS}"),
+        ({"type": "object", "additionalProperties": {}}, f"additionalProperties.type: Required value: {TYPE_REQUIRED}"),
         ({"type": "odd"}, f'type: Unsupported value: "odd": supported values: {TYPES}'),
-        ({PRESERVES: True}, None),
-        ({EITHER: True}, None),
+        ({PRESERVE_UNKNOWN: True}, None),
+        ({INT_OR_STRING: True}, None),
         ({"type": "object", "additionalProperties": True}, None),
         ({"type": "object", "additionalProperties": False}, None),
         ({"type": "string", "nullable": True, "enum": ["a"], "pattern": "^a+$", "maxLength": 3}, None),
         (
-            {EITHER: True, PRESERVES: True},
-            f"{PRESERVES}: Invalid value: true: must be false if {EITHER} is true",
+            {INT_OR_STRING: True, PRESERVE_UNKNOWN: True},
+            f"{PRESERVE_UNKNOWN}: Invalid value: true: must be false if {INT_OR_STRING} is true",
         ),
         (
-            {"type": "object", EITHER: True, EMBEDDED: True, PRESERVES: True},
+            {"type": "object", INT_OR_STRING: True, EMBEDDED: True, PRESERVE_UNKNOWN: True},
             [
-                f"{EMBEDDED}: Invalid value: true: must be false if {EITHER} is true",
-                f"{PRESERVES}: Invalid value: true: must be false if {EITHER} is true",
+                f"{EMBEDDED}: Invalid value: true: must be false if {INT_OR_STRING} is true",
+                f"{PRESERVE_UNKNOWN}: Invalid value: true: must be false if {INT_OR_STRING} is true",
             ],
         ),
-        ({EMBEDDED: True, PRESERVES: True}, f"type: Required value: must be object if {EMBEDDED} is true"),
+        ({EMBEDDED: True, PRESERVE_UNKNOWN: True}, f"type: Required value: must be object if {EMBEDDED} is true"),
         (
-            {"type": "string", EMBEDDED: True, PRESERVES: True},
+            {"type": "string", EMBEDDED: True, PRESERVE_UNKNOWN: True},
             f'type: Invalid value: "string": must be object if {EMBEDDED} is true',
         ),
         (
             {"type": "object", EMBEDDED: True},
-            f"properties: Required value: must not be empty if {EMBEDDED} is true without {PRESERVES}",
+            f"properties: Required value: must not be empty if {EMBEDDED} is true without {PRESERVE_UNKNOWN}",
         ),
         (
-            {"type": "object", EMBEDDED: True, PRESERVES: True, "additionalProperties": STRING},
+            {"type": "object", EMBEDDED: True, PRESERVE_UNKNOWN: True, "additionalProperties": STRING},
             f"additionalProperties: Forbidden: must not be used if {EMBEDDED} is set",
         ),
         (
@@ -74,12 +80,15 @@ def of_root(schema):
             'pattern: Invalid value: "a(": must be a valid regular expression, but isn\'t: error parsing regexp: '
             "missing closing ): `a(`",
         ),
-        ({"type": "string", PRESERVES: False}, f"{PRESERVES}: Invalid value: false: must be true or undefined"),
+        (
+            {"type": "string", PRESERVE_UNKNOWN: False},
+            f"{PRESERVE_UNKNOWN}: Invalid value: false: must be true or undefined",
+        ),
     ],
 )
-def test_structure(schema, expected) -> None:
-    wanted = expected if isinstance(expected, list) else [expected] if expected else []
-    assert of_field(schema) == wanted
+def test_field_schema_must_be_structural(schema, expected) -> None:
+    messages = expected if isinstance(expected, list) else [expected] if expected else []
+    assert field_errors(schema) == messages
 
 
 @pytest.mark.parametrize(
@@ -108,24 +117,26 @@ def test_structure(schema, expected) -> None:
         ),
         (
             {"oneOf": [{"properties": {"b": {"minLength": 1}}}], "properties": {"a": STRING}},
-            ["properties[b]: Required value: because it is defined in " + AT + ".oneOf[0].properties[b]"],
+            ["properties[b]: Required value: because it is defined in " + SCHEMA_PATH + ".oneOf[0].properties[b]"],
         ),
         (
             {"not": {"properties": {"a": {"items": {"minLength": 1}}}}, "properties": {"a": STRING}},
             [
-                "properties[a].items: Required value: because it is defined in " + AT + ".not.properties[a].items",
+                "properties[a].items: Required value: because it is defined in "
+                + SCHEMA_PATH
+                + ".not.properties[a].items",
             ],
         ),
         ({"anyOf": [{"required": ["a"]}, {"required": ["b"]}], "properties": {"a": STRING, "b": STRING}}, []),
         ({"$schema": "x"}, [": Invalid value: \"\": OpenAPIV3Schema 'schema' is not supported"]),
     ],
 )
-def test_the_root(schema, expected) -> None:
-    assert of_root(schema) == expected
+def test_root_schema_restrictions_are_enforced(schema, expected) -> None:
+    assert root_errors(schema) == expected
 
 
 @pytest.mark.parametrize(
-    ("metadata", "good"),
+    ("metadata", "valid"),
     [
         ({"type": "object"}, True),
         ({"type": "object", "properties": {"name": {"type": "string", "maxLength": 9}}}, True),
@@ -134,28 +145,28 @@ def test_the_root(schema, expected) -> None:
         ({"type": "object", "properties": {"name": STRING, "labels": {"type": "object"}}}, False),
         ({"type": "object", "description": "d"}, False),
         ({"type": "object", "minProperties": 0}, False),
-        ({"type": "object", PRESERVES: True}, False),
+        ({"type": "object", PRESERVE_UNKNOWN: True}, False),
     ],
 )
-def test_metadata_is_what_it_is_everywhere(metadata, good) -> None:
-    why = "must not specify anything other than name and generateName, but metadata is implicitly specified"
-    expected = [] if good else [f"properties[metadata]: Forbidden: {why}"]
-    assert of_root({"properties": {"metadata": metadata}}) == expected
+def test_metadata_schema_may_constrain_only_name_and_generate_name(metadata, valid) -> None:
+    detail = "must not specify anything other than name and generateName, but metadata is implicitly specified"
+    expected = [] if valid else [f"properties[metadata]: Forbidden: {detail}"]
+    assert root_errors({"properties": {"metadata": metadata}}) == expected
 
 
-def test_defaults_and_embedded_resources_in_metadata() -> None:
+def test_embedded_metadata_rejects_map_defaults_and_nested_resources() -> None:
     labels = {"type": "object", "additionalProperties": STRING | {"default": "x"}}
     embedded = {
         "type": "object",
         EMBEDDED: True,
         "properties": {"metadata": {"type": "object", "properties": {"labels": labels}}},
     }
-    assert of_field(embedded) == [
+    assert field_errors(embedded) == [
         "properties[metadata].properties[labels].additionalProperties.default: Forbidden: must not be set inside "
         "additionalProperties applying to object metadata"
     ]
-    embedded["properties"]["metadata"]["properties"] = {"x": {"type": "object", EMBEDDED: True, PRESERVES: True}}
-    assert of_field(embedded) == [
+    embedded["properties"]["metadata"]["properties"] = {"x": {"type": "object", EMBEDDED: True, PRESERVE_UNKNOWN: True}}
+    assert field_errors(embedded) == [
         f"properties[metadata].properties[x].{EMBEDDED}: Forbidden: must not be used inside of resource meta"
     ]
 
@@ -169,8 +180,8 @@ def test_defaults_and_embedded_resources_in_metadata() -> None:
         ({"nullable": True}, "nullable: Forbidden: must be false to be structural"),
         ({"default": "x"}, "default: Forbidden: must be undefined to be structural"),
         ({"additionalProperties": True}, "additionalProperties: Forbidden: must be undefined to be structural"),
-        ({PRESERVES: True}, f"{PRESERVES}: Forbidden: must be false to be structural"),
-        ({EITHER: True}, f"{EITHER}: Forbidden: must be false to be structural"),
+        ({PRESERVE_UNKNOWN: True}, f"{PRESERVE_UNKNOWN}: Forbidden: must be false to be structural"),
+        ({INT_OR_STRING: True}, f"{INT_OR_STRING}: Forbidden: must be false to be structural"),
         ({EMBEDDED: True}, f"{EMBEDDED}: Forbidden: must be false to be structural"),
         (
             {"properties": {"metadata": {}}},
@@ -185,18 +196,18 @@ def test_defaults_and_embedded_resources_in_metadata() -> None:
         ({"items": {"title": "t"}}, "items.title: Forbidden: must be empty to be structural"),
     ],
 )
-@pytest.mark.parametrize("at", ["allOf[0]", "anyOf[0]", "oneOf[0]", "not"])
-def test_quantifiers_say_nothing_about_what_there_is(at, nested, expected) -> None:
-    key = at.partition("[")[0]
-    found = of_field({"type": "object", key: nested if key == "not" else [nested]})
-    assert found == ([f"{at}.{expected}"] if expected else [])
+@pytest.mark.parametrize("junctor", ["allOf[0]", "anyOf[0]", "oneOf[0]", "not"])
+def test_logical_junctors_allow_only_value_validations(junctor, nested, expected) -> None:
+    key = junctor.partition("[")[0]
+    errors = field_errors({"type": "object", key: nested if key == "not" else [nested]})
+    assert errors == ([f"{junctor}.{expected}"] if expected else [])
 
 
-def test_rules_lists_and_maps_are_not_nested() -> None:
+def test_all_of_rejects_validation_list_and_map_extensions() -> None:
     rules = [{"rule": "true"}]
     nested = {"x-kubernetes-validations": rules, "x-kubernetes-list-type": "map", "x-kubernetes-map-type": "atomic"}
-    found = of_field({"type": "object", "allOf": [nested | {"x-kubernetes-list-map-keys": ["a"]}]})
-    assert found[:4] == [
+    errors = field_errors({"type": "object", "allOf": [nested | {"x-kubernetes-list-map-keys": ["a"]}]})
+    assert errors[:4] == [
         "allOf[0].x-kubernetes-list-map-keys: Forbidden: must be empty to be structural",
         "allOf[0].x-kubernetes-list-type: Forbidden: must be undefined to be structural",
         "allOf[0].x-kubernetes-map-type: Forbidden: must be undefined to be structural",
@@ -207,15 +218,15 @@ def test_rules_lists_and_maps_are_not_nested() -> None:
 @pytest.mark.parametrize(
     ("schema", "count"),
     [
-        ({EITHER: True, "anyOf": INT_OR_STRING}, 0),
-        ({EITHER: True, "allOf": [{"anyOf": INT_OR_STRING}, {"pattern": "x"}]}, 0),
-        ({EITHER: True, "anyOf": INT_OR_STRING[::-1]}, 2),
-        ({EITHER: True, "allOf": [{"pattern": "x"}, {"anyOf": INT_OR_STRING}]}, 2),
-        ({EITHER: True, "anyOf": [{"type": "integer"}, {"type": "string", "pattern": "x"}]}, 2),
+        ({INT_OR_STRING: True, "anyOf": INT_OR_STRING_TYPES}, 0),
+        ({INT_OR_STRING: True, "allOf": [{"anyOf": INT_OR_STRING_TYPES}, {"pattern": "x"}]}, 0),
+        ({INT_OR_STRING: True, "anyOf": INT_OR_STRING_TYPES[::-1]}, 2),
+        ({INT_OR_STRING: True, "allOf": [{"pattern": "x"}, {"anyOf": INT_OR_STRING_TYPES}]}, 2),
+        ({INT_OR_STRING: True, "anyOf": [{"type": "integer"}, {"type": "string", "pattern": "x"}]}, 2),
     ],
 )
-def test_integer_or_string_has_two_forms(schema, count) -> None:
-    assert [each.rpartition(": ")[2] for each in of_field(schema)] == ["must be empty to be structural"] * count
+def test_int_or_string_allows_only_two_any_of_patterns(schema, count) -> None:
+    assert [error.rpartition(": ")[2] for error in field_errors(schema)] == ["must be empty to be structural"] * count
 
 
 @pytest.mark.parametrize(
@@ -238,12 +249,12 @@ def test_integer_or_string_has_two_forms(schema, count) -> None:
         ),
     ],
 )
-def test_what_no_schema_may_have(schema, expected) -> None:
-    assert of_field({"type": "object"} | schema) == [expected]
+def test_unsupported_schema_keywords_are_rejected(schema, expected) -> None:
+    assert field_errors({"type": "object"} | schema) == [expected]
 
 
-def test_null_is_no_type() -> None:
-    assert of_field({"type": "null"}) == [
+def test_null_type_is_rejected() -> None:
+    assert field_errors({"type": "null"}) == [
         f'type: Unsupported value: "null": supported values: {TYPES}',
         "type: Forbidden: type cannot be set to null, use nullable as an alternative",
     ]
@@ -313,8 +324,8 @@ KEY = "this property is in x-kubernetes-list-map-keys, so it"
         ),
     ],
 )
-def test_lists_and_maps(schema, expected) -> None:
-    assert of_field({"type": "array"} | schema) == expected
+def test_list_and_map_type_extensions_are_validated(schema, expected) -> None:
+    assert field_errors({"type": "array"} | schema) == expected
 
 
 @pytest.mark.parametrize(
@@ -355,40 +366,40 @@ def test_lists_and_maps(schema, expected) -> None:
         ),
     ],
 )
-def test_fields_of_rules(rule, expected) -> None:
+def test_cel_rule_fields_are_validated(rule, expected) -> None:
     fields = {"m": {"type": "object", "additionalProperties": {"type": "string"}}, "x": STRING}
-    found = of_field(
+    errors = field_errors(
         {"type": "object", "properties": fields, "x-kubernetes-validations": [{"rule": "true"} | rule]},
     )
-    assert found == [f"x-kubernetes-validations[0].{each}" for each in expected]
+    assert errors == [f"x-kubernetes-validations[0].{error}" for error in expected]
 
 
-def test_schemas_are_not_nested_too_deep() -> None:
+def test_schema_deeper_than_100_levels_is_rejected() -> None:
     schema = STRING | {"default": "x"}
     for _ in range(200):
         schema = {"type": "object", "properties": {"a": schema}}
-    (found,) = refusals(crd(schema))
-    assert found.endswith(".properties[a]: Forbidden: must not be nested deeper than 100 levels")
+    (error,) = crd_create_errors(crd(schema))
+    assert error.endswith(".properties[a]: Forbidden: must not be nested deeper than 100 levels")
 
 
-def test_each_version_is_looked_at() -> None:
+def test_schema_of_every_version_is_validated() -> None:
     body = crd(
         versions=[version(schema={"type": "object", "properties": {"a": {}}}), version("v2", {"type": "string"})]
     )
-    assert [each.partition(": ")[0] for each in refusals(body)] == [
+    assert [error.partition(": ")[0] for error in crd_create_errors(body)] == [
         "spec.versions[0].schema.openAPIV3Schema.properties[a].type",
         "spec.versions[1].schema.openAPIV3Schema.type",
     ]
 
 
-def test_messages_show_how_schemas_look_inside() -> None:
+def test_error_prints_schema_as_internal_go_struct() -> None:
     schema = {
         "type": "object",
         "allOf": [{"required": ["a"]}],
         "properties": {"a": {"type": "array", "items": STRING, "maximum": 3.0}, "b": {"additionalProperties": STRING}},
         "additionalProperties": False,
     }
-    (shown, *_) = refusals(one_version(schema=schema, subresources={"status": {}}))
+    (message, *_) = crd_create_errors(one_version(schema=schema, subresources={"status": {}}))
     for part in (
         '"AdditionalProperties":{"Allows":false,"Schema":null}',
         '"Items":{"Schema":{"ID":"",',
@@ -398,4 +409,4 @@ def test_messages_show_how_schemas_look_inside() -> None:
         '"AdditionalProperties":{"Allows":true,"Schema":{"ID":"",',
         '"XValidations":null}',
     ):
-        assert part in shown
+        assert part in message

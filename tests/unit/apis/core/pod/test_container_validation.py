@@ -1,4 +1,4 @@
-"""Containers of pods: restart rules, variables out of files, resources and claims, security contexts."""
+"""Test validation of container restart rules, file variables, resources, claims and security contexts."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.objects import pod_manifest
-from tests.support.pod_validation import AT, refused
-from tests.support.strategies import created, texts
+from tests.support.pod_validation import AT, pod_errors
+from tests.support.strategies import error_texts, run_create
 
-SHOWN = (
+SECURITY_CONTEXT_JSON = (
     '{{"Capabilities":{capabilities},"Privileged":{privileged},"SELinuxOptions":null,"WindowsOptions":null,'
     '"RunAsUser":null,"RunAsGroup":null,"RunAsNonRoot":null,"ReadOnlyRootFilesystem":null,'
     '"AllowPrivilegeEscalation":false,"ProcMount":null,"SeccompProfile":null,"AppArmorProfile":null}}'
@@ -70,7 +70,8 @@ CASES: list[tuple[JsonObject, list[str]]] = [
     (
         {"securityContext": {"allowPrivilegeEscalation": False, "privileged": True}},
         [
-            f"{AT}.securityContext: Invalid value: {SHOWN.format(capabilities='null', privileged='true')}: cannot set "
+            f"{AT}.securityContext: Invalid value: "
+            f"{SECURITY_CONTEXT_JSON.format(capabilities='null', privileged='true')}: cannot set "
             "`allowPrivilegeEscalation` to false and `privileged` to true"
         ],
     ),
@@ -78,7 +79,7 @@ CASES: list[tuple[JsonObject, list[str]]] = [
         {"securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"add": ["CAP_SYS_ADMIN"]}}},
         [
             f"{AT}.securityContext: Invalid value: "
-            + SHOWN.format(capabilities='{"Add":["CAP_SYS_ADMIN"],"Drop":null}', privileged="null")
+            + SECURITY_CONTEXT_JSON.format(capabilities='{"Add":["CAP_SYS_ADMIN"],"Drop":null}', privileged="null")
             + ": cannot set `allowPrivilegeEscalation` to false and `capabilities.Add` CAP_SYS_ADMIN"
         ],
     ),
@@ -110,8 +111,8 @@ CASES: list[tuple[JsonObject, list[str]]] = [
 
 
 @pytest.mark.parametrize(("container", "expected"), CASES)
-def test_containers(container: JsonObject, expected: list[str]) -> None:
-    assert refused(container) == expected
+def test_invalid_container_returns_upstream_errors(container: JsonObject, expected: list[str]) -> None:
+    assert pod_errors(container) == expected
 
 
 @pytest.mark.parametrize(
@@ -128,41 +129,43 @@ def test_containers(container: JsonObject, expected: list[str]) -> None:
         ("user", ""),
     ],
 )
-def test_users_of_windows(name: str, reason: str) -> None:
-    found = refused({"securityContext": {"windowsOptions": {"runAsUserName": name}}})
-    assert [text.partition(": Invalid value: ")[2].partition(": ")[2] for text in found] == ([reason] if reason else [])
+def test_windows_run_as_user_name_is_validated(name: str, reason: str) -> None:
+    errors = pod_errors({"securityContext": {"windowsOptions": {"runAsUserName": name}}})
+    assert [text.partition(": Invalid value: ")[2].partition(": ")[2] for text in errors] == (
+        [reason] if reason else []
+    )
 
 
-def test_variables_come_from_files_of_empty_directories() -> None:
-    def found(**source: Any) -> list[str]:
+def test_file_key_ref_requires_empty_dir_volume() -> None:
+    def validate(**source: Any) -> list[str]:
         reference = {"volumeName": "v", "path": "f", "key": "K"}
         variable = {"name": "A", "valueFrom": {"fileKeyRef": reference}}
-        return refused({"env": [variable]}, volumes=[{"name": "v", **source}])
+        return pod_errors({"env": [variable]}, volumes=[{"name": "v", **source}])
 
-    assert found(emptyDir={}) == []
-    assert found(configMap={"name": "c"}) == [
+    assert validate(emptyDir={}) == []
+    assert validate(configMap={"name": "c"}) == [
         f'{AT}.env[0].valueFrom.fileKeyRef.volumeName: Invalid value: "v": referenced volume must be of type emptyDir'
     ]
 
 
-def test_a_request_of_a_claim_is_used_once() -> None:
+def test_duplicate_and_unknown_resource_claims_are_rejected() -> None:
     claims = [{"name": "a", "resourceClaimName": "x"}]
 
-    def found(*used: JsonObject) -> list[str]:
-        return refused({"resources": {"claims": list(used)}}, resourceClaims=claims)
+    def validate(*used: JsonObject) -> list[str]:
+        return pod_errors({"resources": {"claims": list(used)}}, resourceClaims=claims)
 
     whole, part = {"name": "a"}, {"name": "a", "request": "r"}
-    assert found(part, {"name": "a", "request": "s"}) == []
-    assert found(part, part) == [f'{AT}.resources.claims[1]: Duplicate value: "a/r"']
-    assert found(part, whole) == [f'{AT}.resources.claims[1]: Duplicate value: "a"']
-    assert found(whole, part) == [f'{AT}.resources.claims[1]: Duplicate value: "a"']
-    assert found({"name": "b"}) == [
+    assert validate(part, {"name": "a", "request": "s"}) == []
+    assert validate(part, part) == [f'{AT}.resources.claims[1]: Duplicate value: "a/r"']
+    assert validate(part, whole) == [f'{AT}.resources.claims[1]: Duplicate value: "a"']
+    assert validate(whole, part) == [f'{AT}.resources.claims[1]: Duplicate value: "a"']
+    assert validate({"name": "b"}) == [
         f'{AT}.resources.claims[0]: Not found: "b": must be one of the names in pod.spec.resourceClaims: a'
     ]
 
 
 def test_ephemeral_containers_have_no_ports_probes_or_resources() -> None:
-    """Named in the order of the API's structure, whatever the order of the body."""
+    """Errors follow the Go struct's field order, not the order in the request."""
     debug = {
         "lifecycle": {"preStop": {"exec": {"command": ["x"]}}},
         "name": "d",
@@ -171,19 +174,19 @@ def test_ephemeral_containers_have_no_ports_probes_or_resources() -> None:
         "resources": {"requests": {"cpu": "1"}},
         "ports": [{"containerPort": 1}],
     }
-    why = "Forbidden: cannot be set for an Ephemeral Container"
+    message = "Forbidden: cannot be set for an Ephemeral Container"
     fields = ("ports", "resources", "livenessProbe", "lifecycle")
-    assert refused(ephemeralContainers=[debug]) == [
-        *(f"spec.ephemeralContainers[0].{field}: {why}" for field in fields),
+    assert pod_errors(ephemeralContainers=[debug]) == [
+        *(f"spec.ephemeralContainers[0].{field}: {message}" for field in fields),
         "spec.ephemeralContainers: Forbidden: cannot be set on create",
     ]
 
 
-def test_what_feature_gates_would_allow_is_dropped() -> None:
+def test_feature_gated_fields_are_dropped() -> None:
     body = pod_manifest({"lifecycle": {"stopSignal": "SIGHUP"}}, schedulingGroup={"podGroupName": "g"})
     body["spec"]["volumes"] = [{"name": "v", "projected": {"sources": [{"clusterTrustBundle": {"path": "p"}}]}}]
-    made, failures, _ = created(body)
-    assert texts(failures) == []
-    assert "lifecycle" not in made["spec"]["containers"][0]
-    assert "schedulingGroup" not in made["spec"]
-    assert made["spec"]["volumes"][0]["projected"]["sources"] == [{}]
+    created, errors, _ = run_create(body)
+    assert error_texts(errors) == []
+    assert "lifecycle" not in created["spec"]["containers"][0]
+    assert "schedulingGroup" not in created["spec"]
+    assert created["spec"]["volumes"][0]["projected"]["sources"] == [{}]

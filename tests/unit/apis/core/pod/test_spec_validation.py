@@ -1,4 +1,4 @@
-"""Rules on a pod's spec beyond its containers: claims, placement, operating systems, annotations."""
+"""Tests for pod-level validation: resource claims, placement, operating systems and annotations."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.objects import pod_manifest
-from tests.support.pod_validation import annotated, refused
-from tests.support.strategies import changed, created, texts
+from tests.support.pod_validation import annotated_pod, pod_errors
+from tests.support.strategies import error_texts, run_create, run_update
 
-NEEDED = "requiredDuringSchedulingIgnoredDuringExecution"
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 SECCOMP = "seccomp.security.alpha.kubernetes.io/pod"
 APP_ARMOR = "container.apparmor.security.beta.kubernetes.io/c"
 COST = "controller.kubernetes.io/pod-deletion-cost"
@@ -72,8 +72,8 @@ CASES: list[tuple[JsonObject, list[str]]] = [
 
 
 @pytest.mark.parametrize(("spec", "expected"), CASES)
-def test_specs(spec: JsonObject, expected: list[str]) -> None:
-    assert refused(**spec) == expected
+def test_invalid_pod_spec_errors_match_upstream(spec: JsonObject, expected: list[str]) -> None:
+    assert pod_errors(**spec) == expected
 
 
 @pytest.mark.parametrize(
@@ -97,27 +97,27 @@ def test_specs(spec: JsonObject, expected: list[str]) -> None:
         ),
     ],
 )  # fmt: skip
-def test_annotations(annotations: dict[str, str], expected: list[str]) -> None:
-    assert texts(created(annotated(annotations))[1]) == expected
+def test_well_known_annotations_are_validated(annotations: dict[str, str], expected: list[str]) -> None:
+    assert error_texts(run_create(annotated_pod(annotations))[1]) == expected
 
 
-def test_annotations_and_fields_agree() -> None:
-    body = annotated({SECCOMP: "unconfined"}, securityContext={"seccompProfile": {"type": "RuntimeDefault"}})
-    assert texts(created(body)[1]) == [
+def test_security_profile_annotations_must_match_fields() -> None:
+    body = annotated_pod({SECCOMP: "unconfined"}, securityContext={"seccompProfile": {"type": "RuntimeDefault"}})
+    assert error_texts(run_create(body)[1]) == [
         "spec.securityContext.seccompProfile.type: Forbidden: seccomp type in annotation and field must match"
     ]
     profile = {"type": "Localhost", "localhostProfile": "b"}
-    body = annotated({APP_ARMOR: "localhost/a"}, {"securityContext": {"appArmorProfile": profile}})
-    assert texts(created(body)[1]) == [
+    body = annotated_pod({APP_ARMOR: "localhost/a"}, {"securityContext": {"appArmorProfile": profile}})
+    assert error_texts(run_create(body)[1]) == [
         "spec.containers[0].securityContext.appArmorProfile.localhostProfile: Forbidden: apparmor profile in "
         "annotation and field must match"
     ]
 
 
-def test_an_annotated_profile_becomes_a_field_with_a_warning() -> None:
-    made, failures, warnings = created(annotated({APP_ARMOR: "localhost/a"}))
-    assert not failures
-    assert made["spec"]["containers"][0]["securityContext"]["appArmorProfile"] == {
+def test_apparmor_annotation_is_copied_to_field_with_warning() -> None:
+    created, errors, warnings = run_create(annotated_pod({APP_ARMOR: "localhost/a"}))
+    assert not errors
+    assert created["spec"]["containers"][0]["securityContext"]["appArmorProfile"] == {
         "type": "Localhost",
         "localhostProfile": "a",
     }
@@ -126,32 +126,35 @@ def test_an_annotated_profile_becomes_a_field_with_a_warning() -> None:
     ]
 
 
-def test_a_cost_that_was_wrong_may_stay() -> None:
-    old = created(pod_manifest())[0]
+def test_update_allows_existing_invalid_deletion_cost() -> None:
+    old = run_create(pod_manifest())[0]
     old["metadata"]["annotations"] = {COST: "high"}
-    body = annotated({COST: "high", "a": "b"})
-    assert texts(changed(old, body)[1]) == []
-    assert len(set(texts(changed(created(pod_manifest())[0], body)[1]))) == 1
+    body = annotated_pod({COST: "high", "a": "b"})
+    assert error_texts(run_update(old, body)[1]) == []
+    assert len(set(error_texts(run_update(run_create(pod_manifest())[0], body)[1]))) == 1
 
 
-def test_profiles_in_annotations_stay() -> None:
-    old = created(annotated({APP_ARMOR: "unconfined"}))[0]
-    found = texts(changed(old, annotated({APP_ARMOR: "runtime/default"}))[1])
-    assert f"metadata.annotations[{APP_ARMOR}]: Forbidden: may not remove or update AppArmor annotations" in found
+def test_apparmor_annotations_are_immutable() -> None:
+    old = run_create(annotated_pod({APP_ARMOR: "unconfined"}))[0]
+    messages = error_texts(run_update(old, annotated_pod({APP_ARMOR: "runtime/default"}))[1])
+    assert f"metadata.annotations[{APP_ARMOR}]: Forbidden: may not remove or update AppArmor annotations" in messages
 
 
 def test_label_keys_are_merged_into_selectors() -> None:
-    """So the scheduler needs to know selectors only; keys that the pod does not have say nothing."""
+    """Keys that are missing from the pod's labels are ignored."""
     constraint = {"maxSkew": 1, "topologyKey": "z", "whenUnsatisfiable": "ScheduleAnyway", "labelSelector": {}}
     term = {"topologyKey": "z", "labelSelector": {"matchLabels": {"x": "y"}}, "mismatchLabelKeys": ["app"]}
     body = pod_manifest(
         topologySpreadConstraints=[{**constraint, "matchLabelKeys": ["app", "missing"]}],
-        affinity={"podAntiAffinity": {NEEDED: [term]}},
+        affinity={"podAntiAffinity": {REQUIRED: [term]}},
     )
     body["metadata"]["labels"] = {"app": "web"}
-    made, failures, _ = created(body)
-    assert texts(failures) == []
-    spread, anti = made["spec"]["topologySpreadConstraints"][0], made["spec"]["affinity"]["podAntiAffinity"][NEEDED][0]
+    created, errors, _ = run_create(body)
+    assert error_texts(errors) == []
+    spread, anti = (
+        created["spec"]["topologySpreadConstraints"][0],
+        created["spec"]["affinity"]["podAntiAffinity"][REQUIRED][0],
+    )
     assert spread["labelSelector"]["matchExpressions"] == [{"key": "app", "operator": "In", "values": ["web"]}]
     assert anti["labelSelector"] == {
         "matchLabels": {"x": "y"},
@@ -159,64 +162,64 @@ def test_label_keys_are_merged_into_selectors() -> None:
     }
 
 
-def test_a_merged_key_is_in_the_selector_once() -> None:
+def test_match_label_key_cannot_also_be_in_selector() -> None:
     term = {"topologyKey": "z", "labelSelector": {"matchLabels": {"app": "web"}}, "matchLabelKeys": ["app"]}
-    body = pod_manifest(affinity={"podAffinity": {NEEDED: [term]}})
+    body = pod_manifest(affinity={"podAffinity": {REQUIRED: [term]}})
     body["metadata"]["labels"] = {"app": "web"}
-    assert texts(created(body)[1]) == [
-        f'spec.affinity.podAffinity.{NEEDED}[0][0]: Invalid value: "app": exists in both matchLabelKeys and '
+    assert error_texts(run_create(body)[1]) == [
+        f'spec.affinity.podAffinity.{REQUIRED}[0][0]: Invalid value: "app": exists in both matchLabelKeys and '
         "labelSelector"
     ]
 
 
-def test_the_resources_of_a_pod_come_from_its_containers() -> None:
-    made, failures, _ = created(
+def test_pod_level_requests_default_from_containers_and_limits() -> None:
+    created, errors, _ = run_create(
         pod_manifest({"resources": {"requests": {"cpu": "100m"}}}, resources={"limits": {"cpu": "1", "memory": "1Gi"}})
     )
-    assert texts(failures) == []
-    assert made["spec"]["resources"]["requests"] == {"cpu": "100m", "memory": "1Gi"}
+    assert error_texts(errors) == []
+    assert created["spec"]["resources"]["requests"] == {"cpu": "100m", "memory": "1Gi"}
 
 
-def test_init_containers_count_for_the_resources_of_a_pod() -> None:
-    initial = [{"name": "a", "image": "i", "resources": {"requests": {"cpu": "2"}}}]
-    assert refused(initContainers=initial, resources={"requests": {"cpu": "1"}}) == [
+def test_pod_level_requests_must_cover_init_containers() -> None:
+    init_containers = [{"name": "a", "image": "i", "resources": {"requests": {"cpu": "2"}}}]
+    assert pod_errors(initContainers=init_containers, resources={"requests": {"cpu": "1"}}) == [
         'spec.resources.requests[cpu]: Invalid value: "1": must be greater than or equal to aggregate container '
         "requests of 2"
     ]
 
 
-def test_hostnames_of_pods() -> None:
-    assert refused(hostnameOverride="a.b") == []
-    assert [text.partition(":")[0] for text in refused(hostnameOverride="a" * 65)] == ["spec.hostnameOverride"]
-    assert refused(hostnameOverride="", hostNetwork=True, setHostnameAsFQDN=True)[:2] == [
+def test_hostname_override_is_validated() -> None:
+    assert pod_errors(hostnameOverride="a.b") == []
+    assert [text.partition(":")[0] for text in pod_errors(hostnameOverride="a" * 65)] == ["spec.hostnameOverride"]
+    assert pod_errors(hostnameOverride="", hostNetwork=True, setHostnameAsFQDN=True)[:2] == [
         "spec.hostnameOverride: Forbidden: may not be specified when setHostnameAsFQDN is true",
         "spec.hostnameOverride: Forbidden: may not be specified when hostNetwork is true",
     ]
 
 
-def test_pods_with_users_of_their_own() -> None:
+def test_user_namespace_forbids_host_namespaces_and_devices() -> None:
     devices = [{"name": "v", "devicePath": "/d"}]
     container = {"name": "c", "image": "i", "volumeDevices": devices}
     volumes = [{"name": "v", "persistentVolumeClaim": {"claimName": "x"}}]
-    assert refused(hostUsers=False, hostNetwork=True, hostIPC=True, containers=[container], volumes=volumes) == [
+    assert pod_errors(hostUsers=False, hostNetwork=True, hostIPC=True, containers=[container], volumes=volumes) == [
         "spec.hostNetwork: Forbidden: when `hostUsers` is false",
         "spec.HostIPC: Forbidden: when `hostUsers` is false",
         "spec.containers[0].volumeDevices: Forbidden: when `hostUsers` is false",
     ]
 
 
-def test_no_restart_for_the_sake_of_a_resize_while_a_pod_starts() -> None:
+def test_only_sidecar_init_containers_may_restart_on_resize() -> None:
     policies = [{"resourceName": "cpu", "restartPolicy": "RestartContainer"}]
     first = {"name": "first", "image": "i", "resizePolicy": policies}
-    assert refused(initContainers=[{**first, "restartPolicy": "Always"}]) == []
-    assert refused(initContainers=[first]) == [
+    assert pod_errors(initContainers=[{**first, "restartPolicy": "Always"}]) == []
+    assert pod_errors(initContainers=[first]) == [
         'spec.initContainers[0].resizePolicy[0].restartPolicy: Invalid value: "RestartContainer": must not be set to '
         "'RestartContainer' for non-sidecar initContainers"
     ]
 
 
 @pytest.mark.parametrize(
-    ("address", "why"),
+    ("address", "reason"),
     [
         ("10.0.0.1", ""),
         ("fe80::1", ""),
@@ -226,7 +229,7 @@ def test_no_restart_for_the_sake_of_a_resize_while_a_pod_starts() -> None:
         ("::ffff:10.0.0.1", "must not be an IPv4-mapped IPv6 address"),
     ],
 )
-def test_addresses_in_pods(address: str, why: str) -> None:
-    at = "spec.dnsConfig.nameservers[0]"
-    expected = [f'{at}: Invalid value: "{address}": {why}'] if why else []
-    assert refused(dnsConfig={"nameservers": [address]}) == expected
+def test_nameserver_ips_are_validated_strictly(address: str, reason: str) -> None:
+    path = "spec.dnsConfig.nameservers[0]"
+    expected = [f'{path}: Invalid value: "{address}": {reason}'] if reason else []
+    assert pod_errors(dnsConfig={"nameservers": [address]}) == expected

@@ -1,4 +1,4 @@
-"""Reports about pods, resizes, and warnings about new pods."""
+"""Tests for pod status updates, resizing and creation warnings."""
 
 from __future__ import annotations
 
@@ -13,45 +13,45 @@ from kube32_sim.apis.core.pod.strategy import PodStrategy
 from kube32_sim.apis.core.pod.validation.status import pod_status_warnings
 from kube32_sim.apis.core.pod.validation.warnings import overlapping_path_warnings, pod_template_warnings
 from tests.support.objects import pod_manifest
-from tests.support.pod_validation import after
-from tests.support.strategies import changed, context_of, created, row_of, texts
+from tests.support.pod_validation import pod_status_errors
+from tests.support.strategies import context_of, error_texts, resource_type_of, run_create, run_update
 
 
-def test_a_report_keeps_the_quality_of_service() -> None:
-    old = created(pod_manifest())[0]
-    assert after(old, {"phase": "Running"}) == []
-    assert after(old, {"qosClass": "Guaranteed"}) == [
+def test_qos_class_is_immutable() -> None:
+    old = run_create(pod_manifest())[0]
+    assert pod_status_errors(old, {"phase": "Running"}) == []
+    assert pod_status_errors(old, {"qosClass": "Guaranteed"}) == [
         'status.qosClass: Invalid value: "Guaranteed": field is immutable'
     ]
 
 
-def test_a_report_keeps_the_generations_it_does_not_name() -> None:
-    old = created(pod_manifest())[0]
+def test_status_update_preserves_omitted_observed_generations() -> None:
+    old = run_create(pod_manifest())[0]
     old["status"] |= {"observedGeneration": 3, "conditions": [{"type": "Ready", "observedGeneration": 2}]}
     conditions = [{"type": "Ready", "status": "True"}, {"type": "PodScheduled", "status": "True"}]
-    new, failures = changed(old, {**pod_manifest(), "status": {"conditions": conditions}}, "status")
-    assert not failures
+    new, errors = run_update(old, {**pod_manifest(), "status": {"conditions": conditions}}, "status")
+    assert not errors
     assert new["status"]["observedGeneration"] == 3
-    assert [each.get("observedGeneration") for each in new["status"]["conditions"]] == [2, None]
+    assert [condition.get("observedGeneration") for condition in new["status"]["conditions"]] == [2, None]
 
 
-def test_reported_addresses_are_one_of_each_family() -> None:
-    old = created(pod_manifest())[0]
+def test_pod_ips_allow_one_address_per_family() -> None:
+    old = run_create(pod_manifest())[0]
     addresses = [{"ip": "10.0.0.1"}, {"ip": "10.0.0.1"}]
-    assert after(old, {"podIP": "10.0.0.1", "podIPs": addresses}) == [
+    assert pod_status_errors(old, {"podIP": "10.0.0.1", "podIPs": addresses}) == [
         'status.podIPs: Invalid value: [{"IP":"10.0.0.1"},{"IP":"10.0.0.1"}]: may specify no more than one IP for each '
         "IP family",
     ]
     old["status"] |= {"podIP": "10.0.0.01", "podIPs": [{"ip": "10.0.0.01"}]}
-    assert after(old, {"podIP": "10.0.0.01", "podIPs": [{"ip": "10.0.0.01"}]}) == []
+    assert pod_status_errors(old, {"podIP": "10.0.0.01", "podIPs": [{"ip": "10.0.0.01"}]}) == []
 
 
-def test_a_report_is_about_the_pod_as_it_is() -> None:
-    old = created(pod_manifest(nodeName="n"))[0]
-    report = {"nominatedNodeName": "m", "observedGeneration": -1, "conditions": [{"type": "a b"}]}
-    found = after(old, report)
-    assert found[0].startswith('status.conditions[0].Type: Invalid value: "a b": name part must consist of')
-    assert found[1:] == [
+def test_status_update_validates_conditions_nomination_and_generation() -> None:
+    old = run_create(pod_manifest(nodeName="n"))[0]
+    status = {"nominatedNodeName": "m", "observedGeneration": -1, "conditions": [{"type": "a b"}]}
+    messages = pod_status_errors(old, status)
+    assert messages[0].startswith('status.conditions[0].Type: Invalid value: "a b": name part must consist of')
+    assert messages[1:] == [
         "status.nominatedNodeName: Forbidden: may not be set on pods that are already bound to a node",
         "status.observedGeneration: Invalid value: -1: must be a non-negative integer",
     ]
@@ -71,142 +71,142 @@ def rule(action: str, *values: int) -> JsonObject:
         ({"restartPolicy": "Never", "restartPolicyRules": [rule("RestartAllContainers", 4)]}, False),
     ],
 )
-def test_what_ended_stays_so_unless_its_rules_start_it_again(container: JsonObject, stays: bool) -> None:
+def test_terminated_container_restarts_only_if_policy_allows(container: JsonObject, stays: bool) -> None:
     spec = {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i", **container}]}
-    old, failures, _ = created(pod_manifest(**spec))
-    assert not failures
+    old, errors, _ = run_create(pod_manifest(**spec))
+    assert not errors
     old["status"]["containerStatuses"] = [{"name": "c", "state": {"terminated": {"exitCode": 3}}}]
-    found = after(old, {"containerStatuses": [{"name": "c", "state": {"running": {}}}]})
-    why = "status.containerStatuses[0].state: Forbidden: may not be transitioned to non-terminated state"
-    assert found == ([why] if stays else [])
+    messages = pod_status_errors(old, {"containerStatuses": [{"name": "c", "state": {"running": {}}}]})
+    message = "status.containerStatuses[0].state: Forbidden: may not be transitioned to non-terminated state"
+    assert messages == ([message] if stays else [])
 
 
-def test_the_claim_for_extended_resources() -> None:
+def test_extended_resource_claim_status_is_validated() -> None:
     resources = {"limits": {"example.com/a": "1"}}
-    old = created(pod_manifest(containers=[{"name": "c", "image": "i", "resources": resources}]))[0]
+    old = run_create(pod_manifest(containers=[{"name": "c", "image": "i", "resources": resources}]))[0]
     good = {"containerName": "c", "resourceName": "example.com/a", "requestName": "r"}
     claim = {"resourceClaimName": "x", "requestMappings": [good]}
-    at = "status.extendedResourceClaimStatus"
-    assert after(old, {"extendedResourceClaimStatus": claim}) == []
-    assert after(old, {"extendedResourceClaimStatus": {}}) == [
-        f"{at}.requestMappings: Required value: at least one request mapping is required",
-        f"{at}.resourceClaimName: Required value",
+    path = "status.extendedResourceClaimStatus"
+    assert pod_status_errors(old, {"extendedResourceClaimStatus": claim}) == []
+    assert pod_status_errors(old, {"extendedResourceClaimStatus": {}}) == [
+        f"{path}.requestMappings: Required value: at least one request mapping is required",
+        f"{path}.resourceClaimName: Required value",
     ]
-    wrong = [good, good, {**good, "containerName": "d"}, {**good, "resourceName": "cpu"}]
+    invalid = [good, good, {**good, "containerName": "d"}, {**good, "resourceName": "cpu"}]
     assert [
         text.partition(": ")[0]
-        for text in after(old, {"extendedResourceClaimStatus": {**claim, "requestMappings": wrong}})
+        for text in pod_status_errors(old, {"extendedResourceClaimStatus": {**claim, "requestMappings": invalid}})
     ] == [
-        f"{at}.requestMappings[1].containerName",
-        f"{at}.requestMappings[1].resourceName",
-        f"{at}.requestMappings[1].requestName",
-        f"{at}.requestMappings[2].containerName",
-        f"{at}.requestMappings[3].resourceName",
+        f"{path}.requestMappings[1].containerName",
+        f"{path}.requestMappings[1].resourceName",
+        f"{path}.requestMappings[1].requestName",
+        f"{path}.requestMappings[2].containerName",
+        f"{path}.requestMappings[3].resourceName",
     ]
 
 
-def test_reported_claims_users_and_health_are_checked() -> None:
-    old = created(pod_manifest())[0]
+def test_claim_user_and_resource_health_statuses_are_validated() -> None:
+    old = run_create(pod_manifest())[0]
     health = {"name": "cpu", "resources": [{"resourceID": "a", "health": "Odd"}]}
     container = {"name": "c", "image": "i", "user": {"linux": {"uid": -1, "gid": 0}}}
-    report = {
+    status = {
         "resourceClaimStatuses": [{"name": "x"}],
         "containerStatuses": [{**container, "allocatedResourcesStatus": [health]}],
     }
-    at = "status.containerStatuses[0]"
-    assert after(old, report) == [
+    path = "status.containerStatuses[0]"
+    assert pod_status_errors(old, status) == [
         'status.resourceClaimStatuses[0].name: Invalid value: "x": must match the name of an entry in '
         "`spec.resourceClaims`",
-        f"{at}.user.linux.uid: Invalid value: -1: must be between 0 and 2147483647, inclusive",
-        f'{at}.allocatedResourcesStatus[0].name: Invalid value: "cpu": must match one of the container\'s resource '
-        "requests",
-        f'{at}.allocatedResourcesStatus[0].resources[0].health: Unsupported value: "Odd": supported values: "Healthy", '
-        '"Unhealthy", "Unknown"',
+        f"{path}.user.linux.uid: Invalid value: -1: must be between 0 and 2147483647, inclusive",
+        f'{path}.allocatedResourcesStatus[0].name: Invalid value: "cpu": must match one of the container\'s '
+        "resource requests",
+        f'{path}.allocatedResourcesStatus[0].resources[0].health: Unsupported value: "Odd": supported values: '
+        '"Healthy", "Unhealthy", "Unknown"',
     ]
 
 
-def resized(old: JsonObject, body: JsonObject) -> list[str]:
-    return texts(changed(old, body, "resize")[1])
+def resize_errors(old: JsonObject, body: JsonObject) -> list[str]:
+    return error_texts(run_update(old, body, "resize")[1])
 
 
-def sized(*, limits: JsonObject | None = None, **requests: str) -> JsonObject:
+def pod_with_resources(*, limits: JsonObject | None = None, **requests: str) -> JsonObject:
     return pod_manifest({"resources": {"requests": requests, **({"limits": limits} if limits else {})}})
 
 
-def test_a_resize_changes_cpu_and_memory() -> None:
-    old = created(sized(cpu="1", memory="1Mi"))[0]
-    new, failures = changed(old, sized(cpu="2", memory="1Mi"), "resize")
-    assert not failures
+def test_resize_can_change_but_not_remove_requests() -> None:
+    old = run_create(pod_with_resources(cpu="1", memory="1Mi"))[0]
+    new, errors = run_update(old, pod_with_resources(cpu="2", memory="1Mi"), "resize")
+    assert not errors
     assert new["spec"]["containers"][0]["resources"]["requests"]["cpu"] == "2"
-    assert resized(old, sized(cpu="2")) == [
+    assert resize_errors(old, pod_with_resources(cpu="2")) == [
         "spec.containers[0].resources.requests: Forbidden: resource requests cannot be removed"
     ]
 
 
-def test_a_memory_limit_may_shrink() -> None:
-    old = created(sized(limits={"memory": "2Mi"}, memory="1Mi"))[0]
-    assert resized(old, sized(limits={"memory": "1Mi"}, memory="1Mi")) == []
+def test_resize_can_lower_memory_limit() -> None:
+    old = run_create(pod_with_resources(limits={"memory": "2Mi"}, memory="1Mi"))[0]
+    assert resize_errors(old, pod_with_resources(limits={"memory": "1Mi"}, memory="1Mi")) == []
 
 
-def test_a_resize_changes_nothing_else() -> None:
-    old = created(sized(cpu="1"))[0]
+def test_resize_rejects_other_changes() -> None:
+    old = run_create(pod_with_resources(cpu="1"))[0]
     only = "spec: Forbidden: only cpu and memory resources are mutable"
-    assert resized(old, sized(**{"cpu": "1", "ephemeral-storage": "1"})) == [only]
+    assert resize_errors(old, pod_with_resources(**{"cpu": "1", "ephemeral-storage": "1"})) == [only]
     policy = [{"resourceName": "cpu", "restartPolicy": "NotRequired"}]
-    assert resized(old, pod_manifest({"resources": {"requests": {"cpu": "1"}}, "resizePolicy": policy})) == [only]
+    assert resize_errors(old, pod_manifest({"resources": {"requests": {"cpu": "1"}}, "resizePolicy": policy})) == [only]
     renamed = pod_manifest({"name": "d", "resources": {"requests": {"cpu": "1"}}})
-    assert resized(old, renamed) == [
+    assert resize_errors(old, renamed) == [
         "spec.containers[0].name: Forbidden: containers may not be renamed or reordered on resize"
     ]
-    two = sized(cpu="1")
+    two = pod_with_resources(cpu="1")
     two["spec"]["containers"].append({"name": "d", "image": "i"})
-    assert resized(old, two) == ["spec.containers: Forbidden: containers may not be added or removed on resize"]
+    assert resize_errors(old, two) == ["spec.containers: Forbidden: containers may not be added or removed on resize"]
 
 
-def test_containers_that_start_a_pod_are_resized_too() -> None:
+def test_init_containers_can_be_resized() -> None:
     first = {"name": "first", "image": "i", "resources": {"requests": {"cpu": "1"}}}
-    old = created(pod_manifest({"resources": {"requests": {"cpu": "1"}}}, initContainers=[first]))[0]
+    old = run_create(pod_manifest({"resources": {"requests": {"cpu": "1"}}}, initContainers=[first]))[0]
     bigger = {**first, "resources": {"requests": {"cpu": "2"}}}
-    assert resized(old, pod_manifest({"resources": {"requests": {"cpu": "1"}}}, initContainers=[bigger])) == []
+    assert resize_errors(old, pod_manifest({"resources": {"requests": {"cpu": "1"}}}, initContainers=[bigger])) == []
     more = {**first, "resources": {"requests": {"cpu": "1", "ephemeral-storage": "1"}}}
-    assert resized(old, pod_manifest({"resources": {"requests": {"cpu": "1"}}}, initContainers=[more])) == [
+    assert resize_errors(old, pod_manifest({"resources": {"requests": {"cpu": "1"}}}, initContainers=[more])) == [
         "spec.initContainers[0]: Forbidden: only cpu and memory resources for init or sidecar containers are mutable"
     ]
 
 
-def test_a_pod_as_a_whole_is_resized() -> None:
-    old = created(pod_manifest(resources={"requests": {"cpu": "1"}}))[0]
-    assert resized(old, pod_manifest(resources={"requests": {"cpu": "2"}})) == []
-    assert resized(old, pod_manifest()) == [
+def test_pod_level_resources_can_be_resized() -> None:
+    old = run_create(pod_manifest(resources={"requests": {"cpu": "1"}}))[0]
+    assert resize_errors(old, pod_manifest(resources={"requests": {"cpu": "2"}})) == []
+    assert resize_errors(old, pod_manifest()) == [
         'spec: Invalid value: "Burstable": Pod QOS Class may not change as a result of resizing',
         "spec.resources: Forbidden: pod-level resources cannot be removed",
     ]
-    assert resized(old, pod_manifest(resources={"requests": {"memory": "1"}})) == [
+    assert resize_errors(old, pod_manifest(resources={"requests": {"memory": "1"}})) == [
         "spec.resources.requests: Forbidden: pod-level resource requests cannot be removed"
     ]
-    assert resized(
+    assert resize_errors(
         old,
         pod_manifest(resources={"requests": {"cpu": "1", "hugepages-2Mi": "2Mi"}, "limits": {"hugepages-2Mi": "2Mi"}}),
     ) == ["spec: Forbidden: only cpu and memory resources are mutable at pod-level"]
 
 
-def warned(container: JsonObject | None = None, **spec: Any) -> list[str]:
-    _, failures, warnings = created(pod_manifest(container, **spec))
-    assert texts(failures) == []
+def create_warnings(container: JsonObject | None = None, **spec: Any) -> list[str]:
+    _, errors, warnings = run_create(pod_manifest(container, **spec))
+    assert error_texts(errors) == []
     return warnings
 
 
-def test_changes_of_pods_warn_nobody() -> None:
-    old, _, warnings = created(pod_manifest(imagePullSecrets=[{"name": ""}]))
+def test_pod_updates_produce_no_warnings() -> None:
+    old, _, warnings = run_create(pod_manifest(imagePullSecrets=[{"name": ""}]))
     assert warnings
     body = pod_manifest()
-    where = context_of(row_of(body), body)
-    assert PodStrategy().warnings(old, old, where) == []
+    context = context_of(resource_type_of(body), body)
+    assert PodStrategy().warnings(old, old, context) == []
 
 
-def test_addresses_are_written_the_short_way() -> None:
+def test_non_canonical_ipv6_addresses_produce_warnings() -> None:
     config = {"nameservers": ["2001:DB8::1", "1.1.1.1"]}
-    assert warned(dnsConfig=config, hostAliases=[{"ip": "2001:db8:0::1", "hostnames": ["h"]}]) == [
+    assert create_warnings(dnsConfig=config, hostAliases=[{"ip": "2001:db8:0::1", "hostnames": ["h"]}]) == [
         'spec.dnsConfig.nameservers[0]: IPv6 address "2001:DB8::1" should be in RFC 5952 canonical format '
         '("2001:db8::1")',
         'spec.hostAliases[0].ip: IPv6 address "2001:db8:0::1" should be in RFC 5952 canonical format ("2001:db8::1")',
@@ -217,9 +217,9 @@ def test_addresses_are_written_the_short_way() -> None:
     ]
 
 
-def test_paths_that_overlap() -> None:
+def test_overlapping_volume_paths_produce_warnings() -> None:
     items = [{"key": "a", "path": "x"}, {"key": "b", "path": "x/y"}, {"key": "c", "path": "xy"}]
-    assert warned(volumes=[{"name": "v", "configMap": {"name": "m", "items": items}}]) == [
+    assert create_warnings(volumes=[{"name": "v", "configMap": {"name": "m", "items": items}}]) == [
         'volume "v" (ConfigMap "m"): overlapping paths: "x/y" with "x"'
     ]
     sources = [
@@ -227,7 +227,7 @@ def test_paths_that_overlap() -> None:
         {"downwardAPI": {"items": [{"path": "t/l", "fieldRef": {"fieldPath": "metadata.name"}}]}},
         {},
     ]
-    assert warned(volumes=[{"name": "v", "projected": {"sources": sources}}]) == [
+    assert create_warnings(volumes=[{"name": "v", "projected": {"sources": sources}}]) == [
         'volume "v" (Projected): overlapping paths: "t/l" (DownwardAPI) with "t" (Secret "s")',
         'volume "v" (Projected) has no sources provided',
     ]
@@ -247,31 +247,31 @@ PROJECTED: dict[str, JsonObject] = {
 
 
 def source_at(name: str, path: str) -> JsonObject:
-    found: JsonObject = orjson.loads(orjson.dumps(PROJECTED[name]).replace(b"PATH", path.encode()))
-    return found
+    source: JsonObject = orjson.loads(orjson.dumps(PROJECTED[name]).replace(b"PATH", path.encode()))
+    return source
 
 
 @pytest.mark.parametrize("paths", [("test", "test"), ("test", "test/file"), ("test/file", "test")])
 @pytest.mark.parametrize("name", PROJECTED)
-def test_a_projected_file_is_told_of_with_its_source(name: str, paths: tuple[str, str]) -> None:
+def test_projected_overlap_warning_names_sources(name: str, paths: tuple[str, str]) -> None:
     sources = [source_at('Secret "Test"', paths[0]), source_at(name, paths[1])]
     assert overlapping_path_warnings([{"name": "v", "projected": {"sources": sources}}]) == [
         f'volume "v" (Projected): overlapping paths: "{paths[1]}" ({name}) with "{paths[0]}" (Secret "Test")'
     ]
 
 
-def test_each_pair_of_projected_files_is_told_of_once() -> None:
+def test_each_overlapping_pair_is_reported_once() -> None:
     sources = [
         source_at("DownwardAPI", "a/b"),
         source_at('Secret "Test"', "a/"),
         source_at("ServiceAccountToken", "a"),
         source_at('ConfigMap "Test"', "ab"),
     ]
-    head = 'volume "v" (Projected): overlapping paths: '
+    prefix = 'volume "v" (Projected): overlapping paths: '
     assert overlapping_path_warnings([{"name": "v", "projected": {"sources": sources}}]) == [
-        f'{head}"a" (Secret "Test") with "a/b" (DownwardAPI)',
-        f'{head}"a" (ServiceAccountToken) with "a/b" (DownwardAPI)',
-        f'{head}"a" (ServiceAccountToken) with "a" (Secret "Test")',
+        f'{prefix}"a" (Secret "Test") with "a/b" (DownwardAPI)',
+        f'{prefix}"a" (ServiceAccountToken) with "a/b" (DownwardAPI)',
+        f'{prefix}"a" (ServiceAccountToken) with "a" (Secret "Test")',
     ]
 
 
@@ -280,7 +280,7 @@ def named_port(name: str, port: int) -> JsonObject:
 
 
 @pytest.mark.parametrize(
-    ("starting", "running", "told"),
+    ("init_ports", "app_ports", "duplicates"),
     [
         ([], [["x"], ["x"]], [("containers[1].ports[0]", "containers[0].ports[0]")]),
         ([], [["x"], ["y", "x"]], [("containers[1].ports[1]", "containers[0].ports[0]")]),
@@ -294,43 +294,50 @@ def named_port(name: str, port: int) -> JsonObject:
         ([["x"]], [["y"], ["", ""]], []),
     ],
 )
-@pytest.mark.parametrize("at", ["", "spec.template"])
-def test_ports_of_one_name(starting: list[list[str]], running: list[list[str]], told: Any, at: str) -> None:
+@pytest.mark.parametrize("path", ["", "spec.template"])
+def test_duplicate_port_names_produce_warnings(
+    init_ports: list[list[str]], app_ports: list[list[str]], duplicates: Any, path: str
+) -> None:
     numbers = count(1)
     containers = [
-        [{"ports": [named_port(n, next(numbers)) for n in names]} for names in many] for many in (starting, running)
+        [{"ports": [named_port(n, next(numbers)) for n in names]} for names in group]
+        for group in (init_ports, app_ports)
     ]
     template = {"spec": {"initContainers": containers[0], "containers": containers[1]}}
-    spec = f"{at}.spec" if at else "spec"
-    assert pod_template_warnings(template, at) == [
-        f'{spec}.{here}: duplicate port name "x" with {spec}.{there}, services and probes that select ports by name '
-        f"will use {spec}.{there}"
-        for here, there in told
+    spec = f"{path}.spec" if path else "spec"
+    assert pod_template_warnings(template, path) == [
+        f'{spec}.{duplicate}: duplicate port name "x" with {spec}.{first}, services and probes that select ports '
+        f"by name will use {spec}.{first}"
+        for duplicate, first in duplicates
     ]
 
 
-@pytest.mark.parametrize(("value", "told"), [("a b", True), ("-1", True), ("x" * 64, True), ("", False), ("ok", False)])
-def test_preferred_values_that_no_node_has(value: str, told: bool) -> None:
+@pytest.mark.parametrize(
+    ("value", "warns"), [("a b", True), ("-1", True), ("x" * 64, True), ("", False), ("ok", False)]
+)
+def test_invalid_preferred_affinity_values_produce_warnings(value: str, warns: bool) -> None:
     expression = {"key": "k", "operator": "In", "values": ["fine", value]}
-    wished = [{"weight": 1, "preference": {"matchExpressions": [expression]}}]
-    found = warned(affinity={"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": wished}})
-    at = "spec.affinity.nodeAffinity.preferredDuringSchedulingIgnoredDuringExecution[0].preference"
-    assert [text.partition(" is invalid, ")[0] for text in found] == (
-        [f"{at}.matchExpressions[0].values[1]: {value}"] if told else []
+    preferred = [{"weight": 1, "preference": {"matchExpressions": [expression]}}]
+    messages = create_warnings(
+        affinity={"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}
+    )
+    path = "spec.affinity.nodeAffinity.preferredDuringSchedulingIgnoredDuringExecution[0].preference"
+    assert [text.partition(" is invalid, ")[0] for text in messages] == (
+        [f"{path}.matchExpressions[0].values[1]: {value}"] if warns else []
     )
 
 
-def test_ports_on_an_address_without_a_host_port() -> None:
-    assert warned({"ports": [{"containerPort": 80, "hostIP": "127.0.0.1"}]}) == [
+def test_host_ip_without_host_port_produces_warning() -> None:
+    assert create_warnings({"ports": [{"containerPort": 80, "hostIP": "127.0.0.1"}]}) == [
         "spec.containers[0].ports[0]: hostIP set without hostPort: {Name: HostPort:0 ContainerPort:80 Protocol:TCP "
         "HostIP:127.0.0.1}"
     ]
 
 
-def test_affinity_to_nobody() -> None:
+def test_null_affinity_selector_produces_warning() -> None:
     terms = [{"weight": 1, "podAffinityTerm": {"topologyKey": "z"}}]
     field = "preferredDuringSchedulingIgnoredDuringExecution"
-    assert warned(affinity={"podAffinity": {field: terms}}) == [
+    assert create_warnings(affinity={"podAffinity": {field: terms}}) == [
         f"spec.affinity.podAffinity.{field}[0].podAffinityTerm.labelSelector: a null labelSelector results in matching "
         "no pod"
     ]

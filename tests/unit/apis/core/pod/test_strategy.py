@@ -1,4 +1,4 @@
-"""Pods: defaults, what a new one's status is, how generations count, grace, quality of service."""
+"""Tests for pod defaults, initial status, generations, grace periods and QoS classes."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from kube32_sim.apis.core.pod.defaults import default_pod_template, default_pull
 from kube32_sim.apis.core.pod.resources import qos_class
 from kube32_sim.apis.core.pod.strategy import PodStrategy
 from tests.support import objects
-from tests.support.strategies import NOW, changed, created
+from tests.support.strategies import NOW, run_create, run_update
 
 
 def pod(container: JsonObject | None = None, **spec: Any) -> JsonObject:
@@ -19,17 +19,17 @@ def pod(container: JsonObject | None = None, **spec: Any) -> JsonObject:
 
 
 def container_of(body: JsonObject) -> JsonObject:
-    made: JsonObject = created(body)[0]["spec"]["containers"][0]
-    return made
+    created: JsonObject = run_create(body)[0]["spec"]["containers"][0]
+    return created
 
 
-def test_a_plain_pod() -> None:
-    made, failures, warnings = created({**pod(), "status": {"phase": "Running", "podIP": "1.2.3.4"}})
-    assert not failures
+def test_create_applies_defaults_and_resets_status() -> None:
+    created, errors, warnings = run_create({**pod(), "status": {"phase": "Running", "podIP": "1.2.3.4"}})
+    assert not errors
     assert not warnings
-    assert made["metadata"]["generation"] == 1
-    assert made["status"] == {"phase": "Pending", "qosClass": "BestEffort"}
-    assert made["spec"] == {
+    assert created["metadata"]["generation"] == 1
+    assert created["status"] == {"phase": "Pending", "qosClass": "BestEffort"}
+    assert created["spec"] == {
         "containers": [
             {
                 "name": "c",
@@ -62,12 +62,12 @@ def test_a_plain_pod() -> None:
         ("", "IfNotPresent"),
     ],
 )
-def test_pull_policies(image: str, policy: str) -> None:
+def test_default_pull_policy_depends_on_image_tag(image: str, policy: str) -> None:
     assert default_pull_policy(image) == policy
 
 
-def test_probes_and_hooks() -> None:
-    made = container_of(
+def test_probes_and_lifecycle_hooks_get_defaults() -> None:
+    created = container_of(
         pod(
             {
                 "livenessProbe": {"httpGet": {"port": 80}, "periodSeconds": 3},
@@ -76,23 +76,25 @@ def test_probes_and_hooks() -> None:
             }
         )
     )
-    assert made["livenessProbe"] == {
+    assert created["livenessProbe"] == {
         "httpGet": {"port": 80, "path": "/", "scheme": "HTTP"},
         "timeoutSeconds": 1,
         "periodSeconds": 3,
         "successThreshold": 1,
         "failureThreshold": 3,
     }
-    assert made["lifecycle"]["postStart"]["httpGet"] == {"port": "http", "path": "x", "scheme": "HTTP"}
-    assert made["readinessProbe"]["grpc"]["service"] == ""
+    assert created["lifecycle"]["postStart"]["httpGet"] == {"port": "http", "path": "x", "scheme": "HTTP"}
+    assert created["readinessProbe"]["grpc"]["service"] == ""
 
 
 def test_requests_are_taken_from_limits() -> None:
-    made = container_of(pod({"resources": {"limits": {"cpu": "1", "esp32.io/gpio": "2"}, "requests": {"cpu": "500m"}}}))
-    assert made["resources"]["requests"] == {"cpu": "500m", "esp32.io/gpio": "2"}
+    created = container_of(
+        pod({"resources": {"limits": {"cpu": "1", "esp32.io/gpio": "2"}, "requests": {"cpu": "500m"}}})
+    )
+    assert created["resources"]["requests"] == {"cpu": "500m", "esp32.io/gpio": "2"}
 
 
-def test_ports_of_the_host_network() -> None:
+def test_host_network_defaults_host_port() -> None:
     ports = {"ports": [{"containerPort": 80}]}
     assert container_of(pod(ports, hostNetwork=True))["ports"] == [
         {"containerPort": 80, "hostPort": 80, "protocol": "TCP"}
@@ -100,7 +102,7 @@ def test_ports_of_the_host_network() -> None:
     assert container_of(pod(ports))["ports"] == [{"containerPort": 80, "protocol": "TCP"}]
 
 
-def test_volumes() -> None:
+def test_volumes_get_defaults() -> None:
     sources: dict[str, JsonObject] = {
         "a": {},
         "b": {"configMap": {"name": "x"}},
@@ -109,16 +111,16 @@ def test_volumes() -> None:
         "e": {"downwardAPI": {"items": [{"path": "l", "fieldRef": {"fieldPath": "metadata.labels"}}]}},
     }
     volumes = [{"name": name, **source} for name, source in sources.items()]
-    made = created(pod(volumes=volumes, serviceAccount="sa"))[0]["spec"]
-    assert made["serviceAccountName"] == made["serviceAccount"] == "sa"
-    assert made["volumes"][0] == {"name": "a", "emptyDir": {}}
-    assert made["volumes"][1]["configMap"]["defaultMode"] == 420
-    assert made["volumes"][2]["hostPath"] == {"path": "/", "type": ""}
-    assert made["volumes"][3]["projected"]["sources"][0]["serviceAccountToken"]["expirationSeconds"] == 3600
-    assert made["volumes"][4]["downwardAPI"]["items"][0]["fieldRef"]["apiVersion"] == "v1"
+    created = run_create(pod(volumes=volumes, serviceAccount="sa"))[0]["spec"]
+    assert created["serviceAccountName"] == created["serviceAccount"] == "sa"
+    assert created["volumes"][0] == {"name": "a", "emptyDir": {}}
+    assert created["volumes"][1]["configMap"]["defaultMode"] == 420
+    assert created["volumes"][2]["hostPath"] == {"path": "/", "type": ""}
+    assert created["volumes"][3]["projected"]["sources"][0]["serviceAccountToken"]["expirationSeconds"] == 3600
+    assert created["volumes"][4]["downwardAPI"]["items"][0]["fieldRef"]["apiVersion"] == "v1"
 
 
-def test_templates_have_no_service_links() -> None:
+def test_templates_skip_pod_only_defaults() -> None:
     template: JsonObject = {
         "spec": {"containers": [{"name": "c", "image": "i", "resources": {"limits": {"cpu": "1"}}}]}
     }
@@ -129,40 +131,40 @@ def test_templates_have_no_service_links() -> None:
 
 
 def test_defaults_are_idempotent() -> None:
-    made = created(pod({"ports": [{"containerPort": 1}]}, volumes=[{"name": "v"}]))[0]
-    before = repr(made)
-    PodStrategy().default(made)
-    assert repr(made) == before
+    created = run_create(pod({"ports": [{"containerPort": 1}]}, volumes=[{"name": "v"}]))[0]
+    before = repr(created)
+    PodStrategy().default(created)
+    assert repr(created) == before
 
 
-def test_a_gated_pod_says_so() -> None:
-    made = created(pod(schedulingGates=[{"name": "g"}]))[0]
-    condition = made["status"]["conditions"][0]
+def test_gated_pod_gets_scheduling_gated_condition() -> None:
+    created = run_create(pod(schedulingGates=[{"name": "g"}]))[0]
+    condition = created["status"]["conditions"][0]
     assert (condition["type"], condition["status"], condition["reason"]) == ("PodScheduled", "False", "SchedulingGated")
     assert condition["lastTransitionTime"] == NOW
 
 
-def test_only_the_spec_counts_generations() -> None:
-    old = created(pod())[0]
+def test_only_spec_changes_increment_generation() -> None:
+    old = run_create(pod())[0]
     labelled = pod()
     labelled["metadata"]["labels"] = {"a": "b"}
-    assert changed(old, labelled)[0]["metadata"]["generation"] == 1
-    assert changed(old, pod(activeDeadlineSeconds=5))[0]["metadata"]["generation"] == 2
+    assert run_update(old, labelled)[0]["metadata"]["generation"] == 1
+    assert run_update(old, pod(activeDeadlineSeconds=5))[0]["metadata"]["generation"] == 2
 
 
-def test_a_write_keeps_the_status() -> None:
-    old = created(pod())[0]
+def test_update_preserves_status() -> None:
+    old = run_create(pod())[0]
     old["status"]["phase"] = "Running"
-    new, _ = changed(old, {**pod(), "status": {"phase": "Failed"}})
+    new, _ = run_update(old, {**pod(), "status": {"phase": "Failed"}})
     assert new["status"]["phase"] == "Running"
 
 
-def test_a_status_write_keeps_everything_else() -> None:
-    old = created(pod())[0]
+def test_status_update_preserves_spec() -> None:
+    old = run_create(pod())[0]
     body = pod(nodeName="other")
     body["metadata"]["labels"] = {"via": "status"}
-    new, failures = changed(old, {**body, "status": {"phase": "Running", "podIP": "10.0.0.9"}}, "status")
-    assert not failures
+    new, errors = run_update(old, {**body, "status": {"phase": "Running", "podIP": "10.0.0.9"}}, "status")
+    assert not errors
     assert new["spec"] == old["spec"]
     assert new["metadata"]["labels"] == {"via": "status"}
     assert new["status"] == {
@@ -173,14 +175,14 @@ def test_a_status_write_keeps_everything_else() -> None:
     }
 
 
-def test_grace() -> None:
+def test_grace_period_depends_on_request_binding_and_phase() -> None:
     strategy = PodStrategy()
-    made = created(pod(nodeName="n"))[0]
-    assert strategy.grace_period(made, None) == 30
-    assert strategy.grace_period(made, 5) == 5
-    assert strategy.grace_period(made, -1) == 1
-    assert strategy.grace_period({**made, "status": {"phase": "Succeeded"}}, None) == 0
-    assert strategy.grace_period(created(pod())[0], 5) == 0
+    created = run_create(pod(nodeName="n"))[0]
+    assert strategy.grace_period(created, None) == 30
+    assert strategy.grace_period(created, 5) == 5
+    assert strategy.grace_period(created, -1) == 1
+    assert strategy.grace_period({**created, "status": {"phase": "Succeeded"}}, None) == 0
+    assert strategy.grace_period(run_create(pod())[0], 5) == 0
 
 
 @pytest.mark.parametrize(
@@ -195,11 +197,11 @@ def test_grace() -> None:
         ({"limits": {"cpu": "1"}, "requests": {"cpu": "1"}}, "Burstable"),
     ],
 )
-def test_quality_of_service(resources: JsonObject, expected: str) -> None:
+def test_qos_class_follows_cpu_and_memory_resources(resources: JsonObject, expected: str) -> None:
     assert qos_class({"containers": [{"resources": resources}]}) == expected
 
 
-def test_one_container_without_limits_is_enough() -> None:
+def test_guaranteed_qos_needs_limits_on_all_containers_or_pod() -> None:
     full = {"limits": {"cpu": "1", "memory": "1Gi"}, "requests": {"cpu": "1", "memory": "1Gi"}}
     assert qos_class({"containers": [{"resources": full}, {"resources": {}}]}) == "Burstable"
     assert qos_class({"containers": [{}], "resources": full}) == "Guaranteed"

@@ -1,4 +1,4 @@
-"""Pods and pod templates: what is refused, in which words; what changes are allowed; what is warned about."""
+"""Tests for validation errors, allowed updates and warnings of pods and pod templates."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from kube32_sim.apis.core.pod.defaults import default_pod_template
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
 from kube32_sim.apis.core.pod.validation.warnings import pod_template_warnings
 from tests.support.objects import pod_manifest
-from tests.support.strategies import changed, created, texts
+from tests.support.strategies import error_texts, run_create, run_update
 
 
-def refused(container: JsonObject | None = None, **spec: Any) -> list[str]:
-    return texts(created(pod_manifest(container, **spec))[1])
+def create_errors(container: JsonObject | None = None, **spec: Any) -> list[str]:
+    return error_texts(run_create(pod_manifest(container, **spec))[1])
 
 
-AT = "spec.containers[0]"
+AT = "spec.containers[0]"  # field path of the container under test
 GRPC = {"grpc": {"port": 1}}
 RANGE = "must be between 1 and 65535, inclusive"
 
@@ -78,7 +78,7 @@ CONTAINER_CASES: list[tuple[JsonObject, list[str]]] = [
         {"resources": {"requests": {"example.com/gpu": "2"}}},
         [f"{AT}.resources.limits: Required value: Limit must be set for non overcommitable resources"],
     ),
-    # kube32's scheduler reads requests: its own resources need no limit beside them
+    # kube32's extended resources need no limit, because its scheduler reads requests.
     ({"resources": {"requests": {"esp32.io/gpio": "2"}}}, []),
     ({"resources": {"requests": {"esp32.io/psram": "1Mi"}, "limits": {"esp32.io/psram": "2Mi"}}}, []),
     (
@@ -114,8 +114,8 @@ CONTAINER_CASES: list[tuple[JsonObject, list[str]]] = [
 
 
 @pytest.mark.parametrize(("container", "expected"), CONTAINER_CASES)
-def test_containers(container: JsonObject, expected: list[str]) -> None:
-    assert refused(container) == expected
+def test_container_fields_are_validated(container: JsonObject, expected: list[str]) -> None:
+    assert create_errors(container) == expected
 
 
 SPEC_CASES: list[tuple[JsonObject, list[str]]] = [
@@ -156,7 +156,7 @@ SPEC_CASES: list[tuple[JsonObject, list[str]]] = [
         {"volumes": [{"name": "a", "emptyDir": {}, "hostPath": {"path": "/"}}, {"name": "a", "secret": {}}]},
         [
             "spec.volumes[0].hostPath: Forbidden: may not specify more than 1 volume type",
-            "spec.volumes[1].secret.secretName: Required value",  # no duplicate: the first is no volume
+            "spec.volumes[1].secret.secretName: Required value",  # invalid volumes do not count as duplicates
         ],
     ),
     (
@@ -190,8 +190,8 @@ SPEC_CASES: list[tuple[JsonObject, list[str]]] = [
 
 
 @pytest.mark.parametrize(("spec", "expected"), SPEC_CASES)
-def test_specs(spec: JsonObject, expected: list[str]) -> None:
-    assert refused(**spec) == expected
+def test_invalid_pod_spec_errors_match_upstream(spec: JsonObject, expected: list[str]) -> None:
+    assert create_errors(**spec) == expected
 
 
 @pytest.mark.parametrize(
@@ -204,73 +204,73 @@ def test_specs(spec: JsonObject, expected: list[str]) -> None:
         {"securityContext": {"fsGroup": 1, "sysctls": [{"name": "net.core.somaxconn", "value": "1"}]}},
     ],
 )  # fmt: skip
-def test_good_pods(spec: JsonObject) -> None:
-    assert refused(**spec) == []
+def test_valid_pod_specs_are_accepted(spec: JsonObject) -> None:
+    assert create_errors(**spec) == []
 
 
-def test_templates_are_checked_without_what_only_pods_need() -> None:
+def test_template_validation_skips_pod_only_rules() -> None:
     template: JsonObject = {
         "spec": {"containers": [{"name": "c", "image": " i "}]},
         "metadata": {"labels": {"a": "b c"}},
     }
     default_pod_template(template)
-    found = texts(validate_pod_template(template, "spec.template"))
-    assert len(found) == 1
-    assert found[0].startswith('spec.template.labels: Invalid value: "b c": a valid label must be')
+    messages = error_texts(validate_pod_template(template, "spec.template"))
+    assert len(messages) == 1
+    assert messages[0].startswith('spec.template.labels: Invalid value: "b c": a valid label must be')
 
 
-def update(change: JsonObject, **spec: Any) -> list[str]:
-    old, failures, _ = created(pod_manifest(**spec))
-    assert not failures
+def update_errors(change: JsonObject, **spec: Any) -> list[str]:
+    old, errors, _ = run_create(pod_manifest(**spec))
+    assert not errors
     new = pod_manifest(**spec)
     new["spec"].update(change)
-    return texts(changed(old, new)[1])
+    return error_texts(run_update(old, new)[1])
 
 
 IMMUTABLE = "spec: Forbidden: pod updates may not change fields other than `spec.containers[*].image`,"
 
 
 def test_images_deadlines_and_tolerations_may_change() -> None:
-    assert update({"containers": [{"name": "c", "image": "j"}], "activeDeadlineSeconds": 5}) == []
-    assert update({"tolerations": [{"key": "a", "operator": "Exists"}]}) == []
+    assert update_errors({"containers": [{"name": "c", "image": "j"}], "activeDeadlineSeconds": 5}) == []
+    assert update_errors({"tolerations": [{"key": "a", "operator": "Exists"}]}) == []
 
 
-def test_other_fields_may_not_change() -> None:
+def test_update_rejects_changes_to_other_spec_fields() -> None:
     for change in ({"nodeName": "n"}, {"containers": [{"name": "c", "image": "i", "command": ["x"]}]}):
-        found = update(change)
-        assert len(found) == 1
-        assert found[0].startswith(IMMUTABLE)
+        messages = update_errors(change)
+        assert len(messages) == 1
+        assert messages[0].startswith(IMMUTABLE)
 
 
-def test_containers_are_not_added() -> None:
+def test_update_cannot_add_containers() -> None:
     containers = [{"name": "c", "image": "i"}, {"name": "d", "image": "i"}]
     text = "spec.containers: Forbidden: pod updates may not add or remove containers"
-    assert update({"containers": containers}) == [text]
+    assert update_errors({"containers": containers}) == [text]
 
 
-def test_deadlines_only_shrink() -> None:
-    assert update({"activeDeadlineSeconds": 9}, activeDeadlineSeconds=30) == []
+def test_active_deadline_can_only_decrease() -> None:
+    assert update_errors({"activeDeadlineSeconds": 9}, activeDeadlineSeconds=30) == []
     text = "spec.activeDeadlineSeconds: Invalid value: 60: must be less than or equal to previous value"
-    assert update({"activeDeadlineSeconds": 60}, activeDeadlineSeconds=30) == [text]
+    assert update_errors({"activeDeadlineSeconds": 60}, activeDeadlineSeconds=30) == [text]
 
 
-def test_tolerations_are_not_taken_away() -> None:
+def test_update_cannot_remove_tolerations() -> None:
     old = [{"key": "a", "operator": "Exists", "effect": "NoExecute"}]
     text = "spec.tolerations: Forbidden: existing toleration can not be modified except its tolerationSeconds"
-    assert update({"tolerations": []}, tolerations=old) == [text]
-    assert update({"tolerations": [{**old[0], "tolerationSeconds": 3}]}, tolerations=old) == []
+    assert update_errors({"tolerations": []}, tolerations=old) == [text]
+    assert update_errors({"tolerations": [{**old[0], "tolerationSeconds": 3}]}, tolerations=old) == []
 
 
-def test_a_gated_pod_may_be_narrowed() -> None:
+def test_gated_pod_can_add_node_selector_but_not_gates() -> None:
     gates = [{"name": "g"}]
-    assert update({"schedulingGates": [], "nodeSelector": {"a": "b"}}, schedulingGates=gates) == []
+    assert update_errors({"schedulingGates": [], "nodeSelector": {"a": "b"}}, schedulingGates=gates) == []
     text = "spec.schedulingGates[0].name: Forbidden: only deletion is allowed, but found new scheduling gate 'h'"
-    assert update({"schedulingGates": [{"name": "h"}]}, schedulingGates=gates) == [text]
+    assert update_errors({"schedulingGates": [{"name": "h"}]}, schedulingGates=gates) == [text]
 
 
-def test_a_negative_grace_period_is_one() -> None:
-    """Pods are converted so; templates keep what they say, with a warning."""
-    old, _, warnings = created(pod_manifest(terminationGracePeriodSeconds=-1))
+def test_negative_grace_period_becomes_one_second() -> None:
+    """Templates keep the negative value and get a warning instead."""
+    old, _, warnings = run_create(pod_manifest(terminationGracePeriodSeconds=-1))
     assert old["spec"]["terminationGracePeriodSeconds"] == 1
     assert not warnings
     template = {"spec": {"terminationGracePeriodSeconds": -1}}
@@ -280,54 +280,54 @@ def test_a_negative_grace_period_is_one() -> None:
     ]
 
 
-def status_update(old_status: JsonObject, new_status: JsonObject, **spec: Any) -> list[str]:
-    old, _, _ = created(pod_manifest(**spec))
+def status_update_errors(old_status: JsonObject, new_status: JsonObject, **spec: Any) -> list[str]:
+    old, _, _ = run_create(pod_manifest(**spec))
     old["status"] |= old_status
-    return texts(changed(old, {**pod_manifest(**spec), "status": new_status}, "status")[1])
+    return error_texts(run_update(old, {**pod_manifest(**spec), "status": new_status}, "status")[1])
 
 
-def test_ended_containers_stay_ended() -> None:
+def test_terminated_container_restart_depends_on_restart_policy() -> None:
     def statuses(state: JsonObject) -> JsonObject:
         return {"containerStatuses": [{"name": "c", "state": state, "image": "i"}]}
 
-    ended, running = statuses({"terminated": {"exitCode": 0}}), statuses({"running": {}})
+    terminated, running = statuses({"terminated": {"exitCode": 0}}), statuses({"running": {}})
     text = "status.containerStatuses[0].state: Forbidden: may not be transitioned to non-terminated state"
-    assert status_update(ended, running, restartPolicy="Never") == [text]
-    assert status_update(ended, running, restartPolicy="Always") == []
+    assert status_update_errors(terminated, running, restartPolicy="Never") == [text]
+    assert status_update_errors(terminated, running, restartPolicy="Always") == []
     failed = statuses({"terminated": {"exitCode": 1}})
-    assert status_update(failed, running, restartPolicy="OnFailure") == []
+    assert status_update_errors(failed, running, restartPolicy="OnFailure") == []
 
 
-def test_reported_addresses_are_checked() -> None:
-    assert status_update({}, {"podIP": "10.0.0.1"}) == []
-    assert status_update({}, {"podIP": "x"}) == [
+def test_status_pod_ip_is_validated() -> None:
+    assert status_update_errors({}, {"podIP": "10.0.0.1"}) == []
+    assert status_update_errors({}, {"podIP": "x"}) == [
         'status.podIPs[0]: Invalid value: "x": must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)'
     ]
 
 
-def test_ephemeral_containers_are_only_added() -> None:
-    old, _, _ = created(pod_manifest())
+def test_ephemeral_containers_can_be_added_but_not_removed() -> None:
+    old, _, _ = run_create(pod_manifest())
     body = pod_manifest()
     body["spec"]["ephemeralContainers"] = [{"name": "debug", "image": "i", "targetContainerName": "c"}]
-    new, failures = changed(old, body, "ephemeralcontainers")
-    assert not failures
+    new, errors = run_update(old, body, "ephemeralcontainers")
+    assert not errors
     assert new["metadata"]["generation"] == 2
-    _, failures = changed(new, pod_manifest(), "ephemeralcontainers")
-    assert texts(failures) == [
+    _, errors = run_update(new, pod_manifest(), "ephemeralcontainers")
+    assert error_texts(errors) == [
         'spec.ephemeralContainers: Forbidden: existing ephemeral containers "debug" may not be removed\n'
     ]
 
 
-def warned(body: JsonObject) -> list[str]:
-    return created(body)[2]
+def create_warnings(body: JsonObject) -> list[str]:
+    return run_create(body)[2]
 
 
-def test_warnings() -> None:
+def test_dotted_name_deprecated_label_and_duplicate_env_warn() -> None:
     body = pod_manifest(
         {"env": [{"name": "A", "value": "1"}, {"name": "A", "value": "2"}]}, nodeSelector={"beta.kubernetes.io/os": "l"}
     )
     body["metadata"]["name"] = "dots.in.name"
-    assert warned(body) == [
+    assert create_warnings(body) == [
         "metadata.name: this is used in the Pod's hostname, which can result in surprising behavior; a DNS label is "
         "recommended: [must not contain dots]",
         'spec.nodeSelector[beta.kubernetes.io/os]: deprecated since v1.14; use "kubernetes.io/os" instead',
@@ -335,7 +335,7 @@ def test_warnings() -> None:
     ]
 
 
-def test_warnings_about_templates_name_their_place() -> None:
+def test_template_warnings_include_field_path() -> None:
     template = {"spec": {"imagePullSecrets": [{"name": "a"}, {"name": "a"}]}}
     assert pod_template_warnings(copy.deepcopy(template), "spec.template") == [
         'spec.template.spec.imagePullSecrets[1].name: duplicate name "a"'

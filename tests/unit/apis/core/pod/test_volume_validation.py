@@ -1,11 +1,11 @@
-"""Volumes of pods: what each source must say, and what mounts find."""
+"""Tests for the validation of volume sources and mounts."""
 
 from __future__ import annotations
 
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.pod_validation import AT, refused
+from tests.support.pod_validation import AT, pod_errors
 
 V = "spec.volumes[0]"
 CASES: list[tuple[JsonObject, list[str]]] = [
@@ -78,39 +78,39 @@ CASES: list[tuple[JsonObject, list[str]]] = [
 
 
 @pytest.mark.parametrize(("source", "expected"), CASES)
-def test_sources(source: JsonObject, expected: list[str]) -> None:
-    assert refused(volumes=[{"name": "v", **source}]) == expected
+def test_volume_sources_are_validated(source: JsonObject, expected: list[str]) -> None:
+    assert pod_errors(volumes=[{"name": "v", **source}]) == expected
 
 
-def test_a_wrong_volume_cannot_be_mounted() -> None:
+def test_invalid_volume_cannot_be_mounted() -> None:
     mounts = {"volumeMounts": [{"name": "v", "mountPath": "/v"}]}
-    assert refused(mounts, volumes=[{"name": "v", "hostPath": {"path": ""}}]) == [
+    assert pod_errors(mounts, volumes=[{"name": "v", "hostPath": {"path": ""}}]) == [
         f"{V}.hostPath.path: Required value",
         f'{AT}.volumeMounts[0].name: Not found: "v"',
     ]
 
 
-def test_a_claim_that_is_to_be_made_is_not_named() -> None:
+def test_volume_cannot_reference_generated_ephemeral_claim() -> None:
     claim = {"spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}
     volumes = [
         {"name": "made", "ephemeral": {"volumeClaimTemplate": claim}},
         {"name": "v", "persistentVolumeClaim": {"claimName": "p-made"}},
     ]
-    assert refused(volumes=volumes) == [
+    assert pod_errors(volumes=volumes) == [
         'spec.volumes[1].persistentVolumeClaim.claimName: Invalid value: "p-made": must not reference a PVC that gets '
         "created for an ephemeral volume"
     ]
 
 
-def test_images_can_be_mounted_by_parts() -> None:
+def test_image_volume_allows_sub_path() -> None:
     mount = {"name": "v", "mountPath": "/v", "subPath": "part"}
-    assert refused({"volumeMounts": [mount]}, volumes=[{"name": "v", "image": {"reference": "i"}}]) == []
+    assert pod_errors({"volumeMounts": [mount]}, volumes=[{"name": "v", "image": {"reference": "i"}}]) == []
 
 
-def test_a_device_path_with_backsteps_takes_no_place() -> None:
+def test_invalid_device_paths_are_not_reported_as_duplicates() -> None:
     claim = {"persistentVolumeClaim": {"claimName": "x"}}
     devices = [{"name": name, "devicePath": "/dev/../x"} for name in ("a", "b")]
-    why = "can not contain backsteps ('..')"
-    assert refused({"volumeDevices": devices}, volumes=[{"name": name, **claim} for name in ("a", "b")]) == [
-        f'{AT}.volumeDevices[{index}].devicePath: Invalid value: "/dev/../x": {why}' for index in (0, 1)
+    reason = "can not contain backsteps ('..')"
+    assert pod_errors({"volumeDevices": devices}, volumes=[{"name": name, **claim} for name in ("a", "b")]) == [
+        f'{AT}.volumeDevices[{index}].devicePath: Invalid value: "/dev/../x": {reason}' for index in (0, 1)
     ]

@@ -1,4 +1,4 @@
-"""Warnings about pods with very long lists."""
+"""Tests that pod warnings stay cheap and small for very long lists."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from kube32_sim.apis.core.pod.validation import warnings
 from kube32_sim.apiserver.endpoints.responses import MAX_TOTAL_WARNING_LENGTH, MAX_WARNING_LENGTH, build_response
 
 
-def test_ports_are_compared_with_a_few_others(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_port_overlap_check_is_linear(monkeypatch: pytest.MonkeyPatch) -> None:
     compared = 0
     real = warnings._port_overlap_warning
 
@@ -25,7 +25,7 @@ def test_ports_are_compared_with_a_few_others(monkeypatch: pytest.MonkeyPatch) -
     assert compared <= 500 * 16
 
 
-def test_duplicates_are_looked_up() -> None:
+def test_duplicate_check_is_linear() -> None:
     compared = 0
 
     class Counted(str):
@@ -42,7 +42,7 @@ def test_duplicates_are_looked_up() -> None:
     assert compared < 5000
 
 
-def test_warnings_fit_into_headers() -> None:
+def test_total_warning_header_size_is_limited() -> None:
     few = build_response(b"", warnings=["a" * 1000, "b"]).headers.getall("Warning")
     assert few == [f'299 - "{"a" * 1000}"', '299 - "b"']
     many = build_response(b"", warnings=["a" * 1000] * 5000).headers.getall("Warning")

@@ -1,4 +1,4 @@
-"""Services: defaults, addresses and ports, what an update keeps; and the kinds around them."""
+"""Tests for Service defaults, allocation and updates, and for related networking kinds."""
 
 from __future__ import annotations
 
@@ -11,27 +11,27 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
 from tests.support.objects import service_manifest
-from tests.support.strategies import changed, created, texts
+from tests.support.strategies import error_texts, run_create, run_update
 
 
-def stored(allocators: ServiceAllocators, **spec: Any) -> JsonObject:
-    obj, failures, _ = created(service_manifest(**spec))
-    assert failures == []
+def create_service(allocators: ServiceAllocators, **spec: Any) -> JsonObject:
+    obj, errors, _ = run_create(service_manifest(**spec))
+    assert errors == []
     allocate(obj, None, allocators)
     allocators.observe(obj, None)
     return obj
 
 
-def refused(allocators: ServiceAllocators, **spec: Any) -> str:
-    obj = created(service_manifest(**spec))[0]
+def allocation_error(allocators: ServiceAllocators, **spec: Any) -> str:
+    obj = run_create(service_manifest(**spec))[0]
     with pytest.raises(ApiError) as caught:
         allocate(obj, None, allocators)
     assert caught.value.code == 422
     return caught.value.message.removeprefix('Service "s" is invalid: ')
 
 
-def test_a_service_gets_its_defaults_and_an_address() -> None:
-    spec = stored(ServiceAllocators())["spec"]
+def test_service_gets_defaults_and_cluster_ip() -> None:
+    spec = create_service(ServiceAllocators())["spec"]
     address = spec["clusterIP"]
     assert address.startswith("10.96.")
     assert spec == {
@@ -46,31 +46,31 @@ def test_a_service_gets_its_defaults_and_an_address() -> None:
     }
 
 
-def test_node_ports_and_traffic_of_outside() -> None:
-    spec = stored(ServiceAllocators(), type="NodePort", sessionAffinity="ClientIP")["spec"]
+def test_node_port_service_gets_port_and_traffic_defaults() -> None:
+    spec = create_service(ServiceAllocators(), type="NodePort", sessionAffinity="ClientIP")["spec"]
     assert 30000 <= spec["ports"][0]["nodePort"] <= 32767
     assert spec["externalTrafficPolicy"] == "Cluster"
     assert spec["sessionAffinityConfig"] == {"clientIP": {"timeoutSeconds": 10800}}
 
 
-def test_one_number_serves_both_protocols_of_a_port() -> None:
+def test_tcp_and_udp_on_same_port_share_node_port() -> None:
     ports = [{"name": "tcp", "port": 53}, {"name": "udp", "port": 53, "protocol": "UDP"}, {"name": "x", "port": 80}]
     tcp, udp, other = (
-        port["nodePort"] for port in stored(ServiceAllocators(), type="NodePort", ports=ports)["spec"]["ports"]
+        port["nodePort"] for port in create_service(ServiceAllocators(), type="NodePort", ports=ports)["spec"]["ports"]
     )
     assert tcp == udp
     assert tcp != other
 
 
 def test_headless_services_have_no_address() -> None:
-    spec = stored(ServiceAllocators(), clusterIP="None", selector={"a": "b"})["spec"]
+    spec = create_service(ServiceAllocators(), clusterIP="None", selector={"a": "b"})["spec"]
     assert (spec["clusterIPs"], spec["ipFamilies"], spec["ipFamilyPolicy"]) == (["None"], ["IPv4"], "SingleStack")
-    by_hand = stored(ServiceAllocators(), clusterIP="None")["spec"]
-    assert (by_hand["ipFamilies"], by_hand["ipFamilyPolicy"]) == (["IPv4", "IPv6"], "RequireDualStack")
+    selectorless = create_service(ServiceAllocators(), clusterIP="None")["spec"]
+    assert (selectorless["ipFamilies"], selectorless["ipFamilyPolicy"]) == (["IPv4", "IPv6"], "RequireDualStack")
 
 
-def test_an_external_name_needs_nothing_else() -> None:
-    spec = stored(ServiceAllocators(), type="ExternalName", externalName="a.example.com", ports=[])["spec"]
+def test_external_name_service_gets_no_allocations() -> None:
+    spec = create_service(ServiceAllocators(), type="ExternalName", externalName="a.example.com", ports=[])["spec"]
     assert spec == {"externalName": "a.example.com", "sessionAffinity": "None", "type": "ExternalName"}
 
 
@@ -107,76 +107,76 @@ def test_an_external_name_needs_nothing_else() -> None:
         ),
     ],
 )
-def test_what_is_taken_or_elsewhere_is_refused(spec: JsonObject, expected: str) -> None:
+def test_unavailable_ip_port_or_family_is_rejected(spec: JsonObject, expected: str) -> None:
     allocators = ServiceAllocators()
-    stored(allocators, clusterIP="10.96.7.7", type="NodePort", ports=[{"port": 80, "nodePort": 30777}])
-    assert refused(allocators, **spec) == expected
+    create_service(allocators, clusterIP="10.96.7.7", type="NodePort", ports=[{"port": 80, "nodePort": 30777}])
+    assert allocation_error(allocators, **spec) == expected
 
 
-def test_allocating_takes_nothing_until_the_service_is_stored() -> None:
+def test_allocation_takes_effect_only_when_service_is_stored() -> None:
     allocators = ServiceAllocators()
-    dry = created(service_manifest(clusterIP="10.96.7.7"))[0]
+    dry = run_create(service_manifest(clusterIP="10.96.7.7"))[0]
     allocate(dry, None, allocators)
-    again = stored(allocators, clusterIP="10.96.7.7")
-    assert "already allocated" in refused(allocators, clusterIP="10.96.7.7")
-    allocators.observe(None, again)
-    stored(allocators, clusterIP="10.96.7.7")
+    created = create_service(allocators, clusterIP="10.96.7.7")
+    assert "already allocated" in allocation_error(allocators, clusterIP="10.96.7.7")
+    allocators.observe(None, created)
+    create_service(allocators, clusterIP="10.96.7.7")
 
 
-def test_addresses_are_not_given_twice_and_come_back() -> None:
+def test_cluster_ips_are_unique_and_reused_after_release() -> None:
     allocators = ServiceAllocators(cidr="10.1.0.0/28")
-    services = [stored(allocators) for _ in range(14)]
-    assert len({each["spec"]["clusterIP"] for each in services}) == 14
-    assert "range is full" in refused(allocators)
+    services = [create_service(allocators) for _ in range(14)]
+    assert len({item["spec"]["clusterIP"] for item in services}) == 14
+    assert "range is full" in allocation_error(allocators)
     allocators.observe(None, services[3])
-    assert stored(allocators)["spec"]["clusterIP"] == services[3]["spec"]["clusterIP"]
+    assert create_service(allocators)["spec"]["clusterIP"] == services[3]["spec"]["clusterIP"]
 
 
-def test_node_ports_run_out_and_come_back() -> None:
+def test_node_ports_can_be_exhausted_and_reused() -> None:
     allocators = ServiceAllocators(ports=(30000, 30002))
-    services = [stored(allocators, type="NodePort") for _ in range(3)]
-    assert "range is full" in refused(allocators, type="NodePort")
+    services = [create_service(allocators, type="NodePort") for _ in range(3)]
+    assert "range is full" in allocation_error(allocators, type="NodePort")
     allocators.observe(None, services[0])
-    assert stored(allocators, type="NodePort")["spec"]["ports"] == services[0]["spec"]["ports"]
+    assert create_service(allocators, type="NodePort")["spec"]["ports"] == services[0]["spec"]["ports"]
 
 
-def test_chance_is_the_seed_s() -> None:
-    first, second = (stored(ServiceAllocators(IdGenerator(5)))["spec"]["clusterIP"] for _ in range(2))
-    assert first == second != stored(ServiceAllocators(IdGenerator(6)))["spec"]["clusterIP"]
+def test_allocation_is_determined_by_seed() -> None:
+    first, second = (create_service(ServiceAllocators(IdGenerator(5)))["spec"]["clusterIP"] for _ in range(2))
+    assert first == second != create_service(ServiceAllocators(IdGenerator(6)))["spec"]["clusterIP"]
 
 
-def test_a_put_need_not_know_what_was_given_out() -> None:
+def test_update_preserves_omitted_allocations() -> None:
     allocators = ServiceAllocators()
-    old = stored(allocators, type="NodePort")
-    new, failures = changed(old, service_manifest(type="NodePort"))
-    assert failures == []
+    old = create_service(allocators, type="NodePort")
+    new, errors = run_update(old, service_manifest(type="NodePort"))
+    assert errors == []
     allocate(new, old, allocators)
     assert new["spec"] == old["spec"]
 
 
-def test_another_type_lets_go_of_node_ports_and_addresses() -> None:
+def test_type_change_releases_node_ports_and_cluster_ip() -> None:
     allocators = ServiceAllocators()
-    old = stored(allocators, type="NodePort")
+    old = create_service(allocators, type="NodePort")
     body = service_manifest(**(old["spec"] | {"type": "ClusterIP"}))
-    plain, failures = changed(old, body)
-    assert failures == []
+    plain, errors = run_update(old, body)
+    assert errors == []
     assert "nodePort" not in plain["spec"]["ports"][0]
     assert "externalTrafficPolicy" not in plain["spec"]
     allocators.observe(plain, old)
     port = old["spec"]["ports"][0]["nodePort"]
-    stored(allocators, type="NodePort", ports=[{"port": 80, "nodePort": port}])
-    external, failures = changed(
+    create_service(allocators, type="NodePort", ports=[{"port": 80, "nodePort": port}])
+    external, errors = run_update(
         plain, service_manifest(**(plain["spec"] | {"type": "ExternalName", "externalName": "x.y"}))
     )
-    assert failures == []
+    assert errors == []
     assert "clusterIP" not in external["spec"]
     assert "ipFamilies" not in external["spec"]
 
 
-def test_the_address_may_not_change() -> None:
-    old = stored(ServiceAllocators())
+def test_cluster_ip_is_immutable() -> None:
+    old = create_service(ServiceAllocators())
     body = service_manifest(**(old["spec"] | {"clusterIP": "10.96.0.250"}))
-    assert texts(changed(old, body)[1]) == [
+    assert error_texts(run_update(old, body)[1]) == [
         'spec.clusterIPs[0]: Invalid value: ["10.96.0.250"]: may not change once set'
     ]
 
@@ -216,8 +216,8 @@ def test_the_address_may_not_change() -> None:
         ),
     ],
 )
-def test_services_are_refused(spec: JsonObject, expected: list[str]) -> None:
-    assert texts(created(service_manifest(**spec))[1]) == expected
+def test_invalid_services_are_rejected(spec: JsonObject, expected: list[str]) -> None:
+    assert error_texts(run_create(service_manifest(**spec))[1]) == expected
 
 
 def test_network_policies_default_their_types_and_protocols() -> None:
@@ -227,32 +227,32 @@ def test_network_policies_default_their_types_and_protocols() -> None:
         "metadata": {"name": "n"},
         "spec": {"podSelector": {}, "egress": [{"ports": [{"port": 53}], "to": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}]},
     }
-    obj, failures, _ = created(body)
-    assert failures == []
+    obj, errors, _ = run_create(body)
+    assert errors == []
     assert obj["spec"]["policyTypes"] == ["Ingress", "Egress"]
     assert obj["spec"]["egress"][0]["ports"] == [{"port": 53, "protocol": "TCP"}]
     body["spec"]["egress"][0]["to"] = [{"ipBlock": {"cidr": "10.0.0.0/8", "except": ["11.0.0.0/16"]}}]
-    assert texts(created(body)[1]) == [
+    assert error_texts(run_create(body)[1]) == [
         'spec.egress[0].to[0].ipBlock.except[0]: Invalid value: "11.0.0.0/16": must be a strict subset of `cidr`'
     ]
 
 
-def test_an_ingress_leads_somewhere() -> None:
+def test_ingress_hosts_paths_and_backends_are_validated() -> None:
     def body(**spec: Any) -> JsonObject:
         return {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"name": "i"}, "spec": spec}
 
     good = {"service": {"name": "s", "port": {"number": 80}}}
-    obj, failures, _ = created(body(defaultBackend=good))
-    assert (failures, obj["status"]) == ([], {"loadBalancer": {}})
+    obj, errors, _ = run_create(body(defaultBackend=good))
+    assert (errors, obj["status"]) == ([], {"loadBalancer": {}})
     paths = [{"path": "x", "pathType": "Prefix", "backend": {"service": {"name": "s", "port": {}}}}]
-    assert texts(created(body(rules=[{"host": "10.0.0.1", "http": {"paths": paths}}]))[1]) == [
+    assert error_texts(run_create(body(rules=[{"host": "10.0.0.1", "http": {"paths": paths}}]))[1]) == [
         'spec.rules[0].host: Invalid value: "10.0.0.1": must be a DNS name, not an IP address',
         'spec.rules[0].http.paths[0].path: Invalid value: "x": must be an absolute path',
         "spec.rules[0].http.paths[0].backend: Required value: port name or number is required",
     ]
 
 
-def test_an_endpoint_slice_counts_labels_as_content() -> None:
+def test_endpoint_slice_defaults_generation_and_address_validation() -> None:
     body = {
         "apiVersion": "discovery.k8s.io/v1",
         "kind": "EndpointSlice",
@@ -261,30 +261,30 @@ def test_an_endpoint_slice_counts_labels_as_content() -> None:
         "endpoints": [{"addresses": ["10.1.2.3"]}],
         "ports": [{"port": 80}],
     }
-    old, failures, _ = created(body)
-    assert failures == []
+    old, errors, _ = run_create(body)
+    assert errors == []
     assert old["ports"] == [{"name": "", "port": 80, "protocol": "TCP"}]
     relabelled = body | {"metadata": {"name": "e", "labels": {"a": "c"}}}
-    assert changed(old, relabelled)[0]["metadata"]["generation"] == 2
-    wrong = body | {"endpoints": [{"addresses": ["2001:db8::1"]}]}
-    assert [error.field for error in created(wrong)[1]] == ["endpoints[0].addresses[0]"]
-    assert [error.field for error in changed(old, body | {"addressType": "IPv6"})[1]][-1] == "addressType"
+    assert run_update(old, relabelled)[0]["metadata"]["generation"] == 2
+    invalid = body | {"endpoints": [{"addresses": ["2001:db8::1"]}]}
+    assert [error.field for error in run_create(invalid)[1]] == ["endpoints[0].addresses[0]"]
+    assert [error.field for error in run_update(old, body | {"addressType": "IPv6"})[1]][-1] == "addressType"
 
 
-def test_the_range_is_passed_once_for_all_ports_of_a_service() -> None:
+def test_allocating_all_node_ports_takes_linear_time() -> None:
     class Probed(ServiceAllocators):
         probes = 0
 
     allocators = Probed(ids=IdGenerator(1))
-    held = allocators._node_ports._held
+    allocated = allocators._node_ports._allocated
 
-    class Counted(type(held)):  # type: ignore[misc]
+    class Counted(type(allocated)):  # type: ignore[misc]
         def __contains__(self, key: object) -> bool:
             Probed.probes += 1
             return super().__contains__(key)
 
-    allocators._node_ports._held = Counted()
+    allocators._node_ports._allocated = Counted()
     ports = [{"name": f"p{n}", "port": n + 1} for n in range(2768)]
-    spec = stored(allocators, type="NodePort", ports=ports)["spec"]
+    spec = create_service(allocators, type="NodePort", ports=ports)["spec"]
     assert len({port["nodePort"] for port in spec["ports"]}) == 2768
     assert Probed.probes < 12 * 2768

@@ -1,4 +1,4 @@
-"""Services case by case: what is refused in which words, what a change of type keeps, who gets which port."""
+"""Tests for Service validation messages, type changes and port allocation."""
 
 from __future__ import annotations
 
@@ -10,39 +10,39 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
 from tests.support.objects import service_manifest
-from tests.support.strategies import changed, created, texts
+from tests.support.strategies import error_texts, run_create, run_update
 
 BALANCER = "may only be used when `type` is 'LoadBalancer'"
 RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"
 HINTS, MODE = "service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode"
 
 
-def stored(allocators: ServiceAllocators, **spec: Any) -> JsonObject:
-    obj, failures, _ = created(service_manifest(**spec))
-    assert failures == []
+def create_service(allocators: ServiceAllocators, **spec: Any) -> JsonObject:
+    obj, errors, _ = run_create(service_manifest(**spec))
+    assert errors == []
     allocate(obj, None, allocators)
     allocators.observe(obj, None)
     return obj
 
 
-def updated(old: JsonObject, allocators: ServiceAllocators, **spec: Any) -> JsonObject:
-    """The answer to a PUT of this Service."""
-    obj, failures = changed(old, service_manifest(**spec))
-    assert failures == []
+def update_service(old: JsonObject, allocators: ServiceAllocators, **spec: Any) -> JsonObject:
+    """Return the result of replacing a Service's spec."""
+    obj, errors = run_update(old, service_manifest(**spec))
+    assert errors == []
     allocate(obj, old, allocators)
     return obj
 
 
-def merged(old: JsonObject, allocators: ServiceAllocators, **spec: Any) -> JsonObject:
-    """The answer to a patch: what is not named stays; None takes out."""
+def patch_service(old: JsonObject, allocators: ServiceAllocators, **spec: Any) -> JsonObject:
+    """Return the result of merging fields into a Service's spec. None removes a field."""
     after = {key: value for key, value in (old["spec"] | spec).items() if value is not None}
-    obj, failures = changed(old, {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "s"}, "spec": after})
-    assert texts(failures) == []
+    obj, errors = run_update(old, {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "s"}, "spec": after})
+    assert error_texts(errors) == []
     allocate(obj, old, allocators)
     return obj
 
 
-def refusal(obj: JsonObject, old: JsonObject | None, allocators: ServiceAllocators) -> str:
+def allocation_error(obj: JsonObject, old: JsonObject | None, allocators: ServiceAllocators) -> str:
     with pytest.raises(ApiError) as caught:
         allocate(obj, old, allocators)
     assert caught.value.code == 422
@@ -52,7 +52,7 @@ def refusal(obj: JsonObject, old: JsonObject | None, allocators: ServiceAllocato
 @pytest.mark.parametrize(
     ("spec", "expected"),
     [
-        # addresses: their failures come alone
+        # Cluster IP errors suppress all other errors.
         (
             {"clusterIP": "x", "ports": []},
             ['spec.clusterIPs[0]: Invalid value: "x": must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)'],
@@ -86,7 +86,7 @@ def refusal(obj: JsonObject, old: JsonObject | None, allocators: ServiceAllocato
             {"clusterIP": "10.96.0.9", "ipFamilies": ["IPv6"]},
             ['spec.clusterIPs[0]: Invalid value: "10.96.0.9": expected an IPv6 value as indicated by `ipFamilies[0]`'],
         ),
-        # everything else
+        # Errors in other fields.
         (
             {"type": "LoadBalancer", "loadBalancerClass": "a b", "ports": [{"port": 10250}]},
             [
@@ -150,8 +150,8 @@ def refusal(obj: JsonObject, old: JsonObject | None, allocators: ServiceAllocato
         ),
     ],
 )
-def test_services_are_refused(spec: JsonObject, expected: list[str]) -> None:
-    assert texts(created(service_manifest(**spec))[1]) == expected
+def test_invalid_services_are_rejected(spec: JsonObject, expected: list[str]) -> None:
+    assert error_texts(run_create(service_manifest(**spec))[1]) == expected
 
 
 @pytest.mark.parametrize(
@@ -179,8 +179,10 @@ def test_services_are_refused(spec: JsonObject, expected: list[str]) -> None:
         ),
     ],
 )
-def test_changes_are_refused(before: JsonObject, after: JsonObject, expected: list[str]) -> None:
-    assert texts(changed(stored(ServiceAllocators(), **before), service_manifest(**after))[1]) == expected
+def test_invalid_updates_are_rejected(before: JsonObject, after: JsonObject, expected: list[str]) -> None:
+    assert (
+        error_texts(run_update(create_service(ServiceAllocators(), **before), service_manifest(**after))[1]) == expected
+    )
 
 
 @pytest.mark.parametrize(
@@ -212,22 +214,22 @@ def test_changes_are_refused(before: JsonObject, after: JsonObject, expected: li
         ),
     ],
 )
-def test_what_a_cluster_of_one_family_has_not_got(spec: JsonObject, expected: str) -> None:
-    assert refusal(created(service_manifest(**spec))[0], None, ServiceAllocators()) == expected
+def test_single_stack_cluster_rejects_ipv6_and_network_address(spec: JsonObject, expected: str) -> None:
+    assert allocation_error(run_create(service_manifest(**spec))[0], None, ServiceAllocators()) == expected
 
 
-def test_a_preference_for_two_families_makes_do_with_one() -> None:
-    spec = stored(ServiceAllocators(), ipFamilyPolicy="PreferDualStack")["spec"]
+def test_prefer_dual_stack_falls_back_to_single_stack() -> None:
+    spec = create_service(ServiceAllocators(), ipFamilyPolicy="PreferDualStack")["spec"]
     assert (spec["ipFamilies"], spec["ipFamilyPolicy"], len(spec["clusterIPs"])) == (["IPv4"], "PreferDualStack", 1)
 
 
-def test_a_hand_made_headless_service_lets_go_of_a_family_by_its_policy() -> None:
+def test_selectorless_headless_downgrade_requires_single_stack_policy() -> None:
     allocators = ServiceAllocators()
-    both = stored(allocators, clusterIP="None")
-    single = merged(both, allocators, ipFamilyPolicy="SingleStack")["spec"]
+    both = create_service(allocators, clusterIP="None")
+    single = patch_service(both, allocators, ipFamilyPolicy="SingleStack")["spec"]
     assert (single["ipFamilies"], single["ipFamilyPolicy"]) == (["IPv4"], "SingleStack")
-    shorter = changed(both, service_manifest(clusterIP="None", ipFamilies=["IPv4"]))[0]
-    assert refusal(shorter, both, allocators) == (
+    shorter = run_update(both, service_manifest(clusterIP="None", ipFamilies=["IPv4"]))[0]
+    assert allocation_error(shorter, both, allocators) == (
         "spec.ipFamilyPolicy: Invalid value: \"RequireDualStack\": must be 'SingleStack' to release the secondary IP "
         "family"
     )
@@ -236,92 +238,92 @@ def test_a_hand_made_headless_service_lets_go_of_a_family_by_its_policy() -> Non
 DNS = [{"name": "tcp", "port": 53}, {"name": "udp", "port": 53, "protocol": "UDP"}]
 
 
-def test_a_node_port_belongs_to_one_service_whatever_the_protocol() -> None:
+def test_node_port_is_exclusive_across_protocols() -> None:
     allocators = ServiceAllocators()
-    stored(allocators, type="NodePort", ports=[{"port": 80, "nodePort": 30001}])
-    other = created(service_manifest(type="NodePort", ports=[{"port": 80, "protocol": "UDP", "nodePort": 30001}]))[0]
+    create_service(allocators, type="NodePort", ports=[{"port": 80, "nodePort": 30001}])
+    other = run_create(service_manifest(type="NodePort", ports=[{"port": 80, "protocol": "UDP", "nodePort": 30001}]))[0]
     taken = "spec.ports[0].nodePort: Invalid value: 30001: provided port is already allocated"
-    assert refusal(other, None, allocators) == taken
+    assert allocation_error(other, None, allocators) == taken
 
 
-def test_a_named_node_port_serves_the_other_protocol_of_its_port() -> None:
+def test_explicit_node_port_is_shared_only_within_same_port() -> None:
     ports = [DNS[0], DNS[1] | {"nodePort": 30053}]
     assert [
-        each["nodePort"] for each in stored(ServiceAllocators(), type="NodePort", ports=ports)["spec"]["ports"]
+        item["nodePort"] for item in create_service(ServiceAllocators(), type="NodePort", ports=ports)["spec"]["ports"]
     ] == [
         30053,
         30053,
     ]
     first = {"name": "a", "port": 80, "nodePort": 30001}
     apart = [first, {"name": "b", "port": 81, "protocol": "UDP", "nodePort": 30001}]
-    wrong = created(service_manifest(type="NodePort", ports=apart))[0]
-    assert refusal(wrong, None, ServiceAllocators()).startswith(
+    invalid = run_create(service_manifest(type="NodePort", ports=apart))[0]
+    assert allocation_error(invalid, None, ServiceAllocators()).startswith(
         "spec.ports[1].nodePort: Invalid value: 30001: provided port"
     )
 
 
-def test_a_node_port_asked_for_twice_is_all_a_new_service_hears_of() -> None:
+def test_duplicate_node_port_error_takes_precedence_on_create() -> None:
     ports = [{"name": name, "port": port, "nodePort": 30001} for name, port in (("a", 80), ("b", 81))]
-    wrong, found, *_ = created(service_manifest(type="NodePort", ports=ports, sessionAffinity="x"))
-    assert found == []
+    invalid, errors, *_ = run_create(service_manifest(type="NodePort", ports=ports, sessionAffinity="x"))
+    assert errors == []
     taken = "spec.ports[1].nodePort: Invalid value: 30001: provided port is already allocated"
-    assert refusal(wrong, None, ServiceAllocators()) == taken
+    assert allocation_error(invalid, None, ServiceAllocators()) == taken
 
 
-def test_a_load_balancer_without_node_ports_still_has_those_it_asks_for() -> None:
+def test_explicit_node_port_is_checked_when_allocation_is_disabled() -> None:
     allocators = ServiceAllocators()
-    stored(allocators, type="NodePort", ports=[{"port": 80, "nodePort": 30001}])
+    create_service(allocators, type="NodePort", ports=[{"port": 80, "nodePort": 30001}])
     plain = {"type": "LoadBalancer", "allocateLoadBalancerNodePorts": False}
-    assert "nodePort" not in stored(allocators, **plain)["spec"]["ports"][0]
-    asking = created(service_manifest(**plain, ports=[{"port": 80, "nodePort": 30001}]))[0]
-    assert refusal(asking, None, allocators).endswith("provided port is already allocated")
+    assert "nodePort" not in create_service(allocators, **plain)["spec"]["ports"][0]
+    explicit = run_create(service_manifest(**plain, ports=[{"port": 80, "nodePort": 30001}]))[0]
+    assert allocation_error(explicit, None, allocators).endswith("provided port is already allocated")
 
 
-def test_ports_are_known_again_by_name() -> None:
+def test_update_preserves_node_ports_by_port_name() -> None:
     allocators = ServiceAllocators()
-    old = stored(allocators, type="NodePort", ports=[{"name": "a", "port": 80}, {"name": "b", "port": 81}])
+    old = create_service(allocators, type="NodePort", ports=[{"name": "a", "port": 80}, {"name": "b", "port": 81}])
     a, b = (port["nodePort"] for port in old["spec"]["ports"])
-    new = updated(old, allocators, type="NodePort", ports=[{"name": "b", "port": 90}, {"name": "c", "port": 80}])
+    new = update_service(old, allocators, type="NodePort", ports=[{"name": "b", "port": 90}, {"name": "c", "port": 80}])
     kept, fresh = (port["nodePort"] for port in new["spec"]["ports"])
     assert kept == b
     assert fresh not in (a, b)
 
 
-def test_node_ports_move_between_the_types_that_have_them() -> None:
+def test_node_ports_are_kept_for_load_balancer_and_dropped_for_cluster_ip() -> None:
     allocators = ServiceAllocators()
-    old = stored(allocators, type="NodePort")
-    balancer = merged(old, allocators, type="LoadBalancer", externalTrafficPolicy="Local")
+    old = create_service(allocators, type="NodePort")
+    balancer = patch_service(old, allocators, type="LoadBalancer", externalTrafficPolicy="Local")
     spec = balancer["spec"]
     assert spec["ports"][0]["nodePort"] == old["spec"]["ports"][0]["nodePort"]
     assert 30000 <= spec["healthCheckNodePort"] <= 32767
     allocators.observe(balancer, old)
-    plain = merged(balancer, allocators, type="ClusterIP")["spec"]
-    gone = {"healthCheckNodePort", "externalTrafficPolicy", "allocateLoadBalancerNodePorts"}
-    assert not gone & plain.keys()
+    plain = patch_service(balancer, allocators, type="ClusterIP")["spec"]
+    dropped = {"healthCheckNodePort", "externalTrafficPolicy", "allocateLoadBalancerNodePorts"}
+    assert not dropped & plain.keys()
     assert "nodePort" not in plain["ports"][0]
     assert plain["clusterIP"] == old["spec"]["clusterIP"]
 
 
-def test_an_external_name_gets_an_address_when_it_becomes_another() -> None:
+def test_changing_from_external_name_allocates_cluster_ip() -> None:
     allocators = ServiceAllocators()
-    old = stored(allocators)
-    named = merged(old, allocators, type="ExternalName", externalName="a.example.com")
+    old = create_service(allocators)
+    named = patch_service(old, allocators, type="ExternalName", externalName="a.example.com")
     assert not {"clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"} & named["spec"].keys()
     allocators.observe(named, old)
-    again = merged(named, allocators, type="ClusterIP", clusterIP="10.96.0.77")["spec"]
-    assert (again["clusterIPs"], again["ipFamilies"], again["externalName"]) == (
+    restored = patch_service(named, allocators, type="ClusterIP", clusterIP="10.96.0.77")["spec"]
+    assert (restored["clusterIPs"], restored["ipFamilies"], restored["externalName"]) == (
         ["10.96.0.77"],
         ["IPv4"],
         "a.example.com",
     )
 
 
-def test_another_type_forgets_what_the_load_balancer_said() -> None:
+def test_type_change_clears_load_balancer_status() -> None:
     allocators = ServiceAllocators()
-    old = stored(allocators, type="LoadBalancer")
-    told = old | {"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1", "ipMode": "VIP"}]}}}
-    assert merged(told, allocators, type="LoadBalancer")["status"] == told["status"]
-    assert merged(told, allocators, type="NodePort")["status"] == {"loadBalancer": {}}
+    old = create_service(allocators, type="LoadBalancer")
+    with_status = old | {"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1", "ipMode": "VIP"}]}}}
+    assert patch_service(with_status, allocators, type="LoadBalancer")["status"] == with_status["status"]
+    assert patch_service(with_status, allocators, type="NodePort")["status"] == {"loadBalancer": {}}
 
 
 @pytest.mark.parametrize(
@@ -344,11 +346,11 @@ def test_another_type_forgets_what_the_load_balancer_said() -> None:
         ),
     ],
 )
-def test_reports_of_load_balancers(entry: JsonObject, expected: list[str]) -> None:
-    old = stored(ServiceAllocators(), type="LoadBalancer")
+def test_load_balancer_status_is_validated(entry: JsonObject, expected: list[str]) -> None:
+    old = create_service(ServiceAllocators(), type="LoadBalancer")
     body = service_manifest(type="LoadBalancer") | {"status": {"loadBalancer": {"ingress": [entry]}}}
-    head = "status.loadBalancer.ingress[0]."
-    assert texts(changed(old, body, "status")[1]) == [head + each for each in expected]
+    prefix = "status.loadBalancer.ingress[0]."
+    assert error_texts(run_update(old, body, "status")[1]) == [prefix + item for item in expected]
 
 
 @pytest.mark.parametrize(
@@ -376,16 +378,16 @@ def test_reports_of_load_balancers(entry: JsonObject, expected: list[str]) -> No
         ),
     ],
 )
-def test_services_earn_warnings(spec: JsonObject, expected: list[str]) -> None:
-    assert created(service_manifest(**spec))[2] == expected
+def test_ignored_and_deprecated_fields_produce_warnings(spec: JsonObject, expected: list[str]) -> None:
+    assert run_create(service_manifest(**spec))[2] == expected
 
 
-def test_a_full_range_goes_on_in_the_next() -> None:
+def test_allocation_continues_in_additional_range() -> None:
     allocators = ServiceAllocators(cidr="10.0.0.0/28")
-    assert [stored(allocators)["spec"]["clusterIP"] for _ in range(14)][-1] == "10.0.0.14"
-    assert "range is full" in refusal(created(service_manifest())[0], None, allocators)
+    assert [create_service(allocators)["spec"]["clusterIP"] for _ in range(14)][-1] == "10.0.0.14"
+    assert "range is full" in allocation_error(run_create(service_manifest())[0], None, allocators)
     allocators.add_range("more", "10.0.0.0/27")
     allocators.add_range("six", "fd00::/64")
-    assert stored(allocators)["spec"]["clusterIP"] == "10.0.0.17"
+    assert create_service(allocators)["spec"]["clusterIP"] == "10.0.0.17"
     allocators.drop_range("more", "10.0.0.0/27")
-    assert "range is full" in refusal(created(service_manifest())[0], None, allocators)
+    assert "range is full" in allocation_error(run_create(service_manifest())[0], None, allocators)

@@ -1,4 +1,4 @@
-"""Which requests webhooks and admission policies are for."""
+"""Matching of requests against the rules and selectors of webhooks and admission policies."""
 
 from __future__ import annotations
 
@@ -22,15 +22,15 @@ EQUIVALENTS = EquivalentResourceMapper(TABLE)
 
 
 class Cluster:
-    """Namespaces with labels, and nothing else."""
+    """An object lookup that contains only labeled namespaces."""
 
     def __init__(self, **labels: JsonObject) -> None:
         self.labels = labels
 
-    def get(self, storage: tuple[str, str], namespace: str, name: str) -> JsonObject | None:
+    def get(self, group_resource: tuple[str, str], namespace: str, name: str) -> JsonObject | None:
         return {"metadata": {"name": name, "labels": self.labels[name]}} if name in self.labels else None
 
-    def list(self, storage: tuple[str, str], namespace: str = "") -> list[JsonObject]:
+    def list(self, group_resource: tuple[str, str], namespace: str = "") -> list[JsonObject]:
         return []
 
 
@@ -43,33 +43,33 @@ def request(
     labels: JsonObject | None = None,
     old_labels: JsonObject | None = None,
 ) -> AdmissionRequest:
-    """path: group/version/plural, and a subresource where there is one."""
+    """Build an admission request for `group/version/plural[/subresource]`."""
     group, version, plural, *sub = path.split("/")
-    row = TABLE.by_path(group, version, plural)
-    assert row is not None
+    resource_type = TABLE.by_path(group, version, plural)
+    assert resource_type is not None
     obj = None if operation == "DELETE" else {"metadata": {"name": name, "labels": labels or {}}}
     old = None if operation == "CREATE" else {"metadata": {"name": name, "labels": old_labels or {}}}
     cluster = Cluster(default={"team": "a"}, other={})
-    return AdmissionRequest(row, operation, namespace, name, TABLE, cluster, "".join(sub), obj=obj, old=old)
+    return AdmissionRequest(resource_type, operation, namespace, name, TABLE, cluster, "".join(sub), obj=obj, old=old)
 
 
-def rule(*resources: str, **more: Any) -> JsonObject:
-    made = {"operations": ["*"], "apiGroups": ["apps"], "apiVersions": ["v1"], "resources": list(resources)}
-    return made | more
+def rule(*resources: str, **fields: Any) -> JsonObject:
+    defaults = {"operations": ["*"], "apiGroups": ["apps"], "apiVersions": ["v1"], "resources": list(resources)}
+    return defaults | fields
 
 
-def policy(*rules: JsonObject, **more: Any) -> RequestMatcher:
+def policy(*rules: JsonObject, **fields: Any) -> RequestMatcher:
     defaults = {"matchPolicy": "Equivalent", "namespaceSelector": {}, "objectSelector": {}}
-    return build_policy_matcher({**defaults, "resourceRules": list(rules), **more})
+    return build_policy_matcher({**defaults, "resourceRules": list(rules), **fields})
 
 
-def matched(matching: RequestMatcher, asked: AdmissionRequest) -> str:
-    row = matching.match_type(asked, EQUIVALENTS, asked.cluster)
-    return "" if row is None else f"{row.group}/{row.version}/{row.plural}"
+def matched(matcher: RequestMatcher, req: AdmissionRequest) -> str:
+    resource_type = matcher.match_type(req, EQUIVALENTS, req.cluster)
+    return "" if resource_type is None else f"{resource_type.group}/{resource_type.version}/{resource_type.plural}"
 
 
 @pytest.mark.parametrize(
-    ("wanted", "asked", "answer"),
+    ("match_rule", "req", "expected"),
     [
         (rule("deployments"), request(), True),
         (rule("*"), request(), True),
@@ -94,55 +94,55 @@ def matched(matching: RequestMatcher, asked: AdmissionRequest) -> str:
         (rule("nodes", apiGroups=[""], scope="Cluster"), request("/v1/nodes", namespace=""), True),
     ],
 )
-def test_a_rule_says_which_operations_on_which_resources(
-    wanted: JsonObject, asked: AdmissionRequest, answer: bool
+def test_rule_matches_operation_resource_name_and_scope(
+    match_rule: JsonObject, req: AdmissionRequest, expected: bool
 ) -> None:
-    matching = policy(wanted)
-    assert bool(matched(matching, asked)) is answer
-    if answer:
-        assert matching.could_match(asked.resource_type, asked.subresource, asked.operation, EQUIVALENTS)
+    matcher = policy(match_rule)
+    assert bool(matched(matcher, req)) is expected
+    if expected:
+        assert matcher.could_match(req.resource_type, req.subresource, req.operation, EQUIVALENTS)
 
 
-def test_excluded_rules_win() -> None:
-    matching = policy(rule("*"), excludeResourceRules=[rule("deployments", resourceNames=["web"])])
-    assert not matched(matching, request())
-    assert matched(matching, request(name="db"))
+def test_exclude_rules_take_precedence() -> None:
+    matcher = policy(rule("*"), excludeResourceRules=[rule("deployments", resourceNames=["web"])])
+    assert not matched(matcher, request())
+    assert matched(matcher, request(name="db"))
 
 
-def test_a_policy_without_rules_is_for_everything_and_a_webhook_for_nothing() -> None:
+def test_empty_rules_match_everything_for_policy_and_nothing_for_webhook() -> None:
     assert matched(policy(), request())
     selectors: JsonObject = {"namespaceSelector": {}, "objectSelector": {}, "rules": []}
     assert not matched(build_webhook_matcher(selectors), request())
     assert matched(build_webhook_matcher(selectors | {"rules": [rule("deployments")]}), request())
 
 
-def test_an_equivalent_resource_is_matched_as_the_rule_names_it() -> None:
-    asked = request("autoscaling/v1/horizontalpodautoscalers")
-    wanted = rule("horizontalpodautoscalers", apiGroups=["autoscaling"], apiVersions=["v2"])
-    assert matched(policy(wanted), asked) == "autoscaling/v2/horizontalpodautoscalers"
-    assert not matched(policy(wanted, matchPolicy="Exact"), asked)
-    assert not policy(wanted, matchPolicy="Exact").could_match(asked.resource_type, "", "CREATE", EQUIVALENTS)
+def test_equivalent_resource_matches_in_version_of_rule() -> None:
+    req = request("autoscaling/v1/horizontalpodautoscalers")
+    match_rule = rule("horizontalpodautoscalers", apiGroups=["autoscaling"], apiVersions=["v2"])
+    assert matched(policy(match_rule), req) == "autoscaling/v2/horizontalpodautoscalers"
+    assert not matched(policy(match_rule, matchPolicy="Exact"), req)
+    assert not policy(match_rule, matchPolicy="Exact").could_match(req.resource_type, "", "CREATE", EQUIVALENTS)
     both = rule("horizontalpodautoscalers", apiGroups=["autoscaling"], apiVersions=["v2", "v1"])
-    assert matched(policy(both), asked) == "autoscaling/v1/horizontalpodautoscalers"
+    assert matched(policy(both), req) == "autoscaling/v1/horizontalpodautoscalers"
 
 
-def test_equivalents_follow_the_table() -> None:
+def test_equivalent_resources_track_table_changes() -> None:
     table = builtin_table()
     equivalents = EquivalentResourceMapper(table)
-    row = table.by_path("autoscaling", "v2", "horizontalpodautoscalers")
+    resource_type = table.by_path("autoscaling", "v2", "horizontalpodautoscalers")
     other = table.by_path("autoscaling", "v1", "horizontalpodautoscalers")
-    assert row is not None
+    assert resource_type is not None
     assert other is not None
-    assert list(equivalents.find(row, "")) == [other]
+    assert list(equivalents.find(resource_type, "")) == [other]
     table.remove(other)
-    assert list(equivalents.find(row, "")) == []
+    assert list(equivalents.find(resource_type, "")) == []
 
 
 SELECTED: JsonObject = {"matchLabels": {"team": "a"}}
 
 
 @pytest.mark.parametrize(
-    ("asked", "answer"),
+    ("req", "expected"),
     [
         (request(), True),
         (request(namespace="other"), False),
@@ -153,20 +153,20 @@ SELECTED: JsonObject = {"matchLabels": {"team": "a"}}
         (request("/v1/namespaces", "DELETE", "", name="other"), False),
     ],
 )
-def test_a_namespace_selector_looks_at_the_namespace_of_the_object(asked: AdmissionRequest, answer: bool) -> None:
-    matching = policy(rule("*", apiGroups=["*"]), namespaceSelector=SELECTED)
-    assert bool(matched(matching, asked)) is answer
+def test_namespace_selector_matches_namespace_labels(req: AdmissionRequest, expected: bool) -> None:
+    matcher = policy(rule("*", apiGroups=["*"]), namespaceSelector=SELECTED)
+    assert bool(matched(matcher, req)) is expected
 
 
-def test_a_namespace_that_is_missing_is_told_only_where_all_else_matches() -> None:
-    asked = request(namespace="gone")
-    assert not matched(policy(rule("pods", apiGroups=[""]), namespaceSelector=SELECTED), asked)
+def test_missing_namespace_is_error_only_if_rules_match() -> None:
+    req = request(namespace="gone")
+    assert not matched(policy(rule("pods", apiGroups=[""]), namespaceSelector=SELECTED), req)
     with pytest.raises(ApiError, match='namespaces "gone" not found'):
-        matched(policy(rule("deployments"), namespaceSelector=SELECTED), asked)
+        matched(policy(rule("deployments"), namespaceSelector=SELECTED), req)
 
 
 @pytest.mark.parametrize(
-    ("asked", "answer"),
+    ("req", "expected"),
     [
         (request(labels={"team": "a"}), True),
         (request(labels={"team": "b"}), False),
@@ -175,14 +175,14 @@ def test_a_namespace_that_is_missing_is_told_only_where_all_else_matches() -> No
         (request(operation="DELETE", old_labels={}), False),
     ],
 )
-def test_an_object_selector_looks_at_the_object_before_and_after(asked: AdmissionRequest, answer: bool) -> None:
-    assert bool(matched(policy(rule("*"), objectSelector=SELECTED), asked)) is answer
+def test_object_selector_matches_old_or_new_labels(req: AdmissionRequest, expected: bool) -> None:
+    assert bool(matched(policy(rule("*"), objectSelector=SELECTED), req)) is expected
 
 
-def test_what_has_no_metadata_is_not_selected() -> None:
-    asked = request("/v1/pods/exec", "CONNECT")
-    asked.obj, asked.old = {"command": ["sh"]}, None
+def test_object_without_metadata_matches_only_empty_selector() -> None:
+    req = request("/v1/pods/exec", "CONNECT")
+    req.obj, req.old = {"command": ["sh"]}, None
     exec_rule = rule("pods/exec", apiGroups=[""])
-    assert matched(policy(exec_rule), asked)
+    assert matched(policy(exec_rule), req)
     absent: JsonObject = {"matchExpressions": [{"key": "team", "operator": "DoesNotExist"}]}
-    assert not matched(policy(exec_rule, objectSelector=absent), asked)
+    assert not matched(policy(exec_rule, objectSelector=absent), req)

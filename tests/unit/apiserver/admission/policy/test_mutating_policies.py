@@ -1,4 +1,4 @@
-"""What MutatingAdmissionPolicies make of objects, and how they fail, in upstream's words."""
+"""Mutations and error messages of MutatingAdmissionPolicies."""
 
 from __future__ import annotations
 
@@ -24,19 +24,19 @@ from tests.support.policies import (
 DENIED = "policy 'p' with binding 'b' denied request: "
 
 
-def mutated(*expressions: str, obj: JsonObject | None = None, **more: Any) -> JsonObject:
-    return mutate(request(obj or deployment()), mutating_policy(*expressions, **more))
+def mutated(*expressions: str, obj: JsonObject | None = None, **fields: Any) -> JsonObject:
+    return mutate(request(obj or deployment()), mutating_policy(*expressions, **fields))
 
 
-def fault(*expressions: str, obj: JsonObject | None = None, **more: Any) -> str:
+def mutation_error(*expressions: str, obj: JsonObject | None = None, **fields: Any) -> str:
     with pytest.raises(ApiError) as caught:
-        mutated(*expressions, obj=obj, **more)
+        mutated(*expressions, obj=obj, **fields)
     assert caught.value.message.startswith(DENIED)
     return caught.value.message.removeprefix(DENIED)
 
 
 def containers(obj: JsonObject) -> list[str]:
-    return [one["name"] for one in obj["spec"]["template"]["spec"]["containers"]]
+    return [container["name"] for container in obj["spec"]["template"]["spec"]["containers"]]
 
 
 SIDECAR = """
@@ -46,32 +46,32 @@ Object{spec: Object.spec{template: Object.spec.template{spec: Object.spec.templa
 """
 
 
-def test_a_configuration_is_merged_as_server_side_apply_does() -> None:
-    made = mutated("Object{spec: Object.spec{replicas: 3}}")
-    assert made["spec"]["replicas"] == 3
-    assert containers(made) == ["main"]
-    made = mutated(SIDECAR)
-    assert containers(made) == ["main", "side"]
-    side = made["spec"]["template"]["spec"]["containers"][1]
+def test_apply_configuration_merges_like_server_side_apply() -> None:
+    result = mutated("Object{spec: Object.spec{replicas: 3}}")
+    assert result["spec"]["replicas"] == 3
+    assert containers(result) == ["main"]
+    result = mutated(SIDECAR)
+    assert containers(result) == ["main", "side"]
+    side = result["spec"]["template"]["spec"]["containers"][1]
     assert side["image"] == "envoy:web"
     assert side["imagePullPolicy"] == "IfNotPresent"
 
 
-def test_what_comes_out_has_its_defaults_and_what_went_in_is_untouched() -> None:
+def test_result_is_defaulted_and_input_is_not_modified() -> None:
     obj = deployment()
     before = copy.deepcopy(obj)
-    made = mutate(request(obj), mutating_policy(SIDECAR))
+    result = mutate(request(obj), mutating_policy(SIDECAR))
     assert obj == before
-    assert made["spec"]["template"]["spec"]["containers"][1]["terminationMessagePath"] == "/dev/termination-log"
+    assert result["spec"]["template"]["spec"]["containers"][1]["terminationMessagePath"] == "/dev/termination-log"
 
 
-def test_labels_are_added_to_those_there_are() -> None:
+def test_labels_are_merged_with_existing_labels() -> None:
     source = 'Object{metadata: Object.metadata{labels: {"added": "yes", "old": "new"}}}'
-    made = mutated(source, obj=deployment(labels={"old": "x", "kept": "y"}))
-    assert made["metadata"]["labels"] == {"added": "yes", "old": "new", "kept": "y"}
+    result = mutated(source, obj=deployment(labels={"old": "x", "kept": "y"}))
+    assert result["metadata"]["labels"] == {"added": "yes", "old": "new", "kept": "y"}
 
 
-def test_optional_fields_are_left_out() -> None:
+def test_absent_optional_field_is_omitted() -> None:
     source = "Object{spec: Object.spec{?replicas: has(object.spec.paused) ? optional.of(7) : optional.none()}}"
     assert mutated(source)["spec"]["replicas"] == 1
     paused = deployment()
@@ -109,22 +109,22 @@ def test_optional_fields_are_left_out() -> None:
         ("[JSONPatch{op: 'add', path: '/metadata/labels', value: Object.metadata.labels{b: 'c'}}]", {"b": "c"}),
     ],
 )
-def test_a_json_patch_is_applied(operations: str, labels: JsonObject) -> None:
-    made = mutated(operations, obj=deployment(labels={"a": "1"}))
-    assert made["metadata"].get("labels", {}) == labels
+def test_json_patch_is_applied(operations: str, labels: JsonObject) -> None:
+    result = mutated(operations, obj=deployment(labels={"a": "1"}))
+    assert result["metadata"].get("labels", {}) == labels
 
 
-def test_mutations_see_what_those_before_them_made() -> None:
-    made = mutated(
+def test_mutation_sees_result_of_previous_mutation() -> None:
+    result = mutated(
         "Object{spec: Object.spec{replicas: object.spec.replicas + 1}}",
         "[JSONPatch{op: 'replace', path: '/spec/replicas', value: variables.doubled}]",
         variables=[{"name": "doubled", "expression": "object.spec.replicas * 2"}],
     )
-    assert made["spec"]["replicas"] == 4
+    assert result["spec"]["replicas"] == 4
 
 
 @pytest.mark.parametrize(
-    ("expression", "why"),
+    ("expression", "message"),
     [
         (
             "Object{spec: Object.spec{nothing: 1}}",
@@ -173,12 +173,12 @@ def test_mutations_see_what_those_before_them_made() -> None:
         ),
     ],
 )
-def test_a_mutation_that_goes_wrong_counts_by_the_failure_policy(expression: str, why: str) -> None:
-    assert fault(expression) == why
+def test_mutation_error_follows_failure_policy(expression: str, message: str) -> None:
+    assert mutation_error(expression) == message
     assert mutated(expression, failurePolicy="Ignore") == deployment()
 
 
-def test_refusing_is_forbidden_and_told_as_invalid() -> None:
+def test_denial_has_code_403_and_reason_invalid() -> None:
     with pytest.raises(ApiError) as caught:
         mutated("Object{spec: Object.spec{nothing: 1}}", "[JSONPatch{op: 'turn', path: '/spec'}]")
     error = caught.value
@@ -191,65 +191,72 @@ def test_refusing_is_forbidden_and_told_as_invalid() -> None:
     ]
 
 
-def test_conditions_and_deletions_leave_an_object_alone() -> None:
+def test_mutation_is_skipped_for_unmatched_condition_and_delete() -> None:
     condition = [{"name": "many", "expression": "object.spec.replicas > 5"}]
     source = "Object{spec: Object.spec{replicas: 2}}"
     assert mutated(source, matchConditions=condition) == deployment()
     assert mutated(source, matchConditions=condition, obj=deployment(replicas=6))["spec"]["replicas"] == 2
     broken = [{"name": "a", "expression": "object.none == 1"}]
-    assert fault(source, matchConditions=broken) == "expression 'object.none == 1' resulted in error: no such key: none"
+    assert (
+        mutation_error(source, matchConditions=broken)
+        == "expression 'object.none == 1' resulted in error: no such key: none"
+    )
     assert mutate(request(None, deployment()), mutating_policy(source)) == {}
 
 
-def test_parameters_decide_what_is_made() -> None:
+def test_mutation_uses_binding_parameters() -> None:
     cluster = Cluster(namespace(), config_map("p1", {"n": "4"}))
-    of = mutating_policy(
+    policy_obj = mutating_policy(
         "Object{spec: Object.spec{replicas: int(params.data.n)}}", paramKind={"apiVersion": "v1", "kind": "ConfigMap"}
     )
-    asked = request(deployment(), cluster=cluster)
-    assert mutate(asked, of, [binding(paramRef=params_of("p1"))])["spec"]["replicas"] == 4
+    req = request(deployment(), cluster=cluster)
+    assert mutate(req, policy_obj, [binding(paramRef=params_of("p1"))])["spec"]["replicas"] == 4
     with pytest.raises(ApiError) as caught:
-        mutate(asked, of, [binding(paramRef=params_of("p2"))])
+        mutate(req, policy_obj, [binding(paramRef=params_of("p2"))])
     assert caught.value.reason == "Forbidden"
-    why = "failed to configure binding: no params found for policy binding with `Deny` parameterNotFoundAction"
-    assert caught.value.message == DENIED + why
+    message = "failed to configure binding: no params found for policy binding with `Deny` parameterNotFoundAction"
+    assert caught.value.message == DENIED + message
 
 
-def test_a_policy_that_cannot_be_used_is_told_without_a_binding() -> None:
-    of = mutating_policy("Object{}", paramKind={"apiVersion": "a.example/v1", "kind": "None"})
+def test_policy_configuration_error_omits_binding() -> None:
+    policy_obj = mutating_policy("Object{}", paramKind={"apiVersion": "a.example/v1", "kind": "None"})
     with pytest.raises(ApiError, match="failed to find resource referenced by paramKind") as caught:
-        mutate(request(deployment()), of, [binding(paramRef=params_of("x"))])
+        mutate(request(deployment()), policy_obj, [binding(paramRef=params_of("x"))])
     assert caught.value.message.startswith('policy "p" denied request: failed to configure policy: ')
 
 
-@pytest.mark.parametrize(("again", "replicas"), [("IfNeeded", 3), ("Never", 2)])
-def test_a_policy_is_asked_again_where_it_lets_itself_be(again: str, replicas: int) -> None:
-    counting = mutating_policy("Object{spec: Object.spec{replicas: object.spec.replicas + 1}}", again=again)
-    asked = request(deployment())
-    mutate(asked, counting)
-    assert mutate(asked, counting, again=True)["spec"]["replicas"] == replicas
+@pytest.mark.parametrize(("reinvocation_policy", "replicas"), [("IfNeeded", 3), ("Never", 2)])
+def test_reinvocation_follows_reinvocation_policy(reinvocation_policy: str, replicas: int) -> None:
+    counting = mutating_policy(
+        "Object{spec: Object.spec{replicas: object.spec.replicas + 1}}", reinvocation_policy=reinvocation_policy
+    )
+    req = request(deployment())
+    mutate(req, counting)
+    assert mutate(req, counting, reinvocation=True)["spec"]["replicas"] == replicas
 
 
-def test_a_policy_that_was_not_asked_is_not_asked_again() -> None:
+def test_skipped_policy_is_not_reinvoked() -> None:
     condition = [{"name": "big", "expression": "object.spec.replicas > 1"}]
-    of = mutating_policy("Object{spec: Object.spec{replicas: 9}}", again="IfNeeded", matchConditions=condition)
-    asked = request(deployment())
-    mutate(asked, of)
-    asked.obj = deployment(replicas=2)
-    assert mutate(asked, of, again=True)["spec"]["replicas"] == 2
+    policy_obj = mutating_policy(
+        "Object{spec: Object.spec{replicas: 9}}", reinvocation_policy="IfNeeded", matchConditions=condition
+    )
+    req = request(deployment())
+    mutate(req, policy_obj)
+    req.obj = deployment(replicas=2)
+    assert mutate(req, policy_obj, reinvocation=True)["spec"]["replicas"] == 2
 
 
-def test_an_equivalent_resource_is_changed_as_the_policy_names_it() -> None:
+def test_equivalent_resource_is_mutated_in_version_of_rule() -> None:
     rule = {"operations": ["*"], "apiGroups": ["autoscaling"], "apiVersions": ["v1"]}
     rules = [rule | {"resources": ["horizontalpodautoscalers"]}]
     target = {"kind": "Deployment", "name": "web", "apiVersion": "apps/v1"}
     obj = {"metadata": {"name": "h", "namespace": "default"}, "spec": {"maxReplicas": 3, "scaleTargetRef": target}}
-    asked = request(obj, path="autoscaling/v2/horizontalpodautoscalers")
-    of = mutating_policy("Object{spec: Object.spec{targetCPUUtilizationPercentage: 70}}", rules=rules)
-    made = mutate(asked, of)
-    assert made["spec"]["metrics"][0]["resource"]["target"]["averageUtilization"] == 70
+    req = request(obj, path="autoscaling/v2/horizontalpodautoscalers")
+    policy_obj = mutating_policy("Object{spec: Object.spec{targetCPUUtilizationPercentage: 70}}", rules=rules)
+    result = mutate(req, policy_obj)
+    assert result["spec"]["metrics"][0]["resource"]["target"]["averageUtilization"] == 70
 
 
-def test_a_policy_for_nothing_else_is_not_asked() -> None:
+def test_policy_for_other_operation_is_skipped() -> None:
     rule = {"operations": ["UPDATE"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*"]}
     assert mutated("Object{spec: Object.spec{replicas: 9}}", rules=[rule]) == deployment()

@@ -1,11 +1,11 @@
-"""What takes memory is loaded with the first expression: most clusters have none."""
+"""The CEL library is imported lazily, because most clusters have no expressions."""
 
 from __future__ import annotations
 
 import subprocess
 import sys
 
-QUIET = """
+SCRIPT = """
 import sys
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apiserver.admission.policy.evaluation import MatchConditions
@@ -20,5 +20,5 @@ assert "cel_expr_python" in sys.modules
 """
 
 
-def test_nothing_is_loaded_without_expressions() -> None:
-    subprocess.run([sys.executable, "-c", QUIET], check=True)
+def test_cel_library_is_imported_on_first_expression() -> None:
+    subprocess.run([sys.executable, "-c", SCRIPT], check=True)

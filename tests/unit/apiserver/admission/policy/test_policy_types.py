@@ -1,4 +1,4 @@
-"""What expressions get wrong about the types that a policy is for, as its status tells."""
+"""Type-checking warnings in the status of a ValidatingAdmissionPolicy."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ from kube32_sim.apiserver.admission.policy.typechecking import MAX_TYPES, type_w
 from tests.support.policies import TABLE, policy
 
 
-def rule(group: str, *resources: str, **more: Any) -> JsonObject:
-    made = {"operations": ["*"], "apiGroups": [group], "apiVersions": ["v1"], "resources": list(resources)}
-    return made | more
+def rule(group: str, *resources: str, **fields: Any) -> JsonObject:
+    defaults = {"operations": ["*"], "apiGroups": [group], "apiVersions": ["v1"], "resources": list(resources)}
+    return defaults | fields
 
 
 DEPLOYMENTS = rule("apps", "deployments")
 BOTH = rule("apps", "statefulsets", "deployments", "deployments/scale")
 
 
-def told(source: str, column: int, why: str, kind: str = "apps/v1, Kind=Deployment") -> str:
-    return f"{kind}: ERROR: <input>:1:{column}: {why}\n | {source}\n | {'.' * (column - 1)}^\n"
+def format_warning(source: str, column: int, message: str, kind: str = "apps/v1, Kind=Deployment") -> str:
+    return f"{kind}: ERROR: <input>:1:{column}: {message}\n | {source}\n | {'.' * (column - 1)}^\n"
 
 
 @pytest.mark.parametrize(
@@ -38,44 +38,45 @@ def told(source: str, column: int, why: str, kind: str = "apps/v1, Kind=Deployme
         "authorizer.requestResource.check('get').allowed() && namespaceObject.spec.finalizers == []",
     ],
 )
-def test_what_fits_is_not_told_of(expression: str) -> None:
+def test_well_typed_expression_has_no_warnings(expression: str) -> None:
     assert type_warnings(policy(expression, rules=[DEPLOYMENTS]), TABLE) == []
 
 
-def test_what_does_not_fit_is_told_type_by_type() -> None:
+def test_type_error_is_reported_for_each_matched_kind() -> None:
     source = "object.spec.nope > 1"
-    found = type_warnings(policy("true", source, rules=[BOTH]), TABLE)
+    warnings = type_warnings(policy("true", source, rules=[BOTH]), TABLE)
     both = (
-        told(source, 12, "undefined field 'nope'", f"apps/v1, Kind={kind}") for kind in ("Deployment", "StatefulSet")
+        format_warning(source, 12, "undefined field 'nope'", f"apps/v1, Kind={kind}")
+        for kind in ("Deployment", "StatefulSet")
     )
-    assert found == [{"fieldRef": "spec.validations[1].expression", "warning": "\n".join(both)}]
+    assert warnings == [{"fieldRef": "spec.validations[1].expression", "warning": "\n".join(both)}]
 
 
-def test_a_field_that_only_one_type_has_is_told_of_the_other() -> None:
-    found = type_warnings(policy("object.spec.serviceName == 'x'", rules=[BOTH]), TABLE)
-    assert [one["warning"].count("ERROR") for one in found] == [1]
-    assert found[0]["warning"].startswith("apps/v1, Kind=Deployment: ")
+def test_warning_names_only_kind_that_lacks_field() -> None:
+    warnings = type_warnings(policy("object.spec.serviceName == 'x'", rules=[BOTH]), TABLE)
+    assert [item["warning"].count("ERROR") for item in warnings] == [1]
+    assert warnings[0]["warning"].startswith("apps/v1, Kind=Deployment: ")
 
 
-def test_messages_variables_and_parameters_are_checked_too() -> None:
-    of = policy(
+def test_messages_variables_and_params_are_type_checked() -> None:
+    policy_obj = policy(
         {"expression": "variables.n > 'x'", "messageExpression": "object.spec.nope"},
         "params.data.x == 1",
         rules=[DEPLOYMENTS],
         variables=[{"name": "n", "expression": "object.spec.replicas"}],
         paramKind={"apiVersion": "v1", "kind": "ConfigMap"},
     )
-    assert [one["fieldRef"] for one in type_warnings(of, TABLE)] == [
+    assert [item["fieldRef"] for item in type_warnings(policy_obj, TABLE)] == [
         "spec.validations[0].expression",
         "spec.validations[0].messageExpression",
         "spec.validations[1].expression",
     ]
-    of["spec"]["paramKind"] = {"apiVersion": "none.example.com/v1", "kind": "None"}
-    assert len(type_warnings(of, TABLE)) == 2
+    policy_obj["spec"]["paramKind"] = {"apiVersion": "none.example.com/v1", "kind": "None"}
+    assert len(type_warnings(policy_obj, TABLE)) == 2
 
 
 @pytest.mark.parametrize(
-    "wanted",
+    "match_rule",
     [
         rule("*", "deployments"),
         rule("apps", "*"),
@@ -85,18 +86,18 @@ def test_messages_variables_and_parameters_are_checked_too() -> None:
         rule("apps", "deployments/scale"),
     ],
 )
-def test_nothing_is_told_where_the_types_are_not_named(wanted: JsonObject) -> None:
-    assert type_warnings(policy("object.nope", rules=[wanted]), TABLE) == []
+def test_wildcard_unknown_and_subresource_rules_are_not_checked(match_rule: JsonObject) -> None:
+    assert type_warnings(policy("object.nope", rules=[match_rule]), TABLE) == []
 
 
-def test_no_more_than_some_types_are_looked_at() -> None:
-    core = [row.plural for row in TABLE.resource_types("", "v1") if row.stored]
+def test_number_of_checked_types_is_limited() -> None:
+    core = [resource.plural for resource in TABLE.resource_types("", "v1") if resource.stored]
     assert len(core) > MAX_TYPES
-    (found,) = type_warnings(policy("object.nope == 1", rules=[rule("", *core)]), TABLE)
-    assert found["warning"].count("undefined field") == MAX_TYPES
+    (warning,) = type_warnings(policy("object.nope == 1", rules=[rule("", *core)]), TABLE)
+    assert warning["warning"].count("undefined field") == MAX_TYPES
 
 
-def test_every_type_can_be_checked() -> None:
-    for row in TABLE:
-        named = rule(row.group, row.plural, apiVersions=[row.version])
-        assert type_warnings(policy("object.kind == 'x'", rules=[named]), TABLE) == [], row.kind
+def test_every_builtin_type_can_be_checked() -> None:
+    for resource in TABLE:
+        named = rule(resource.group, resource.plural, apiVersions=[resource.version])
+        assert type_warnings(policy("object.kind == 'x'", rules=[named]), TABLE) == [], resource.kind

@@ -1,4 +1,4 @@
-"""What ValidatingAdmissionPolicies make of requests, in upstream's words."""
+"""Decisions and messages of ValidatingAdmissionPolicies."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from tests.support.policies import (
     Cluster,
     binding,
     config_map,
+    denial_reason,
     deployment,
     namespace,
     params_of,
     policy,
-    refused,
     request,
     validate,
 )
@@ -29,13 +29,13 @@ SMALL = request(deployment(replicas=2))
 LARGE = request(deployment(replicas=9))
 
 
-def denial(asked: Any, of: JsonObject, bindings: list[JsonObject] | None = None, **more: Any) -> ApiError:
+def denial(req: Any, policy_obj: JsonObject, bindings: list[JsonObject] | None = None, **options: Any) -> ApiError:
     with pytest.raises(ApiError) as caught:
-        validate(asked, of, bindings, **more)
+        validate(req, policy_obj, bindings, **options)
     return caught.value
 
 
-def test_a_request_that_breaks_a_rule_is_refused_as_invalid() -> None:
+def test_failed_validation_is_denied_as_invalid() -> None:
     limit = policy("object.spec.replicas <= 5")
     assert validate(SMALL, limit) == []
     message = f"{DENIED}failed expression: object.spec.replicas <= 5"
@@ -65,22 +65,22 @@ def test_a_request_that_breaks_a_rule_is_refused_as_invalid() -> None:
         ({"message": "long", "messageExpression": f"'{'x' * MAX_MESSAGE_BYTES}'"}, "x" * MAX_MESSAGE_BYTES),
     ],
 )
-def test_the_message_is_the_best_there_is(validation: JsonObject, message: str) -> None:
+def test_message_expression_falls_back_to_message_then_source(validation: JsonObject, message: str) -> None:
     error = denial(LARGE, policy({"expression": "object.spec.replicas < 5 ", **validation}))
-    assert refused(error) == DENIED + message
+    assert denial_reason(error) == DENIED + message
 
 
 @pytest.mark.parametrize(
     ("reason", "code"), [("Invalid", 422), ("Forbidden", 403), ("RequestEntityTooLarge", 413), ("Unauthorized", 401)]
 )
-def test_the_reason_decides_the_code(reason: str, code: int) -> None:
+def test_reason_determines_status_code(reason: str, code: int) -> None:
     error = denial(LARGE, policy({"expression": "false", "reason": reason}))
     assert (error.reason, error.code) == (reason, code)
 
 
 @pytest.mark.parametrize("ignore", [False, True])
 @pytest.mark.parametrize(
-    ("of", "why"),
+    ("policy_obj", "detail"),
     [
         (policy("object.spec.none > 1"), "expression 'object.spec.none > 1' resulted in error: no such key: none"),
         (policy("1 / (object.spec.replicas - 9) > 0"), "resulted in error: division by zero"),
@@ -88,35 +88,35 @@ def test_the_reason_decides_the_code(reason: str, code: int) -> None:
         (policy("nothing"), "compilation error: compilation failed: ERROR: <input>:1:1: undeclared reference to"),
     ],
 )
-def test_an_expression_that_goes_wrong_counts_by_the_failure_policy(of: JsonObject, why: str, ignore: bool) -> None:
-    of["spec"]["failurePolicy"] = "Ignore" if ignore else "Fail"
+def test_expression_error_follows_failure_policy(policy_obj: JsonObject, detail: str, ignore: bool) -> None:
+    policy_obj["spec"]["failurePolicy"] = "Ignore" if ignore else "Fail"
     if ignore:
-        assert validate(LARGE, of) == []
+        assert validate(LARGE, policy_obj) == []
     else:
-        error = denial(LARGE, of)
-        assert why in error.message
+        error = denial(LARGE, policy_obj)
+        assert detail in error.message
         assert (error.reason, error.code) == ("Invalid", 422)
 
 
-def test_what_is_really_broken_counts_though_failures_are_ignored() -> None:
-    of = policy("object.none", "false", failurePolicy="Ignore")
-    assert refused(denial(LARGE, of)) == f"{DENIED}failed expression: false"
+def test_failure_policy_ignore_still_denies_false_expression() -> None:
+    policy_obj = policy("object.none", "false", failurePolicy="Ignore")
+    assert denial_reason(denial(LARGE, policy_obj)) == f"{DENIED}failed expression: false"
 
 
-def test_actions_are_those_of_the_binding() -> None:
-    of = policy("object.spec.replicas < 5", {"expression": "false", "message": "never"})
-    where = "Validation failed for ValidatingAdmissionPolicy 'p' with binding 'b': "
-    warned = [f"{where}failed expression: object.spec.replicas < 5", f"{where}never"]
-    assert validate(LARGE, of, [binding(actions=["Warn", "Audit"])]) == warned
-    assert validate(LARGE, of, [binding(actions=["Audit"])]) == []
-    assert validate(LARGE, of, []) == []
+def test_binding_actions_select_deny_warn_or_audit() -> None:
+    policy_obj = policy("object.spec.replicas < 5", {"expression": "false", "message": "never"})
+    prefix = "Validation failed for ValidatingAdmissionPolicy 'p' with binding 'b': "
+    warned = [f"{prefix}failed expression: object.spec.replicas < 5", f"{prefix}never"]
+    assert validate(LARGE, policy_obj, [binding(actions=["Warn", "Audit"])]) == warned
+    assert validate(LARGE, policy_obj, [binding(actions=["Audit"])]) == []
+    assert validate(LARGE, policy_obj, []) == []
     both = [binding(actions=["Warn"]), binding(name="c", actions=["Deny"])]
-    error = denial(LARGE, of, both)
+    error = denial(LARGE, policy_obj, both)
     assert "with binding 'c' denied request: failed" in error.message
     assert list(error.warnings) == warned
 
 
-def test_the_first_denial_is_told_and_all_policies_are_asked() -> None:
+def test_all_policies_run_and_first_denial_is_returned() -> None:
     policies = [policy("true", name="o"), policy("false", name="p"), policy("false", name="q")]
     warning = binding("q", actions=["Warn"])
     with pytest.raises(ApiError) as caught:
@@ -152,12 +152,12 @@ VARIABLES = [
         ),
     ],
 )
-def test_variables_are_evaluated_when_they_are_wanted(expression: str, message: str) -> None:
-    of = policy(expression, variables=VARIABLES)
+def test_variables_are_evaluated_lazily(expression: str, message: str) -> None:
+    policy_obj = policy(expression, variables=VARIABLES)
     if message:
-        assert refused(denial(LARGE, of)) == DENIED + message
+        assert denial_reason(denial(LARGE, policy_obj)) == DENIED + message
     else:
-        assert validate(LARGE, of) == []
+        assert validate(LARGE, policy_obj) == []
 
 
 @pytest.mark.parametrize(
@@ -177,30 +177,30 @@ def test_variables_are_evaluated_when_they_are_wanted(expression: str, message: 
         ("object.spec.template.spec.containers", "variables.x.all(c, c.name == 'main')"),
     ],
 )
-def test_variables_are_of_any_type(value: str, expression: str) -> None:
+def test_variables_support_all_value_types(value: str, expression: str) -> None:
     assert validate(LARGE, policy(expression, variables=[{"name": "x", "expression": value}])) == []
 
 
 @pytest.mark.parametrize("first", ["'0123456789'", "[1, 2, 3, 4]", "{'a': 1}"])
-def test_variables_that_double_each_other_come_to_an_end(first: str) -> None:
-    """The last one would be larger than any memory."""
+def test_exponentially_growing_variables_hit_cost_limit(first: str) -> None:
+    """Without the limit, the last variable would exhaust memory."""
     twice = "[{0}, {0}]" if first.startswith("{") else "{0} + {0}"
     grown = [{"name": f"v{n}", "expression": twice.format(f"variables.v{n - 1}")} for n in range(1, 60)]
     error = denial(
         SMALL, policy("variables.v59 == variables.v59", variables=[{"name": "v0", "expression": first}, *grown])
     )
-    assert "fails to evaluate: operation cancelled: actual cost limit exceeded" in refused(error)
+    assert "fails to evaluate: operation cancelled: actual cost limit exceeded" in denial_reason(error)
 
 
-def test_a_variable_of_its_own_type_that_goes_wrong_is_told() -> None:
-    of = policy(
+def test_error_in_opaque_typed_variable_is_reported() -> None:
+    policy_obj = policy(
         "variables.x.isGreaterThan(quantity('1'))", variables=[{"name": "x", "expression": "quantity(object.a)"}]
     )
-    assert 'composited variable "x" fails to evaluate: no such key: a' in denial(LARGE, of).message
+    assert 'composited variable "x" fails to evaluate: no such key: a' in denial(LARGE, policy_obj).message
 
 
 @pytest.mark.parametrize(
-    ("conditions", "failure_policy", "asked"),
+    ("conditions", "failure_policy", "runs"),
     [
         ([("a", "object.spec.replicas > 5")], "Fail", True),
         ([("a", "object.spec.replicas < 5")], "Fail", False),
@@ -209,26 +209,26 @@ def test_a_variable_of_its_own_type_that_goes_wrong_is_told() -> None:
         ([("a", "request.userInfo.username != 'system:admin'")], "Fail", False),
     ],
 )
-def test_conditions_decide_whether_a_policy_is_asked(
-    conditions: list[tuple[str, str]], failure_policy: str, asked: bool
+def test_match_conditions_decide_whether_policy_runs(
+    conditions: list[tuple[str, str]], failure_policy: str, runs: bool
 ) -> None:
-    wanted = [{"name": name, "expression": expression} for name, expression in conditions]
-    of = policy("false", failurePolicy=failure_policy, matchConditions=wanted)
-    if asked:
-        assert "failed expression: false" in denial(LARGE, of).message
+    match_conditions = [{"name": name, "expression": expression} for name, expression in conditions]
+    policy_obj = policy("false", failurePolicy=failure_policy, matchConditions=match_conditions)
+    if runs:
+        assert "failed expression: false" in denial(LARGE, policy_obj).message
     else:
-        assert validate(LARGE, of) == []
+        assert validate(LARGE, policy_obj) == []
 
 
-def test_conditions_that_go_wrong_are_told_together() -> None:
-    wanted = [{"name": "a", "expression": "object.x == 1"}, {"name": "b", "expression": "object.y == 1"}]
-    error = denial(LARGE, policy("true", matchConditions=wanted))
-    told = ", ".join(f"expression 'object.{n} == 1' resulted in error: no such key: {n}" for n in "xy")
-    assert refused(error) == f"{DENIED}[{told}]"
+def test_match_condition_errors_are_aggregated() -> None:
+    match_conditions = [{"name": "a", "expression": "object.x == 1"}, {"name": "b", "expression": "object.y == 1"}]
+    error = denial(LARGE, policy("true", matchConditions=match_conditions))
+    joined = ", ".join(f"expression 'object.{n} == 1' resulted in error: no such key: {n}" for n in "xy")
+    assert denial_reason(error) == f"{DENIED}[{joined}]"
 
 
 @pytest.mark.parametrize(
-    ("asked", "expression"),
+    ("req", "expression"),
     [
         (request(deployment()), "request.operation == 'CREATE' && oldObject == null"),
         (request(None, deployment()), "object == null && oldObject.metadata.name == 'web'"),
@@ -243,38 +243,38 @@ def test_conditions_that_go_wrong_are_told_together() -> None:
         (request(deployment(), user=User("eve", extra={"k": ["v"]})), "request.userInfo.extra['k'] == ['v']"),
         (request(deployment(), cluster=Cluster(namespace(team="a"))), "namespaceObject.metadata.labels.team == 'a'"),
         (request(deployment()), "namespaceObject.spec.finalizers == ['kubernetes']"),
-        (request({"metadata": {"name": "n"}}, path="/v1/nodes", where=""), "namespaceObject == null"),
-        (request({"metadata": {"name": "n"}}, path="/v1/namespaces", where=""), "namespaceObject == null"),
-        (request({"metadata": {"name": "n"}}, path="/v1/namespaces", where=""), "request.namespace == 'n'"),
-        (request({"metadata": {"name": "n"}}, path="/v1/nodes", where=""), "!has(request.namespace)"),
+        (request({"metadata": {"name": "n"}}, path="/v1/nodes", namespace=""), "namespaceObject == null"),
+        (request({"metadata": {"name": "n"}}, path="/v1/namespaces", namespace=""), "namespaceObject == null"),
+        (request({"metadata": {"name": "n"}}, path="/v1/namespaces", namespace=""), "request.namespace == 'n'"),
+        (request({"metadata": {"name": "n"}}, path="/v1/nodes", namespace=""), "!has(request.namespace)"),
     ],
 )
-def test_expressions_see_the_request(asked: Any, expression: str) -> None:
-    assert validate(asked, policy(expression)) == []
+def test_expressions_can_access_request_variables(req: Any, expression: str) -> None:
+    assert validate(req, policy(expression)) == []
 
 
-def test_a_namespace_is_shown_without_what_manages_it() -> None:
+def test_namespace_object_omits_managed_fields() -> None:
     assert validate(SMALL, policy("!('managedFields' in dyn(namespaceObject.metadata))")) == []
 
 
-def test_an_equivalent_resource_is_seen_as_the_policy_names_it() -> None:
+def test_equivalent_resource_is_converted_to_version_of_rule() -> None:
     rule = {"operations": ["*"], "apiGroups": ["autoscaling"], "apiVersions": ["v1"]}
     rules = [rule | {"resources": ["horizontalpodautoscalers"]}]
     target = {"type": "Utilization", "averageUtilization": 50}
     metrics = [{"type": "Resource", "resource": {"name": "cpu", "target": target}}]
     obj = {"metadata": {"name": "h", "namespace": "default"}, "spec": {"maxReplicas": 3, "metrics": metrics}}
-    asked = request(obj, path="autoscaling/v2/horizontalpodautoscalers")
+    req = request(obj, path="autoscaling/v2/horizontalpodautoscalers")
     seen = "object.apiVersion == 'autoscaling/v1' && object.spec.targetCPUUtilizationPercentage == 50"
     kinds = "request.kind.version == 'v1' && request.requestKind.version == 'v2' && request.resource.version == 'v1'"
-    assert validate(asked, policy(seen, kinds, rules=rules)) == []
+    assert validate(req, policy(seen, kinds, rules=rules)) == []
 
 
-class OnlyReads(AlwaysAllowAuthorizer):
-    """Everybody may get, nobody anything else."""
+class GetOnlyAuthorizer(AlwaysAllowAuthorizer):
+    """Allows only the user eve to get `default/web`."""
 
     def decide(self, user: User, attributes: Attributes) -> Decision:
-        fits = attributes.verb == "get" and attributes.namespace == "default" and attributes.name == "web"
-        return Decision(fits and user.name == "eve", "because" if fits else "")
+        matches = attributes.verb == "get" and attributes.namespace == "default" and attributes.name == "web"
+        return Decision(matches and user.name == "eve", "because" if matches else "")
 
 
 @pytest.mark.parametrize(
@@ -288,39 +288,39 @@ class OnlyReads(AlwaysAllowAuthorizer):
         "variables.may",
     ],
 )
-def test_the_authorizer_can_be_asked(expression: str) -> None:
+def test_expressions_can_call_authorizer(expression: str) -> None:
     variables = [{"name": "may", "expression": "authorizer.requestResource.check('get').allowed()"}]
-    asked = request(deployment(), user=User("eve"))
-    assert validate(asked, policy(expression, variables=variables), authorizer=OnlyReads()) == []
+    req = request(deployment(), user=User("eve"))
+    assert validate(req, policy(expression, variables=variables), authorizer=GetOnlyAuthorizer()) == []
 
 
-def test_audit_annotations_refuse_only_where_they_go_wrong() -> None:
-    fine = [{"key": "a", "valueExpression": "'replicas: ' + string(object.spec.replicas)"}]
-    assert validate(LARGE, policy("true", auditAnnotations=fine)) == []
-    wrong = [{"key": "a", "valueExpression": "'x' + object.none"}]
-    error = denial(LARGE, policy("true", auditAnnotations=wrong), [binding(actions=["Warn"])])
-    assert refused(error) == f"{DENIED}expression ''x' + object.none' resulted in error: no such key: none"
-    assert validate(LARGE, policy("true", auditAnnotations=wrong, failurePolicy="Ignore")) == []
+def test_audit_annotation_denies_only_on_evaluation_error() -> None:
+    valid = [{"key": "a", "valueExpression": "'replicas: ' + string(object.spec.replicas)"}]
+    assert validate(LARGE, policy("true", auditAnnotations=valid)) == []
+    failing = [{"key": "a", "valueExpression": "'x' + object.none"}]
+    error = denial(LARGE, policy("true", auditAnnotations=failing), [binding(actions=["Warn"])])
+    assert denial_reason(error) == f"{DENIED}expression ''x' + object.none' resulted in error: no such key: none"
+    assert validate(LARGE, policy("true", auditAnnotations=failing, failurePolicy="Ignore")) == []
     skipped = [{"name": "a", "expression": "false"}]
-    assert validate(LARGE, policy("true", auditAnnotations=wrong, matchConditions=skipped)) == []
+    assert validate(LARGE, policy("true", auditAnnotations=failing, matchConditions=skipped)) == []
 
 
-def test_a_policy_is_for_what_its_binding_is_for_too() -> None:
+def test_binding_match_resources_narrow_policy() -> None:
     match = {"matchPolicy": "Equivalent", "namespaceSelector": {"matchLabels": {"env": "test"}}, "objectSelector": {}}
     bound = [binding(matchResources=match)]
     assert validate(LARGE, policy("false"), bound) == []
-    asked = request(deployment(), cluster=Cluster(namespace(env="test")))
-    assert "denied request" in denial(asked, policy("false"), bound).message
+    req = request(deployment(), cluster=Cluster(namespace(env="test")))
+    assert "denied request" in denial(req, policy("false"), bound).message
 
 
-def test_a_namespace_that_is_missing_is_a_fault_of_the_configuration() -> None:
+def test_missing_namespace_is_configuration_error() -> None:
     selecting = policy("true")
     selecting["spec"]["matchConstraints"]["namespaceSelector"] = {"matchLabels": {"a": "b"}}
-    asked = request(deployment(), where="gone")
-    why = 'denied request: failed to configure policy: namespaces "gone" not found'
-    assert refused(denial(asked, selecting)) == f"ValidatingAdmissionPolicy 'p' {why}"
+    req = request(deployment(), namespace="gone")
+    detail = 'denied request: failed to configure policy: namespaces "gone" not found'
+    assert denial_reason(denial(req, selecting)) == f"ValidatingAdmissionPolicy 'p' {detail}"
     selecting["spec"]["failurePolicy"] = "Ignore"
-    assert validate(asked, selecting) == []
+    assert validate(req, selecting) == []
 
 
 LIMIT = {"apiVersion": "v1", "kind": "ConfigMap"}
@@ -333,7 +333,7 @@ STORED = Cluster(
 
 
 @pytest.mark.parametrize(
-    ("reference", "replicas", "why"),
+    ("reference", "replicas", "detail"),
     [
         (params_of("limit"), 3, ""),
         (params_of("limit"), 4, "failed expression"),
@@ -348,23 +348,23 @@ STORED = Cluster(
         (None, 3, "resulted in error: no such overload"),
     ],
 )
-def test_parameters_come_from_what_the_binding_refers_to(reference: JsonObject | None, replicas: int, why: str) -> None:
-    of = policy("object.spec.replicas <= int(params.data.most)", paramKind=LIMIT)
-    asked = request(deployment(replicas=replicas), cluster=STORED)
+def test_params_are_resolved_from_binding_reference(reference: JsonObject | None, replicas: int, detail: str) -> None:
+    policy_obj = policy("object.spec.replicas <= int(params.data.most)", paramKind=LIMIT)
+    req = request(deployment(replicas=replicas), cluster=STORED)
     bound = [binding(paramRef=reference)]
-    if why:
-        assert why in denial(asked, of, bound).message
+    if detail:
+        assert detail in denial(req, policy_obj, bound).message
     else:
-        assert validate(asked, of, bound) == []
+        assert validate(req, policy_obj, bound) == []
 
 
-def test_parameters_tell_their_kind() -> None:
-    of = policy("params.kind == 'ConfigMap' && params.apiVersion == 'v1'", paramKind=LIMIT)
-    assert validate(request(deployment(), cluster=STORED), of, [binding(paramRef=params_of("limit"))]) == []
+def test_params_include_kind_and_api_version() -> None:
+    policy_obj = policy("params.kind == 'ConfigMap' && params.apiVersion == 'v1'", paramKind=LIMIT)
+    assert validate(request(deployment(), cluster=STORED), policy_obj, [binding(paramRef=params_of("limit"))]) == []
 
 
 @pytest.mark.parametrize(
-    ("kind", "reference", "where", "why"),
+    ("kind", "reference", "ns", "detail"),
     [
         (
             {"apiVersion": "rules.example.com/v1", "kind": "Limit"},
@@ -389,10 +389,10 @@ def test_parameters_tell_their_kind() -> None:
         ),
     ],
 )
-def test_parameters_that_cannot_be_found_refuse_what_fails(
-    kind: JsonObject, reference: JsonObject, where: str, why: str
+def test_unresolvable_params_follow_failure_policy(
+    kind: JsonObject, reference: JsonObject, ns: str, detail: str
 ) -> None:
-    asked = request({"metadata": {"name": "n"}}, path="/v1/nodes" if not where else "/v1/pods", where=where)
+    req = request({"metadata": {"name": "n"}}, path="/v1/nodes" if not ns else "/v1/pods", namespace=ns)
     bound = [binding(paramRef=reference)]
-    assert refused(denial(asked, policy("true", paramKind=kind), bound)) == f"ValidatingAdmissionPolicy {why}"
-    assert validate(asked, policy("true", paramKind=kind, failurePolicy="Ignore"), bound) == []
+    assert denial_reason(denial(req, policy("true", paramKind=kind), bound)) == f"ValidatingAdmissionPolicy {detail}"
+    assert validate(req, policy("true", paramKind=kind, failurePolicy="Ignore"), bound) == []

@@ -1,0 +1,113 @@
+"""Generate the reference pages for the commands and for the simulator's API types."""
+
+from __future__ import annotations
+
+import argparse
+import textwrap
+from collections.abc import Iterator
+from typing import Any
+
+from kube32_sim.apis.sim import API_VERSION, PREFIX, definitions
+from kube32_sim.cli.arguments import COMMANDS, build_parser
+from tests.support.documents import markdown_table
+
+COMMANDS_INTRO = """# Commands
+
+This page is generated from `kube32-sim COMMAND --help`. In a clone, `python3 run.py` is equivalent to `kube32-sim`.
+See [Command-line conventions](cli.md) for credentials and exit codes.
+
+## Connection options
+"""
+TYPES_INTRO = f"""# Simulator API types
+
+The simulator's features are exposed as cluster-scoped resources in `{API_VERSION}`. They are not persisted and cannot
+be watched. This page is generated from their schemas, which `kubectl explain` also shows.
+"""
+ARGUMENT_COLUMNS = ("Argument", "Default", "Description")
+
+
+def render_commands() -> str:
+    parsers = _subcommands(build_parser())
+    connection = [
+        row for row in _arguments(parsers["why"]) if row[0].startswith(("`--server", "`--kubeconfig", "`--context"))
+    ]
+    parts = [COMMANDS_INTRO, markdown_table(ARGUMENT_COLUMNS, connection)]
+    for name in COMMANDS:
+        parts += _render_command(f"kube32-sim {name}", parsers[name], "##", connection)
+    return "\n".join(parts)
+
+
+def _subcommands(parser: argparse.ArgumentParser) -> dict[str, argparse.ArgumentParser]:
+    return next((action.choices for action in parser._actions if isinstance(action, argparse._SubParsersAction)), {})
+
+
+def _render_command(
+    title: str, parser: argparse.ArgumentParser, heading: str, connection: list[list[str]]
+) -> Iterator[str]:
+    yield f"{heading} `{title}`\n\n{str(parser.description) % {'prog': title}}\n"
+    if subcommands := _subcommands(parser):
+        for name, subparser in subcommands.items():
+            yield from _render_command(f"{title} {name}", subparser, heading + "#", connection)
+        return
+    yield f"```text\n{' '.join(parser.format_usage().split()).removeprefix('usage: ')}\n```\n"
+    rows = list(_arguments(parser))
+    if all(row in rows for row in connection):
+        rows = [row for row in rows if row not in connection]
+        yield "Accepts the [connection options](#connection-options).\n"
+    if rows:
+        yield markdown_table(ARGUMENT_COLUMNS, rows)
+    examples = str(parser.epilog).removeprefix("examples:\n") % {"prog": title}
+    yield f"```sh\n{textwrap.dedent(examples)}\n```\n"
+
+
+def _arguments(parser: argparse.ArgumentParser) -> Iterator[list[str]]:
+    for action in parser._actions:
+        if isinstance(action, argparse._HelpAction):
+            continue
+        description, _, default = (str(action.help or "") % {"default": action.default}).partition(" (default: ")
+        names = list(action.option_strings) or [str(action.metavar or action.dest)]
+        if action.option_strings and action.nargs != 0:
+            names[-1] += f" {action.metavar or action.dest.upper()}"
+        default = f"`{default.removesuffix(')')}`" if default else ""
+        yield [", ".join(f"`{name}`" for name in names), default, " ".join(description.split())]
+
+
+def render_api_types() -> str:
+    schemas, parts = definitions(), [TYPES_INTRO]
+    for key, schema in schemas.items():
+        if "x-kubernetes-group-version-kind" not in schema or key.endswith("List"):
+            continue
+        roots = [name for name in ("spec", "status") if name in schema["properties"]]
+        rows = [row for name in roots for row in _fields(name, schema["properties"][name], schemas, set())]
+        parts.append(f"## {key.removeprefix(f'{PREFIX}.')}\n\n{schema['description']}\n")
+        parts.append(markdown_table(("Field", "Type", "Description"), rows))
+    return "\n".join(parts)
+
+
+def _fields(path: str, schema: dict[str, Any], schemas: dict[str, Any], seen: set[str]) -> Iterator[list[str]]:
+    """Yield table rows for a field and its descendants. Built-in Kubernetes types are not expanded."""
+    reference = _reference(schema)
+    if reference and reference in seen:
+        return
+    resolved = schemas.get(reference, schema)
+    if "." in path:
+        yield [f"`{path}`", _type_name(resolved, reference), " ".join(schema.get("description", "").split())]
+    items = resolved.get("items", {})
+    if items:
+        path, resolved = f"{path}[]", schemas.get(_reference(items), items)
+    for name, child in resolved.get("properties", {}).items():
+        yield from _fields(f"{path}.{name}", child, schemas, seen | {reference, _reference(items)})
+
+
+def _reference(schema: dict[str, Any]) -> str:
+    return str(schema.get("$ref", "")).rpartition("/")[2]
+
+
+def _type_name(schema: dict[str, Any], reference: str) -> str:
+    if reference and not reference.startswith(PREFIX):
+        return reference.rpartition(".")[2]
+    name = schema.get("type", "object")
+    if isinstance(name, list):
+        name = next((option for option in name if option != "null"), "object")
+    items = schema.get("items", {})
+    return f"[]{_type_name(items, _reference(items))}" if name == "array" else str(name)

@@ -1,0 +1,121 @@
+"""Verify the limitations listed in docs/reference/differences.md."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+from kube32_sim.apis.sim import annotations as sim_annotations
+from kube32_sim.client import NODES, PODS
+from tests.support import objects
+from tests.support.http import Http
+from tests.support.kubectl import Kubectl
+from tests.support.waiting import until
+
+if TYPE_CHECKING:
+    from kube32_sim.cluster.cluster import Cluster
+
+NO_NODE = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "nowhere", "operator": "Exists"}]}]}
+# A real cluster would neither schedule nor start this pod.
+UNSATISFIABLE_SPEC = {
+    "volumes": [
+        {"name": "a", "configMap": {"name": "missing"}},
+        {"name": "b", "persistentVolumeClaim": {"claimName": "missing"}},
+    ],
+    "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": NO_NODE}},
+    "containers": [
+        {
+            "name": "c",
+            "image": "nowhere.example.com/nothing",
+            "envFrom": [{"secretRef": {"name": "missing"}}],
+            "readinessProbe": {"exec": {"command": ["false"]}},
+            "resources": {"requests": {"cpu": "1000", "ephemeral-storage": "1Ti"}},
+        }
+    ],
+}
+
+
+DEFINITION: dict[str, Any] = {
+    "apiVersion": "apiextensions.k8s.io/v1",
+    "kind": "CustomResourceDefinition",
+    "metadata": {"name": "widgets.example.com"},
+    "spec": {
+        "group": "example.com",
+        "scope": "Namespaced",
+        "names": {"plural": "widgets", "kind": "Widget"},
+        "versions": [
+            {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
+        ],
+    },
+}
+
+
+CONVERSION = {
+    "strategy": "Webhook",
+    "webhook": {"conversionReviewVersions": ["v1"], "clientConfig": {"url": "https://example.com/convert"}},
+}
+
+
+def pod(name: str, spec: Mapping[str, object]) -> dict[str, object]:
+    return objects.with_kind("Pod", objects.pod(name, labels={"app": name}, spec=dict(spec)))
+
+
+def test_pods_run_without_dependencies_but_fail_on_unknown_resources(
+    http: Http, namespace: str, kubectl: Kubectl
+) -> None:
+    pods = f"/api/v1/namespaces/{namespace}/pods"
+    http.post(pods, pod("unsatisfiable", UNSATISFIABLE_SPEC))
+    kubectl("wait", "--for=condition=Ready", "pod/unsatisfiable")
+    assert "is not supported" in kubectl.fails("exec", "unsatisfiable", "--", "ls")
+    assert [
+        http.request("GET", f"{pods}/unsatisfiable/{subresource}")[0]
+        for subresource in ("proxy", "portforward", "attach")
+    ] == [501] * 3
+
+    laser = {"containers": [{"name": "c", "image": "i", "resources": {"limits": {"example.com/laser": "1"}}}]}
+    http.post(pods, pod("laser", laser))
+    status = until(lambda: http.get(f"{pods}/laser")["status"].get("reason"), "the kubelet rejects the pod")
+    assert status == "OutOfexample.com/laser"
+
+
+def test_conversion_webhooks_metrics_api_and_endpoint_slice_writes_are_rejected(
+    http: Http, namespace: str, kubectl: Kubectl
+) -> None:
+    converted = {**DEFINITION, "spec": {**DEFINITION["spec"], "conversion": CONVERSION}}
+    definition = kubectl.run("create", "--dry-run=server", "-f", "-", stdin=json.dumps(converted))
+    assert (definition.returncode, "spec.conversion.strategy" in definition.stderr) == (1, True)
+
+    assert "Metrics API not available" in kubectl.fails("top", "pods")
+    manual = {"metadata": {"name": "manual"}, "addressType": "IPv4", "endpoints": []}
+    slices = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
+    assert http.request("POST", slices, manual)[0] == 405
+
+
+def test_deployment_creates_no_replica_sets(kubectl: Kubectl) -> None:
+    kubectl("create", "deployment", "web", "--image=i")
+    kubectl("rollout", "status", "deployment/web")
+    assert kubectl("get", "replicasets") == ""
+    assert "No rollout history found" in kubectl("rollout", "history", "deployment/web")
+
+
+async def test_node_failure_evicts_pod_but_manual_no_execute_taint_does_not(virtual_cluster: Cluster) -> None:
+    client, clock = virtual_cluster.client, virtual_cluster.clock
+    created = await client.create(PODS, "default", pod("it", {"containers": [{"name": "c", "image": "i"}]}))
+    node = created["spec"]["nodeName"]
+    taint = {"spec": {"taints": [{"key": "manual", "effect": "NoExecute"}]}}
+    await client.patch(NODES, "", node, taint)
+    await clock.advance(600)
+    before = await client.get(PODS, "default", "it")
+    assert (before["spec"]["nodeName"], before["status"]["phase"]) == (node, "Running")
+
+    await client.patch(NODES, "", node, {"metadata": {"annotations": {sim_annotations.FAULT: "stopped"}}})
+    await clock.advance(300)
+    lost = await client.get(PODS, "default", "it")
+    assert lost["spec"]["nodeName"] == node
+    assert [lost["status"][key] == before["status"][key] for key in ("phase", "containerStatuses")] == [True, True]
+    await clock.advance(60)
+    moved = await client.get(PODS, "default", "it")
+    assert moved["metadata"]["uid"] == created["metadata"]["uid"]
+    assert moved["spec"]["nodeName"] not in ("", node)
+    assert moved["status"]["phase"] == "Running"

@@ -1,0 +1,81 @@
+"""Check the generated reference pages and tables against the code."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+
+import pytest
+
+from kube32_sim.apis.sim.annotations import FAULT_KINDS, KNOWN_ANNOTATIONS
+from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
+from kube32_sim.kubelet.node_object import format_amounts, node_labels
+from kube32_sim.kubelet.node_types import HARDWARE_PREFIX, KIB, load_board_types, load_machine_types
+from tests.conformance.compatibility import render_compatibility
+from tests.e2e.docs.generators import render_api_types, render_commands
+from tests.support.documents import Page
+
+NODES_PAGE = Page("docs/reference/nodes.md")
+
+
+def format_ranges(numbers: Iterable[int]) -> str:
+    """Format 0, 1, 2, 3, 7 as `0-3, 7`."""
+    runs: list[list[int]] = []
+    for number in sorted(numbers):
+        if runs and number == runs[-1][-1] + 1:
+            runs[-1].append(number)
+        else:
+            runs.append([number])
+    return ", ".join(str(run[0]) if len(run) == 1 else f"{run[0]}-{run[-1]}" for run in runs)
+
+
+def test_commands_page_is_up_to_date(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv(PROGRAM_ENV_VAR, raising=False)
+    Page("docs/reference/commands.md").check_text(render_commands())
+
+
+def test_api_types_page_is_up_to_date() -> None:
+    Page("docs/reference/api-types.md").check_text(render_api_types())
+
+
+def test_compatibility_page_is_up_to_date() -> None:
+    Page("docs/reference/compatibility.md").check_text(render_compatibility())
+
+
+def test_board_tables_are_up_to_date() -> None:
+    peripherals = ("psram", "gpio", "i2c", "uart", "adc", "rmt-tx", "rmt-rx")
+    resources, hardware = [], []
+    for name, board in load_board_types().items():
+        assert board.chip is not None
+        assert board.memory % KIB == 0
+        capacity, allocatable = format_amounts(board.capacity()), format_amounts(board.allocatable())
+        amounts = [capacity["cpu"], capacity["memory"], allocatable["memory"], capacity["ephemeral-storage"]]
+        resources.append([f"`{name}`", *amounts, *(capacity.get(f"esp32.io/{key}", "0") for key in peripherals)])
+        hardware.append([f"`{name}`", format_ranges(board.chip.pins), ", ".join(board.chip.hardware)])
+    NODES_PAGE.check_table(["Board", "CPU", "Memory", "Allocatable", "Flash", *map(str.upper, peripherals)], resources)
+    NODES_PAGE.check_table(["Board", "Pins", "Capabilities"], hardware)
+
+
+def test_linux_node_table_is_up_to_date() -> None:
+    (machine,) = load_machine_types().values()
+    capacity, allocatable = format_amounts(machine.capacity()), format_amounts(machine.allocatable())
+    rows = [[f"`{name}`", amount, allocatable[name]] for name, amount in capacity.items()]
+    NODES_PAGE.check_table(["Resource", "Capacity", "Allocatable"], rows)
+
+
+def test_label_table_is_up_to_date() -> None:
+    common = (HARDWARE_PREFIX, "kubernetes.io/hostname")
+    rows = []
+    for name, node_type in {**load_board_types(), **load_machine_types()}.items():
+        labels = [
+            f"`{key}={value}`" for key, value in node_labels(name, node_type).items() if not key.startswith(common)
+        ]
+        rows.append([f"`{name}`", ", ".join(labels)])
+    NODES_PAGE.check_table(["Node type", "Labels"], rows)
+
+
+def test_all_annotations_and_faults_are_documented() -> None:
+    text = Page("docs/reference/simulation.md").text
+    documented = re.findall(r"^\| `(sim\.kube32\.io/\S+)` \| (\w+) \|", text, re.M)
+    assert documented == [(name, kind) for kind, names in KNOWN_ANNOTATIONS.items() for name in names]
+    assert all(f"`{fault}`" in text for fault in FAULT_KINDS)
