@@ -1,1 +1,1 @@
-"""Benchmarks: a running server measured from outside, next to what the platform itself can do (see README.md)."""
+"""Benchmarks of a running server, compared with platform baselines. See README.md."""

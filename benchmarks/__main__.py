@@ -1,4 +1,4 @@
-"""`python -m benchmarks`: run benchmarks one after the other, print each figure when it is there, then the table."""
+"""Run the benchmarks in sequence and print a table of the results."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from benchmarks import (
 )
 from benchmarks.kestrel import KESTREL
 from benchmarks.measuring import Bench, Figure
-from benchmarks.table import amount, table, to_json
+from benchmarks.table import format_value, table, to_json
 
 Benchmark = Callable[[Bench], Awaitable[list[Figure]]]
 BENCHMARKS: dict[str, Benchmark] = {
@@ -48,9 +48,9 @@ BENCHMARKS: dict[str, Benchmark] = {
     "apply": requests.apply,
     "lease": requests.lease_put,
     "delete": requests.delete,
-    "custom-served": customs.served,
+    "custom-served": customs.first_object,
     "create-custom": customs.create_custom,
-    "definitions": customs.many,
+    "definitions": customs.many_definitions,
     "watch-all": watches.watch_all,
     "watch-node": watches.watch_node,
     "schedule-100": scheduling.schedule(100),
@@ -82,18 +82,18 @@ BENCHMARKS: dict[str, Benchmark] = {
 }
 
 
-def parser() -> argparse.ArgumentParser:
-    made = argparse.ArgumentParser(prog="python -m benchmarks", description=__doc__)
-    made.add_argument("--only", nargs="+", metavar="NAME", choices=list(BENCHMARKS), help=", ".join(BENCHMARKS))
-    made.add_argument("--quick", action="store_true", help="a small part of the work: for trying out, not for figures")
-    made.add_argument("--json", type=Path, metavar="FILE", help="write the figures there too")
-    return made
+def build_parser() -> argparse.ArgumentParser:
+    result = argparse.ArgumentParser(prog="python -m benchmarks", description=__doc__)
+    result.add_argument("--only", nargs="+", metavar="NAME", choices=list(BENCHMARKS), help=", ".join(BENCHMARKS))
+    result.add_argument("--quick", action="store_true", help="Run reduced workloads as a smoke test.")
+    result.add_argument("--json", type=Path, metavar="FILE", help="Also write the results to this file as JSON.")
+    return result
 
 
 async def run(names: Sequence[str], quick: bool) -> tuple[list[Figure], list[str]]:
-    """(what was measured, what could not be)."""
+    """Run the named benchmarks and return their measurements and error messages."""
     bench = Bench(quick)
-    figures, failed = [], []
+    results, failed = [], []
     try:
         for name in names:
             try:
@@ -102,24 +102,28 @@ async def run(names: Sequence[str], quick: bool) -> tuple[list[Figure], list[str
                 failed.append(f"{name}: {error or type(error).__name__}")
                 print(failed[-1], file=sys.stderr, flush=True)
                 continue
-            for figure in measured:
-                print(f"{figure.what}: {amount(figure.value, figure.unit)}  {figure.note}", file=sys.stderr, flush=True)
-            figures += measured
+            for result in measured:
+                print(
+                    f"{result.what}: {format_value(result.value, result.unit)}  {result.note}",
+                    file=sys.stderr,
+                    flush=True,
+                )
+            results += measured
     finally:
         await bench.close()
-    return figures, failed
+    return results, failed
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
-    parsed = parser().parse_args(arguments)
-    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-    figures, failed = uvloop.run(run(parsed.only or list(BENCHMARKS), parsed.quick))
-    print(table(figures))
+    parsed = build_parser().parse_args(arguments)
+    _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
+    results, failed = uvloop.run(run(parsed.only or list(BENCHMARKS), parsed.quick))
+    print(table(results))
     if parsed.json is not None:
-        parsed.json.write_bytes(to_json(figures))
+        parsed.json.write_bytes(to_json(results))
     if failed:
-        sys.exit("not measured: " + "; ".join(failed))
+        sys.exit("failed benchmarks: " + "; ".join(failed))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Start and memory: what the simulator costs before anybody uses it, and for what is stored in it."""
+"""Benchmark startup time and memory use."""
 
 from __future__ import annotations
 
@@ -6,65 +6,68 @@ import statistics
 import time
 
 from benchmarks.bodies import PODS, create, create_nodes, pod
-from benchmarks.load import ask, drive, request
+from benchmarks.load import drive, request, send_request
 from benchmarks.measuring import BARE, Bench, Figure
 from benchmarks.processes import Process
 
-STORED = 4400
+STORED_POD_BYTES = 4400
 
 
 async def start(bench: Bench) -> list[Figure]:
-    """From the start of the process to the first answered list."""
+    """Measure the time from process start to the first list response."""
     listing = request("GET", "/api/v1/namespaces")
-    times, used = [], []
+    times, cpu_times = [], []
     for _ in range(bench.runs + 1):
         async with bench.server("--nodes", "2") as server:
-            await ask(server.port, listing)
+            await send_request(server.port, listing)
             times.append(time.perf_counter() - server.started)
-            used.append(server.cpu())
-    bounds = []
+            cpu_times.append(server.cpu())
+    baselines = []
     for _ in range(bench.runs + 1):
         process = await bench.processes.start("benchmarks.bound")
-        await ask(process.port, request("GET", "/bytes/100"))
-        bounds.append(time.perf_counter() - process.started)
+        await send_request(process.port, request("GET", "/bytes/100"))
+        baselines.append(time.perf_counter() - process.started)
         await bench.processes.stop(process)
-    note = f"median {statistics.median(times):.2f} s of {len(times)}, {min(used):.2f} s CPU"
-    what = "start to first answered list, two boards"
-    return [Figure("start", what, min(times), "s", 0.7, bound=min(bounds), real="1.6 s", note=note)]
+    note = f"median {statistics.median(times):.2f} s of {len(times)}, {min(cpu_times):.2f} s CPU"
+    title = "startup to first list response, two boards"
+    return [Figure("start", title, min(times), "s", 0.7, bound=min(baselines), real="1.6 s", note=note)]
 
 
 async def memory(bench: Bench) -> list[Figure]:
-    """Resident memory once a server with two boards has come to rest."""
+    """Measure the resident memory of an idle server with two nodes."""
     async with bench.server("--nodes", "2") as server:
-        await ask(server.port, request("GET", "/api/v1/namespaces"))
+        await send_request(server.port, request("GET", "/api/v1/namespaces"))
         await bench.settle(12.0)
         resident, proportional = server.memory()
-    bound = (await bench.bound()).memory()[0]
+    baseline = (await bench.bound()).memory()[0]
     note = f"proportional {proportional:.0f} MB"
-    return [Figure("memory", "resident at rest, two boards", resident, "MB", 90, bound=bound, real="335 MB", note=note)]
+    return [
+        Figure(
+            "memory", "idle resident memory, two boards", resident, "MB", 90, bound=baseline, real="335 MB", note=note
+        )
+    ]
 
 
-async def bulk_for(server: Process, size: int = STORED) -> int:
-    """How much bulk makes a pod this large as stored: about half of it."""
+async def calibrate_padding(server: Process, size: int = STORED_POD_BYTES) -> int:
+    """Return the padding that makes a stored pod `size` bytes large."""
     guess = size // 2
-    await ask(server.port, create(PODS, pod("probe", node="node-0000", bulk=guess)))
-    found = len(await ask(server.port, request("GET", f"{PODS}/probe")))
-    await ask(server.port, request("DELETE", f"{PODS}/probe?gracePeriodSeconds=0"))
-    return guess + size - found
+    await send_request(server.port, create(PODS, pod("probe", node="node-0000", padding=guess)))
+    actual = len(await send_request(server.port, request("GET", f"{PODS}/probe")))
+    await send_request(server.port, request("DELETE", f"{PODS}/probe?gracePeriodSeconds=0"))
+    return guess + size - actual
 
 
 async def pod_memory(bench: Bench) -> list[Figure]:
-    """Resident memory that 10,000 pods add, each of 4.4 KB as JSON; half of it bulk in an annotation, since the
-    simulator keeps no managedFields."""
+    """Measure the resident memory per stored pod, using 10,000 pods padded to 4.4 KB."""
     count = bench.amount(10_000)
     async with bench.server(*BARE) as server:
         await drive(server.port, create_nodes(100), 8)
-        bulk = await bulk_for(server)
+        padding = await calibrate_padding(server)
         before = server.memory()[0]
-        bodies = (create(PODS, pod(f"pod-{n:05}", node=f"node-{n % 100:04}", bulk=bulk)) for n in range(count))
+        bodies = (create(PODS, pod(f"pod-{n:05}", node=f"node-{n % 100:04}", padding=padding)) for n in range(count))
         await drive(server.port, bodies, 8)
         await bench.settle(3.0)
         added = 1024 * (server.memory()[0] - before) / count
-    note = f"{count:,} pods of {STORED / 1000} KB"
-    bound = STORED / 1024
-    return [Figure("pod-memory", "memory per stored pod", added, "KB", 14, bound=bound, real="55 KB", note=note)]
+    note = f"{count:,} pods of {STORED_POD_BYTES / 1000} KB"
+    baseline = STORED_POD_BYTES / 1024
+    return [Figure("pod-memory", "memory per stored pod", added, "KB", 14, bound=baseline, real="55 KB", note=note)]

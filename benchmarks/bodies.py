@@ -1,4 +1,4 @@
-"""The objects that are sent: a pod of 2.5 KB, the same made 4.4 KB as stored, nodes, ConfigMaps, leases."""
+"""Build the request bodies for the benchmarks."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
 
 
 def container(name: str) -> dict[str, Any]:
-    """About 1 KB."""
+    """Build a container of about 1 KB."""
     probe = {"httpGet": {"path": "/healthz", "port": "http", "scheme": "HTTP"}, "periodSeconds": 10}
     return {
         "name": name,
@@ -43,16 +43,13 @@ def container(name: str) -> dict[str, Any]:
     }
 
 
-def pod(name: str, *, node: str = "", labels: dict[str, str] | None = None, bulk: int = 0) -> dict[str, Any]:
-    """A pod of 2.5 KB as a client sends it.
-
-    bulk: one container less, but so many bytes of annotation as managedFields would take in its metadata.
-    """
+def pod(name: str, *, node: str = "", labels: dict[str, str] | None = None, padding: int = 0) -> dict[str, Any]:
+    """Build a pod of 2.5 KB. With `padding`, an annotation of that many bytes replaces one container."""
     annotations = {"prometheus.io/scrape": "true", "prometheus.io/port": "8080"}
-    if bulk:
-        annotations["bulk"] = "f:spec " * (bulk // 7)
+    if padding:
+        annotations["bulk"] = "f:spec " * (padding // 7)
     spec: dict[str, Any] = {
-        "containers": [container("sensor")] if bulk else [container("sensor"), container("uplink")],
+        "containers": [container("sensor")] if padding else [container("sensor"), container("uplink")],
         "volumes": [{"name": "config", "configMap": {"name": "settings", "defaultMode": 420}}],
         "restartPolicy": "Always",
         "terminationGracePeriodSeconds": 30,
@@ -72,22 +69,22 @@ def pod(name: str, *, node: str = "", labels: dict[str, str] | None = None, bulk
 
 
 def node(name: str) -> dict[str, Any]:
-    """A board that is Ready and has room for about a thousand of the pods above."""
-    room = {"cpu": "2", "memory": "64Mi", "pods": "2000", "esp32.io/gpio": "2000"}
+    """Build a Ready node that fits about 1,000 benchmark pods."""
+    capacity = {"cpu": "2", "memory": "64Mi", "pods": "2000", "esp32.io/gpio": "2000"}
     ready = {"type": "Ready", "status": "True", "reason": "KubeletReady", "message": "ready"}
     labels = {"kubernetes.io/hostname": name, "kubernetes.io/arch": "xtensa"}
-    status = {"capacity": room, "allocatable": room, "conditions": [ready]}
+    status = {"capacity": capacity, "allocatable": capacity, "conditions": [ready]}
     return {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels}, "status": status}
 
 
 def config_map(name: str) -> dict[str, Any]:
-    """Carries the watchers' mark once."""
+    """Build a ConfigMap with one occurrence of the marker that watchers count."""
     data = {"wifi": "ssid=workshop;channel=6", "period": "500ms", "mark": "~"}
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data}
 
 
 def lease(name: str, second: int, version: str = "") -> bytes:
-    """As a kubelet renews it; version: the resourceVersion it last saw."""
+    """Encode a Lease renewal, optionally with a resourceVersion precondition."""
     metadata = {"name": name, "namespace": "kube-node-lease"}
     if version:
         metadata["resourceVersion"] = version
@@ -101,11 +98,11 @@ def lease(name: str, second: int, version: str = "") -> bytes:
 
 
 def application(name: str, version: str) -> dict[str, Any]:
-    """A Deployment of 3 KB as a client applies it."""
-    container_of = container("sensor") | {"image": f"registry.example.org/firmware/sensor:{version}"}
+    """Build a Deployment of 3 KB."""
+    sensor = container("sensor") | {"image": f"registry.example.org/firmware/sensor:{version}"}
     labels = {"app.kubernetes.io/name": name}
     volumes = [{"name": "config", "configMap": {"name": "settings"}}]
-    template = {"containers": [container_of, container("uplink")], "volumes": volumes}
+    template = {"containers": [sensor, container("uplink")], "volumes": volumes}
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
@@ -119,7 +116,7 @@ def application(name: str, version: str) -> dict[str, Any]:
 
 
 def status_patch(number: int) -> bytes:
-    """A kubelet's report on a pod: a different one for each number."""
+    """Encode a pod status patch that is different for each `number`."""
     status = {
         "phase": "Running",
         "podIP": f"10.244.{number // 250 % 250}.{number % 250}",

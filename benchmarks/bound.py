@@ -1,11 +1,11 @@
-"""What the platform itself can do: aiohttp's low-level server with handlers that do nothing of ours.
+"""A minimal aiohttp server that provides the baseline for the benchmarks.
 
-    GET  /bytes/N    N prepared bytes
-    POST /json       read the body, decode it, encode it, answer with it (any other method the same)
-    GET  /stream     a stream that stays open
-    POST /emit       write the body to every stream: joined once a turn, straight to the transports
+    GET  /bytes/N    return N prepared bytes
+    POST /json       decode, encode and return the body (any method)
+    GET  /stream     open a stream
+    POST /emit       write the body to every stream, batched per event loop iteration
 
-Run as `python -m benchmarks.bound`; it prints its address.
+Run it with `python -m benchmarks.bound`. It prints its address.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from aiohttp import web
 
 
 @lru_cache
-def prepared(size: int) -> bytes:
+def payload_of_size(size: int) -> bytes:
     return b"x" * size
 
 
-class Bound:
+class BaselineHandler:
     def __init__(self) -> None:
         self._streams: list[web.BaseRequest] = []
         self._pending: list[bytes] = []
@@ -31,7 +31,7 @@ class Bound:
     async def __call__(self, request: web.BaseRequest) -> web.StreamResponse:
         path = request.path
         if path.startswith("/bytes/"):
-            return web.Response(body=prepared(int(path[7:])), content_type="application/json")
+            return web.Response(body=payload_of_size(int(path[7:])), content_type="application/json")
         if path == "/stream":
             return await self._stream(request)
         body = await request.read()
@@ -63,7 +63,7 @@ class Bound:
 
 
 async def main() -> None:
-    runner = web.ServerRunner(web.Server(Bound(), access_log=None), handle_signals=True, shutdown_timeout=0.1)
+    runner = web.ServerRunner(web.Server(BaselineHandler(), access_log=None), handle_signals=True, shutdown_timeout=0.1)
     await runner.setup()
     await web.TCPSite(runner, "127.0.0.1", 0, backlog=4096).start()
     print(f"http://127.0.0.1:{runner.addresses[0][1]}", flush=True)

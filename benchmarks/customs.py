@@ -1,4 +1,4 @@
-"""Custom resources: how soon a definition serves, what an object with schema and rules costs, 500 definitions."""
+"""Benchmark CRD registration and the validation of custom resources."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import orjson
 
 from benchmarks.bodies import create
-from benchmarks.load import ask, drive, request
+from benchmarks.load import drive, request, send_request
 from benchmarks.measuring import BARE, Bench, Figure
 from kube32_sim.apimachinery.types import JsonObject
 
@@ -21,11 +21,11 @@ RULES = (
     "!has(self.window) || self.window.start != self.window.end",
     "self.replicas >= oldSelf.replicas || self.shrink",
 )
-"""Four of every write, one of updates."""
+"""The last rule applies only to updates."""
 
 
-def schema(limit: int, *, ruled: bool) -> JsonObject:
-    """Fifty fields of all kinds, with defaults, an enum and a pattern, perhaps with rules; each limit makes another."""
+def schema(limit: int, *, with_rules: bool) -> JsonObject:
+    """Build a schema with 50 fields and optional CEL rules. Each `limit` gives a distinct schema."""
     text, number = {"type": "string", "maxLength": 40}, {"type": "integer", "minimum": 0, "maximum": 1000}
     port = {"type": "object", "required": ["port"], "properties": {"name": text, "port": {"type": "integer"}}}
     spec: JsonObject = {
@@ -43,17 +43,17 @@ def schema(limit: int, *, ruled: bool) -> JsonObject:
     rules = [{"rule": rule} for rule in RULES]
     status = {"type": "object", "properties": {"ready": {"type": "integer", "maximum": 1000 + limit}}}
     part: JsonObject = {"type": "object", "required": ["name"], "properties": spec}
-    if ruled:
+    if with_rules:
         part["x-kubernetes-validations"] = rules
     return {"type": "object", "properties": {"spec": part, "status": status}}
 
 
-def definition(number: int, *, ruled: bool = True) -> JsonObject:
+def definition(number: int, *, with_rules: bool = True) -> JsonObject:
     version = {
         "name": "v1",
         "served": True,
         "storage": True,
-        "schema": {"openAPIV3Schema": schema(number, ruled=ruled)},
+        "schema": {"openAPIV3Schema": schema(number, with_rules=with_rules)},
     }
     version["subresources"] = {"status": {}}
     names = {"plural": f"things{number}", "kind": f"Thing{number}"}
@@ -62,7 +62,7 @@ def definition(number: int, *, ruled: bool = True) -> JsonObject:
     return {**identity, "metadata": {"name": f"things{number}.{GROUP}"}, "spec": spec}
 
 
-def thing(number: int, name: str) -> JsonObject:
+def custom_object(number: int, name: str) -> JsonObject:
     spec = {"name": "w-1", "replicas": 3, "ports": [{"name": "http", "port": 80}, {"name": "tls", "port": 443}]}
     spec |= {"window": {"start": "08:00", "end": "18:00"}, "labels": {"a": "b", "c": "d"}}
     spec |= {f"text{n}": "some text" for n in range(18)} | {f"number{n}": n for n in range(18)}
@@ -70,61 +70,63 @@ def thing(number: int, name: str) -> JsonObject:
     return {**identity, "metadata": {"name": name}, "spec": spec}
 
 
-def objects(number: int) -> str:
+def collection_path(number: int) -> str:
     return f"/apis/{GROUP}/v1/namespaces/default/things{number}"
 
 
-async def served(bench: Bench) -> list[Figure]:
-    """From the request for a definition to the answer that tells of the first object, of the first types there are."""
+async def first_object(bench: Bench) -> list[Figure]:
+    """Measure the time from creating a CRD until its first object is stored."""
     times = []
     async with bench.server() as server:
         for number in range(bench.runs + 1):
-            begun = time.perf_counter()
-            await ask(server.port, create(DEFINITIONS, definition(number)))
-            await ask(server.port, create(objects(number), thing(number, "first")))
-            times.append(time.perf_counter() - begun)
-            await ask(server.port, request("GET", f"{objects(number)}/first"))
-    what = "a definition, until its first object is stored"
-    note = f"50 fields, five rules; best of {len(times)}; the very first, which loads CEL: {1000 * times[0]:.0f} ms"
-    return [Figure("custom-served", what, 1000 * min(times), "ms", 100, note=note)]
+            started = time.perf_counter()
+            await send_request(server.port, create(DEFINITIONS, definition(number)))
+            await send_request(server.port, create(collection_path(number), custom_object(number, "first")))
+            times.append(time.perf_counter() - started)
+            await send_request(server.port, request("GET", f"{collection_path(number)}/first"))
+    title = "CRD creation to first stored object"
+    note = f"50 fields, five rules; best of {len(times)}; first run, which loads CEL: {1000 * times[0]:.0f} ms"
+    return [Figure("custom-served", title, 1000 * min(times), "ms", 100, note=note)]
 
 
 async def create_custom(bench: Bench) -> list[Figure]:
-    """POST of an object with 50 fields and five rules."""
+    """Measure the creation of an object with 50 fields and five CEL rules."""
     count = bench.amount(2000)
     async with bench.server() as server:
-        await ask(server.port, create(DEFINITIONS, definition(0)))
-        await ask(server.port, create(objects(0), thing(0, "probe")))
-        await ask(server.port, request("GET", f"{objects(0)}/probe"))
-        bound = await bench.bound_post(len(orjson.dumps(thing(0, "probe"))))
+        await send_request(server.port, create(DEFINITIONS, definition(0)))
+        await send_request(server.port, create(collection_path(0), custom_object(0, "probe")))
+        await send_request(server.port, request("GET", f"{collection_path(0)}/probe"))
+        baseline = await bench.bound_post(len(orjson.dumps(custom_object(0, "probe"))))
 
         def bodies(run: int) -> Iterator[bytes]:
-            return (create(objects(0), thing(0, f"t-{run}-{n}")) for n in range(count))
+            return (create(collection_path(0), custom_object(0, f"t-{run}-{n}")) for n in range(count))
 
         best = await bench.repeated(server, bodies)
-    what = "create a custom object, 50 fields, five CEL rules"
-    return [Figure("create-custom", what, best.each, "ms", 1.0, bound=bound, note=best.note)]
+    title = "create a custom object, 50 fields, five CEL rules"
+    return [Figure("create-custom", title, best.cpu_per_op, "ms", 1.0, bound=baseline, note=best.note)]
 
 
-async def many(bench: Bench) -> list[Figure]:
-    """500 definitions: how long until all are served, and what they take; without rules, and with five each."""
+async def many_definitions(bench: Bench) -> list[Figure]:
+    """Measure the time and memory to register 500 CRDs, with and without CEL rules."""
     count = bench.amount(500)
-    plain, _ = await _served_all(bench, count, ruled=False)
-    ruled, memory = await _served_all(bench, count, ruled=True)
-    note = "one after the other, each of 50 fields"
+    plain, _ = await _register_definitions(bench, count, with_rules=False)
+    with_rules, memory = await _register_definitions(bench, count, with_rules=True)
+    note = "sequential, 50 fields each"
     return [
-        Figure("definitions", f"{count} definitions until all are served", plain, "s", 2.0, note=note),
-        Figure("definitions-ruled", "the same, five CEL rules each", ruled, "s", note="all rules compiled and costed"),
+        Figure("definitions", f"register {count} CRDs", plain, "s", 2.0, note=note),
+        Figure(
+            "definitions-ruled", "the same, five CEL rules each", with_rules, "s", note="all rules compiled and costed"
+        ),
         Figure("definition-memory", "memory per definition, five CEL rules", memory, "KB", 100),
     ]
 
 
-async def _served_all(bench: Bench, count: int, *, ruled: bool) -> tuple[float, float]:
-    """(seconds until all are served, KB that each takes)."""
+async def _register_definitions(bench: Bench, count: int, *, with_rules: bool) -> tuple[float, float]:
+    """Return the seconds until all CRDs are served, and the memory per CRD in KB."""
     async with bench.server(*BARE) as server:
-        await ask(server.port, create(DEFINITIONS, definition(count)))  # whatever the first one loads
-        before, begun = server.memory()[0], time.perf_counter()
-        await drive(server.port, (create(DEFINITIONS, definition(n, ruled=ruled)) for n in range(count)), 1)
-        taken = time.perf_counter() - begun
-        await ask(server.port, request("GET", objects(count - 1)))
-        return taken, 1024 * (server.memory()[0] - before) / count
+        await send_request(server.port, create(DEFINITIONS, definition(count)))  # warm up lazy imports
+        before, started = server.memory()[0], time.perf_counter()
+        await drive(server.port, (create(DEFINITIONS, definition(n, with_rules=with_rules)) for n in range(count)), 1)
+        elapsed = time.perf_counter() - started
+        await send_request(server.port, request("GET", collection_path(count - 1)))
+        return elapsed, 1024 * (server.memory()[0] - before) / count

@@ -1,7 +1,7 @@
-"""What it costs that nothing is lost: the store in a SQLite file beside the one in memory.
+"""Compare the SQLite store with the in-memory store.
 
-Two servers run at the same time and are loaded in turns, so that both see the same machine.  A ratio is how the best
-runs of both compare; CPU is that of the whole server, its threads and the kernel's work on the file among it.
+The two servers are loaded alternately under the same conditions, and their best runs are compared. CPU time includes
+all threads and the kernel.
 """
 
 from __future__ import annotations
@@ -13,69 +13,68 @@ from dataclasses import replace
 from pathlib import Path
 
 from benchmarks.bodies import CONFIG_MAPS, MERGE, PODS, config_map, create, create_nodes, pod, status_patch
-from benchmarks.load import Load, ask, connect, drive, request
+from benchmarks.load import Load, connect, drive, request, send_request
 from benchmarks.measuring import BARE, Bench, Cost, Figure, cost
 from benchmarks.processes import Process
 from benchmarks.requests import renewals
 
 OBJECTS = 100_000
 WRITERS = 32
-PAIR = ("memory", "sqlite")
+STORES = ("memory", "sqlite")
 
-Work = Callable[[str, int, int], Awaitable[Load]]
-"""(store, port, number of the run) -> the load."""
+Work = Callable[[str, int, int], Awaitable[Load]]  # takes (store name, port, run number)
 
 
-async def _in_turns(bench: Bench, servers: dict[str, Process], work: Work) -> dict[str, list[Cost]]:
-    found: dict[str, list[Cost]] = {store: [] for store in servers}
+async def _run_alternating(bench: Bench, servers: dict[str, Process], work: Work) -> dict[str, list[Cost]]:
+    by_store: dict[str, list[Cost]] = {store: [] for store in servers}
     for run in range(max(2, bench.runs)):
         for store, server in servers.items():
-            found[store].append(await cost(server, work(store, server.port, run)))
-    return found
+            by_store[store].append(await cost(server, work(store, server.port, run)))
+    return by_store
 
 
-def _beside(name: str, what: str, found: dict[str, list[Cost]]) -> list[Figure]:
-    """Rate and CPU in the file, as parts of those in memory."""
-    rates = {store: max(costs, key=lambda one: one.load.rate) for store, costs in found.items()}
-    cheap = {store: min(one.each for one in costs) for store, costs in found.items()}
+def _compare(name: str, title: str, by_store: dict[str, list[Cost]]) -> list[Figure]:
+    """Return SQLite's throughput and CPU cost relative to the in-memory store."""
+    rates = {store: max(costs, key=lambda run: run.load.rate) for store, costs in by_store.items()}
+    min_cpu = {store: min(run.cpu_per_op for run in costs) for store, costs in by_store.items()}
     memory, sqlite = rates["memory"], rates["sqlite"]
     note = f"sqlite {sqlite.note}; memory {memory.note}"
-    cpu = f"sqlite {cheap['sqlite']:.3f} ms, memory {cheap['memory']:.3f} ms"
+    cpu = f"sqlite {min_cpu['sqlite']:.3f} ms, memory {min_cpu['memory']:.3f} ms"
     rate = sqlite.load.rate / memory.load.rate
     return [
-        Figure(f"durable-{name}", f"{what}: rate with sqlite / in memory", rate, "x", 0.5, True, note=note),
-        Figure(f"durable-{name}-cpu", "the same: CPU", cheap["sqlite"] / cheap["memory"], "x", 1.5, note=cpu),
+        Figure(f"durable-{name}", f"{title}: rate with sqlite / in memory", rate, "x", 0.5, True, note=note),
+        Figure(f"durable-{name}-cpu", "the same: CPU", min_cpu["sqlite"] / min_cpu["memory"], "x", 1.5, note=cpu),
     ]
 
 
 async def durable(bench: Bench) -> list[Figure]:
-    """Creating ConfigMaps over 32 connections and over one, patching pods, renewing leases."""
+    """Measure ConfigMap creates, pod status patches and Lease renewals on both stores."""
     with tempfile.TemporaryDirectory(prefix="benchmarks-") as folder:
-        async with bench.server() as plain, bench.server(*BARE, "--store", f"sqlite:{folder}/state") as kept:
-            servers = dict(zip(PAIR, (plain, kept), strict=True))
-            figures = await _creating(bench, servers)
-            figures += await _patching(bench, servers)
-            return figures + await _renewing(bench, servers)
+        async with bench.server() as memory, bench.server(*BARE, "--store", f"sqlite:{folder}/state") as sqlite:
+            servers = dict(zip(STORES, (memory, sqlite), strict=True))
+            results = await _measure_creates(bench, servers)
+            results += await _measure_patches(bench, servers)
+            return results + await _measure_renewals(bench, servers)
 
 
-async def _creating(bench: Bench, servers: dict[str, Process]) -> list[Figure]:
-    def creating(connections: int, count: int) -> Work:
+async def _measure_creates(bench: Bench, servers: dict[str, Process]) -> list[Figure]:
+    def create_workload(connections: int, count: int) -> Work:
         async def work(store: str, port: int, run: int) -> Load:
             names = (f"map-{connections}-{run}-{number}" for number in range(count))
             return await drive(port, [create(CONFIG_MAPS, config_map(name)) for name in names], connections)
 
         return work
 
-    many = await _in_turns(bench, servers, creating(WRITERS, bench.amount(4000)))
-    one = await _in_turns(bench, servers, creating(1, bench.amount(500)))
-    best = {store: min(costs, key=lambda cost: cost.load.quantile(0.5)) for store, costs in one.items()}
+    concurrent = await _run_alternating(bench, servers, create_workload(WRITERS, bench.amount(4000)))
+    serial = await _run_alternating(bench, servers, create_workload(1, bench.amount(500)))
+    best = {store: min(costs, key=lambda cost: cost.load.quantile(0.5)) for store, costs in serial.items()}
     p50 = 1000 * best["sqlite"].load.quantile(0.5)
     note = f"{best['sqlite'].note}; memory {best['memory'].note}"
-    alone = Figure("durable-create-1", "create ConfigMap with sqlite, 1 connection, p50", p50, "ms", note=note)
-    return [*_beside("create", "create ConfigMap, 32 connections", many), alone]
+    latency = Figure("durable-create-1", "create ConfigMap with sqlite, 1 connection, p50", p50, "ms", note=note)
+    return [*_compare("create", "create ConfigMap, 32 connections", concurrent), latency]
 
 
-async def _patching(bench: Bench, servers: dict[str, Process]) -> list[Figure]:
+async def _measure_patches(bench: Bench, servers: dict[str, Process]) -> list[Figure]:
     pods, count = 500, bench.amount(3000)
     for server in servers.values():
         await drive(server.port, create_nodes(10), 8)
@@ -89,15 +88,17 @@ async def _patching(bench: Bench, servers: dict[str, Process]) -> list[Figure]:
 
         return await drive(port, list(bodies()), WRITERS)
 
-    return _beside("patch", "merge patch of a pod's status, 32 connections", await _in_turns(bench, servers, work))
+    return _compare(
+        "patch", "merge patch of a pod's status, 32 connections", await _run_alternating(bench, servers, work)
+    )
 
 
-async def _renewing(bench: Bench, servers: dict[str, Process]) -> list[Figure]:
+async def _measure_renewals(bench: Bench, servers: dict[str, Process]) -> list[Figure]:
     names = [f"node-{number}" for number in range(bench.amount(960))]
     versions: dict[str, dict[str, str]] = {store: {} for store in servers}
 
     async def renew(store: str, port: int, seconds: range) -> Load:
-        sources = [renewals(versions[store], names[place::WRITERS], seconds) for place in range(WRITERS)]
+        sources = [renewals(versions[store], names[index::WRITERS], seconds) for index in range(WRITERS)]
         return await (await connect(port, sources)).run()
 
     for store, server in servers.items():
@@ -106,49 +107,46 @@ async def _renewing(bench: Bench, servers: dict[str, Process]) -> list[Figure]:
     async def work(store: str, port: int, run: int) -> Load:
         return await renew(store, port, range(1 + 3 * run, 4 + 3 * run))
 
-    return _beside("lease", "renew a Lease, 32 connections", await _in_turns(bench, servers, work))
-
-
-# many objects
+    return _compare("lease", "renew a Lease, 32 connections", await _run_alternating(bench, servers, work))
 
 
 async def durable_start(bench: Bench) -> list[Figure]:
-    """Start with 100,000 ConfigMaps in the file, and serving them afterwards, beside a server that has them anyhow."""
+    """Measure startup with 100,000 ConfigMaps in the file, and the cost of reads afterward."""
     count = OBJECTS // 20 if bench.quick else OBJECTS
     with tempfile.TemporaryDirectory(prefix="benchmarks-") as folder:
         options = (*BARE, "--store", f"sqlite:{folder}/state")
-        async with bench.server() as plain:
-            async with bench.server(*options) as kept:
-                for server in (plain, kept):
+        async with bench.server() as memory:
+            async with bench.server(*options) as sqlite:
+                for server in (memory, sqlite):
                     bodies = (create(CONFIG_MAPS, config_map(f"map-{number:06}")) for number in range(count))
                     await drive(server.port, bodies, WRITERS)
             size = _size(folder)
             started = time.perf_counter()
-            async with bench.server(*options) as again:
-                await ask(again.port, request("GET", f"{CONFIG_MAPS}?limit=500"))
-                lasted = time.perf_counter() - started
-                note = f"file of {size / 1e6:.0f} MB, CPU {again.cpu():.1f} s, {again.memory()[0]:.0f} MB of memory"
-                what = f"start with {count:,} objects in the file, to the first list answered"
-                figures = [Figure("durable-start", what, lasted, "s", 5.0, note=note)]
-                return figures + await _serving(bench, dict(zip(PAIR, (plain, again), strict=True)), count)
+            async with bench.server(*options) as restarted:
+                await send_request(restarted.port, request("GET", f"{CONFIG_MAPS}?limit=500"))
+                elapsed = time.perf_counter() - started
+                note = f"file of {size / 1e6:.0f} MB, CPU {restarted.cpu():.1f} s, {restarted.memory()[0]:.0f} MB RSS"
+                title = f"start with {count:,} objects in the file, to the first list response"
+                results = [Figure("durable-start", title, elapsed, "s", 5.0, note=note)]
+                return results + await _measure_reads(bench, dict(zip(STORES, (memory, restarted), strict=True)), count)
 
 
 def _size(folder: str) -> int:
     return sum(file.stat().st_size for file in Path(folder).iterdir())
 
 
-async def _serving(bench: Bench, servers: dict[str, Process], count: int) -> list[Figure]:
-    figures = []
-    for name, what, paths, times in (
+async def _measure_reads(bench: Bench, servers: dict[str, Process], count: int) -> list[Figure]:
+    results = []
+    for name, title, paths, times in (
         ("get", "GET one object", [f"{CONFIG_MAPS}/map-{n:06}" for n in range(0, count, 97)], bench.amount(4000)),
-        ("list", "list 500 of them", [f"{CONFIG_MAPS}?limit=500"], bench.amount(400)),
+        ("list", "list 500 objects", [f"{CONFIG_MAPS}?limit=500"], bench.amount(400)),
     ):
-        wanted = [request("GET", paths[number % len(paths)]) for number in range(times)]
+        requests = [request("GET", paths[number % len(paths)]) for number in range(times)]
 
-        async def work(store: str, port: int, run: int, wanted: Sequence[bytes] = wanted) -> Load:
-            return await drive(port, wanted, WRITERS)
+        async def work(store: str, port: int, run: int, requests: Sequence[bytes] = requests) -> Load:
+            return await drive(port, requests, WRITERS)
 
-        found = await _in_turns(bench, servers, work)
-        cpu = _beside(name, what, found)[1]
-        figures.append(replace(cpu, what=f"{what} after the start: CPU with sqlite / in memory"))
-    return figures
+        by_store = await _run_alternating(bench, servers, work)
+        cpu = _compare(name, title, by_store)[1]
+        results.append(replace(cpu, what=f"{title} after the start: CPU with sqlite / in memory"))
+    return results

@@ -1,6 +1,6 @@
-"""Kestrel: replays against the plain implementation of the tests, large clusters, and a choice inside the simulator.
+"""Benchmark Kestrel on replays and large clusters, and the simulator's node selection.
 
-Everything but whole commands runs in this process, which measures its own CPU.
+CLI commands are timed as subprocesses. Everything else is measured as CPU time of this process.
 """
 
 from __future__ import annotations
@@ -27,24 +27,24 @@ Measure = Callable[[Bench], Awaitable[list[Figure]]]
 GOLDEN = Path(__file__).parent.parent / "tests" / "unit" / "kestrel" / "golden" / "bulk"
 REPLAY = "replay-100n-1500p"
 PRIORITIES = [0, 10, 100, 1000]
-CAPACITY = {100: 750.0, 1000: 480.0}
-"""Equal pods a second that cluster-capacity places on so many nodes, start included, on two such cores."""
-GROWTH, PLAIN_GROWTH = (100, 300, 1000, 3000, 5000), (100, 300)
+CLUSTER_CAPACITY_RATES = {100: 750.0, 1000: 480.0}
+"""Identical pods per second that cluster-capacity schedules on two cores, by node count, including startup."""
+GROWTH, REFERENCE_GROWTH = (100, 300, 1000, 3000, 5000), (100, 300)
 WARM_UP = 2000
 
 
-def cpu_of(work: Callable[[], object], runs: int) -> float:
-    """CPU seconds of the cheapest run."""
-    used = []
+def best_cpu_time(work: Callable[[], object], runs: int) -> float:
+    """Return the CPU seconds of the fastest run."""
+    cpu_time = []
     for _ in range(runs):
         before = time.process_time()
         work()
-        used.append(time.process_time() - before)
-    return min(used)
+        cpu_time.append(time.process_time() - before)
+    return min(cpu_time)
 
 
 def cluster(nodes: int, pods: int, *, cpu: int, mem: int, groups: int = 48) -> Operations:
-    """Nodes of 4 cores and 8 GiB in twenty zones, and pods of up to so many millicores and MiB."""
+    """Build operations for nodes (4 cores, 8 GiB, 20 zones) and pods of up to `cpu` millicores and `mem` MiB."""
     bulk = {"prefix": "p", "count": pods, "seed": 7, "groups": groups, "cpu": cpu, "mem": mem, "priorities": PRIORITIES}
     return [
         ["bulk_nodes", {"prefix": "n", "count": nodes, "zones": 20, "cpu": 4000, "mem": 8192}],
@@ -53,50 +53,58 @@ def cluster(nodes: int, pods: int, *, cpu: int, mem: int, groups: int = 48) -> O
 
 
 async def golden(bench: Bench) -> list[Figure]:
-    """The bulk cases whose results are known, and one of them beside the plain implementation."""
-    from tests.unit.kestrel.reference import run as plain
+    """Measure the golden bulk cases, and compare one with the reference implementation."""
+    from tests.unit.kestrel.reference import run as reference
 
     cases = {path.stem: json.loads(path.read_text()) for path in sorted(GOLDEN.glob("*.json"))}
-    used = {name: cpu_of(lambda case=case: run(case["ops"]), bench.runs) for name, case in cases.items()}  # type: ignore[misc]
-    slow = cpu_of(lambda: plain(cases[REPLAY]["ops"]), 1)
-    note = f"plain implementation: {slow:.1f} s; here {1000 * used[REPLAY]:.0f} ms"
+    cpu_time = {name: best_cpu_time(lambda case=case: run(case["ops"]), bench.runs) for name, case in cases.items()}  # type: ignore[misc]
+    slow = best_cpu_time(lambda: reference(cases[REPLAY]["ops"]), 1)
+    note = f"reference: {slow:.1f} s; here {1000 * cpu_time[REPLAY]:.0f} ms"
     pods = "100 nodes, 1,500 pods"
     return [
-        Figure("golden", "replays with known results, all six", sum(used.values()), "s", 3, note="10,900 pods"),
-        Figure("replay", f"replay of {pods}: times as fast as plain", slow / used[REPLAY], "x", 100, True, note=note),
+        Figure("golden", "replays with known results, all six", sum(cpu_time.values()), "s", 3, note="10,900 pods"),
+        Figure(
+            "replay",
+            f"replay of {pods}: speedup over the reference",
+            slow / cpu_time[REPLAY],
+            "x",
+            100,
+            True,
+            note=note,
+        ),
     ]
 
 
-def large(name: str, what: str, nodes: int, pods: int, size: int) -> Measure:
+def large(name: str, title: str, nodes: int, pods: int, size: int) -> Measure:
     async def measure(bench: Bench) -> list[Figure]:
         count = bench.amount(pods)
         results: list[Any] = []
         operations = cluster(nodes, count, cpu=size, mem=2 * size)
-        used = cpu_of(lambda: results.extend(run(operations)), 1)
-        found = results[1]
-        note = f"{1e6 * used / count:.0f} µs a pod; {found['bound']:,} bound, {found['evictions']:,} evicted"
-        return [Figure(name, what, used, "s", 15, note=note)]
+        cpu_time = best_cpu_time(lambda: results.extend(run(operations)), 1)
+        summary = results[1]
+        note = f"{1e6 * cpu_time / count:.0f} µs/pod; {summary['bound']:,} bound, {summary['evictions']:,} evicted"
+        return [Figure(name, title, cpu_time, "s", 15, note=note)]
 
     return measure
 
 
 async def growth(bench: Bench) -> list[Figure]:
-    """Cost of one more pod, on clusters filled alike (two pods a node), from 100 to 5,000 nodes."""
-    from tests.unit.kestrel.reference import run as plain
+    """Measure the marginal cost of a pod on clusters of 100 to 5,000 nodes with two pods per node."""
+    from tests.unit.kestrel.reference import run as reference
 
-    cost = {nodes: _cost_of_one_more(run, nodes, bench.amount(2000), bench.runs) for nodes in GROWTH}
-    slow = {nodes: _cost_of_one_more(plain, nodes, 30, 1) for nodes in PLAIN_GROWTH}
-    note = ", ".join(f"{nodes:,}: {1e6 * each:.0f} µs" for nodes, each in cost.items())
-    note += "; plain implementation: " + ", ".join(f"{nodes:,}: {1e3 * each:.0f} ms" for nodes, each in slow.items())
+    cost = {nodes: _marginal_cost(run, nodes, bench.amount(2000), bench.runs) for nodes in GROWTH}
+    slow = {nodes: _marginal_cost(reference, nodes, 30, 1) for nodes in REFERENCE_GROWTH}
+    note = ", ".join(f"{nodes:,}: {1e6 * t:.0f} µs" for nodes, t in cost.items())
+    note += "; reference: " + ", ".join(f"{nodes:,}: {1e3 * t:.0f} ms" for nodes, t in slow.items())
     ratio = cost[GROWTH[-1]] / cost[GROWTH[0]]
-    return [Figure("growth", "cost of a pod, 5,000 nodes to 100", ratio, "x", 5, note=note)]
+    return [Figure("growth", "cost per pod, 5,000 vs. 100 nodes", ratio, "x", 5, note=note)]
 
 
-def _cost_of_one_more(implementation: Callable[[Operations], object], nodes: int, count: int, runs: int) -> float:
+def _marginal_cost(implementation: Callable[[Operations], object], nodes: int, count: int, runs: int) -> float:
     before = cluster(nodes, 2 * nodes, cpu=600, mem=1200)
     more = {**cluster(0, count, cpu=60, mem=120)[1][1], "prefix": "more"}
-    base = cpu_of(lambda: implementation(before), runs)
-    return (cpu_of(lambda: implementation([*before, ["bulk_submit", more]]), runs) - base) / count
+    base = best_cpu_time(lambda: implementation(before), runs)
+    return (best_cpu_time(lambda: implementation([*before, ["bulk_submit", more]]), runs) - base) / count
 
 
 def equal_pods(nodes: int) -> Operations:
@@ -106,24 +114,26 @@ def equal_pods(nodes: int) -> Operations:
 
 
 async def equal(bench: Bench) -> list[Figure]:
-    """1,500 equal pods: by the library, and by the command from its start to its end."""
-    figures = []
-    for nodes, peer in CAPACITY.items():
+    """Measure 1,500 identical pods through the library and through the CLI."""
+    results = []
+    for nodes, peer in CLUSTER_CAPACITY_RATES.items():
         operations = equal_pods(nodes)
-        used = cpu_of(lambda operations=operations: run(operations), bench.runs)  # type: ignore[misc]
+        cpu_time = best_cpu_time(lambda operations=operations: run(operations), bench.runs)  # type: ignore[misc]
         with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
             json.dump(operations, file)
             file.flush()
-            whole = wall_of("preview", "--operations", file.name, runs=2 * bench.runs)
-        what = f"1,500 equal pods, {nodes:,} nodes"
-        note = f"the command, start included: {1500 / whole:,.0f} pods/s ({1500 / whole / peer:.0f} x)"
+            wall_time = best_wall_time("preview", "--operations", file.name, runs=2 * bench.runs)
+        title = f"1,500 equal pods, {nodes:,} nodes"
+        note = f"the command, start included: {1500 / wall_time:,.0f} pods/s ({1500 / wall_time / peer:.0f} x)"
         real = f"{peer:,.0f} pods/s"
-        figures.append(Figure(f"equal-{nodes}", what, 1500 / used, "pods/s", 20 * peer, True, real=real, note=note))
-    return figures
+        results.append(
+            Figure(f"equal-{nodes}", title, 1500 / cpu_time, "pods/s", 20 * peer, True, real=real, note=note)
+        )
+    return results
 
 
-def wall_of(*arguments: str, runs: int) -> float:
-    """Seconds that a command takes, the fastest of some."""
+def best_wall_time(*arguments: str, runs: int) -> float:
+    """Return the wall time of the fastest run of a kube32-sim command."""
     times = []
     for _ in range(runs):
         before = time.perf_counter()
@@ -133,14 +143,14 @@ def wall_of(*arguments: str, runs: int) -> float:
 
 
 async def choose(bench: Bench) -> list[Figure]:
-    """The simulator's scheduler: which of so many boards, for a pod unlike all others; binding it counts too."""
-    figures = []
+    """Measure node selection and reservation for pods with distinct requests."""
+    results = []
     for nodes, goal in ((1000, 0.2), (5000, 0.6)):
         count = bench.amount(2000)
-        used = 1000 * (_cost_of_choices(nodes, WARM_UP + count) - _cost_of_choices(nodes, WARM_UP)) / count
-        what = f"choose one of {nodes:,} nodes in the simulator, pods all different"
-        figures.append(Figure(f"choose-{nodes}", what, used, "ms", goal))
-    return figures
+        cpu_time = 1000 * (_cost_of_choices(nodes, WARM_UP + count) - _cost_of_choices(nodes, WARM_UP)) / count
+        title = f"choose one of {nodes:,} nodes in the simulator, pods all different"
+        results.append(Figure(f"choose-{nodes}", title, cpu_time, "ms", goal))
+    return results
 
 
 def _cost_of_choices(nodes: int, pods: int) -> float:
@@ -153,13 +163,13 @@ def _cost_of_choices(nodes: int, pods: int) -> float:
     for request in requests:
         node = framework.decide(PodSpec(request)).node
         assert node is not None
-        cache.table.take(cache.table.nodes[node], request.amounts)
+        cache.table.reserve(cache.table.nodes[node], request.amounts)
     return time.process_time() - before
 
 
 def _board(name: str) -> dict[str, Any]:
-    room = {"memory": "320Mi", "esp32.io/gpio": "34", "esp32.io/psram": "8Mi"}
-    status = {"allocatable": room, "capacity": room, "conditions": [{"type": "Ready", "status": "True"}]}
+    capacity = {"memory": "320Mi", "esp32.io/gpio": "34", "esp32.io/psram": "8Mi"}
+    status = {"allocatable": capacity, "capacity": capacity, "conditions": [{"type": "Ready", "status": "True"}]}
     return {"metadata": {"name": name, "labels": {"kubernetes.io/hostname": name}}, "status": status}
 
 
@@ -168,7 +178,7 @@ def _spec(number: int) -> dict[str, Any]:
 
 
 async def command(bench: Bench) -> list[Figure]:
-    """`preview -f` of ten pods against a running simulator, and what importing Kestrel takes."""
+    """Measure `preview -f` for ten pods against a running server, and the import time of Kestrel."""
     manifest = {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
@@ -180,11 +190,11 @@ async def command(bench: Bench) -> list[Figure]:
             json.dump(manifest, file)
             file.flush()
             url = f"http://127.0.0.1:{server.port}"
-            whole = wall_of("preview", "-f", file.name, "--server", url, runs=2 * bench.runs)
-    bare = min(_seconds("pass") for _ in range(2 * bench.runs))
-    imported = min(_seconds("from kube32_sim.kestrel import run") for _ in range(2 * bench.runs)) - bare
+            wall_time = best_wall_time("preview", "-f", file.name, "--server", url, runs=2 * bench.runs)
+    bare = min(_time_python("pass") for _ in range(2 * bench.runs))
+    imported = min(_time_python("from kube32_sim.kestrel import run") for _ in range(2 * bench.runs)) - bare
     return [
-        Figure("preview", "preview of a manifest of 10 pods, start to end", whole, "s", 0.5),
+        Figure("preview", "preview of a manifest of 10 pods, start to end", wall_time, "s", 0.5),
         Figure("import", "import of kube32_sim.kestrel", imported, "s", 0.15, note=f"Python itself: {bare:.3f} s"),
     ]
 
@@ -193,7 +203,7 @@ def _template() -> dict[str, Any]:
     return {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "web", "image": "web:1"}]}}
 
 
-def _seconds(code: str) -> float:
+def _time_python(code: str) -> float:
     before = time.perf_counter()
     subprocess.run([sys.executable, "-c", code], check=True)
     return time.perf_counter() - before

@@ -1,12 +1,12 @@
-"""Lists of 5,000 pods of 4.4 KB on 500 nodes: whole, a page, selected, and as a Table."""
+"""Benchmark full, paginated, filtered and Table lists of 5,000 pods."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-from benchmarks.at_rest import bulk_for
+from benchmarks.at_rest import calibrate_padding
 from benchmarks.bodies import PODS, TABLE, create, create_nodes, pod
-from benchmarks.load import ask, drive, request
+from benchmarks.load import drive, request, send_request
 from benchmarks.measuring import Bench, Figure
 from benchmarks.processes import Process
 
@@ -15,10 +15,10 @@ NODES = 500
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """One way to list.  goal: CPU ms; count: answers a run."""
+    """A list benchmark. `goal` is in CPU milliseconds, and `count` is the number of requests per run."""
 
     name: str
-    what: str
+    title: str
     query: str
     goal: float
     real: str
@@ -37,30 +37,37 @@ LISTINGS = (
 
 async def fill(bench: Bench, server: Process) -> None:
     await drive(server.port, create_nodes(NODES), 8)
-    bulk = await bulk_for(server)
+    padding = await calibrate_padding(server)
     pods = (
-        pod(f"pod-{n:05}", node=f"node-{n % NODES:04}", labels={"group": f"g{n % 100}"}, bulk=bulk)
+        pod(f"pod-{n:05}", node=f"node-{n % NODES:04}", labels={"group": f"g{n % 100}"}, padding=padding)
         for n in range(bench.amount(5000))
     )
-    await drive(server.port, (create(PODS, one) for one in pods), 8)
+    await drive(server.port, (create(PODS, obj) for obj in pods), 8)
     await bench.settle(1.0)
 
 
 async def lists(bench: Bench) -> list[Figure]:
     async with bench.server() as server:
         await fill(bench, server)
-        return [await one(bench, server, listing) for listing in LISTINGS]
+        return [await measure_listing(bench, server, listing) for listing in LISTINGS]
 
 
-async def one(bench: Bench, server: Process, listing: Listing) -> Figure:
-    wanted = request("GET", PODS + listing.query, accept=listing.accept)
-    await ask(server.port, wanted)
+async def measure_listing(bench: Bench, server: Process, listing: Listing) -> Figure:
+    list_request = request("GET", PODS + listing.query, accept=listing.accept)
+    await send_request(server.port, list_request)
     count = max(2, listing.count // 4) if bench.quick else listing.count
-    best = await bench.repeated(server, lambda run: [wanted] * count, 1)
+    best = await bench.repeated(server, lambda run: [list_request] * count, 1)
     size = best.load.bytes // best.load.count
-    bound = await bench.bound_get(size, count=count, connections=1)
-    shown = f"{size / 1e6:.1f} MB" if size > 1e6 else f"{size / 1e3:.0f} KB"
-    what = f"{listing.what} ({shown})"
+    baseline = await bench.bound_get(size, count=count, connections=1)
+    size_text = f"{size / 1e6:.1f} MB" if size > 1e6 else f"{size / 1e3:.0f} KB"
+    title = f"{listing.title} ({size_text})"
     return Figure(
-        listing.name, what, best.each, "ms", listing.goal, bound=bound, real=listing.real + " CPU", note=best.note
+        listing.name,
+        title,
+        best.cpu_per_op,
+        "ms",
+        listing.goal,
+        bound=baseline,
+        real=listing.real + " CPU",
+        note=best.note,
     )

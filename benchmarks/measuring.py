@@ -1,4 +1,4 @@
-"""How a figure is come by: several short runs, the cheapest counts, the platform's bound measured beside it."""
+"""Measure the best of several short runs, and compare it with a minimal baseline server."""
 
 from __future__ import annotations
 
@@ -11,16 +11,19 @@ from benchmarks.load import Load, drive, request
 from benchmarks.processes import Process, Processes
 
 BARE = ("--nodes", "0", "--not-ready-timeout", "24h")
-"""A server with all its loops and no boards; nodes that nobody renews stay Ready."""
+"""Options for a server with all controllers and no kubelets, whose nodes stay Ready without heartbeats."""
 POD_BYTES = 2500
 
 
 @dataclass(frozen=True, slots=True)
 class Figure:
-    """One line of the table.
+    """One row of the results table.
 
-    value and bound are in `unit`; goal is the bound of acceptance, from below where more is better; None: no figure.
-    real: what the real control plane does, in words.  note: throughput, latency and whatever else was seen.
+    Attributes:
+        goal: The worst acceptable value, or None.
+        bound: The baseline's value, in the same unit.
+        real: The result of a real control plane, as text.
+        note: Other observations, such as throughput and latency.
     """
 
     name: str
@@ -41,7 +44,7 @@ class Figure:
 
     @property
     def ratio(self) -> float | None:
-        """How many times the platform's bound this is."""
+        """The cost relative to the baseline."""
         if not self.bound:
             return None
         return self.bound / self.value if self.more_is_better else self.value / self.bound
@@ -49,13 +52,13 @@ class Figure:
 
 @dataclass(frozen=True, slots=True)
 class Cost:
-    """One load and the server's CPU for it."""
+    """The result of one load run, and the CPU seconds that the server used for it."""
 
     load: Load
     cpu: float
 
     @property
-    def each(self) -> float:
+    def cpu_per_op(self) -> float:
         """CPU milliseconds per operation."""
         return 1000 * self.cpu / self.load.count
 
@@ -72,13 +75,13 @@ async def cost(process: Process, work: Awaitable[Load]) -> Cost:
 
 
 async def cheapest(runs: int, measure: Callable[[int], Awaitable[Cost]]) -> Cost:
-    """The best of several runs; `measure` is handed the number of the run."""
-    return min([await measure(run) for run in range(runs)], key=lambda one: one.each)
+    """Call `measure` with each run number, and return the run with the lowest CPU cost."""
+    return min([await measure(run) for run in range(runs)], key=lambda result: result.cpu_per_op)
 
 
 @dataclass
 class Bench:
-    """What every benchmark is handed.  scale: part of the usual amount of work."""
+    """The context passed to every benchmark. `quick` shortens the runs for smoke tests."""
 
     quick: bool
     processes: Processes = field(default_factory=Processes)
@@ -89,7 +92,7 @@ class Bench:
         return 1 if self.quick else 4
 
     def amount(self, usual: int) -> int:
-        """How many operations: a twentieth of the usual number where it should be quick."""
+        """Return the number of operations to run: in quick mode a twentieth of `usual`, but at least 64."""
         return max(64, usual // 20) if self.quick else usual
 
     @asynccontextmanager
@@ -105,27 +108,27 @@ class Bench:
             self._bound = await self.processes.start("benchmarks.bound")
         return self._bound
 
-    async def _bound_cost(self, wanted: bytes, count: int, connections: int) -> float:
+    async def _bound_cost(self, raw_request: bytes, count: int, connections: int) -> float:
         process = await self.bound()
 
         async def measure(run: int) -> Cost:
-            return await cost(process, drive(process.port, [wanted] * count, connections))
+            return await cost(process, drive(process.port, [raw_request] * count, connections))
 
-        return (await cheapest(max(2, self.runs), measure)).each
+        return (await cheapest(max(2, self.runs), measure)).cpu_per_op
 
     async def bound_get(self, size: int, *, count: int = 2000, connections: int = 32) -> float:
-        """CPU milliseconds of an answer with so many prepared bytes."""
+        """Return the baseline's CPU milliseconds for sending `size` precomputed bytes."""
         return await self._bound_cost(request("GET", f"/bytes/{size}"), count, connections)
 
     async def bound_post(self, size: int = POD_BYTES, *, connections: int = 32) -> float:
-        """CPU milliseconds of reading, decoding and encoding a body of about this size and answering with it."""
+        """Return the baseline's CPU milliseconds for decoding and echoing a JSON body of about `size` bytes."""
         body = b'{"items":[' + b",".join([b'{"name":"x","value":"0123456789"}'] * (size // 34)) + b"]}"
         return await self._bound_cost(request("POST", "/json", body), 2000, connections)
 
     async def repeated(
         self, server: Process, requests: Callable[[int], Iterable[bytes]], connections: int = 32
     ) -> Cost:
-        """The cheapest run of these requests; `requests` is handed the number of the run."""
+        """Send `requests(run)` in each run, and return the run with the lowest CPU cost."""
 
         async def measure(run: int) -> Cost:
             prepared = list(requests(run))
@@ -134,7 +137,7 @@ class Bench:
         return await cheapest(self.runs, measure)
 
     async def settle(self, seconds: float) -> None:
-        """Let what was set in motion come to rest."""
+        """Wait for background activity to subside."""
         await asyncio.sleep(0.2 if self.quick else seconds)
 
     async def close(self) -> None:

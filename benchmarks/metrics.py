@@ -1,9 +1,9 @@
-"""`/metrics` of a server that has been asked for many kinds of things: 500 watches, 300 series of requests."""
+"""Benchmark `/metrics` after requests for many different resources."""
 
 from __future__ import annotations
 
 from benchmarks.bodies import CONFIG_MAPS, NODES, PODS, create, pod
-from benchmarks.load import ask, drive, request
+from benchmarks.load import drive, request, send_request
 from benchmarks.measuring import Bench, Figure
 
 KINDS = {
@@ -22,12 +22,12 @@ async def metrics(bench: Bench) -> list[Figure]:
         await drive(server.port, (create(PODS, pod(f"pod-{n}")) for n in range(bench.amount(200))), 8)
         for prefix, plurals in KINDS.items():
             for plural in plurals:
-                await ask(server.port, request("GET", f"{prefix}/{plural}"))
+                await send_request(server.port, request("GET", f"{prefix}/{plural}"))
                 for method in ("GET", "DELETE"):
-                    await ask(server.port, request(method, f"{prefix}/namespaces/default/{plural}"))
-        await ask(server.port, request("GET", NODES))
-        await ask(server.port, request("GET", CONFIG_MAPS))
-        wanted = request("GET", "/metrics")
-        best = await bench.repeated(server, lambda run: [wanted] * SAMPLES, 1)
+                    await send_request(server.port, request(method, f"{prefix}/namespaces/default/{plural}"))
+        await send_request(server.port, request("GET", NODES))
+        await send_request(server.port, request("GET", CONFIG_MAPS))
+        scrape = request("GET", "/metrics")
+        best = await bench.repeated(server, lambda run: [scrape] * SAMPLES, 1)
         size = best.load.bytes // best.load.count
-        return [Figure("metrics", f"GET /metrics ({size / 1e3:.0f} KB)", best.each, "ms", 5, note=best.note)]
+        return [Figure("metrics", f"GET /metrics ({size / 1e3:.0f} KB)", best.cpu_per_op, "ms", 5, note=best.note)]

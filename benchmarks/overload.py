@@ -1,7 +1,7 @@
-"""How long others wait while a crowd writes: one client that asks for one object, from a process of its own.
+"""Benchmark the latency of one reader while other clients overload the server.
 
-Calm is ten writers, a crowd two hundred; each creates ConfigMaps as fast as it is answered.  Beside them a thousand
-watchers of another namespace hold on, and two hundred connections that never finish a request's head.
+The baseline has 10 writers that create ConfigMaps as fast as they can. The overload has 200 writers and 200 connections
+that never finish their headers. Both have 1,000 idle watchers.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from benchmarks.bodies import CONFIG_MAPS, config_map, create
 from benchmarks.load import Load, Source, connect, request
 from benchmarks.measuring import Bench, Figure
 from benchmarks.processes import ROOT, Process
-from benchmarks.watchers import Crowd
+from benchmarks.watchers import WatcherGroup
 
-CALM, CROWD = 10, 200
+FEW_WRITERS, MANY_WRITERS = 10, 200
 WATCHERS, HALF_OPEN = 1000, 200
 PATH = "/api/v1/namespaces/default"
 
@@ -31,20 +31,20 @@ def _writer(name: str, end: float) -> Source:
     return source
 
 
-async def _waits(server: Process, writers: int, name: str, seconds: float) -> tuple[list[float], Load]:
-    """(p50 and p99 of the other client, in ms; what the writers did)."""
+async def _measure_latency(server: Process, writers: int, name: str, seconds: float) -> tuple[list[float], Load]:
+    """Return the reader's p50 and p99 latency in milliseconds, and the writers' results."""
     probe = await asyncio.create_subprocess_exec(
         *(sys.executable, "-m", "benchmarks.probe", str(server.port), str(seconds), PATH),
         cwd=ROOT,
         stdout=asyncio.subprocess.PIPE,
     )
     end = time.perf_counter() + seconds + 1.0
-    crowd = await connect(server.port, [_writer(f"{name}-{number}", end) for number in range(writers)])
-    (out, _), load = await asyncio.gather(probe.communicate(), crowd.run())
+    clients = await connect(server.port, [_writer(f"{name}-{number}", end) for number in range(writers)])
+    (out, _), load = await asyncio.gather(probe.communicate(), clients.run())
     return [1000 * float(text) for text in out.split()[:2]], load
 
 
-async def _half_open(port: int) -> list[asyncio.StreamWriter]:
+async def _open_stalled_connections(port: int) -> list[asyncio.StreamWriter]:
     writers = []
     for _ in range(HALF_OPEN):
         _, writer = await asyncio.open_connection("127.0.0.1", port)
@@ -55,23 +55,23 @@ async def _half_open(port: int) -> list[asyncio.StreamWriter]:
 
 async def overload(bench: Bench) -> list[Figure]:
     seconds = 1.0 if bench.quick else 5.0
-    calm, crowded, loads = [], [], []
+    baselines, overloads, loads = [], [], []
     async with bench.server() as server:
-        watchers = Crowd()
-        wanted = request("GET", "/api/v1/namespaces/kube-system/configmaps?watch=1")
-        await watchers.open(server.port, [wanted] * bench.amount(WATCHERS))
+        watchers = WatcherGroup()
+        watch_request = request("GET", "/api/v1/namespaces/kube-system/configmaps?watch=1")
+        await watchers.open(server.port, [watch_request] * bench.amount(WATCHERS))
         for run in range(max(2, bench.runs)):
-            calm.append((await _waits(server, CALM, f"calm-{run}", seconds))[0])
-            half = await _half_open(server.port)
-            waits, load = await _waits(server, CROWD, f"crowd-{run}", seconds)
-            crowded.append(waits)
+            baselines.append((await _measure_latency(server, FEW_WRITERS, f"calm-{run}", seconds))[0])
+            stalled = await _open_stalled_connections(server.port)
+            latency, load = await _measure_latency(server, MANY_WRITERS, f"crowd-{run}", seconds)
+            overloads.append(latency)
             loads.append(load)
-            for writer in half:
+            for writer in stalled:
                 writer.close()
         memory = server.memory()[0]
         watchers.close()
-    usual, most = min(calm, key=lambda one: one[1]), min(crowded, key=lambda one: one[1])
-    note = f"{most[1]:.1f} ms (p50 {most[0]:.1f}); calm {usual[1]:.1f} ms (p50 {usual[0]:.1f}); {memory:.0f} MB"
+    base, peak = min(baselines, key=lambda pair: pair[1]), min(overloads, key=lambda pair: pair[1])
+    note = f"{peak[1]:.1f} ms (p50 {peak[0]:.1f}); baseline {base[1]:.1f} ms (p50 {base[0]:.1f}); {memory:.0f} MB"
     rate = max(load.rate for load in loads)
-    what = f"p99 of another client's GET beside {CROWD} writers / beside {CALM}"
-    return [Figure("overload", what, most[1] / usual[1], "x", 5.0, note=f"{note}; {rate:,.0f} writes/s")]
+    title = f"p99 of another client's GET, {MANY_WRITERS} vs. {FEW_WRITERS} writers"
+    return [Figure("overload", title, peak[1] / base[1], "x", 5.0, note=f"{note}; {rate:,.0f} writes/s")]

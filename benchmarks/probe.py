@@ -1,6 +1,6 @@
-"""Somebody else: asks for one path again and again, one request at a time, from a process of its own.
+"""Measure latency from a separate process by requesting one path repeatedly.
 
-`python -m benchmarks.probe PORT SECONDS PATH` prints p50 and p99 in seconds, and how many requests that were.
+`python -m benchmarks.probe PORT SECONDS PATH` prints p50 and p99 in seconds, and the number of requests.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from benchmarks.load import Load, connect, request
 
 async def probe(port: int, seconds: float, path: str) -> Load:
     end = time.perf_counter() + seconds
-    wanted = request("GET", path)
-    return await (await connect(port, [lambda _: wanted if time.perf_counter() < end else None])).run()
+    raw_request = request("GET", path)
+    return await (await connect(port, [lambda _: raw_request if time.perf_counter() < end else None])).run()
 
 
 def main(port: str, seconds: str, path: str) -> None:

@@ -1,4 +1,4 @@
-"""Decisions of RBAC beside the bindings of a large cluster: CPU of this process."""
+"""Benchmark in-process RBAC decisions with the bindings of a large cluster."""
 
 from __future__ import annotations
 
@@ -15,47 +15,47 @@ BINDINGS = 500
 DECISIONS = 100_000
 
 
-def policy() -> RbacAuthorizer:
-    """What every server has, and so many Roles, each for one ConfigMap and bound to ann and to a user of its own."""
-    made = RbacAuthorizer()
+def build_authorizer() -> RbacAuthorizer:
+    """Build the bootstrap policy plus many single-ConfigMap Roles, each bound to ann and one other user."""
+    authorizer = RbacAuthorizer()
     for plural, namespace, obj in bootstrap_objects():
         name = obj["metadata"]["name"]
         if plural.endswith("bindings"):
-            made.put_binding(namespace, name, obj)
+            authorizer.put_binding(namespace, name, obj)
         else:
-            made.put_role(namespace, name, obj["rules"])
+            authorizer.put_role(namespace, name, obj["rules"])
     for number in range(BINDINGS):
         name = f"config-{number}"
         rule = {"verbs": ["get"], "apiGroups": [""], "resources": ["configmaps"], "resourceNames": [name]}
-        subjects = [{"kind": "User", "name": each} for each in ("ann", f"user-{number}")]
-        made.put_role("default", name, [rule])
+        subjects = [{"kind": "User", "name": user} for user in ("ann", f"user-{number}")]
+        authorizer.put_role("default", name, [rule])
         reference = {"kind": "Role", "name": name}
-        made.put_binding("default", name, {"roleRef": reference, "subjects": subjects})
-    return made
+        authorizer.put_binding("default", name, {"roleRef": reference, "subjects": subjects})
+    return authorizer
 
 
-def each(
-    authorizer: UnionAuthorizer, users: Sequence[User], asked: Sequence[Attributes], runs: int, count: int
+def measure_decision(
+    authorizer: UnionAuthorizer, users: Sequence[User], attributes: Sequence[Attributes], runs: int, count: int
 ) -> float:
-    """CPU microseconds of a decision, of the cheapest run."""
+    """Return the CPU microseconds per decision in the best run."""
     used = []
     for _ in range(runs):
         before = time.process_time()
         for number in range(count):
-            authorizer.decide(users[number % len(users)], asked[number % len(asked)])
+            authorizer.decide(users[number % len(users)], attributes[number % len(attributes)])
         used.append(time.process_time() - before)
     return 1e6 * min(used) / count
 
 
 async def decisions(bench: Bench) -> list[Figure]:
-    authorizer = UnionAuthorizer([policy()])
+    authorizer = UnionAuthorizer([build_authorizer()])
     groups = ("system:authenticated",)
     one, many = [User("ann", "", groups)], [User(f"user-{number}", "", groups) for number in range(BINDINGS)]
     reads = [Attributes("get", "", "v1", "configmaps", "", "default", f"config-{number}") for number in range(BINDINGS)]
-    deletes = [asked._replace(verb="delete") for asked in reads]
+    deletes = [attributes._replace(verb="delete") for attributes in reads]
     count = bench.amount(DECISIONS)
-    allowed = each(authorizer, one, reads, bench.runs, count)
-    refused = each(authorizer, one, deletes, bench.runs, count)
-    others = each(authorizer, many, reads, bench.runs, count)
-    note = f"refused {refused:.1f} µs; {BINDINGS} users, one binding each: {others:.1f} µs"
+    allowed = measure_decision(authorizer, one, reads, bench.runs, count)
+    denied = measure_decision(authorizer, one, deletes, bench.runs, count)
+    others = measure_decision(authorizer, many, reads, bench.runs, count)
+    note = f"denied {denied:.1f} µs; {BINDINGS} users, one binding each: {others:.1f} µs"
     return [Figure("rbac", f"RBAC decision, {BINDINGS} bindings of one user", allowed, "µs", 20, note=note)]

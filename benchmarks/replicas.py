@@ -1,7 +1,6 @@
-"""Three replicas on one etcd: CPU of a read, how far one is behind another, boards beside them, and a new leader.
+"""Benchmark replicas that share one etcd: reads, watch lag, idle kubelets and leader failover.
 
-Everything is seen from outside, over HTTP; `etcd.py` looks at the store alone.  All share this machine's cores, so CPU
-time says more than rates do.
+All processes share this machine's cores, so CPU time is more meaningful than throughput.
 """
 
 from __future__ import annotations
@@ -21,75 +20,73 @@ from typing import cast
 import orjson
 
 from benchmarks.bodies import CONFIG_MAPS, config_map, create
-from benchmarks.load import LENGTH, ask, drive, request
+from benchmarks.load import LENGTH, drive, request, send_request
 from benchmarks.measuring import Bench, Figure, cost
 from benchmarks.processes import Process
 
 COUNT = 3
-RATE = 500
-"""Writes a second at which the lag is measured."""
-BOARDS = 1000
-"""In two processes."""
-SECONDS = 10.0
-"""For how long CPU at rest is measured."""
-LEASE = 15
-"""Seconds, by default; it counts from the last renewal, which was at most 2 s before the leader was killed."""
+RATE = 500  # writes per second while measuring lag
+BOARDS = 1000  # split across two processes
+SECONDS = 10.0  # duration of the idle CPU measurement
+LEASE = 15  # default lease duration in seconds, counted from the last renewal
 NAME = re.compile(rb'"name":"(lag-\d+)"')
 
 
-async def _until(condition: Callable[[], bool]) -> None:
+async def _wait_until(condition: Callable[[], bool]) -> None:
     deadline = time.perf_counter() + 60
     while not condition():
         if time.perf_counter() > deadline:
-            raise TimeoutError("nothing happens")
+            raise TimeoutError("the condition was not met within 60 s")
         await asyncio.sleep(0.005)
 
 
 @dataclass
-class Group:
-    """etcd's CPU clock, and the replicas on it."""
+class ReplicaGroup:
+    """The ID of etcd's CPU clock, and the replicas that use that etcd."""
 
     etcd: int
     replicas: list[Process]
 
     async def leader(self) -> tuple[Process, list[Process]]:
-        """(who leads, the others): by their logs."""
-        await _until(lambda: any(map(_leads, self.replicas)))
-        (leader,) = filter(_leads, self.replicas)
-        return leader, [each for each in self.replicas if each is not leader]
+        """Wait for an election, and return the leader and the followers."""
+        await _wait_until(lambda: any(map(_is_leader, self.replicas)))
+        (leader,) = filter(_is_leader, self.replicas)
+        return leader, [replica for replica in self.replicas if replica is not leader]
 
 
-def _leads(replica: Process) -> bool:
+def _is_leader(replica: Process) -> bool:
     return "became leader" in replica.log()
 
 
 @asynccontextmanager
-async def _group(bench: Bench, count: int, *options: str) -> AsyncIterator[Group]:
+async def _start_replicas(bench: Bench, count: int, *options: str) -> AsyncIterator[ReplicaGroup]:
     from tests.support.etcd import running_etcd
 
     async with AsyncExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="benchmarks-etcd-")))
         etcd = stack.enter_context(running_etcd(folder))
-        wanted = ("--store", etcd.url, "--nodes", "0", *options)
-        replicas = [await stack.enter_async_context(bench.server(*wanted)) for _ in range(count)]
-        group = Group((~etcd.pid << 3) | 2, replicas)
+        arguments = ("--store", etcd.url, "--nodes", "0", *options)
+        replicas = [await stack.enter_async_context(bench.server(*arguments)) for _ in range(count)]
+        group = ReplicaGroup((~etcd.pid << 3) | 2, replicas)
         await group.leader()
         yield group
 
 
 async def reads(bench: Bench) -> list[Figure]:
-    """CPU of a GET, of one replica alone and of all three at once."""
-    count, wanted = bench.amount(6000), request("GET", f"{CONFIG_MAPS}/one")
-    async with _group(bench, COUNT) as group:
-        await ask(group.replicas[0].port, create(CONFIG_MAPS, config_map("one")))
+    """Measure the CPU cost of a GET on one replica, and on all three at once."""
+    count, raw_request = bench.amount(6000), request("GET", f"{CONFIG_MAPS}/one")
+    async with _start_replicas(bench, COUNT) as group:
+        await send_request(group.replicas[0].port, create(CONFIG_MAPS, config_map("one")))
         await bench.settle(1)
-        alone = await bench.repeated(group.replicas[0], lambda run: [wanted] * count)
-        each = await asyncio.gather(*(cost(one, drive(one.port, [wanted] * count, 32)) for one in group.replicas))
-    together = sum(one.cpu for one in each) / (COUNT * count) * 1000
-    rate = COUNT * count / max(one.load.seconds for one in each)
-    what = f"GET one ConfigMap, {COUNT} replicas at once: CPU of a read"
-    note = f"one alone: {alone.each:.3f} ms, {alone.load.rate:,.0f}/s; {rate:,.0f}/s on {_cores()} cores with the load"
-    return [Figure("replicas-read", what, together, "ms", note=note)]
+        alone = await bench.repeated(group.replicas[0], lambda run: [raw_request] * count)
+        costs = await asyncio.gather(
+            *(cost(item, drive(item.port, [raw_request] * count, 32)) for item in group.replicas)
+        )
+    together = sum(item.cpu for item in costs) / (COUNT * count) * 1000
+    rate = COUNT * count / max(item.load.seconds for item in costs)
+    title = f"GET one ConfigMap, {COUNT} replicas at once: CPU of a read"
+    note = f"single: {alone.cpu_per_op:.3f} ms, {alone.load.rate:,.0f}/s; {rate:,.0f}/s on {_cores()} shared cores"
+    return [Figure("replicas-read", title, together, "ms", note=note)]
 
 
 def _cores() -> int:
@@ -97,29 +94,29 @@ def _cores() -> int:
 
 
 class _Writer(asyncio.Protocol):
-    """A connection for one write at a time, each when its time has come."""
+    """A connection that sends one write at a time."""
 
     def __init__(self) -> None:
         self._transport: asyncio.Transport | None = None
-        self._answer: asyncio.Future[float] | None = None
+        self._response: asyncio.Future[float] | None = None
         self._read = b""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
 
-    async def write(self, wanted: bytes) -> float:
-        """When the answer was there."""
+    async def write(self, raw_request: bytes) -> float:
+        """Send a request and return the time at which its response arrived."""
         assert self._transport is not None
-        self._answer, self._read = asyncio.get_running_loop().create_future(), b""
-        self._transport.write(wanted)
-        return await self._answer
+        self._response, self._read = asyncio.get_running_loop().create_future(), b""
+        self._transport.write(raw_request)
+        return await self._response
 
     def data_received(self, data: bytes) -> None:
         self._read += data
         head, found, body = self._read.partition(b"\r\n\r\n")
         length = LENGTH.search(head + b"\r\n")
-        if found and length is not None and len(body) >= int(length[1]) and self._answer is not None:
-            self._answer.set_result(time.perf_counter())
+        if found and length is not None and len(body) >= int(length[1]) and self._response is not None:
+            self._response.set_result(time.perf_counter())
 
     def close(self) -> None:
         if self._transport is not None:
@@ -127,22 +124,22 @@ class _Writer(asyncio.Protocol):
 
 
 class _Watch(asyncio.Protocol):
-    """When each object was told of."""
+    """A watch that records when each object's event arrived."""
 
     def __init__(self) -> None:
-        self.heard: dict[bytes, float] = {}
+        self.received_at: dict[bytes, float] = {}
 
     def data_received(self, data: bytes) -> None:
         now = time.perf_counter()
         for name in NAME.findall(data):
-            self.heard.setdefault(name, now)
+            self.received_at.setdefault(name, now)
 
 
 async def lag(bench: Bench) -> list[Figure]:
-    """From the answer to a write at one replica until a watch at another tells of it, at a steady rate."""
+    """Measure the delay between a write's response on one replica and its watch event on another."""
     count, writers = bench.amount(3 * RATE), 32
-    async with _group(bench, 2) as group:
-        one, other = group.replicas
+    async with _start_replicas(bench, 2) as group:
+        first, other = group.replicas
         loop = asyncio.get_running_loop()
         transport, watch = await loop.create_connection(_Watch, "127.0.0.1", other.port)
         transport.write(request("GET", f"{CONFIG_MAPS}?watch=1"))
@@ -150,7 +147,7 @@ async def lag(bench: Bench) -> list[Figure]:
         start, numbers = time.perf_counter(), iter(range(count))
 
         async def writer() -> None:
-            _, connection = await loop.create_connection(_Writer, "127.0.0.1", one.port)
+            _, connection = await loop.create_connection(_Writer, "127.0.0.1", first.port)
             for number in numbers:
                 await asyncio.sleep(max(0.0, start + number / RATE - time.perf_counter()))
                 body = create(CONFIG_MAPS, config_map(f"lag-{number}"))
@@ -159,70 +156,72 @@ async def lag(bench: Bench) -> list[Figure]:
 
         await asyncio.gather(*(writer() for _ in range(writers)))
         rate = count / (time.perf_counter() - start)
-        await _until(lambda: len(watch.heard) == count)
+        await _wait_until(lambda: len(watch.received_at) == count)
         transport.close()
-    lags = sorted(max(0.0, watch.heard[name] - at) for name, at in written.items())
+    lags = sorted(max(0.0, watch.received_at[name] - written_at) for name, written_at in written.items())
     p99 = 1000 * lags[int(0.99 * count)]
-    note = f"at {rate:,.0f} writes/s; p50 {1000 * lags[count // 2]:.2f} ms, most {1000 * lags[-1]:.1f} ms"
-    return [
-        Figure("replicas-lag", "a watch at another replica behind the answer to a write, p99", p99, "ms", 50, note=note)
-    ]
+    note = f"at {rate:,.0f} writes/s; p50 {1000 * lags[count // 2]:.2f} ms, max {1000 * lags[-1]:.1f} ms"
+    return [Figure("replicas-lag", "watch lag on another replica after a write, p99", p99, "ms", 50, note=note)]
 
 
 async def boards(bench: Bench) -> list[Figure]:
-    """1,000 boards at rest in two processes, at two of three replicas: who needs how much of a core."""
+    """Measure each process's CPU usage with 1,000 idle kubelets connected to the two followers."""
     count = bench.amount(BOARDS)
-    async with _group(bench, COUNT) as group:
+    async with _start_replicas(bench, COUNT) as group:
         leader, others = await group.leader()
         started = time.perf_counter()
         boards = [
-            await bench.processes.boards(at, count // 2, name=name)
-            for at, name in zip(others, ("left", "right"), strict=True)
+            await bench.processes.boards(replica, count // 2, name=name)
+            for replica, name in zip(others, ("left", "right"), strict=True)
         ]
-        while _listed(await ask(leader.port, request("GET", "/api/v1/nodes?limit=1"))) < count // 2 * 2:
+        while _count_items(await send_request(leader.port, request("GET", "/api/v1/nodes?limit=1"))) < count // 2 * 2:
             await bench.settle(0.2)
         registered = time.perf_counter() - started
         await bench.settle(20)
-        shares = await _shares(bench, group, [leader, *others, *boards])
+        shares = await _measure_cpu_usage(bench, group, [leader, *others, *boards])
         for process in boards:
             await bench.processes.stop(process)
-    of_etcd, lead, *rest = shares
+    etcd_usage, leader_usage, *rest = shares
     names = (*("follower" for _ in others), *("boards" for _ in boards))
-    told = ", ".join(f"{name} {share:.0f} %" for name, share in zip(names, rest, strict=True))
-    note = f"etcd {of_etcd:.0f} %, {told}; all registered after {registered:.1f} s"
+    details = ", ".join(f"{name} {share:.0f} %" for name, share in zip(names, rest, strict=True))
+    note = f"etcd {etcd_usage:.0f} %, {details}; all registered after {registered:.1f} s"
     return [
         Figure(
-            "replicas-boards", f"{count:,} boards in two processes: the leader's share of a core", lead, "%", note=note
+            "replicas-boards",
+            f"{count:,} boards in two processes: the leader's share of a core",
+            leader_usage,
+            "%",
+            note=note,
         )
     ]
 
 
-def _listed(body: bytes) -> int:
-    """How many there are, of a list of one."""
-    found = orjson.loads(body)
-    return len(found["items"]) + int(found["metadata"].get("remainingItemCount", 0))
+def _count_items(body: bytes) -> int:
+    """Return the total number of objects from the first page of a list."""
+    page = orjson.loads(body)
+    return len(page["items"]) + int(page["metadata"].get("remainingItemCount", 0))
 
 
-async def _shares(bench: Bench, group: Group, processes: Sequence[Process]) -> list[float]:
-    """Per cent of a core: of etcd, and of each process."""
-    before = [time.clock_gettime(group.etcd), *(one.cpu() for one in processes)]
+async def _measure_cpu_usage(bench: Bench, group: ReplicaGroup, processes: Sequence[Process]) -> list[float]:
+    """Return the CPU usage of etcd and of each process, in percent of a core."""
+    before = [time.clock_gettime(group.etcd), *(process.cpu() for process in processes)]
     seconds = 1.0 if bench.quick else SECONDS
     await asyncio.sleep(seconds)
-    after = [time.clock_gettime(group.etcd), *(one.cpu() for one in processes)]
+    after = [time.clock_gettime(group.etcd), *(process.cpu() for process in processes)]
     return [100 * (late - early) / seconds for early, late in zip(before, after, strict=True)]
 
 
 async def takeover(bench: Bench) -> list[Figure]:
-    """The leader ends, by SIGTERM or by kill -9, until another has its lease."""
+    """Measure the time until another replica leads after the leader receives SIGTERM or SIGKILL."""
     figures = []
     for name, number, goal in (("stopped", signal.SIGTERM, 1.0), ("killed", signal.SIGKILL, LEASE + 1)):
         if bench.quick and number == signal.SIGKILL:
             continue
-        async with _group(bench, 2) as group:
+        async with _start_replicas(bench, 2) as group:
             leader, (other,) = await group.leader()
             started = time.perf_counter()
             leader.send(number)
-            await _until(lambda log=other.log: "became leader" in log())  # type: ignore[misc]
+            await _wait_until(lambda log=other.log: "became leader" in log())  # type: ignore[misc]
             seconds = time.perf_counter() - started
-            figures.append(Figure(f"takeover-{name}", f"the leader is {name}, until another leads", seconds, "s", goal))
+            figures.append(Figure(f"takeover-{name}", f"failover after the leader is {name}", seconds, "s", goal))
     return figures

@@ -1,4 +1,4 @@
-"""Pods that find their node: 1,000 created at 100, 1,000 and 5,000 nodes; a Deployment of 200 on boards."""
+"""Benchmark scheduling 1,000 pods on up to 5,000 nodes, and rolling out a 200-replica Deployment."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import time
 from collections.abc import Awaitable, Callable
 
 from benchmarks.bodies import PODS, create, create_nodes, pod
-from benchmarks.load import ask, drive, request
+from benchmarks.load import drive, request, send_request
 from benchmarks.measuring import BARE, Bench, Cost, Figure, cheapest, cost
 from benchmarks.processes import Process
 
@@ -18,7 +18,7 @@ REAL = {100: "272/s", 1000: "242/s", 5000: "170/s"}
 
 
 def schedule(nodes: int, profile: str = "") -> Callable[[Bench], Awaitable[list[Figure]]]:
-    """The benchmark of 1,000 pods at so many nodes.  profile: of the scheduler, where it is not the usual one."""
+    """Return a benchmark that schedules 1,000 pods on `nodes` nodes, optionally with another profile."""
 
     async def measure_all(bench: Bench) -> list[Figure]:
         count = bench.amount(1000)
@@ -28,29 +28,29 @@ def schedule(nodes: int, profile: str = "") -> Callable[[Bench], Awaitable[list[
             await bench.settle(1.0)
 
             async def measure(run: int) -> Cost:
-                wanted = [create(PODS, pod(f"pod-{run}-{number}")) for number in range(count)]
-                return await cost(server, drive(server.port, wanted, 32))
+                creates = [create(PODS, pod(f"pod-{run}-{number}")) for number in range(count)]
+                return await cost(server, drive(server.port, creates, 32))
 
             best = await cheapest(bench.runs, measure)
-            answer = await ask(server.port, request("GET", f"{PODS}/pod-0-{count - 1}"))
-            if b'"nodeName":"node-' not in answer:
-                raise RuntimeError(f"the pod was not scheduled: {answer.decode()}")
+            response = await send_request(server.port, request("GET", f"{PODS}/pod-0-{count - 1}"))
+            if b'"nodeName":"node-' not in response:
+                raise RuntimeError(f"the pod was not scheduled: {response.decode()}")
         goal = 800 if nodes == 1000 else None
-        by = f", profile {profile}" if profile else ""
-        what = f"{count:,} pods created and scheduled, {nodes:,} nodes{by}"
-        note = f"{best.each:.2f} ms CPU a pod; {best.note}"
+        suffix = f", profile {profile}" if profile else ""
+        title = f"{count:,} pods created and scheduled, {nodes:,} nodes{suffix}"
+        note = f"{best.cpu_per_op:.2f} ms CPU per pod; {best.note}"
         name, real = (f"schedule-{profile}", "") if profile else (f"schedule-{nodes}", REAL[nodes])
-        return [Figure(name, what, best.load.rate, "pods/s", goal, True, real=real, note=note)]
+        return [Figure(name, title, best.load.rate, "pods/s", goal, True, real=real, note=note)]
 
     return measure_all
 
 
-async def wait_for(port: int, path: str, holds: Callable[[bytes], bool], pause: float, limit: float = 90.0) -> None:
-    """Look at an address until the answer is as wanted."""
-    until = time.perf_counter() + limit
-    while not holds(await ask(port, request("GET", path))):
-        if time.perf_counter() > until:
-            raise RuntimeError(f"{path} did not become as expected in {limit} s")
+async def wait_for(port: int, path: str, predicate: Callable[[bytes], bool], pause: float, limit: float = 90.0) -> None:
+    """Poll a path until `predicate` accepts the response body."""
+    deadline = time.perf_counter() + limit
+    while not predicate(await send_request(port, request("GET", path))):
+        if time.perf_counter() > deadline:
+            raise RuntimeError(f"{path} did not reach the expected state within {limit} s")
         await asyncio.sleep(pause)
 
 
@@ -69,8 +69,8 @@ def deployment_body(name: str) -> bytes:
 
 
 async def deployment(bench: Bench) -> list[Figure]:
-    """A Deployment of 200 on 40 boards in another process: from its creation until all are available."""
-    whole = b'"availableReplicas":%d' % REPLICAS
+    """Measure a 200-replica Deployment on 40 external kubelets, from creation until it is available."""
+    all_available = b'"availableReplicas":%d' % REPLICAS
     used, times = [], []
     async with bench.server() as server:
         boards = await bench.processes.boards(server, BOARDS)
@@ -78,13 +78,13 @@ async def deployment(bench: Bench) -> list[Figure]:
         await bench.settle(3.0)
         for run in range(min(3, bench.runs)):
             before, start = server.cpu(), time.perf_counter()
-            await ask(server.port, deployment_body(f"web-{run}"))
-            await wait_for(server.port, f"{DEPLOYMENTS}/web-{run}", lambda body: whole in body, 0.1)
+            await send_request(server.port, deployment_body(f"web-{run}"))
+            await wait_for(server.port, f"{DEPLOYMENTS}/web-{run}", lambda body: all_available in body, 0.1)
             used.append(1000 * (server.cpu() - before) / REPLICAS)
             times.append(time.perf_counter() - start)
         await bench.processes.stop(boards)
     note = f"available after {min(times):.1f} s"
     real = "2.2 s with limits lifted"
     return [
-        Figure("deployment", "Deployment of 200 to available, CPU a pod", min(used), "ms", 1.5, real=real, note=note)
+        Figure("deployment", "Deployment of 200 to available, CPU per pod", min(used), "ms", 1.5, real=real, note=note)
     ]

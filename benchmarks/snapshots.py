@@ -1,4 +1,4 @@
-"""Snapshots: 100,000 objects saved by the command, and loaded into an empty server, from its start to its end."""
+"""Benchmark the `snapshot load` and `snapshot save` commands with 100,000 objects."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ NAMESPACES, NODES = 100, 1000
 GOAL = 5.0
 
 
-def objects(count: int) -> Iterator[JsonObject]:
-    """As many, of which 30 % are pods that run, 40 % ConfigMaps, 20 % Secrets, and the rest Events."""
+def generate_objects(count: int) -> Iterator[JsonObject]:
+    """Yield `count` objects: namespaces, then 30% running pods, 40% ConfigMaps, 20% Secrets and 10% Events."""
     for number in range(NAMESPACES):
         spec = {"finalizers": ["kubernetes"]}
         yield _object("Namespace", f"ns-{number}", number, spec=spec, status={"phase": "Active"})
-    left = count - NAMESPACES
-    for number in range(left):
-        part = 10 * number // left
+    remaining = count - NAMESPACES
+    for number in range(remaining):
+        part = 10 * number // remaining
         if part < 3:
             yield _pod(number)
         elif part < 7:
@@ -57,52 +57,63 @@ def _pod(number: int) -> JsonObject:
         {"type": kind, "status": "True", "lastProbeTime": None, "lastTransitionTime": TIME}
         for kind in ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled")
     ]
-    runs = {"name": "web", "image": "web:1", "imageID": "web", "ready": True, "restartCount": 0, "started": True}
+    container_status = {
+        "name": "web",
+        "image": "web:1",
+        "imageID": "web",
+        "ready": True,
+        "restartCount": 0,
+        "started": True,
+    }
     state = {"state": {"running": {"startedAt": TIME}}, "lastState": {}}
     status = {"phase": "Running", "conditions": ready, "podIP": address, "podIPs": [{"ip": address}]}
-    return _object("Pod", f"pod-{number}", number, spec=spec, status=status | {"containerStatuses": [runs | state]})
+    return _object(
+        "Pod", f"pod-{number}", number, spec=spec, status=status | {"containerStatuses": [container_status | state]}
+    )
 
 
 def _event(number: int) -> JsonObject:
-    about = {"kind": "Pod", "name": f"pod-{number}", "namespace": f"ns-{number % NAMESPACES}"}
-    told = {"reason": "Started", "message": "Started container web", "type": "Normal", "count": 1}
+    involved = {"kind": "Pod", "name": f"pod-{number}", "namespace": f"ns-{number % NAMESPACES}"}
+    fields = {"reason": "Started", "message": "Started container web", "type": "Normal", "count": 1}
     return _object(
-        "Event", f"event-{number}", number, involvedObject=about, firstTimestamp=TIME, lastTimestamp=TIME, **told
+        "Event", f"event-{number}", number, involvedObject=involved, firstTimestamp=TIME, lastTimestamp=TIME, **fields
     )
 
 
 async def snapshots(bench: Bench) -> list[Figure]:
-    """The commands' own time is in it: starting Python, reading and writing the file."""
+    """Measure both commands end to end, including interpreter startup and file I/O."""
     count = max(2 * NAMESPACES, bench.amount(OBJECTS))
     loads, saves = list[tuple[float, float]](), list[tuple[float, float]]()
     with tempfile.TemporaryDirectory(prefix="snapshots-") as folder:
         file = Path(folder) / "state.jsonl"
-        file.write_bytes(b"".join(orjson.dumps(one, option=orjson.OPT_APPEND_NEWLINE) for one in objects(count)))
+        file.write_bytes(
+            b"".join(orjson.dumps(obj, option=orjson.OPT_APPEND_NEWLINE) for obj in generate_objects(count))
+        )
         size = file.stat().st_size / 1e6
         for _ in range(min(3, bench.runs)):
             async with bench.server("--nodes", "0") as server:
-                loads.append(await _timed(server, "load", str(file)))
+                loads.append(await _time_command(server, "load", str(file)))
                 await bench.settle(3)
-                saves.append(await _timed(server, "save", str(Path(folder) / "saved.jsonl")))
+                saves.append(await _time_command(server, "save", str(Path(folder) / "saved.jsonl")))
                 resident = server.memory()[0]
     goal = GOAL * count / OBJECTS
-    note = f"{count:,} objects, {size:.0f} MB; {min(loads)[1]:.1f} s CPU of the server; resident {resident:.0f} MB"
+    note = f"{count:,} objects, {size:.0f} MB; {min(loads)[1]:.1f} s server CPU; resident {resident:.0f} MB"
     return [
         Figure("snapshot", "loading a snapshot", min(loads)[0], "s", goal, note=note),
-        Figure("snapshot", "saving it", min(saves)[0], "s", goal, note=f"{min(saves)[1]:.1f} s CPU of the server"),
+        Figure("snapshot", "saving a snapshot", min(saves)[0], "s", goal, note=f"{min(saves)[1]:.1f} s server CPU"),
     ]
 
 
-async def _timed(server: Process, *arguments: str) -> tuple[float, float]:
-    """(seconds that the command took, CPU seconds of the server)."""
+async def _time_command(server: Process, *arguments: str) -> tuple[float, float]:
+    """Run a snapshot command, and return its duration and the server's CPU time in seconds."""
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join((str(ROOT), str(ROOT / "controllers")))}
-    where = ("--server", f"http://127.0.0.1:{server.port}")
+    server_option = ("--server", f"http://127.0.0.1:{server.port}")
     before, start = server.cpu(), time.perf_counter()
     child = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "kube32_sim", "snapshot", *arguments, *where,
+        sys.executable, "-m", "kube32_sim", "snapshot", *arguments, *server_option,
         stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE, env=environment,
     )  # fmt: skip
-    _, told = await child.communicate()
+    _, stderr = await child.communicate()
     if child.returncode:
-        raise RuntimeError(told.decode())
+        raise RuntimeError(stderr.decode())
     return time.perf_counter() - start, server.cpu() - before

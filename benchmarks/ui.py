@@ -1,7 +1,7 @@
-"""The page at /ui/ with 500 boards: until it is there, until it shows a change, and what it costs at rest.
+"""Benchmark the web UI with 500 nodes: load time, update latency and idle CPU.
 
-Needs chromium and chromedriver on PATH (`apt-get install chromium chromium-driver`).  The browser has no GPU, so
-drawing is in its CPU time.
+Requires chromium and chromedriver on PATH (`apt-get install chromium chromium-driver`). The browser has no GPU, so its
+CPU time includes rendering.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from benchmarks.load import ask, request
+from benchmarks.load import request, send_request
 from benchmarks.measuring import Bench, Figure
 from benchmarks.processes import Process
 
@@ -24,9 +24,8 @@ if TYPE_CHECKING:
 
 BOARDS = 500
 CHANGES = 20
-REST_SECONDS = 30.0
-SETTLED = 15.0
-"""Seconds until what starts together has come apart."""
+IDLE_SECONDS = 30.0
+SETTLE_SECONDS = 15.0  # lets the burst of activity at startup spread out
 _TICKS = os.sysconf("SC_CLK_TCK")
 PAINTED = """
     const [name] = arguments;
@@ -37,30 +36,30 @@ PAINTED = """
     }).observe(card, { subtree: true, childList: true, characterData: true, attributes: true }));"""
 
 
-def family(pid: int) -> dict[int, str]:
-    """A process and all below it, by what they are: `renderer`, `browser`, `rest`."""
-    parents, found = {}, {}
+def classify_processes(pid: int) -> dict[int, str]:
+    """Map a process and its descendants to their role: `renderer`, `browser` or `rest`."""
+    parents, roles = {}, {}
     for path in Path("/proc").glob("[0-9]*/stat"):
         try:
             text = path.read_text()
             parents[int(path.parent.name)] = int(text.rpartition(")")[2].split()[1])
         except OSError:
             continue
-    below = {pid}
-    while more := {child for child, parent in parents.items() if parent in below} - below:
-        below |= more
-    for each in below:
+    tree = {pid}
+    while children := {child for child, parent in parents.items() if parent in tree} - tree:
+        tree |= children
+    for member in tree:
         try:
-            line = Path(f"/proc/{each}/cmdline").read_bytes().decode(errors="replace")
+            line = Path(f"/proc/{member}/cmdline").read_bytes().decode(errors="replace")
         except OSError:
             continue
         kind = re.search(r"--type=(\w+)", line)
-        found[each] = "renderer" if kind and kind[1] == "renderer" else "rest" if kind else "browser"
-    return found
+        roles[member] = "renderer" if kind and kind[1] == "renderer" else "rest" if kind else "browser"
+    return roles
 
 
 def cpu(pids: list[int]) -> float:
-    """CPU seconds of processes so far."""
+    """Return the total CPU seconds that the processes have used."""
     total = 0
     for pid in pids:
         try:
@@ -71,58 +70,60 @@ def cpu(pids: list[int]) -> float:
     return total / _TICKS
 
 
-def opened(browser: Browser, url: str) -> float:
-    """Seconds until all is there."""
+def measure_load_time(browser: Browser, url: str) -> float:
+    """Return the seconds until the page is live and shows nodes."""
     started = time.perf_counter()
     browser.get(url)
     browser.wait("document.body.dataset.connection === 'live' && document.querySelectorAll('.board').length >= 2")
     return time.perf_counter() - started
 
 
-async def changes(bench: Bench, server: Process, browser: Browser) -> list[float]:
-    """Milliseconds from a request to what it has changed having been drawn."""
-    took = []
+async def measure_updates(bench: Bench, server: Process, browser: Browser) -> list[float]:
+    """Return the milliseconds from each of several writes until the change is painted."""
+    latencies = []
     for number in range(3 if bench.quick else CHANGES):
         name = f"esp32-{number % 2}"
         browser.run(PAINTED, name)
         body = b'{"spec":{"unschedulable":%s}}' % (b"null" if number % 4 > 1 else b"true")
         path = f"/api/v1/nodes/{name}"
         started = time.time()
-        await ask(server.port, request("PATCH", path, body, "application/merge-patch+json"))
-        took.append(await asyncio.to_thread(browser.run, "return await window.seen") - 1000 * started)
-    return took
+        await send_request(server.port, request("PATCH", path, body, "application/merge-patch+json"))
+        latencies.append(await asyncio.to_thread(browser.run, "return await window.seen") - 1000 * started)
+    return latencies
 
 
-async def rest(bench: Bench, server: Process, kinds: dict[int, str]) -> tuple[float, dict[str, float]]:
-    """(cores of the server, cores of other processes by their kinds)."""
-    groups = {kind: [pid for pid, its in kinds.items() if its == kind] for kind in sorted(set(kinds.values()))}
-    seconds = 3.0 if bench.quick else REST_SECONDS
-    before, of_server = {kind: cpu(pids) for kind, pids in groups.items()}, server.cpu()
+async def measure_idle_cpu(bench: Bench, server: Process, kinds: dict[int, str]) -> tuple[float, dict[str, float]]:
+    """Return the idle CPU usage in cores of the server, and of the browser processes by role."""
+    groups = {kind: [pid for pid, role in kinds.items() if role == kind] for kind in sorted(set(kinds.values()))}
+    seconds = 3.0 if bench.quick else IDLE_SECONDS
+    before, server_cpu = {kind: cpu(pids) for kind, pids in groups.items()}, server.cpu()
     await asyncio.sleep(seconds)
-    found = {kind: (cpu(pids) - before[kind]) / seconds for kind, pids in groups.items()}
-    return (server.cpu() - of_server) / seconds, found
+    usage = {kind: (cpu(pids) - before[kind]) / seconds for kind, pids in groups.items()}
+    return (server.cpu() - server_cpu) / seconds, usage
 
 
 async def page(bench: Bench) -> list[Figure]:
-    """All of it."""
+    """Run all web UI measurements."""
     from tests.support.browser import start_browser
 
     count = 20 if bench.quick else BOARDS
     async with bench.server("--nodes", str(count)) as server:
-        await bench.settle(SETTLED)
-        alone, _ = await rest(bench, server, {})
+        await bench.settle(SETTLE_SECONDS)
+        alone, _ = await measure_idle_cpu(bench, server, {})
         with tempfile.TemporaryDirectory() as folder, start_browser(Path(folder) / "profile", 1440, 1000) as browser:
             url = f"http://127.0.0.1:{server.port}/ui/"
-            opening = [await asyncio.to_thread(opened, browser, url) for _ in range(bench.runs)]
-            await bench.settle(SETTLED)
-            of_server, of_browser = await rest(bench, server, family(browser.service.process.pid))
-            took = await changes(bench, server, browser)
-    told = ", ".join(f"{kind} {cores:.3f}" for kind, cores in of_browser.items())
-    note = f"server {of_server:.3f} (alone {alone:.3f}), {told}"
-    what = f"page of {count} boards"
-    spread = f"median of {len(took)}; most {max(took):.0f} ms"
+            load_times = [await asyncio.to_thread(measure_load_time, browser, url) for _ in range(bench.runs)]
+            await bench.settle(SETTLE_SECONDS)
+            server_cpu, browser_cpu = await measure_idle_cpu(
+                bench, server, classify_processes(browser.service.process.pid)
+            )
+            latencies = await measure_updates(bench, server, browser)
+    details = ", ".join(f"{kind} {cores:.3f}" for kind, cores in browser_cpu.items())
+    note = f"server {server_cpu:.3f} (alone {alone:.3f}), {details}"
+    title = f"page of {count} boards"
+    spread = f"median of {len(latencies)}; max {max(latencies):.0f} ms"
     return [
-        Figure("ui-open", f"{what}, until it is live", min(opening), "s"),
-        Figure("ui-change", f"{what}, until a change is drawn", statistics.median(took), "ms", 200.0, note=spread),
-        Figure("ui-rest", f"{what}, at rest", of_server + sum(of_browser.values()), "cores", 0.1, note=note),
+        Figure("ui-open", f"{title}, load time", min(load_times), "s"),
+        Figure("ui-change", f"{title}, update latency", statistics.median(latencies), "ms", 200.0, note=spread),
+        Figure("ui-rest", f"{title}, idle", server_cpu + sum(browser_cpu.values()), "cores", 0.1, note=note),
     ]

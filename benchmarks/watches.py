@@ -1,4 +1,4 @@
-"""One event to each of 500 watchers: of everything, and of one node's pods each."""
+"""Benchmark event delivery to 500 watchers, with and without a per-node field selector."""
 
 from __future__ import annotations
 
@@ -8,58 +8,62 @@ from dataclasses import dataclass
 from itertools import count
 
 from benchmarks.bodies import CONFIG_MAPS, MERGE, PODS, config_map, create, create_nodes, pod
-from benchmarks.load import ask, drive, request
+from benchmarks.load import drive, request, send_request
 from benchmarks.measuring import Bench, Figure, cost
 from benchmarks.processes import Process
-from benchmarks.watchers import Crowd
+from benchmarks.watchers import WatcherGroup
 
 WATCHERS = 500
-ONE_DELIVERY = 0.05
-"""CPU milliseconds that one delivery may cost, with its own write to a socket; to try 500 selectors takes longer."""
+DELIVERY_BUDGET = 0.05  # CPU milliseconds; less than evaluating 500 selectors would take
 
 
 async def deliver(
-    process: Process, crowd: Crowd, wanted: list[bytes], each: int, writers: int = 32
+    process: Process, group: WatcherGroup, writes: list[bytes], events_per_write: int, writers: int = 32
 ) -> tuple[float, float]:
-    """(CPU seconds, seconds) until every watcher has seen what these writes caused; each: deliveries a write."""
-    crowd.expect(len(wanted) * each)
+    """Send writes and wait for all of their events. Return the CPU seconds and the elapsed seconds."""
+    group.expect(len(writes) * events_per_write)
     before, start = process.cpu(), time.perf_counter()
-    await drive(process.port, wanted, writers)
-    await crowd.wait()
+    await drive(process.port, writes, writers)
+    await group.wait()
     seconds = time.perf_counter() - start
-    if crowd.cut or crowd.marks != crowd.expected:
-        raise RuntimeError(f"{crowd.cut} streams were cut, {crowd.marks} of {crowd.expected} events arrived")
+    if group.cut or group.marks != group.expected:
+        raise RuntimeError(f"{group.cut} streams were dropped, {group.marks} of {group.expected} events arrived")
     return process.cpu() - before, seconds
 
 
 @dataclass(frozen=True, slots=True)
-class Fan:
-    """One write's event to every watcher.  each: CPU microseconds a delivery, beyond the writes; rate: deliveries/s."""
+class FanOutResult:
+    """The CPU microseconds per delivery, excluding the writes, and the deliveries per second."""
 
-    each: float
+    cpu_per_op: float
     rate: float
 
 
 async def fan_out(
-    process: Process, wanted: Callable[[], list[bytes]], watch: bytes, writers: int, runs: int, watchers: int = WATCHERS
-) -> Fan:
-    """The best of some runs: the same kind of writes without watchers, then with them."""
-    alone, seen, seconds = [], [], []
+    process: Process,
+    build_writes: Callable[[], list[bytes]],
+    watch: bytes,
+    writers: int,
+    runs: int,
+    watchers: int = WATCHERS,
+) -> FanOutResult:
+    """Measure the delivery cost by comparing the best runs with and without watchers."""
+    alone, watched, seconds = [], [], []
     for _ in range(runs):
-        requests = wanted()
+        requests = build_writes()
         alone.append((await cost(process, drive(process.port, requests, writers))).cpu)
-        crowd = Crowd()
-        await crowd.open(process.port, [watch] * watchers)
-        used, took = await deliver(process, crowd, wanted(), watchers, writers)
-        crowd.close()
-        seen.append(used)
-        seconds.append(took)
+        group = WatcherGroup()
+        await group.open(process.port, [watch] * watchers)
+        used, elapsed = await deliver(process, group, build_writes(), watchers, writers)
+        group.close()
+        watched.append(used)
+        seconds.append(elapsed)
     deliveries = len(requests) * watchers
-    return Fan(1e6 * (min(seen) - min(alone)) / deliveries, deliveries / min(seconds))
+    return FanOutResult(1e6 * (min(watched) - min(alone)) / deliveries, deliveries / min(seconds))
 
 
 async def watch_all(bench: Bench) -> list[Figure]:
-    """500 watchers of all ConfigMaps while others are created: by 32 writers at once, and by one."""
+    """Measure 500 watchers of all ConfigMaps, with 32 concurrent writers and with one."""
     events = bench.amount(400)
     numbers = count()
 
@@ -67,32 +71,41 @@ async def watch_all(bench: Bench) -> list[Figure]:
         return [create(CONFIG_MAPS, config_map(f"map-{next(numbers)}")) for _ in range(events)]
 
     async with bench.server() as server:
-        probe = await ask(server.port, bodies()[0])
+        probe = await send_request(server.port, bodies()[0])
         watch = request("GET", f"{CONFIG_MAPS}?watch=true&sendInitialEvents=false&resourceVersionMatch=NotOlderThan")
         bound_process = await bench.bound()
         emit, stream = request("POST", "/emit", probe), request("GET", "/stream")
-        found = []
+        results = []
         for writers in (32, 1):
             bound = await fan_out(bound_process, lambda: [emit] * events, stream, writers, bench.runs)
-            found.append((await fan_out(server, bodies, watch, writers, bench.runs), bound))
-    (many, many_bound), (one, one_bound) = found
-    size = f"{len(probe) / 1000:.1f} KB an event"
-    note = f"{size}; {many.rate:,.0f} deliveries/s, none cut"
-    what = "an event to one of 500 watchers of all"
+            results.append((await fan_out(server, bodies, watch, writers, bench.runs), bound))
+    (many, many_bound), (one, one_bound) = results
+    size = f"{len(probe) / 1000:.1f} KB per event"
+    note = f"{size}; {many.rate:,.0f} deliveries/s, none dropped"
+    title = "one delivery with 500 unfiltered watchers"
     return [
-        Figure("watch-all", f"{what}, 32 writers", many.each, "µs", 3, bound=many_bound.each, real="15 µs", note=note),
         Figure(
-            "watch-all-1",
-            f"{what}, 1 writer",
-            one.each,
+            "watch-all",
+            f"{title}, 32 writers",
+            many.cpu_per_op,
             "µs",
             3,
-            bound=one_bound.each,
-            note=f"{size}; {one.rate:,.0f} deliveries/s, none cut",
+            bound=many_bound.cpu_per_op,
+            real="15 µs",
+            note=note,
+        ),
+        Figure(
+            "watch-all-1",
+            f"{title}, 1 writer",
+            one.cpu_per_op,
+            "µs",
+            3,
+            bound=one_bound.cpu_per_op,
+            note=f"{size}; {one.rate:,.0f} deliveries/s, none dropped",
         ),
         Figure(
             "watch-rate",
-            "deliveries to 500 watchers of all",
+            "deliveries to 500 unfiltered watchers",
             many.rate,
             "/s",
             200_000,
@@ -104,7 +117,7 @@ async def watch_all(bench: Bench) -> list[Figure]:
 
 
 async def watch_node(bench: Bench) -> list[Figure]:
-    """500 watchers of one node's pods each: what a write costs then, of which one of them hears."""
+    """Measure the cost of a write that matches one of 500 per-node pod watches."""
     writes = bench.amount(3000)
     numbers = count()
 
@@ -121,18 +134,18 @@ async def watch_node(bench: Bench) -> list[Figure]:
         alone, watched = [], []
         for _ in range(bench.runs):
             alone.append((await cost(server, drive(server.port, bodies(), 32))).cpu)
-            now = version(await ask(server.port, request("GET", f"{PODS}?limit=1")))
-            path = f"{PODS}?watch=true&resourceVersion={now}&fieldSelector=spec.nodeName%3Dnode-"
-            crowd = Crowd()
-            await crowd.open(server.port, [request("GET", f"{path}{number:04}") for number in range(WATCHERS)])
-            watched.append((await deliver(server, crowd, bodies(), 1))[0])
-            crowd.close()
+            revision = parse_resource_version(await send_request(server.port, request("GET", f"{PODS}?limit=1")))
+            path = f"{PODS}?watch=true&resourceVersion={revision}&fieldSelector=spec.nodeName%3Dnode-"
+            group = WatcherGroup()
+            await group.open(server.port, [request("GET", f"{path}{number:04}") for number in range(WATCHERS)])
+            watched.append((await deliver(server, group, bodies(), 1))[0])
+            group.close()
     value, bound = 1000 * min(watched) / writes, 1000 * min(alone) / writes
-    what = "a write while 500 watch one node's pods each"
+    title = "one write with 500 per-node pod watchers"
     note = "bound: the same write without watchers"
-    goal = bound + ONE_DELIVERY
-    return [Figure("watch-node", what, value, "ms", goal, bound=bound, real="found by index", note=note)]
+    goal = bound + DELIVERY_BUDGET
+    return [Figure("watch-node", title, value, "ms", goal, bound=bound, real="found by index", note=note)]
 
 
-def version(body: bytes) -> str:
+def parse_resource_version(body: bytes) -> str:
     return body.split(b'"resourceVersion":"', 1)[1].split(b'"', 1)[0].decode()
