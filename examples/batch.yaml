@@ -1,4 +1,4 @@
-# Two pods that take most of a node each, and need a while to end.
+# Two low-priority pods that each use most of a node's CPU and take 8 seconds to terminate.
 apiVersion: v1
 kind: Pod
 metadata: {name: batch-0, labels: {app: batch}}

@@ -1,4 +1,4 @@
-# Two requests for ConfigMaps are told to come again, and what is created is created though its answer is lost.
+# Throttle two ConfigMap list requests, and return an error for one create request that succeeded.
 apiVersion: sim.kube32.io/v1alpha1
 kind: FaultScenario
 metadata: {name: cluster}
@@ -9,7 +9,7 @@ spec:
       match: {resources: [configmaps], verbs: [list]}
       times: 2
       effect: {status: 429, retryAfter: 1}
-    - name: lost-answer
+    - name: lost-response
       match: {resources: [configmaps], verbs: [create]}
       times: 1
       effect: {status: 500, when: After}

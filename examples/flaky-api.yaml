@@ -1,4 +1,4 @@
-# An API server on a bad day, for operators to be tried with: docs/faults.md goes through it.
+# Common API server failures, for testing operators. See docs/how-to/faults.md.
 apiVersion: sim.kube32.io/v1alpha1
 kind: FaultScenario
 metadata:
@@ -6,32 +6,32 @@ metadata:
 spec:
   seed: 7
   rules:
-    # Every third watch finds that the past it wants to go on from has been compacted: list anew.
+    # Expire every third watch, which forces the client to list again.
     - name: compacted
       match: {verbs: [watch]}
       every: 3
       effect: {status: 410}
-    # The others are closed after twenty events, as by a load balancer that has enough.
+    # Close the other watches after 20 events, as a load balancer might.
     - name: cut-watches
       match: {verbs: [watch]}
       effect:
         watch: {afterEvents: 20, ending: Close}
-    # Somebody else was quicker, now and then.
+    # Simulate conflicts with concurrent writers.
     - name: conflicts
       match: {verbs: [update]}
       probability: 0.2
       effect: {status: 409}
-    # Come again later.
+    # Throttle every tenth write.
     - name: busy
       match: {verbs: [create, update, patch, delete]}
       every: 10
       effect: {status: 429, retryAfter: 1}
-    # The write happened, and nobody was told: who tries again may find it done.
-    - name: lost-answers
+    # Time out after committing the write, so that a retry finds it already applied.
+    - name: lost-responses
       match: {verbs: [create, update, patch]}
       probability: 0.05
       effect: {status: 504, when: After}
-    # Far away.
+    # Add network latency.
     - name: slow
       match: {verbs: [get, list]}
       probability: 0.5

@@ -1,4 +1,4 @@
-# Pods of new Jobs end after two seconds, where their template does not say when.
+# Make the pods of new Jobs exit after two seconds, unless their template already sets a run time.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
 metadata:
@@ -12,7 +12,7 @@ spec:
         operations: [CREATE]
         resources: [jobs]
   matchConditions:
-    - name: not-said
+    - name: run-seconds-unset
       expression: '!object.spec.template.?metadata.?annotations[?"sim.kube32.io/run-seconds"].hasValue()'
   mutations:
     - patchType: ApplyConfiguration

@@ -1,4 +1,4 @@
-# A lab of five boards, for `kube32-sim preview --nodes`: what `kubectl get nodes,pods -A -o yaml` has, and less of it.
+# A five-board cluster for `kube32-sim preview --nodes`, in the format of `kubectl get nodes,pods -A -o yaml`.
 apiVersion: v1
 kind: List
 items:

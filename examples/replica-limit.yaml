@@ -3,7 +3,7 @@ kind: ConfigMap
 metadata:
   name: replica-limit
 data:
-  most: "3"
+  maxReplicas: "3"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -20,11 +20,11 @@ spec:
         operations: [CREATE, UPDATE]
         resources: [deployments]
   variables:
-    - name: most
-      expression: int(params.data.most)
+    - name: maxReplicas
+      expression: int(params.data.maxReplicas)
   validations:
-    - expression: object.spec.replicas <= variables.most
-      messageExpression: "'at most ' + string(variables.most) + ' replicas'"
+    - expression: object.spec.replicas <= variables.maxReplicas
+      messageExpression: "'at most ' + string(variables.maxReplicas) + ' replicas'"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

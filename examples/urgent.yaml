@@ -1,4 +1,4 @@
-# A pod for which others have to go.
+# A high-priority pod that preempts one of the pods in batch.yaml.
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata: {name: urgent}

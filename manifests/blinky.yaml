@@ -1,10 +1,10 @@
-# Three blinking LEDs: a Deployment whose pods take GPIO pins and a little heap.
+# A Deployment of three LED blinkers, each of which requests GPIO pins and a little memory.
 #
-# Look at
-#   kubectl get pods -l app=blinky -o wide          the scheduler spreads them: memory and pins left decide
-#   kubectl describe node esp32-0                   Allocatable is what the board measures as free, so it shrinks
-#   kubectl scale deployment blinky --replicas 30   until no board has the heap: the rest stay Pending, and say why
-#   kubectl get deployment blinky -o wide           there is no ReplicaSet in between: kube32 has none
+# Try:
+#   kubectl get pods -l app=blinky -o wide          Pods are spread by free memory and pins.
+#   kubectl describe node esp32-0                   Allocatable shrinks as pods start.
+#   kubectl scale deployment blinky --replicas 30   Pods that do not fit stay Pending.
+#   kubectl get deployment blinky -o wide           The Deployment owns its pods directly, without a ReplicaSet.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

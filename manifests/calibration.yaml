@@ -1,11 +1,11 @@
-# Calibrate the ADCs four times, two at once: a Job.  The annotation tells the simulated kubelet when a container ends.
+# A Job that runs four ADC calibrations, two at a time. An annotation sets how long each container runs.
 #
-# Look at
-#   kubectl get job calibration -w                  completions count up by two, every three to four seconds
-#   kubectl get pods -l app=calibration             Completed pods stay until the Job is deleted; they hold no heap
-#   kubectl logs -l app=calibration                 what a container "printed"
+# Try:
+#   kubectl get job calibration -w                  Two pods complete every three to four seconds.
+#   kubectl get pods -l app=calibration             Completed pods remain but use no memory.
+#   kubectl logs -l app=calibration                 The logs come from an annotation.
 #
-# With sim.kube32.io/exit-code: "1" the pods fail instead, until backoffLimit is passed.
+# Add sim.kube32.io/exit-code: "1" to make the pods fail until the Job exceeds its backoffLimit.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -1,14 +1,12 @@
-# A small fleet of ESP32-C3 boards that are only on paper: Node objects without a kubelet behind them.
+# Three cordoned ESP32-C3 Nodes without kubelets. They send no heartbeats, so they become unreachable after 15 seconds
+# and get the NoExecute taint 15 seconds later.
 #
-# They are cordoned, so that nothing is placed on them.  Nobody renews their leases either: 15 s after they were
-# created they are Unknown, and 15 s later they have the taint that evicts pods, as boards that lost their power have.
-#
-# Look at
-#   kubectl get nodes -L esp32.io/chip              Ready first, NotReady after 15 s
+# Try:
+#   kubectl get nodes -L esp32.io/chip              The nodes change from Ready to NotReady.
 #   kubectl get events --field-selector involvedObject.kind=Node
-#   kubectl describe node greenhouse-0              conditions, taints and what it could hold
+#   kubectl describe node greenhouse-0              Shows conditions, taints and capacity.
 #
-# To bring one to life:  python3 run.py kubelet --name greenhouse-0 --board esp32-c3,  then  kubectl uncordon greenhouse-0
+# To use one, run `python3 run.py kubelet --name greenhouse-0 --board esp32-c3`, then `kubectl uncordon greenhouse-0`.
 ---
 apiVersion: v1
 kind: Node

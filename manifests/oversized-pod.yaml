@@ -1,14 +1,14 @@
-# A pod that fits nowhere: it wants 4 MiB of PSRAM on the board esp32-0, which has none.
+# An unschedulable pod: it requests 4 MiB of PSRAM on esp32-0, which has none.
 #
-# Look at
-#   kubectl get pod oversized-pod                   Pending
+# Try:
+#   kubectl get pod oversized-pod                   The pod is Pending.
 #   kubectl get events --field-selector involvedObject.name=oversized-pod
-#                                                   why each node is out, in kube-scheduler's words.  With two boards:
+#                                                   With the two default boards, the event reads:
 #     0/2 nodes are available: 1 Insufficient esp32.io/psram, 1 node(s) didn't match Pod's node affinity/selector.
-#                                                   The nodes of fleet.yaml, if they are there, are counted too.
-#   kubectl describe pod oversized-pod              one event whose count goes up, not one event a second
+#                                                   Any nodes from fleet.yaml are counted too.
+#   kubectl describe pod oversized-pod              Repeated attempts increase the count of a single event.
 #
-# It runs as soon as esp32-0 has PSRAM: start the simulator with --board esp32-s3-psram8.
+# To make the pod fit, start the simulator with --board esp32-s3-psram8.
 apiVersion: v1
 kind: Pod
 metadata:

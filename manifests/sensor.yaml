@@ -1,10 +1,10 @@
-# A temperature sensor on the first I2C bus of every ESP32-S3: a DaemonSet.
+# A DaemonSet that reads a temperature sensor on the first I2C bus of every ESP32-S3.
 #
-# Look at
-#   kubectl get daemonset sensor                    one pod a matching node; the ESP32-C3 nodes of fleet.yaml do not match
-#   kubectl get pods -l app=sensor -o wide          each is tied to its node by the label kubernetes.io/hostname
+# Try:
+#   kubectl get daemonset sensor                    Each matching node has one pod; those in fleet.yaml do not match.
+#   kubectl get pods -l app=sensor -o wide          Each pod selects its node by kubernetes.io/hostname.
 #   kubectl get node esp32-0 -o jsonpath='{.status.allocatable.esp32\.io/i2c}'
-#                                                   one bus of two is left: a named bus takes one from the count
+#                                                   One of the two buses is still available.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:

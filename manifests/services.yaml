@@ -1,12 +1,12 @@
-# Services with named ports.  Endpoints and EndpointSlices are computed whenever they are read, and cannot be written.
+# Services with named ports. Their Endpoints and EndpointSlices are computed on demand and are read-only.
 #
-# Look at
-#   kubectl get endpoints board-status              both kinds of pods, each with its own number for the port "status"
+# Try:
+#   kubectl get endpoints board-status              The port "status" is resolved separately for each pod.
 #   kubectl get endpointslices -l kubernetes.io/service-name=board-status
-#                                                   one slice for 8080 (blinky), one for 9090 (sensor)
-#   kubectl delete pod -l app=blinky                and watch addresses leave and come back
+#                                                   There is one slice for 8080 (blinky) and one for 9090 (sensor).
+#   kubectl delete pod -l app=blinky                The endpoints change as the pods are replaced.
 ---
-# Everything that has a status page, whatever port it uses for it.
+# Selects every pod that has a status page.
 apiVersion: v1
 kind: Service
 metadata:
@@ -16,7 +16,7 @@ spec:
   ports:
     - { name: status, port: 80, targetPort: status }
 ---
-# Only the LEDs, on a node port.
+# Exposes only the blinky pods, on a node port.
 apiVersion: v1
 kind: Service
 metadata:

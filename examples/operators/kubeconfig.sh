@@ -1,8 +1,8 @@
 #!/bin/sh
 # kubeconfig.sh [-n NAMESPACE] ACCOUNT FILE
 #
-# Writes FILE: a kubeconfig with which a program is that ServiceAccount, and nobody else.  The cluster is that of
-# $KUBECONFIG, whose user has to be allowed to ask for tokens; its namespace counts where none is given.
+# Write a kubeconfig to FILE that contains only the credentials of the ServiceAccount ACCOUNT. The cluster and default
+# namespace come from the current context, whose user must be allowed to create tokens.
 set -eu
 umask 077
 
@@ -19,13 +19,13 @@ while getopts n: option; do
     esac
 done
 shift $((OPTIND - 1))
-[ $# -eq 2 ] || fail "which ServiceAccount, and which file? kubeconfig.sh [-n NAMESPACE] ACCOUNT FILE"
+[ $# -eq 2 ] || fail "usage: kubeconfig.sh [-n NAMESPACE] ACCOUNT FILE"
 account=$1 file=$2 namespace=${namespace:-default}
 
 server=$(kubectl config view --minify -o 'jsonpath={.clusters[0].cluster.server}')
 case $server in
 https://*) ;;
-*) fail "kubectl sends a token over https only, not to $server, where who sends none is the administrator: \
+*) fail "$server does not use HTTPS, so kubectl would not send the token; \
 start the simulator with --tls-self-signed" ;;
 esac
 

@@ -1,9 +1,9 @@
-"""How a cluster is tested against in the test's own process, on a virtual clock, through clients of any kind.
+"""Example: test against an in-process cluster with a virtual clock, using any client.
 
     python3 run.py test examples/operators/test_with_cluster.py
 
-Elsewhere after `pip install PATH-OF-THE-CLONE kubernetes pytest pytest-asyncio`.  The cluster runs in the test's event
-loop, so clients that wait for answers do so in a thread; a program under test is a process, with $KUBECONFIG.
+Outside the clone, first run `pip install PATH-OF-THE-CLONE kubernetes pytest pytest-asyncio`. The cluster runs in the
+test's event loop, so call blocking clients in a thread. Run a program under test as a subprocess with $KUBECONFIG.
 """
 
 from __future__ import annotations

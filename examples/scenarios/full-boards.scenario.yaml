@@ -1,4 +1,4 @@
-# More than there is room for: what does not fit waits, and is placed when a pod goes.
+# A pod that does not fit stays Pending until another pod is deleted.
 apiVersion: sim.kube32.io/v1alpha1
 kind: Scenario
 metadata:

@@ -1,8 +1,8 @@
-# A board of three loses its power: after 330 s its pods run on the others, and when it comes back they stay there.
+# One of three boards loses power. Its pods move after 330 seconds and do not return when it recovers.
 apiVersion: sim.kube32.io/v1alpha1
 kind: Scenario
 metadata:
-  name: a lost board
+  name: node failure
 spec:
   cluster:
     nodes: 3
@@ -13,7 +13,7 @@ spec:
     - at: 20s
       fail: {node: esp32-1, fault: stopped}
     - at: 40s
-      name: the board is lost, its pods are still there
+      name: the node is unreachable but its pods still exist
       assert:
         - object: node/esp32-1
           has: {status: {conditions: [{type: Ready, status: Unknown}]}}
@@ -29,7 +29,7 @@ spec:
 
     - heal: esp32-1
     - advance: 1m
-    - name: nobody moves back
+    - name: the pods do not move back
       assert:
         - object: node/esp32-1
           has: {status: {conditions: [{type: Ready, status: "True"}]}}

@@ -1,4 +1,4 @@
-"""One test for each way of talking to the cluster of a test."""
+"""Use the `kube32` fixture with each supported Kubernetes client."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ POD: dict[str, Any] = {
     "metadata": {"name": "led"},
     "spec": {"containers": [{"name": "led", "image": "blinky:1.4"}]},
 }
-RUNS = matching({"status": {"phase": "Running"}, "spec": {"containers": [{"name": "led"}]}})
+RUNNING_POD = matching({"status": {"phase": "Running"}, "spec": {"containers": [{"name": "led"}]}})
 
 
-def test_the_official_client(kube32: Kube32) -> None:
+def test_official_client_runs_pod(kube32: Kube32) -> None:
     from kubernetes import client, config
 
     with config.new_client_from_config() as api:
@@ -29,7 +29,7 @@ def test_the_official_client(kube32: Kube32) -> None:
 
 
 @pytest.mark.asyncio
-async def test_its_asynchronous_sister(kube32: Kube32) -> None:
+async def test_kubernetes_asyncio_runs_pod(kube32: Kube32) -> None:
     from kubernetes_asyncio import client, config
 
     await config.load_kube_config()
@@ -40,7 +40,7 @@ async def test_its_asynchronous_sister(kube32: Kube32) -> None:
         assert (await core.read_namespaced_pod("led", "default")).status.phase == "Running"
 
 
-def test_lightkube(kube32: Kube32) -> None:
+def test_lightkube_runs_pod(kube32: Kube32) -> None:
     from lightkube import Client
     from lightkube.resources.core_v1 import Pod
 
@@ -50,28 +50,28 @@ def test_lightkube(kube32: Kube32) -> None:
     assert client.get(Pod, "led").status.phase == "Running"
 
 
-def test_kr8s(kube32: Kube32) -> None:
+def test_kr8s_runs_pod(kube32: Kube32) -> None:
     from kr8s.objects import Pod
 
     pod = Pod(POD)
     pod.create()
     kube32.wait_for("pod/led", "condition=Ready")
     pod.refresh()
-    assert pod.raw.to_dict() == RUNS
+    assert pod.raw.to_dict() == RUNNING_POD
 
 
 @pytest.mark.asyncio
-async def test_kr8s_that_is_awaited(kube32: Kube32) -> None:
+async def test_kr8s_asyncio_runs_pod(kube32: Kube32) -> None:
     from kr8s.asyncio.objects import Pod
 
     pod = await Pod(POD)
     await pod.create()
     await kube32.aio.wait_for("pod/led", "condition=Ready")
     await pod.refresh()
-    assert pod.raw.to_dict() == RUNS
+    assert pod.raw.to_dict() == RUNNING_POD
 
 
-def test_kubectl(kube32: Kube32) -> None:
+def test_kubectl_runs_pod(kube32: Kube32) -> None:
     subprocess.run(["kubectl", "run", "led", "--image=blinky:1.4"], check=True)
     kube32.wait_for("pod/led", "condition=Ready")
-    assert kube32.get("pod/led") == RUNS
+    assert kube32.get("pod/led") == RUNNING_POD

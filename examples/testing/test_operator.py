@@ -1,6 +1,4 @@
-"""The tests of an operator made with kopf: its definition, what it makes, what it does when a board is lost, its end.
-
-    pytest examples/testing
+"""Test a kopf operator with the `kube32` fixture. Run with `pytest examples/testing`.
 
 The operator in examples/operators/blinky runs unmodified in a thread of this process, and finds the test cluster
 through $KUBECONFIG.
@@ -22,7 +20,7 @@ BLINKY = Path(__file__).resolve().parents[1] / "operators" / "blinky"
 
 @pytest.fixture
 def operator(kube32: Kube32) -> Iterator[KopfRunner]:
-    """The operator beside this test's cluster, once it watches."""
+    """Start the operator and wait until it is watching."""
     kube32.apply(BLINKY / "crd.yaml")
     with KopfRunner(["run", "--standalone", "--namespace=default", str(BLINKY / "blinky.py")]) as runner:
         kube32.wait_for_watch("blinkies", timeout=60)
@@ -35,7 +33,7 @@ def blinky(name: str, **spec: Any) -> dict[str, Any]:
 
 
 @pytest.mark.usefixtures("operator")
-def test_a_blinky_becomes_a_deployment(kube32: Kube32) -> None:
+def test_blinky_creates_deployment(kube32: Kube32) -> None:
     kube32.apply(blinky("hall", boards=2))
     kube32.wait_for("blinky/hall", "jsonpath={.status.lit}=2")
     container = {"name": "led", "image": "blinky:1.4", "env": [{"name": "PERIOD", "value": "1"}]}
@@ -51,7 +49,7 @@ def test_a_blinky_becomes_a_deployment(kube32: Kube32) -> None:
 
 @pytest.mark.kube32(nodes=3)
 @pytest.mark.usefixtures("operator")
-def test_a_lost_board_is_made_up_for(kube32: Kube32) -> None:
+def test_pods_move_off_failed_node(kube32: Kube32) -> None:
     kube32.apply(blinky("hall", boards=2))
     kube32.wait_for("blinky/hall", "jsonpath={.status.lit}=2")
     (lost, *_) = (pod["spec"]["nodeName"] for pod in kube32.list("pods"))
@@ -62,7 +60,7 @@ def test_a_lost_board_is_made_up_for(kube32: Kube32) -> None:
 
 
 @pytest.mark.usefixtures("operator")
-def test_a_blinky_goes_when_its_leds_are_off(kube32: Kube32) -> None:
+def test_blinky_is_deleted_after_its_pods(kube32: Kube32) -> None:
     kube32.apply(blinky("hall", boards=1))
     kube32.wait_for("pods", "condition=Ready")
     kube32.delete("blinky/hall")

@@ -1,8 +1,8 @@
-"""An operator written with kopf: a Blinky becomes a Deployment, whose LEDs it switches off before it goes.
+"""A kopf operator that runs a Deployment for each Blinky and scales it down before deletion.
 
     kopf run --standalone --namespace default examples/operators/blinky/blinky.py
 
-Deployments and the daemon's status are written with the official client, everything else is kopf's.
+The official client writes the Deployments and the daemon's status; kopf handles everything else.
 """
 
 from __future__ import annotations
@@ -16,8 +16,7 @@ from kubernetes import client, config
 GROUP, VERSION, PLURAL = "example.com", "v1", "blinkies"
 MANAGER = "blinky-operator"
 LABEL = "example.com/blinky"
-SECONDS = 0.5
-"""Until it tries again, and until it looks again."""
+INTERVAL_SECONDS = 0.5  # for retries and polling
 
 
 @kopf.on.startup()
@@ -28,34 +27,34 @@ def configure(settings: kopf.OperatorSettings, **_: Any) -> None:
     settings.persistence.diffbase_storage = kopf.AnnotationsDiffBaseStorage(prefix=f"{MANAGER}.{GROUP}")
 
 
-@kopf.on.resume(GROUP, VERSION, PLURAL, backoff=SECONDS)
-@kopf.on.create(GROUP, VERSION, PLURAL, backoff=SECONDS)
-@kopf.on.update(GROUP, VERSION, PLURAL, field="spec", backoff=SECONDS)
+@kopf.on.resume(GROUP, VERSION, PLURAL, backoff=INTERVAL_SECONDS)
+@kopf.on.create(GROUP, VERSION, PLURAL, backoff=INTERVAL_SECONDS)
+@kopf.on.update(GROUP, VERSION, PLURAL, field="spec", backoff=INTERVAL_SECONDS)
 def deploy(body: kopf.Body, name: str, patch: kopf.Patch, reason: str, **_: Any) -> None:
-    """The Deployment as it should be, by server-side apply: the same whether it is there, is not, or was changed."""
-    apply(wanted(body))
+    """Create or update the Deployment with server-side apply."""
+    apply(build_deployment(body))
     patch.status["deployment"] = name
     kopf.info(body, reason="Deployed", message=f"{reason}: {body.spec['boards']} boards blink")
 
 
-@kopf.on.delete(GROUP, VERSION, PLURAL, backoff=SECONDS)
+@kopf.on.delete(GROUP, VERSION, PLURAL, backoff=INTERVAL_SECONDS)
 def switch_off(body: kopf.Body, name: str, namespace: str, **_: Any) -> None:
-    """The finalizer's work: the object stays until the last of its pods is gone."""
-    apply(wanted(body, replicas=0))
-    if pods(namespace, name):
-        raise kopf.TemporaryError("there are LEDs on yet", delay=SECONDS)
+    """Scale the Deployment to zero, and keep the finalizer until its last pod is deleted."""
+    apply(build_deployment(body, replicas=0))
+    if list_pods(namespace, name):
+        raise kopf.TemporaryError("some LEDs are still on", delay=INTERVAL_SECONDS)
 
 
-@kopf.timer(GROUP, VERSION, PLURAL, interval=SECONDS)
+@kopf.timer(GROUP, VERSION, PLURAL, interval=INTERVAL_SECONDS)
 def count(name: str, namespace: str, status: kopf.Status, patch: kopf.Patch, **_: Any) -> None:
-    lit = sum(pod.status.phase == "Running" for pod in pods(namespace, name))
+    lit = sum(pod.status.phase == "Running" for pod in list_pods(namespace, name))
     if lit != status.get("lit"):
         patch.status["lit"] = lit
 
 
-@kopf.daemon(GROUP, VERSION, PLURAL, backoff=SECONDS, cancellation_timeout=1)
+@kopf.daemon(GROUP, VERSION, PLURAL, backoff=INTERVAL_SECONDS, cancellation_timeout=1)
 async def blink(name: str, namespace: str, spec: kopf.Spec, stopped: kopf.DaemonStopped, **_: Any) -> None:
-    """What kopf would patch at the end of a daemon this one writes while it runs."""
+    """Toggle the LED in the status. This patches directly, since kopf only patches when a daemon exits."""
     custom, led = client.CustomObjectsApi(), "off"
     while not stopped:
         led = "off" if led == "on" else "on"
@@ -66,8 +65,8 @@ async def blink(name: str, namespace: str, spec: kopf.Spec, stopped: kopf.Daemon
         await stopped.wait(spec["period"])
 
 
-def wanted(blinky: kopf.Body, replicas: int | None = None) -> dict[str, Any]:
-    """The Deployment of a Blinky, which owns it.  replicas: how many instead of its boards."""
+def build_deployment(blinky: kopf.Body, replicas: int | None = None) -> dict[str, Any]:
+    """Build the Deployment that a Blinky owns. `replicas` overrides `spec.boards`."""
     spec, labels = blinky.spec, {LABEL: blinky.metadata.name}
     container = {"name": "led", "image": spec["image"], "env": [{"name": "PERIOD", "value": str(spec["period"])}]}
     deployment = {
@@ -90,5 +89,5 @@ def apply(deployment: dict[str, Any]) -> None:
     client.AppsV1Api().patch_namespaced_deployment(name, namespace, deployment, **options)
 
 
-def pods(namespace: str, name: str) -> list[client.V1Pod]:
+def list_pods(namespace: str, name: str) -> list[client.V1Pod]:
     return client.CoreV1Api().list_namespaced_pod(namespace, label_selector=f"{LABEL}={name}").items

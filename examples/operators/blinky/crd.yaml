@@ -1,4 +1,4 @@
-# The type of the operator beside it: LEDs that blink on some boards.
+# The Blinky resource, which describes an LED that blinks on a number of boards.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

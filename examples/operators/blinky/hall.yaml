@@ -1,4 +1,4 @@
-# Two boards in the hall, blinking every fifth of a second.
+# A Blinky with two boards and a period of 0.2 seconds.
 apiVersion: example.com/v1
 kind: Blinky
 metadata:

@@ -1,4 +1,4 @@
-# The type of kopf's peerings, for operators that know of each other.
+# The resource that kopf uses to coordinate operator replicas.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -1,4 +1,4 @@
-# One peering, and the permission to write it. Apply peering-crd.yaml first, then start each operator with its priority:
+# A peering object and permission to update it. Apply peering-crd.yaml first, then give each replica a priority:
 # kopf run --namespace default --peering blinky --priority 1 examples/operators/blinky/blinky.py
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

@@ -1,4 +1,4 @@
-# Who the operator is, and all that it may do. Take a verb away and it fails, as on any cluster.
+# The operator's ServiceAccount and the permissions that it needs.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,9 +1,9 @@
-"""A controller written with the official client: of several replicas one leads, and makes Deployments of Fleets.
+"""A leader-elected controller, built on the official client, that runs Deployments for Fleets.
 
     python examples/operators/fleet/controller.py --identity a --namespace default
 
-A Fleet has a ConfigMap that lists its groups, and a Deployment for each group; all are owned by it, so that they go
-with it. What is wanted is applied on the server; what is no longer wanted is deleted.
+Each Fleet owns a ConfigMap that lists its groups and one Deployment per group. The controller writes them with
+server-side apply and deletes the Deployments of removed groups.
 """
 
 from __future__ import annotations
@@ -26,76 +26,76 @@ GROUP, VERSION, PLURAL = "example.com", "v1", "fleets"
 MANAGER = "fleet-controller"
 LABEL = "example.com/fleet"
 LEASE_SECONDS, RENEW_SECONDS, RETRY_SECONDS = 4, 3, 1
-"""Short, so that nobody waits long; 15, 10 and 2 are usual. Nobody may be held up for as long as the lease lasts."""
+"""Shorter than the usual 15, 10 and 2 for a quick failover. The leader must not stall for a whole lease duration."""
 
 log = logging.getLogger(MANAGER)
 
 
 class Controller:
-    """Level-triggered: what changed only says which Fleet to look at; everything else is read from the caches."""
+    """A level-triggered controller: events only enqueue a Fleet, and the state comes from the informer caches."""
 
     def __init__(self, namespace: str) -> None:
         self.namespace = namespace
         self.custom, self.apps, self.core = client.CustomObjectsApi(), client.AppsV1Api(), client.CoreV1Api()
         self.fleets = SharedInformer(self._list_fleets)
         self.deployments = SharedInformer(self.apps.list_namespaced_deployment, namespace, label_selector=LABEL)
-        self.due: queue.SimpleQueue[str] = queue.SimpleQueue()
+        self.work_queue: queue.SimpleQueue[str] = queue.SimpleQueue()
 
     def _list_fleets(self, **options: Any) -> Any:
-        """Lists and watches custom objects in the form that an informer expects of a typed client."""
+        """List or watch Fleets, returning the shape that an informer expects from a typed client."""
         options.setdefault("_preload_content", True)
-        found = self.custom.list_namespaced_custom_object(GROUP, VERSION, self.namespace, PLURAL, **options)
-        if not isinstance(found, dict):
-            return found  # a watch: the stream itself
-        metadata = SimpleNamespace(resource_version=found["metadata"]["resourceVersion"])
-        return SimpleNamespace(items=found["items"], metadata=metadata)
+        response = self.custom.list_namespaced_custom_object(GROUP, VERSION, self.namespace, PLURAL, **options)
+        if not isinstance(response, dict):
+            return response  # a watch stream
+        metadata = SimpleNamespace(resource_version=response["metadata"]["resourceVersion"])
+        return SimpleNamespace(items=response["items"], metadata=metadata)
 
     def run(self) -> None:
-        """For as long as this process leads."""
+        """Reconcile Fleets until the process exits."""
         for kind in (ADDED, MODIFIED, DELETED):
-            self.fleets.add_event_handler(kind, lambda fleet: self.due.put(fleet["metadata"]["name"]))
-            self.deployments.add_event_handler(kind, lambda made: self.due.put(made.metadata.labels[LABEL]))
+            self.fleets.add_event_handler(kind, lambda fleet: self.work_queue.put(fleet["metadata"]["name"]))
+            self.deployments.add_event_handler(kind, lambda child: self.work_queue.put(child.metadata.labels[LABEL]))
         self.fleets.start()
         self.deployments.start()
         while True:
-            name = self.due.get()
+            name = self.work_queue.get()
             try:
                 self.reconcile(name)
             except client.ApiException as error:
                 log.warning("%s: %s", name, error.body or error)
-                threading.Timer(RETRY_SECONDS, self.due.put, [name]).start()
+                threading.Timer(RETRY_SECONDS, self.work_queue.put, [name]).start()
 
     def reconcile(self, name: str) -> None:
         fleet = self.fleets.cache.get_by_key(f"{self.namespace}/{name}")
         if fleet is None or fleet["metadata"].get("deletionTimestamp"):
-            return  # what it owned is collected
-        wanted = {f"{name}-{group['board']}": group for group in fleet["spec"]["groups"]}
-        self._apply(self.core.patch_namespaced_config_map, config_map(fleet))
-        for group in wanted.values():
-            self._apply(self.apps.patch_namespaced_deployment, deployment(fleet, group))
+            return  # the garbage collector deletes its dependents
+        desired = {f"{name}-{group['board']}": group for group in fleet["spec"]["groups"]}
+        self._apply(self.core.patch_namespaced_config_map, build_config_map(fleet))
+        for group in desired.values():
+            self._apply(self.apps.patch_namespaced_deployment, build_deployment(fleet, group))
         ready = 0
-        for made in self.deployments.cache.list():
-            if made.metadata.labels[LABEL] != name:
+        for child in self.deployments.cache.list():
+            if child.metadata.labels[LABEL] != name:
                 continue
-            if made.metadata.name in wanted:
-                ready += made.status.ready_replicas or 0
-            elif made.metadata.deletion_timestamp is None:
-                self.apps.delete_namespaced_deployment(made.metadata.name, self.namespace)
-        self._report(fleet, ready)
+            if child.metadata.name in desired:
+                ready += child.status.ready_replicas or 0
+            elif child.metadata.deletion_timestamp is None:
+                self.apps.delete_namespaced_deployment(child.metadata.name, self.namespace)
+        self._update_status(fleet, ready)
 
     def _apply(self, patch: Any, body: Mapping[str, Any]) -> None:
         options = {"field_manager": MANAGER, "force": True, "_content_type": "application/apply-patch+yaml"}
         patch(body["metadata"]["name"], self.namespace, body, **options)
 
-    def _report(self, fleet: Mapping[str, Any], ready: int) -> None:
+    def _update_status(self, fleet: Mapping[str, Any], ready: int) -> None:
         status = {"ready": ready, "observedGeneration": fleet["metadata"]["generation"]}
         if fleet.get("status") != status:
             name, body = fleet["metadata"]["name"], {"status": status}
             self.custom.patch_namespaced_custom_object_status(GROUP, VERSION, self.namespace, PLURAL, name, body)
 
 
-def owned(fleet: Mapping[str, Any], name: str) -> dict[str, Any]:
-    """Metadata of what goes with the Fleet."""
+def owned_metadata(fleet: Mapping[str, Any], name: str) -> dict[str, Any]:
+    """Build the metadata of an object that the Fleet owns."""
     owner = {
         "apiVersion": f"{GROUP}/{VERSION}",
         "kind": "Fleet",
@@ -107,13 +107,13 @@ def owned(fleet: Mapping[str, Any], name: str) -> dict[str, Any]:
     return {"name": name, "labels": {LABEL: fleet["metadata"]["name"]}, "ownerReferences": [owner]}
 
 
-def config_map(fleet: Mapping[str, Any]) -> dict[str, Any]:
+def build_config_map(fleet: Mapping[str, Any]) -> dict[str, Any]:
     data = {group["board"]: str(group["replicas"]) for group in fleet["spec"]["groups"]}
-    metadata = owned(fleet, f"{fleet['metadata']['name']}-groups")
+    metadata = owned_metadata(fleet, f"{fleet['metadata']['name']}-groups")
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
 
 
-def deployment(fleet: Mapping[str, Any], group: Mapping[str, Any]) -> dict[str, Any]:
+def build_deployment(fleet: Mapping[str, Any], group: Mapping[str, Any]) -> dict[str, Any]:
     name = f"{fleet['metadata']['name']}-{group['board']}"
     labels = {"app": name}
     pod = {
@@ -123,7 +123,7 @@ def deployment(fleet: Mapping[str, Any], group: Mapping[str, Any]) -> dict[str, 
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
-        "metadata": owned(fleet, name),
+        "metadata": owned_metadata(fleet, name),
         "spec": {
             "replicas": group["replicas"],
             "selector": {"matchLabels": labels},
@@ -150,7 +150,7 @@ def main() -> None:
         renew_deadline=RENEW_SECONDS,
         retry_period=RETRY_SECONDS,
         onstarted_leading=lead,
-        onstopped_leading=lambda: os._exit(1),  # whoever no longer leads must not go on writing
+        onstopped_leading=lambda: os._exit(1),  # a former leader must stop writing
     )
     leaderelection.LeaderElection(election).run()
 

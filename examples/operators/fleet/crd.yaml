@@ -1,4 +1,4 @@
-# The type of the controller beside it: one program on boards of several kinds.
+# The Fleet resource, which runs one image on several board types.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

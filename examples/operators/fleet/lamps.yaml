@@ -1,4 +1,4 @@
-# One program on boards of two kinds.
+# A Fleet that runs on two board types.
 apiVersion: example.com/v1
 kind: Fleet
 metadata:

@@ -1,4 +1,4 @@
-# Who the controller is, and all that it may do, everything in one namespace.
+# The controller's ServiceAccount and its permissions, limited to one namespace.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,4 +1,4 @@
-"""A certificate for a webhook that listens on this machine: its own authority, so that it is the caBundle too."""
+"""Generate a self-signed certificate for a local webhook, which also serves as its caBundle."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ DAYS = 30
 
 
 def write_certificate(directory: Path) -> tuple[Path, Path]:
-    """(certificate, key), as PEM files."""
+    """Write a certificate and its key as PEM files, and return their paths."""
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "guard")])
     now = datetime.now(UTC)
-    made = (
+    signed = (
         x509.CertificateBuilder()
         .subject_name(name)
         .issuer_name(name)
@@ -32,8 +32,8 @@ def write_certificate(directory: Path) -> tuple[Path, Path]:
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
         .sign(key, hashes.SHA256())
     )
-    certificate, secret = directory / "webhook.pem", directory / "webhook.key"
-    certificate.write_bytes(made.public_bytes(serialization.Encoding.PEM))
+    certificate, key_file = directory / "webhook.pem", directory / "webhook.key"
+    certificate.write_bytes(signed.public_bytes(serialization.Encoding.PEM))
     unencrypted = serialization.NoEncryption()
-    secret.write_bytes(key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, unencrypted))
-    return certificate, secret
+    key_file.write_bytes(key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, unencrypted))
+    return certificate, key_file

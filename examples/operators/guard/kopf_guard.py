@@ -1,9 +1,9 @@
-"""The same with kopf, for a type of its own: Blinkies are completed and checked before they are stored.
+"""Admission webhooks built with kopf that mutate and validate Blinkies.
 
     kopf run --standalone --namespace default examples/operators/guard/kopf_guard.py
 
-kopf listens, writes both configurations, and empties them when it ends; it wants to be given a certificate, or to make
-one with the packages of `kopf[dev]`.
+kopf runs the server, writes both webhook configurations and empties them on exit. It needs a certificate unless
+`kopf[dev]` is installed.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ import kopf
 from certificate import ADDRESS, write_certificate
 
 BLINKIES = ("example.com", "v1", "blinkies")
-FASTEST = 0.2
-MOST_BOARDS = 10
+MIN_PERIOD = 0.2
+MAX_BOARDS = 10
 
 
 @kopf.on.startup()
@@ -37,12 +37,12 @@ def clean_up(memo: kopf.Memo, **_: Any) -> None:
 
 @kopf.on.mutate(*BLINKIES)
 def slow_down(spec: kopf.Spec, patch: kopf.Patch, warnings: list[str], **_: Any) -> None:
-    if spec["period"] < FASTEST:
-        warnings.append(f"nobody sees a LED that blinks faster than every {FASTEST} s")
-        patch.spec["period"] = FASTEST
+    if spec["period"] < MIN_PERIOD:
+        warnings.append(f"nobody sees a LED that blinks faster than every {MIN_PERIOD} s")
+        patch.spec["period"] = MIN_PERIOD
 
 
 @kopf.on.validate(*BLINKIES, operations=["CREATE", "UPDATE"])
 def not_too_many(spec: kopf.Spec, userinfo: kopf.UserInfo, **_: Any) -> None:
-    if spec["boards"] > MOST_BOARDS:
-        raise kopf.AdmissionError(f"{userinfo['username']} may have {MOST_BOARDS} boards at most", code=403)
+    if spec["boards"] > MAX_BOARDS:
+        raise kopf.AdmissionError(f"{userinfo['username']} may have {MAX_BOARDS} boards at most", code=403)

@@ -1,4 +1,4 @@
-# Who both guards are, and all that they may do. To answer admission requests takes no permission.
+# The ServiceAccount that both webhook examples use to register themselves.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -12,7 +12,7 @@ rules:
   - apiGroups: [admissionregistration.k8s.io]
     resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
     verbs: [create, patch]
-  - {apiGroups: [""], resources: [namespaces], verbs: [list, watch]} # this and below: what kopf looks at
+  - {apiGroups: [""], resources: [namespaces], verbs: [list, watch]} # this rule and the following are for kopf
   - {apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], verbs: [list, watch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

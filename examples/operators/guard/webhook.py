@@ -1,9 +1,9 @@
-"""Admission webhooks without a framework: an HTTPS server that answers AdmissionReviews.
+"""Admission webhooks without a framework: an HTTPS server that handles AdmissionReviews.
 
     python examples/operators/guard/webhook.py
 
-Containers that say nothing of memory are given a request for some; images must have a tag, and not `latest`. It makes
-itself a certificate, listens on a free port, and then writes webhooks.yaml into the cluster with its address.
+The webhooks add a default memory request and reject images that are untagged or tagged `latest`. The server generates a
+certificate, listens on a free port and applies webhooks.yaml with its own address.
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ from kubernetes import client, config
 CONFIGURATIONS = Path(__file__).with_name("webhooks.yaml")
 MEMORY = "24Ki"
 
-Answer = dict[str, Any]
+AdmissionResponse = dict[str, Any]
 
 
-def mutate(pod: dict[str, Any]) -> Answer:
-    """A JSON patch, base64-encoded as the API wants it."""
+def mutate(pod: dict[str, Any]) -> AdmissionResponse:
+    """Add a memory request to containers without one, as a base64-encoded JSON patch."""
     operations = []
     for number, container in enumerate(pod["spec"]["containers"]):
         resources = container.get("resources") or {}
@@ -42,30 +42,33 @@ def mutate(pod: dict[str, Any]) -> Answer:
     return {"allowed": True, "patchType": "JSONPatch", "patch": patch}
 
 
-def validate(pod: dict[str, Any]) -> Answer:
+def validate(pod: dict[str, Any]) -> AdmissionResponse:
     images = [container["image"] for container in pod["spec"]["containers"]]
-    untagged = [image for image in images if tag(image) in ("", "latest")]
+    untagged = [image for image in images if image_tag(image) in ("", "latest")]
     if untagged:
-        return {"allowed": False, "status": {"code": 422, "message": f"say which version of {', '.join(untagged)}"}}
-    return {"allowed": True, "warnings": [f"{image} is no release" for image in images if tag(image).endswith("-dev")]}
+        return {"allowed": False, "status": {"code": 422, "message": f"specify a version for {', '.join(untagged)}"}}
+    return {
+        "allowed": True,
+        "warnings": [f"{image} is not a release" for image in images if image_tag(image).endswith("-dev")],
+    }
 
 
-def tag(image: str) -> str:
+def image_tag(image: str) -> str:
     return image.rpartition("/")[2].partition(":")[2]
 
 
-def answering(decide: Callable[[dict[str, Any]], Answer]) -> Callable[[web.Request], Any]:
+def create_handler(decide: Callable[[dict[str, Any]], AdmissionResponse]) -> Callable[[web.Request], Any]:
     async def handle(request: web.Request) -> web.Response:
         review = await request.json()
-        asked = review["request"]
-        response = {"uid": asked["uid"], **decide(asked["object"])}
+        admission_request = review["request"]
+        response = {"uid": admission_request["uid"], **decide(admission_request["object"])}
         return web.json_response({"apiVersion": review["apiVersion"], "kind": review["kind"], "response": response})
 
     return handle
 
 
 def register(base: str, certificate: Path) -> None:
-    """Write the configurations, with where to call and whom to trust; again at every start, as both are new then."""
+    """Apply the webhook configurations with the current URL and CA, both of which change at every start."""
     bundle = base64.b64encode(certificate.read_bytes()).decode()
     admission = client.AdmissionregistrationV1Api()
     writers = {
@@ -82,8 +85,8 @@ def register(base: str, certificate: Path) -> None:
 async def main() -> None:
     config.load_kube_config()
     app = web.Application()
-    app.router.add_post("/mutate", answering(mutate))
-    app.router.add_post("/validate", answering(validate))
+    app.router.add_post("/mutate", create_handler(mutate))
+    app.router.add_post("/validate", create_handler(validate))
     runner = web.AppRunner(app)
     await runner.setup()
     with tempfile.TemporaryDirectory() as directory:

@@ -1,5 +1,5 @@
-# What webhook.py asks the API server to call it for: pods in namespaces with the label example.com/guarded.
-# It adds where it listens and its certificate to each clientConfig.
+# Webhooks for pods in namespaces labeled example.com/guarded.
+# webhook.py adds its URL and CA bundle to each clientConfig.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
