@@ -44,7 +44,7 @@ def pop_dataclass(cls: type[T], values: dict[str, Any]) -> T:
 
 def _limit_field(default: float, text: str, minimum: float = 1) -> Any:
     """Declare a limit with its help text and minimum. A float default marks a duration in seconds."""
-    return field(default=default, metadata={"text": text, "least": minimum})
+    return field(default=default, metadata={"text": text, "minimum": minimum})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -97,7 +97,7 @@ class Limits:
 
     def __post_init__(self) -> None:
         for limit in fields(self):
-            value, minimum = getattr(self, limit.name), limit.metadata["least"]
+            value, minimum = getattr(self, limit.name), limit.metadata["minimum"]
             if value < minimum:
                 raise ValueError(invalid_value(flag_name(limit.name), value, f"must be at least {minimum}"))
 
@@ -108,7 +108,7 @@ ELECTION_JITTER = 1.2  # client-go's JitterFactor: maximum extra wait as a multi
 
 
 def _option_field(default: Any, text: str, default_text: str) -> Any:
-    return field(default=default, metadata={"text": text, "shown": default_text})
+    return field(default=default, metadata={"text": text, "default_text": default_text})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -136,29 +136,16 @@ class LeaderElectionOptions:
         lease, deadline = self.leader_elect_lease_duration, self.leader_elect_renew_deadline
         retry = self.leader_elect_retry_period
         if lease < 1 or lease != int(lease):
-            raise ValueError(
-                invalid_value(
-                    "--leader-elect-lease-duration", f"{lease:g}s", "must be a whole number of seconds, at least 1"
-                )
-            )
+            reason = "must be a whole number of seconds, at least 1"
+            raise ValueError(invalid_value("--leader-elect-lease-duration", f"{lease:g}s", reason))
         if lease <= deadline:
-            raise ValueError(
-                invalid_value(
-                    "--leader-elect-lease-duration",
-                    f"{lease:g}s",
-                    f"must be longer than --leader-elect-renew-deadline ({deadline:g}s)",
-                )
-            )
+            reason = f"must be longer than --leader-elect-renew-deadline ({deadline:g}s)"
+            raise ValueError(invalid_value("--leader-elect-lease-duration", f"{lease:g}s", reason))
         if retry <= 0:
             raise ValueError(invalid_value("--leader-elect-retry-period", f"{retry:g}s", "must be positive"))
         if deadline <= ELECTION_JITTER * retry:
-            raise ValueError(
-                invalid_value(
-                    "--leader-elect-renew-deadline",
-                    f"{deadline:g}s",
-                    f"must be longer than {ELECTION_JITTER} times --leader-elect-retry-period ({retry:g}s)",
-                )
-            )
+            reason = f"must be longer than {ELECTION_JITTER} times --leader-elect-retry-period ({retry:g}s)"
+            raise ValueError(invalid_value("--leader-elect-renew-deadline", f"{deadline:g}s", reason))
         for name in ("leader_elect_resource_name", "leader_elect_resource_namespace"):
             if not getattr(self, name):
                 raise ValueError(invalid_value(flag_name(name), "", "must not be empty"))
@@ -167,7 +154,7 @@ class LeaderElectionOptions:
 def add_election_flags(group: argparse._ArgumentGroup, parse_duration: Callable[[str], float]) -> None:
     """Add the leader election flags to an argument group."""
     for option in fields(LeaderElectionOptions):
-        text = f"{option.metadata['text']} (default: {option.metadata['shown']})"
+        text = f"{option.metadata['text']} (default: {option.metadata['default_text']})"
         add = partial(group.add_argument, flag_name(option.name), default=option.default, help=text)
         if option.default is None:
             add(type=_parse_bool, metavar="BOOL", nargs="?", const=True)
@@ -455,22 +442,17 @@ class ServeOptions:
         if isinstance(count := _parse_node_count(self.nodes), int):
             prefix = LINUX if self.board == LINUX else "esp32"
             return [(f"{prefix}-{number}", self.board or DEFAULT_BOARD) for number in range(count)]
-        return [
-            (f"{kind}-{number}", kind)
-            for kind, node_count in parse_board_counts(count).items()
-            for number in range(node_count)
-        ]
+        counts = parse_board_counts(count)
+        return [(f"{kind}-{number}", kind) for kind, total in counts.items() for number in range(total)]
 
     @property
     def service_network(self) -> ipaddress.IPv4Network:
+        cidr = self.service_cluster_ip_range
         try:
-            network = ipaddress.IPv4Network(self.service_cluster_ip_range)
+            network = ipaddress.IPv4Network(cidr)
         except ValueError as error:
-            raise OptionError(
-                invalid_value(
-                    "--service-cluster-ip-range", self.service_cluster_ip_range, f"must be an IPv4 CIDR ({error})"
-                )
-            ) from None
+            reason = f"must be an IPv4 CIDR ({error})"
+            raise OptionError(invalid_value("--service-cluster-ip-range", cidr, reason)) from None
         if not 12 <= network.prefixlen <= 28:
             raise OptionError(invalid_value("--service-cluster-ip-range", network, "must be between a /12 and a /28"))
         return network

@@ -17,6 +17,7 @@ from kube32_controllers.util.pod_control import (
     delete_orphaned_pods,
     delete_pod_with_event,
     filter_owned_pods,
+    int_or_percent,
     is_available,
     is_namespace_terminating,
     object_key,
@@ -25,7 +26,6 @@ from kube32_controllers.util.pod_control import (
     pod_from_template,
     template_hash,
 )
-from kube32_controllers.util.pod_control import int_or_percent as scaled
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, object_ref
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
@@ -110,7 +110,8 @@ def reconcile_daemonset(
             actions.append(create_pod(pod, reference, COMPONENT, emit_success=True, cause=cause))
     to_delete += ((pod, "OldTemplate") for pod in _pods_to_replace(daemonset, groups, current_hash, now))
     for pod, reason in to_delete[:BURST]:
-        actions += delete_pod_with_event(pod, reference, COMPONENT, _delete_cause(owner, reason))
+        cause = Cause(COMPONENT, reason, _DELETE_MESSAGES[reason].format(name=owner.name), owner)
+        actions += delete_pod_with_event(pod, reference, COMPONENT, cause)
     min_ready = daemonset["spec"].get("minReadySeconds", 0)
     requeue_times += [at for pod in owned if (at := available_at(pod, min_ready)) is not None]
     misscheduled = {str(node["metadata"]["name"]) for node in nodes} & {_target_node(pod) for pod in stray}
@@ -132,10 +133,6 @@ _DELETE_MESSAGES = {
 def _create_cause(owner: ObjectRef, node: str) -> Cause:
     message = f"DaemonSet {owner.name} is missing a pod on node {node}"
     return Cause(COMPONENT, "Missing", message, owner, (ObjectRef("Node", "", node),))
-
-
-def _delete_cause(owner: ObjectRef, reason: str) -> Cause:
-    return Cause(COMPONENT, reason, _DELETE_MESSAGES[reason].format(name=owner.name), owner)
 
 
 def _group_by_node(
@@ -241,7 +238,7 @@ def max_unavailable(spec: JsonObject, desired: int) -> int:
     maxSurge has no effect, because a replacement always waits until the old pod is deleted.
     """
     rolling = spec.get("updateStrategy", {}).get("rollingUpdate", {})
-    return max(1, scaled(rolling.get("maxUnavailable", 1), desired, up=True))
+    return max(1, int_or_percent(rolling.get("maxUnavailable", 1), desired, up=True))
 
 
 def _pods_to_replace(

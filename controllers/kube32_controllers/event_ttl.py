@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from contextlib import suppress
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apimachinery.util.clock import parse_optional_time
 from kube32_sim.client import EVENTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Delete, Lister, ReconcileResult
 from kube32_sim.client.runtime.recorder import TTL
@@ -20,11 +19,7 @@ def last_observed_time(event: JsonObject) -> float:
         (event.get("series") or {}).get("lastObservedTime"),
         event["metadata"].get("creationTimestamp"),
     )
-    latest = 0.0
-    for text in times:
-        with suppress(ValueError):
-            latest = max(latest, parse_time(text) if text else 0.0)
-    return latest
+    return max(0.0, *(parse_optional_time(text) or 0.0 for text in times))
 
 
 class EventTTLController(Controller):

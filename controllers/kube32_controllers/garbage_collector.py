@@ -59,13 +59,13 @@ class ClassifiedOwners:
     invalid_namespace: list[JsonObject] = field(default_factory=list)  # not in the object's namespace
 
 
-def finalizers(obj: JsonObject) -> list[str]:
+def get_finalizers(obj: JsonObject) -> list[str]:
     names: list[str] = obj["metadata"].get("finalizers", [])
     return names
 
 
 def is_deleting_dependents(stored: ObjectRevision) -> bool:
-    return stored.deleting and FOREGROUND in finalizers(stored.object())
+    return stored.deleting and FOREGROUND in get_finalizers(stored.object())
 
 
 class GarbageCollector(SweepingController):
@@ -141,7 +141,7 @@ class GarbageCollector(SweepingController):
             return ReconcileResult()
         if not stored.deleting:
             return ReconcileResult(tuple(self._attempt_to_delete(stored, resource_type)))
-        pending_finalizers = finalizers(stored.object())
+        pending_finalizers = get_finalizers(stored.object())
         if ORPHAN in pending_finalizers:
             return _limit_batch(self._orphan_dependents(stored, resource_type), now)
         if FOREGROUND in pending_finalizers:
@@ -200,7 +200,9 @@ class GarbageCollector(SweepingController):
         return False
 
     def _attempt_to_delete(self, stored: ObjectRevision, resource_type: ResourceType) -> Iterator[Action]:
-        owners = self._classify_references(stored, resource_type)
+        owners = ClassifiedOwners()
+        for reference in _owner_references(stored):
+            self._classify_reference(stored, resource_type, reference, owners)
         yield from (_invalid_namespace_event(stored, resource_type, owner) for owner in owners.invalid_namespace)
         if owners.solid:
             stale_uids = {owner["uid"] for owner in owners.dangling + owners.waiting}
@@ -211,7 +213,7 @@ class GarbageCollector(SweepingController):
 
     def _delete(self, stored: ObjectRevision, resource_type: ResourceType, owners: ClassifiedOwners) -> Delete:
         foreground = bool(owners.waiting)
-        pending_finalizers = finalizers(stored.object())
+        pending_finalizers = get_finalizers(stored.object())
         policy = "Background"
         if foreground and any(True for _ in self._store.by_owner(stored.uid)):
             policy = "Foreground"
@@ -223,12 +225,6 @@ class GarbageCollector(SweepingController):
         return Delete(
             resource_of(resource_type), stored.namespace, stored.name, stored.uid, propagation=policy, cause=cause
         )
-
-    def _classify_references(self, stored: ObjectRevision, resource_type: ResourceType) -> ClassifiedOwners:
-        owners = ClassifiedOwners()
-        for owner in _owner_references(stored):
-            self._classify_reference(stored, resource_type, owner, owners)
-        return owners
 
     def _classify_reference(
         self, stored: ObjectRevision, resource_type: ResourceType, owner: JsonObject, into: ClassifiedOwners
@@ -295,7 +291,7 @@ def _remove_owners_patch(stored: ObjectRevision, resource_type: ResourceType, ui
 
 
 def _remove_finalizer_patch(stored: ObjectRevision, resource_type: ResourceType, finalizer: str) -> Patch:
-    remaining = [name for name in finalizers(stored.object()) if name != finalizer]
+    remaining = [name for name in get_finalizers(stored.object()) if name != finalizer]
     return _metadata_patch(stored, resource_type, {"finalizers": remaining or None})
 
 

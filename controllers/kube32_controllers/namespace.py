@@ -5,6 +5,7 @@ Condition types, reasons and messages match the Kubernetes namespace controller.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
@@ -56,17 +57,10 @@ def reconcile_namespace(namespace: JsonObject, content: Sequence[RemainingObject
         COMPONENT, "NamespaceDeleted", f"namespace {name} is being deleted", object_ref("Namespace", namespace)
     )
     deletes: list[Action] = [
-        Delete(
-            resource_of(kind.resource_type),
-            name,
-            obj["metadata"]["name"],
-            obj["metadata"]["uid"],
-            continue_on_error=True,
-            cause=cause,
-        )
+        Delete(resource_of(kind.resource_type), name, meta["name"], meta["uid"], continue_on_error=True, cause=cause)
         for kind in content
         for obj in kind.objects
-        if "deletionTimestamp" not in obj["metadata"]
+        if "deletionTimestamp" not in (meta := obj["metadata"])
     ]
     old = namespace.get("status", {}).get("conditions", [])
     if deletes:
@@ -90,11 +84,7 @@ def _content_remaining(content: Sequence[RemainingObjects]) -> tuple[str, str, s
 
 
 def _finalizers_remaining(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
-    counts: dict[str, int] = {}
-    for kind in content:
-        for obj in kind.objects:
-            for finalizer in obj["metadata"].get("finalizers", []):
-                counts[finalizer] = counts.get(finalizer, 0) + 1
+    counts = Counter(name for kind in content for obj in kind.objects for name in obj["metadata"].get("finalizers", []))
     if not counts:
         return "False", "ContentHasNoFinalizers", "All content-preserving finalizers finished"
     parts = ", ".join(f"{finalizer} in {count} resource instances" for finalizer, count in sorted(counts.items()))
@@ -176,10 +166,9 @@ class NamespaceController(SweepingController):
         return reconcile_namespace(namespace, self._content(key), now)
 
     def _content(self, namespace: str) -> list[RemainingObjects]:
-        group_resources = (
-            group_resource for group_resource in self._table.group_resources() if group_resource not in self._computed
+        types = (
+            self._table.by_group_resource(key) for key in self._table.group_resources() if key not in self._computed
         )
-        types = (self._table.by_group_resource(group_resource) for group_resource in group_resources)
         kinds = (self._content_of(resource_type, namespace) for resource_type in types if resource_type.namespaced)
         return [kind for kind in kinds if kind.objects]
 

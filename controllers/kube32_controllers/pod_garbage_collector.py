@@ -128,9 +128,7 @@ class PodGarbageCollector(Controller):
         if lister.get(NODES, "", rest) is not None:
             self._missing_since.pop(rest, None)
             return ReconcileResult()
-        since = self._missing_since[rest] = min(
-            now, self._missing_since.get(rest, now)
-        )  # the clock may have been set back
+        since = self._missing_since[rest] = min(now, self._missing_since.get(rest, now))  # the clock can go back
         result = gc_orphaned(lister.by_field(PODS, "spec.nodeName", rest), since, now)
         if result == ReconcileResult():
             self._missing_since.pop(rest, None)

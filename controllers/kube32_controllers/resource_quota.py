@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from kube32_controllers.util.source import AllResourcesSource
+from kube32_controllers.util.source import AllResourcesSource, resource_of
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.quota_usage import group_resource_for, hard_limits, scoped_usage, total_usage
@@ -103,11 +103,5 @@ class ResourceQuotaController(SweepingController):
         if quota is None:
             return ReconcileResult()
         served = frozenset(self._table.group_resources())
-        types = [group_resource for group_resource in counted_types(quota) if group_resource in served]
-        return reconcile_quota(
-            quota, {group_resource: lister.list(self._resource(group_resource), namespace) for group_resource in types}
-        )
-
-    def _resource(self, group_resource: GroupResource) -> Resource:
-        resource_type = self._table.by_group_resource(group_resource)
-        return Resource(resource_type.group, resource_type.version, resource_type.plural)
+        types = {key: resource_of(self._table.by_group_resource(key)) for key in counted_types(quota) if key in served}
+        return reconcile_quota(quota, {key: lister.list(resource, namespace) for key, resource in types.items()})

@@ -67,11 +67,11 @@ def creation_events(pod: JsonObject) -> list[Emit]:
     return []
 
 
-def scheduled(now: str) -> JsonObject:
+def build_scheduled_condition(now: str) -> JsonObject:
     return {"type": "PodScheduled", "status": "True", "lastTransitionTime": now}
 
 
-def unschedulable(message: str, now: str, generation: int | None = None) -> JsonObject:
+def build_unschedulable_condition(message: str, now: str, generation: int | None = None) -> JsonObject:
     """Build the PodScheduled=False condition for the given generation of a pod."""
     condition = {
         "type": "PodScheduled",
@@ -107,7 +107,7 @@ def unschedulable_actions(pod: JsonObject, message: str, now: str) -> tuple[Acti
     """Return a FailedScheduling event, preceded by a status update if the condition has changed."""
     event = failed_event(pod, message)
     old = scheduled_condition(pod)
-    new = unschedulable(message, now, pod["metadata"].get("generation"))
+    new = build_unschedulable_condition(message, now, pod["metadata"].get("generation"))
     if all(old.get(key) == value for key, value in new.items() if key != "lastTransitionTime"):
         return (event,)
     status = with_condition(pod.get("status") or {}, new)
@@ -135,8 +135,8 @@ class Scheduler(SweepingController):
         self.framework = Framework(plugins)
         self.cache = self.framework.cache
         self._interval = interval
-        self._tries: dict[Attempt, int] = {}
-        self._swept = -1
+        self._attempt_counts: dict[Attempt, int] = {}
+        self._last_sweep_position = -1
         self._last_reported: tuple[int, str, int] | tuple[()] = ()
         self._has_backlog = False
 
@@ -153,9 +153,9 @@ class Scheduler(SweepingController):
             return []
         decision = self.framework.schedule(self.cache.read_incoming_pod(pod))
         if decision.node is None:
-            condition = unschedulable(decision.message, now, pod["metadata"].get("generation"))
+            condition = build_unschedulable_condition(decision.message, now, pod["metadata"].get("generation"))
         else:
-            condition = scheduled(now)
+            condition = build_scheduled_condition(now)
             pod["spec"]["nodeName"] = decision.node
         record_placement(pod, decision.placement(self.framework.runner_up() if decision.node is not None else None))
         pod["status"] = with_condition(pod.get("status") or {}, condition)
@@ -176,7 +176,7 @@ class Scheduler(SweepingController):
 
     def handle_heartbeat(self, event: Any) -> bool:
         """Request a pass if pods are pending and the cache has changed since the last one."""
-        return bool(self.cache.waiting) and self.cache.position != self._swept
+        return bool(self.cache.waiting) and self.cache.position != self._last_sweep_position
 
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
         """Yield the pending pods that can now be placed, in queue order, and then those with a new failure.
@@ -184,20 +184,22 @@ class Scheduler(SweepingController):
         Evaluation is lazy, so each pod sees the earlier bindings. None tells the runner to yield to the event loop.
         """
         waiting = sorted(self.cache.waiting.values(), key=lambda pod: pod.order)
-        self._tries = {pod.attempt: self._tries[pod.attempt] for pod in waiting if pod.attempt in self._tries}
-        unchanged, self._swept = self.cache.position == self._swept, self.cache.position
+        self._attempt_counts = {
+            pod.attempt: self._attempt_counts[pod.attempt] for pod in waiting if pod.attempt in self._attempt_counts
+        }
+        unchanged, self._last_sweep_position = self.cache.position == self._last_sweep_position, self.cache.position
         rejected = []
         for count, pod in enumerate(waiting, 1):
             if count % BATCH_SIZE == 0:
                 yield None
-            if unchanged and pod.attempt in self._tries and self.cache.position == self._swept:
+            if unchanged and pod.attempt in self._attempt_counts and self.cache.position == self._last_sweep_position:
                 continue
             if self.cache.waiting.get(pod.key) is not pod:
                 continue
             decision = self.framework.schedule(pod)
             if decision.node is not None or decision.nominated:
                 yield pod.key
-            elif pod.attempt not in self._tries or decision.message != pod.message:
+            elif pod.attempt not in self._attempt_counts or decision.message != pod.message:
                 rejected.append(pod)
         yield from self._limit_failures(rejected)
 
@@ -208,7 +210,7 @@ class Scheduler(SweepingController):
         """
         self._has_backlog = len(rejected) > MAX_FAILURES_PER_PASS
         if len(rejected) > MAX_FAILURES_PER_PASS:
-            self._swept = -1
+            self._last_sweep_position = -1
             later = [pod for pod in rejected if pod.order > self._last_reported]
             rejected = [*later, *rejected][:MAX_FAILURES_PER_PASS]
             self._last_reported = rejected[-1].order
@@ -223,7 +225,7 @@ class Scheduler(SweepingController):
         decision = self.framework.schedule(record)
         if decision.node is not None:
             return ReconcileResult(bind_actions(pod, decision.node, decision.placement(self.framework.runner_up())))
-        tries = self._tries[record.attempt] = self._tries.get(record.attempt, 0) + 1
+        tries = self._attempt_counts[record.attempt] = self._attempt_counts.get(record.attempt, 0) + 1
         requeue_at = now + retry_period(tries, len(self.cache.waiting), self._interval)
         if self._has_backlog and record.order == self._last_reported:
             requeue_at = now + self._interval
@@ -245,7 +247,7 @@ class Scheduler(SweepingController):
 def _nominate(pod: JsonObject, decision: Decision, now: str) -> tuple[Action, ...]:
     status = pod.get("status") or {}
     if (status.get("nominatedNodeName") or "") != decision.nominated:
-        condition = unschedulable(decision.message, now, pod["metadata"].get("generation"))
+        condition = build_unschedulable_condition(decision.message, now, pod["metadata"].get("generation"))
         changed = with_condition(_with_nomination(status, decision.nominated), condition)
         return _update(pod, changed), failed_event(pod, decision.message)
     actions = unschedulable_actions(pod, decision.message, now)
@@ -261,7 +263,7 @@ def _evict(victim: JsonObject, preemptor: JsonObject, node: str, now: str) -> tu
     message = f"Preempted by pod {preemptor['metadata']['uid']} on node {node}"
     preemptor_key = f"{preemptor['metadata']['namespace']}/{preemptor['metadata']['name']}"
     text = f"it made room on {node} for the higher-priority pod {preemptor_key}"
-    cause = Cause(COMPONENT, "Preempted", text, about=object_ref("Pod", preemptor))
+    cause = Cause(COMPONENT, "Preempted", text, trigger=object_ref("Pod", preemptor))
     return (
         replace(_update(victim, with_condition(status, target)), cause=cause),
         Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause),

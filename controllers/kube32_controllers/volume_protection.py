@@ -58,13 +58,10 @@ def reconcile_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> Rec
 
 def reconcile_volume(volume: JsonObject | None) -> ReconcileResult:
     """Release a terminating PersistentVolume unless it is Bound."""
-    if (
-        volume is None
-        or not _is_deletion_candidate(VOLUMES, volume)
-        or (volume.get("status") or {}).get("phase") == "Bound"
-    ):
+    if volume is None or not _is_deletion_candidate(VOLUMES, volume):
         return ReconcileResult()
-    return _remove_finalizer(VOLUMES, volume)
+    used = (volume.get("status") or {}).get("phase") == "Bound"
+    return ReconcileResult() if used else _remove_finalizer(VOLUMES, volume)
 
 
 def attributes_class_name(obj: JsonObject) -> str:
@@ -78,11 +75,8 @@ def reconcile_attributes_class(volume_class: JsonObject | None, users: Iterable[
     if volume_class is None or not _is_deletion_candidate(CLASSES, volume_class):
         return ReconcileResult()
     name = volume_class["metadata"]["name"]
-    return (
-        ReconcileResult()
-        if any(attributes_class_name(user) == name for user in users)
-        else _remove_finalizer(CLASSES, volume_class)
-    )
+    used = any(attributes_class_name(user) == name for user in users)
+    return ReconcileResult() if used else _remove_finalizer(CLASSES, volume_class)
 
 
 class VolumeProtectionController(Controller):
@@ -100,11 +94,8 @@ class VolumeProtectionController(Controller):
         elif resource == CLASSES:
             yield f"class/{metadata['name']}"
         else:
-            yield (
-                f"claim/{metadata['namespace']}/{metadata['name']}"
-                if resource == CLAIMS
-                else f"volume/{metadata['name']}"
-            )
+            prefix = f"claim/{metadata['namespace']}" if resource == CLAIMS else "volume"
+            yield f"{prefix}/{metadata['name']}"
             if attributes_class_name(obj):
                 yield f"class/{attributes_class_name(obj)}"
 
@@ -117,7 +108,5 @@ class VolumeProtectionController(Controller):
         if kind == "volume":
             return reconcile_volume(lister.get(VOLUMES, "", rest))
         volume_class = lister.get(CLASSES, "", rest)
-        return reconcile_attributes_class(
-            volume_class,
-            (*lister.list(CLAIMS), *lister.list(VOLUMES)) if _is_deletion_candidate(CLASSES, volume_class) else (),
-        )
+        users = (*lister.list(CLAIMS), *lister.list(VOLUMES)) if _is_deletion_candidate(CLASSES, volume_class) else ()
+        return reconcile_attributes_class(volume_class, users)

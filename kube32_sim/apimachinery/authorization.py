@@ -129,18 +129,18 @@ ALWAYS_ALLOW = AlwaysAllowAuthorizer()
 class AdminAuthorizer:
     """Authorizer that grants full access to the users in `names` and has no opinion on others.
 
-    If `certified` is true, users with a client certificate also have full access.
+    If `allow_certificates` is true, users with a client certificate also have full access.
     """
 
     rule_resolver = EMPTY_RULE_RESOLVER
 
-    def __init__(self, names: Iterable[str], *, certified: bool = False) -> None:
+    def __init__(self, names: Iterable[str], *, allow_certificates: bool = False) -> None:
         self._names = frozenset(names)
-        self._certified = certified
+        self._allow_certificates = allow_certificates
 
     def decide(self, user: User, attributes: Attributes) -> Decision:
         if self._is_admin(user):
-            credential = "certificate" if user.certified else "token from the token file"
+            credential = "certificate" if user.has_client_certificate else "token from the token file"
             return Decision(True, f"kube32-sim: every user with a {credential} is an administrator")
         return NO_OPINION
 
@@ -148,7 +148,7 @@ class AdminAuthorizer:
         return ALLOW_ALL_RULES if self._is_admin(user) else SubjectRules((), ())
 
     def _is_admin(self, user: User) -> bool:
-        return user.name in self._names or (self._certified and user.certified)
+        return user.name in self._names or (self._allow_certificates and user.has_client_certificate)
 
 
 class AlwaysDenyAuthorizer:

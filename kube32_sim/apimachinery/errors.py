@@ -74,8 +74,6 @@ def collect_field_errors(validate: Callable[[], list[FieldError]]) -> list[Field
 
 def go_value(value: Any) -> str:
     """Format a value as Go's field errors do: strings quoted, other values as compact JSON."""
-    if isinstance(value, str):
-        return json.dumps(value, ensure_ascii=False)
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
 
 
@@ -174,20 +172,12 @@ def qualified_resource(group: str, plural: str) -> str:
 
 
 def _status_details(group: str, kind: str, name: str) -> JsonObject:
-    details: JsonObject = {}
-    if name:
-        details["name"] = name
-    if group:
-        details["group"] = group
-    if kind:
-        details["kind"] = kind
-    return details
+    return {key: value for key, value in (("name", name), ("group", group), ("kind", kind)) if value}
 
 
 def not_found(group: str, plural: str, name: str) -> ApiError:
-    return ApiError(
-        404, "NotFound", f'{qualified_resource(group, plural)} "{name}" not found', _status_details(group, plural, name)
-    )
+    message = f'{qualified_resource(group, plural)} "{name}" not found'
+    return ApiError(404, "NotFound", message, _status_details(group, plural, name))
 
 
 def path_not_found() -> ApiError:
@@ -219,9 +209,8 @@ def invalid(group: str, kind: str, name: str, errors: Sequence[FieldError]) -> A
     """Return a 422 for one or more field errors. `kind` is the object's kind, not its plural."""
     details = _status_details(group, kind, name)
     details["causes"] = [{"reason": e.reason, "message": e.message, "field": e.field} for e in errors]
-    return ApiError(
-        422, "Invalid", f'{qualified_resource(group, kind)} "{name}" is invalid: {aggregate(errors)}', details
-    )
+    message = f'{qualified_resource(group, kind)} "{name}" is invalid: {aggregate(errors)}'
+    return ApiError(422, "Invalid", message, details)
 
 
 def bad_request(message: str) -> ApiError:
@@ -246,9 +235,8 @@ def method_not_allowed() -> ApiError:
 def method_not_supported(group: str, plural: str, verb: str, reason: str = "") -> ApiError:
     """Return a 405 for a verb that a resource does not support, appending `reason` to upstream's message."""
     message = f'{verb} is not supported on resources of kind "{qualified_resource(group, plural)}"'
-    return ApiError(
-        405, "MethodNotAllowed", f"{message}: {reason}" if reason else message, _status_details(group, plural, "")
-    )
+    message = f"{message}: {reason}" if reason else message
+    return ApiError(405, "MethodNotAllowed", message, _status_details(group, plural, ""))
 
 
 def crd_terminating(group: str, plural: str, reason: str) -> ApiError:
@@ -327,10 +315,5 @@ def unavailable(message: str, retry_after: int | None = None) -> ApiError:
 def timeout_rv_too_large(requested: int, current: int) -> ApiError:
     """Return a 504 for a read at a resourceVersion that the server has not reached yet."""
     causes = [{"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}]
-    return ApiError(
-        504,
-        "Timeout",
-        f"Timeout: Too large resource version: {requested}, current: {current}",
-        {"causes": causes, "retryAfterSeconds": 1},
-        [("Retry-After", "1")],
-    )
+    message = f"Timeout: Too large resource version: {requested}, current: {current}"
+    return ApiError(504, "Timeout", message, {"causes": causes, "retryAfterSeconds": 1}, [("Retry-After", "1")])

@@ -128,12 +128,8 @@ def field_selector_for(text: str, resource_type: ResourceType) -> FieldSelector:
     aliases = _ALIASES.get((resource_type.group, resource_type.version, resource_type.kind), {})
     for requirement in selector.requirements:
         path = requirement.path
-        if (
-            path != "metadata.name"
-            and path not in resource_type.fields
-            and path not in aliases
-            and not _is_namespace_field(path, resource_type)
-        ):
+        is_known = path == "metadata.name" or path in resource_type.fields or path in aliases
+        if not is_known and not _is_namespace_field(path, resource_type):
             raise _unknown_field_error(path, resource_type)
     if not aliases:
         return selector
@@ -143,7 +139,7 @@ def field_selector_for(text: str, resource_type: ResourceType) -> FieldSelector:
 def _is_namespace_field(path: str, resource_type: ResourceType) -> bool:
     """Check for metadata.namespace, which all types support except cluster-scoped ones with their own fields."""
     return path == "metadata.namespace" and (
-        resource_type.namespaced or not (resource_type.fields or resource_type.names_in_list)
+        resource_type.namespaced or not (resource_type.fields or resource_type.unstructured)
     )
 
 
@@ -154,7 +150,7 @@ def _unknown_field_error(path: str, resource_type: ResourceType) -> ApiError:
         return bad_request(
             f"field label not supported for {resource_type.api_version}, Kind={resource_type.kind}: {path}"
         )
-    if resource_type.fields or resource_type.names_in_list:
+    if resource_type.fields or resource_type.unstructured:
         return bad_request(f"field label not supported: {path}")
     supported = '"metadata.name", "metadata.namespace"'
     return bad_request(f"{go_value(path)} is not a known field selector: only {supported}")

@@ -61,11 +61,8 @@ def field_reader(resource_type: ResourceType) -> Callable[[JsonObject], tuple[st
     strategy_fields = resource_type.strategy.fields
     paths = [(_FIELD_ALIASES.get(path, path).split("."), _ZERO_VALUES.get(path, "")) for path in resource_type.fields]
     readers = [(parts[0], parts[1:], zero) for parts, zero in paths]
-    source = (
-        resource_type.fields.index("source")
-        if resource_type.kind == "Event" and "source" in resource_type.fields
-        else None
-    )
+    has_source = resource_type.kind == "Event" and "source" in resource_type.fields
+    source = resource_type.fields.index("source") if has_source else None
 
     def read(obj: JsonObject) -> tuple[str, ...]:
         computed = strategy_fields(obj)

@@ -40,7 +40,7 @@ class RequestInfo(NamedTuple):
         prefix: `api`, `apis`, or the name of a health endpoint.
         namespace: Empty for cluster-scoped resources, including namespaces.
         rest: The path after the subresource, or after the first segment for openapi and health.
-        old_watch: Whether the path uses the deprecated `/watch/` prefix.
+        legacy_watch: Whether the path uses the deprecated `/watch/` prefix.
     """
 
     kind: str
@@ -54,7 +54,7 @@ class RequestInfo(NamedTuple):
     name: str = ""
     subresource: str = ""
     rest: str = ""
-    old_watch: bool = False
+    legacy_watch: bool = False
 
 
 class RequestTarget(NamedTuple):
@@ -123,8 +123,8 @@ def _parse_api_path(method: str, path: str, query: Query, group: str, parts: lis
         return RequestInfo("discovery", method.lower(), path, prefix, group, version)
     version = parts[0]
     start = 1
-    old_watch = parts[1] == "watch" and len(parts) > 2
-    if old_watch:
+    legacy_watch = parts[1] == "watch" and len(parts) > 2
+    if legacy_watch:
         start = 2
     namespace = ""
     if parts[start] == "namespaces" and len(parts) > start + 2 and parts[start + 2] not in ("status", "finalize"):
@@ -135,14 +135,14 @@ def _parse_api_path(method: str, path: str, query: Query, group: str, parts: lis
     name = parts[start + 1] if count > start + 1 else ""
     subresource = parts[start + 2] if count > start + 2 else ""
     rest = "/".join(parts[start + 3 :]) if count > start + 3 else ""
-    if old_watch:
+    if legacy_watch:
         verb = "watch" if method == "GET" else method.lower()
     elif name or subresource:
         verb = _VERBS.get(method) or method.lower()
     else:
         verb = _collection_verb(method, query)
     return RequestInfo(
-        "resource", verb, path, prefix, group, version, plural, namespace, name, subresource, rest, old_watch
+        "resource", verb, path, prefix, group, version, plural, namespace, name, subresource, rest, legacy_watch
     )
 
 
@@ -167,7 +167,7 @@ def resolve(table: ResourceTable, info: RequestInfo) -> RequestTarget:
     all_namespaces = resource_type.namespaced and not info.namespace
     if all_namespaces and info.name and "/namespaces//" in info.path:
         raise bad_request("Namespace parameter required.")
-    if not info.old_watch and not _is_served(resource_type, info, all_namespaces):
+    if not info.legacy_watch and not _is_served(resource_type, info, all_namespaces):
         raise path_not_found()
     if info.subresource:
         target = RequestTarget(resource_type, _resolve_subresource(resource_type, info))
@@ -203,14 +203,12 @@ def _resolve_subresource(resource_type: ResourceType, info: RequestInfo) -> Subr
     subresource = resource_type.subresource(info.subresource)
     if subresource is None and resource_type.custom is not None:
         raise not_found(resource_type.group, resource_type.plural, info.name)
-    if subresource is None or info.old_watch or (info.rest and info.subresource != "proxy"):
+    if subresource is None or info.legacy_watch or (info.rest and info.subresource != "proxy"):
         raise path_not_found()
     if info.verb not in subresource.verbs:
-        raise (
-            method_not_allowed()
-            if resource_type.custom is None
-            else method_not_supported(resource_type.group, resource_type.plural, info.verb)
-        )
+        if resource_type.custom is None:
+            raise method_not_allowed()
+        raise method_not_supported(resource_type.group, resource_type.plural, info.verb)
     return subresource
 
 
@@ -218,7 +216,7 @@ def _is_verb_allowed(resource_type: ResourceType, info: RequestInfo, all_namespa
     verb = info.verb
     if verb not in resource_type.verbs:
         return False
-    if info.old_watch:
+    if info.legacy_watch:
         return verb == "watch"
     if info.name:
         return verb in _OBJECT_VERBS
@@ -239,11 +237,9 @@ def not_found_is_plain(table: ResourceTable, info: RequestInfo) -> bool:
         return all(other.custom is not None for other in table.resource_types(info.group))
     if resource_type.custom is None:
         return False
-    return (
-        not resource_type.namespaced
-        if info.namespace
-        else resource_type.namespaced and info.verb not in _ALL_NAMESPACES_VERBS
-    )
+    if info.namespace:
+        return not resource_type.namespaced
+    return resource_type.namespaced and info.verb not in _ALL_NAMESPACES_VERBS
 
 
 PLAIN_NOT_FOUND_MSG = "404 page not found\n"
@@ -251,11 +247,7 @@ PLAIN_NOT_FOUND_MSG = "404 page not found\n"
 
 def build_path(resource_type: ResourceType, namespace: str = "", name: str = "", subresource: str = "") -> str:
     """Return the URL path of a collection, object or subresource. Names are not escaped."""
-    path = (
-        f"/apis/{resource_type.group}/{resource_type.version}"
-        if resource_type.group
-        else f"/api/{resource_type.version}"
-    )
+    path = f"/{'apis' if resource_type.group else 'api'}/{resource_type.api_version}"
     if namespace:
         path = f"{path}/namespaces/{namespace}"
     path = f"{path}/{resource_type.plural}"

@@ -100,10 +100,8 @@ def sub(left: Quantity, right: Quantity) -> Quantity:
 
 
 def _parse(text: str) -> Quantity:
-    if not text:
-        raise QuantityError(INVALID_FORMAT_MSG)
     match = _SYNTAX.fullmatch(text)
-    if match is None:
+    if not text or match is None:
         raise QuantityError(INVALID_FORMAT_MSG)
     sign, whole, _, fraction, suffix = match.groups()
     whole, fraction = whole or "0", fraction or ""

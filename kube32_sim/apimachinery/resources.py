@@ -112,7 +112,7 @@ class ResourceType:
     generation: bool = False
     strategy: Strategy = field(default=None)  # type: ignore[assignment]  # filled by builtin.py
     columns: Columns | None = None
-    names_in_list: bool = False  # custom resources carry apiVersion and kind in list items
+    unstructured: bool = False  # custom resources carry apiVersion and kind in list items
     list_kind: str = ""
     custom: CustomSchema | None = None
     api_version: str = field(init=False)
@@ -140,14 +140,14 @@ def _strip_schema(resource_type: ResourceType) -> ResourceType:
 
 
 class ResourceTable:
-    """The current resource types, indexed by path and kind. `changed` counts additions and removals."""
+    """The current resource types, indexed by path and kind. `generation` counts additions and removals."""
 
     def __init__(self, resource_types: Iterable[ResourceType] = ()) -> None:
         self._by_path: dict[tuple[str, str, str], ResourceType] = {}
         self._by_kind: dict[tuple[str, str, str], ResourceType] = {}
         self._by_group_resource: dict[tuple[str, str], ResourceType] = {}
         self._removed: dict[tuple[str, str], ResourceType] = {}
-        self.changed = 0
+        self.generation = 0
         for resource_type in resource_types:
             self.add(resource_type)
 
@@ -158,7 +158,7 @@ class ResourceTable:
             self._by_kind[resource_type.group, resource_type.version, resource_type.kind] = resource_type
         if resource_type.stored:
             self._by_group_resource.setdefault(resource_type.group_resource, resource_type)
-        self.changed += 1
+        self.generation += 1
 
     def remove(self, resource_type: ResourceType) -> None:
         if resource_type.verbs:
@@ -170,7 +170,7 @@ class ResourceTable:
             self._removed[resource_type.group_resource] = _strip_schema(resource_type)
             if len(self._removed) > MAX_REMOVED_TYPES:
                 del self._removed[next(iter(self._removed))]
-        self.changed += 1
+        self.generation += 1
 
     def by_path(self, group: str, version: str, plural: str) -> ResourceType | None:
         return self._by_path.get((group, version, plural))
@@ -193,22 +193,14 @@ class ResourceTable:
     def group_resources(self) -> Sequence[tuple[str, str]]:
         return tuple(self._by_group_resource)
 
-    def expect(self, group_resource: tuple[str, str]) -> bool:
+    def ensure_known(self, group_resource: tuple[str, str]) -> bool:
         """Return whether a type exists for `group_resource`, registering a placeholder if none is known.
 
         The store can receive a custom resource before its CRD has been processed.
         """
         if group_resource not in self._by_group_resource and group_resource not in self._removed:
-            resource_type = ResourceType(
-                group_resource[0],
-                "",
-                "",
-                group_resource[1],
-                "",
-                namespaced=True,
-                schema="",
-                group_resource=group_resource,
-            )
+            group, plural = group_resource
+            resource_type = ResourceType(group, "", "", plural, "", True, schema="", group_resource=group_resource)
             self._removed[group_resource] = _strip_schema(resource_type)
         return group_resource in self._by_group_resource
 

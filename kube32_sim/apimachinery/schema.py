@@ -27,7 +27,7 @@ def register(provider: Callable[[], Mapping[str, JsonObject]]) -> None:
     """Add the definitions of an API group. The provider is called when definitions are next needed."""
     _providers.append(provider)
     all_definitions.cache_clear()
-    _keys_by_kind.cache_clear()
+    kinds.cache_clear()
 
 
 @cache
@@ -49,7 +49,8 @@ def definition(key: str) -> JsonObject:
 
 
 @cache
-def _keys_by_kind() -> dict[tuple[str, str, str], str]:
+def kinds() -> dict[tuple[str, str, str], str]:
+    """Return the definition key of every known (group, version, kind)."""
     keys = {}
     for key, entry in all_definitions().items():
         for kind in entry.get(_GVK_EXTENSION, ()):
@@ -59,16 +60,11 @@ def _keys_by_kind() -> dict[tuple[str, str, str], str]:
 
 def key_for(group: str, version: str, kind: str) -> str | None:
     """Return the definition key of a kind, if any. Kinds such as DeleteOptions exist in every group."""
-    return _keys_by_kind().get((group, version, kind))
-
-
-def kinds() -> Mapping[tuple[str, str, str], str]:
-    """Return the definition key of every known (group, version, kind)."""
-    return _keys_by_kind()
+    return kinds().get((group, version, kind))
 
 
 def is_registered(group: str, version: str, kind: str) -> bool:
-    return (group, version, kind) in _keys_by_kind()
+    return (group, version, kind) in kinds()
 
 
 def ref_key(schema: JsonObject) -> str | None:

@@ -69,15 +69,15 @@ class Strategy:
 
     # A PUT to a missing object creates it (upstream: AllowCreateOnUpdate).
     create_on_update = False
-    #: PUT without resourceVersion is accepted (upstream: AllowUnconditionalUpdate).
+    # PUT without resourceVersion is accepted (upstream: AllowUnconditionalUpdate).
     unconditional_update = True
     # A status write counts as a report even if it changes nothing (see `Registry`).
     status_is_report = False
     # A DELETE that only marks the object also increments its generation and sets its grace period.
-    counts_deletion = True
+    deletion_bumps_generation = True
     # DELETE returns the deleted object instead of a Status (upstream: ReturnDeletedObject).
     returns_deleted = False
-    #: DELETE without a propagationPolicy orphans dependents (upstream's old default of some kinds).
+    # DELETE without a propagationPolicy orphans dependents (upstream's old default of some kinds).
     orphans_by_default = False
     # The warning for a DELETE that orphans dependents by default.
     orphan_warning = ""

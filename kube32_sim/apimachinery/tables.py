@@ -12,7 +12,7 @@ from typing import Any, Literal
 
 import orjson
 
-from kube32_sim.apimachinery.errors import ApiError, bad_request
+from kube32_sim.apimachinery.errors import bad_request
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 
@@ -44,15 +44,6 @@ class ColumnDefinition:
     format: str = ""
     priority: int = 0
 
-    def json(self) -> JsonObject:
-        return {
-            "name": self.name,
-            "type": self.type,
-            "format": self.format,
-            "description": self.description,
-            "priority": self.priority,
-        }
-
 
 def _no_conditions(_: JsonObject) -> Sequence[JsonObject]:
     return ()
@@ -68,7 +59,9 @@ class Columns:
     encoded: bytes = field(init=False, repr=False)
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "encoded", orjson.dumps([definition.json() for definition in self.definitions]))
+        keys = ("name", "type", "format", "description", "priority")
+        columns = [{key: getattr(definition, key) for key in keys} for definition in self.definitions]
+        object.__setattr__(self, "encoded", orjson.dumps(columns))
 
 
 def human_duration(seconds: float) -> str:
@@ -160,12 +153,8 @@ def parse_include(value: str) -> IncludePolicy:
         return "None"
     if value == "Object":
         return "Object"
-    raise invalid_include_error(value)
-
-
-def invalid_include_error(value: str) -> ApiError:
     quoted = orjson.dumps(value).decode()
-    return bad_request(
+    raise bad_request(
         f"Unable to convert to Table as requested: includeObject: Invalid value: {quoted}: "
         "must be 'Metadata', 'Object', 'None', or empty"
     )

@@ -16,7 +16,7 @@ class User:
     uid: str = ""
     groups: tuple[str, ...] = ()
     extra: Mapping[str, Sequence[str]] = field(default_factory=dict)
-    certified: bool = False  # authenticated by a client certificate
+    has_client_certificate: bool = False
 
     @property
     def anonymous(self) -> bool:

@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.names import validate_path_segment
 from kube32_sim.apis.base_strategies import ConditionalUpdateStrategy
+from kube32_sim.apis.validation import validate_format
 
 
 def validate_api_service(obj: JsonObject) -> list[FieldError]:
@@ -23,8 +24,8 @@ def validate_api_service(obj: JsonObject) -> list[FieldError]:
     if not group and version != "v1":
         errors.append(required("spec.group", "only v1 may have an empty group and it better be legacy kube"))
     if group:
-        errors += [invalid_value("spec.group", group, reason) for reason in names.validate_dns1123_subdomain(group)]
-    errors += [invalid_value("spec.version", version, reason) for reason in names.validate_dns1035_label(version)]
+        errors += validate_format(group, names.validate_dns1123_subdomain, "spec.group")
+    errors += validate_format(version, names.validate_dns1035_label, "spec.version")
     for field, maximum in (("groupPriorityMinimum", 20000), ("versionPriority", 1000)):
         value = spec.get(field, 0)
         if not 0 < value <= maximum:
@@ -91,11 +92,8 @@ class ApiServiceStrategy(ConditionalUpdateStrategy):
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
         remote = (obj.get("spec") or {}).get("service")
-        obj["status"] = {
-            "conditions": [
-                (_NOT_FORWARDED_CONDITION if remote else _LOCAL_CONDITION) | {"lastTransitionTime": context.now}
-            ]
-        }
+        condition = _NOT_FORWARDED_CONDITION if remote else _LOCAL_CONDITION
+        obj["status"] = {"conditions": [condition | {"lastTransitionTime": context.now}]}
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
         return validate_path_segment(name, prefix=prefix)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, required
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
+from kube32_sim.apis.validation import validate_format
 
 _SYSTEM_METADATA_FIELDS = frozenset(("uid", "creationTimestamp", "deletionTimestamp", "selfLink", "managedFields"))
 """Fields that are ignored when checking that a review's metadata is empty."""
@@ -17,20 +18,13 @@ def validate_self_access(obj: JsonObject) -> list[FieldError]:
 
 def validate_subject_access(obj: JsonObject) -> list[FieldError]:
     spec = obj.get("spec") or {}
-    return [
-        *_validate_attributes(spec),
-        *_validate_subject(spec),
-        *_validate_selectors(spec),
-        *_validate_metadata(obj, "must be empty"),
-    ]
+    errors = [*_validate_attributes(spec), *_validate_subject(spec), *_validate_selectors(spec)]
+    return errors + _validate_metadata(obj, "must be empty")
 
 
 def validate_local_access(obj: JsonObject) -> list[FieldError]:
     spec, namespace = obj.get("spec") or {}, obj["metadata"].get("namespace", "")
-    without_namespace = {
-        **obj,
-        "metadata": {key: value for key, value in obj["metadata"].items() if key != "namespace"},
-    }
+    without_namespace = {"metadata": {**obj["metadata"], "namespace": ""}}
     errors = [*_validate_attributes(spec), *_validate_subject(spec), *_validate_selectors(spec)]
     if _validate_metadata(without_namespace, ""):
         errors += _validate_metadata(obj, "must be empty except for namespace")
@@ -39,11 +33,8 @@ def validate_local_access(obj: JsonObject) -> list[FieldError]:
         field_path = "spec.resourceAttributes.namespace"
         errors.append(invalid_value(field_path, resource.get("namespace", ""), "must match metadata.namespace"))
     if non_resource is not None:
-        errors.append(
-            invalid_value(
-                "spec.nonResourceAttributes", _format_non_resource(non_resource), "disallowed on this kind of request"
-            )
-        )
+        reason = "disallowed on this kind of request"
+        errors.append(invalid_value("spec.nonResourceAttributes", _format_non_resource(non_resource), reason))
     return errors
 
 
@@ -113,9 +104,7 @@ def _validate_requirement(requirement: JsonObject, path: str, *, is_label_select
         reason = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"
         errors.append(forbidden_field(f"{path}.values", reason))
     if is_label_selector:
-        errors += [invalid_value(f"{path}.key", key, reason) for reason in validate_qualified_name(key)]
+        errors += validate_format(key, validate_qualified_name, f"{path}.key")
         for index, value in enumerate(values):
-            errors += [
-                invalid_value(f"{path}.values[{index}]", value, reason) for reason in validate_label_value(value)
-            ]
+            errors += validate_format(value, validate_label_value, f"{path}.values[{index}]")
     return errors

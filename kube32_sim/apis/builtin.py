@@ -6,7 +6,6 @@ Groups are listed in kube-apiserver's discovery order. To add a type, add a `_Ki
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import cache
 
@@ -53,7 +52,6 @@ class _Kind:
 class _GroupVersion:
     group: str
     version: str
-    schema_prefix: str
     kinds: tuple[_Kind, ...]
 
 
@@ -202,82 +200,54 @@ _SIM = (
     _Kind("Snapshot", namespaced=False, verbs=CREATE, stored=False),
     _Kind("SchedulingPreview", namespaced=False, verbs=CREATE, stored=False),
 )
+_AUTHENTICATION = (
+    _Kind("SelfSubjectReview", namespaced=False, verbs=CREATE, stored=False),
+    _Kind("TokenReview", namespaced=False, verbs=CREATE, stored=False),
+)
+_BATCH = (
+    _Kind("CronJob", "cj", "all", subs=_STATUS, generation=True),
+    _Kind("Job", "", "all", subs=_STATUS, fields="status.successful", generation=True),
+)
+_CSR = _Kind("CertificateSigningRequest", "csr", namespaced=False, subs=_CSR_SUBRESOURCES, fields="spec.signerName")
+_API_SERVICE = _Kind("APIService", "", _EXTENSION, namespaced=False, subs=_STATUS)
 _CRD = _Kind("CustomResourceDefinition", "crd crds", _EXTENSION, namespaced=False, subs=_STATUS, generation=True)
 
 _GROUP_VERSIONS = (
-    _GroupVersion("", "v1", "io.k8s.api.core.v1", _CORE),
-    _GroupVersion(
-        "apiregistration.k8s.io",
-        "v1",
-        "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1",
-        (_Kind("APIService", "", _EXTENSION, namespaced=False, subs=_STATUS),),
-    ),
-    _GroupVersion("apps", "v1", "io.k8s.api.apps.v1", _APPS),
-    _GroupVersion("events.k8s.io", "v1", "io.k8s.api.events.v1", (_EVENTS_V1_EVENT,)),
-    _GroupVersion(
-        "authentication.k8s.io",
-        "v1",
-        "io.k8s.api.authentication.v1",
-        (
-            _Kind("SelfSubjectReview", namespaced=False, verbs=CREATE, stored=False),
-            _Kind("TokenReview", namespaced=False, verbs=CREATE, stored=False),
-        ),
-    ),
-    _GroupVersion("authorization.k8s.io", "v1", "io.k8s.api.authorization.v1", _AUTHORIZATION),
-    _GroupVersion("autoscaling", "v2", "io.k8s.api.autoscaling.v2", (_HPA,)),
-    _GroupVersion("autoscaling", "v1", "io.k8s.api.autoscaling.v1", (_HPA,)),
-    _GroupVersion(
-        "batch",
-        "v1",
-        "io.k8s.api.batch.v1",
-        (
-            _Kind("CronJob", "cj", "all", subs=_STATUS, generation=True),
-            _Kind("Job", "", "all", subs=_STATUS, fields="status.successful", generation=True),
-        ),
-    ),
-    _GroupVersion(
-        "certificates.k8s.io",
-        "v1",
-        "io.k8s.api.certificates.v1",
-        (
-            _Kind(
-                "CertificateSigningRequest", "csr", namespaced=False, subs=_CSR_SUBRESOURCES, fields="spec.signerName"
-            ),
-        ),
-    ),
-    _GroupVersion("networking.k8s.io", "v1", "io.k8s.api.networking.v1", _NETWORKING),
-    _GroupVersion(
-        "policy",
-        "v1",
-        "io.k8s.api.policy.v1",
-        (_Kind("PodDisruptionBudget", "pdb", subs=_STATUS, generation=True),),
-    ),
-    _GroupVersion("rbac.authorization.k8s.io", "v1", "io.k8s.api.rbac.v1", _RBAC),
-    _GroupVersion("storage.k8s.io", "v1", "io.k8s.api.storage.v1", _STORAGE),
-    _GroupVersion("admissionregistration.k8s.io", "v1", "io.k8s.api.admissionregistration.v1", _ADMISSION),
-    _GroupVersion(
-        "apiextensions.k8s.io",
-        "v1",
-        "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1",
-        (_CRD,),
-    ),
-    _GroupVersion(
-        "scheduling.k8s.io",
-        "v1",
-        "io.k8s.api.scheduling.v1",
-        (_Kind("PriorityClass", "pc", namespaced=False, generation=True),),
-    ),
-    _GroupVersion("coordination.k8s.io", "v1", "io.k8s.api.coordination.v1", (_Kind("Lease"),)),
-    _GroupVersion("node.k8s.io", "v1", "io.k8s.api.node.v1", (_Kind("RuntimeClass", namespaced=False),)),
-    _GroupVersion("discovery.k8s.io", "v1", "io.k8s.api.discovery.v1", (_Kind("EndpointSlice", generation=True),)),
-    _GroupVersion("flowcontrol.apiserver.k8s.io", "v1", "io.k8s.api.flowcontrol.v1", _FLOW_CONTROL),
-    _GroupVersion("resource.k8s.io", "v1", "io.k8s.api.resource.v1", _RESOURCE),
-    _GroupVersion(sim.GROUP, sim.VERSION, sim.PREFIX, _SIM),
+    _GroupVersion("", "v1", _CORE),
+    _GroupVersion("apiregistration.k8s.io", "v1", (_API_SERVICE,)),
+    _GroupVersion("apps", "v1", _APPS),
+    _GroupVersion("events.k8s.io", "v1", (_EVENTS_V1_EVENT,)),
+    _GroupVersion("authentication.k8s.io", "v1", _AUTHENTICATION),
+    _GroupVersion("authorization.k8s.io", "v1", _AUTHORIZATION),
+    _GroupVersion("autoscaling", "v2", (_HPA,)),
+    _GroupVersion("autoscaling", "v1", (_HPA,)),
+    _GroupVersion("batch", "v1", _BATCH),
+    _GroupVersion("certificates.k8s.io", "v1", (_CSR,)),
+    _GroupVersion("networking.k8s.io", "v1", _NETWORKING),
+    _GroupVersion("policy", "v1", (_Kind("PodDisruptionBudget", "pdb", subs=_STATUS, generation=True),)),
+    _GroupVersion("rbac.authorization.k8s.io", "v1", _RBAC),
+    _GroupVersion("storage.k8s.io", "v1", _STORAGE),
+    _GroupVersion("admissionregistration.k8s.io", "v1", _ADMISSION),
+    _GroupVersion("apiextensions.k8s.io", "v1", (_CRD,)),
+    _GroupVersion("scheduling.k8s.io", "v1", (_Kind("PriorityClass", "pc", namespaced=False, generation=True),)),
+    _GroupVersion("coordination.k8s.io", "v1", (_Kind("Lease"),)),
+    _GroupVersion("node.k8s.io", "v1", (_Kind("RuntimeClass", namespaced=False),)),
+    _GroupVersion("discovery.k8s.io", "v1", (_Kind("EndpointSlice", generation=True),)),
+    _GroupVersion("flowcontrol.apiserver.k8s.io", "v1", _FLOW_CONTROL),
+    _GroupVersion("resource.k8s.io", "v1", _RESOURCE),
+    _GroupVersion(sim.GROUP, sim.VERSION, _SIM),
 )
 
 GROUP_ORDER = tuple(dict.fromkeys(version.group for version in _GROUP_VERSIONS))
 """Built-in API groups in priority order. Other groups follow them alphabetically."""
 
+# Groups whose schemas are not named `io.k8s.api.<group>.<version>.<kind>`.
+_SCHEMA_PREFIXES = {
+    "": "io.k8s.api.core.v1",
+    "apiregistration.k8s.io": "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1",
+    "apiextensions.k8s.io": "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1",
+    sim.GROUP: sim.PREFIX,
+}
 _DEPRECATION_WARNINGS = {
     ("", "v1", "componentstatuses"): "v1 ComponentStatus is deprecated in v1.19+",
     ("", "v1", "endpoints"): "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",
@@ -304,6 +274,7 @@ def pluralize_kind(kind: str) -> str:
 def _build_resource_type(version: _GroupVersion, kind: _Kind) -> ResourceType:
     plural = pluralize_kind(kind.kind)
     group = version.group if kind.storage_group is None else kind.storage_group
+    prefix = _SCHEMA_PREFIXES.get(version.group, f"io.k8s.api.{version.group.partition('.')[0]}.{version.version}")
     return ResourceType(
         group=version.group,
         version=version.version,
@@ -311,7 +282,7 @@ def _build_resource_type(version: _GroupVersion, kind: _Kind) -> ResourceType:
         plural=plural,
         singular=kind.kind.lower(),
         namespaced=kind.namespaced,
-        schema=f"{version.schema_prefix}.{kind.kind}",
+        schema=f"{prefix}.{kind.kind}",
         short_names=tuple(kind.short_names.split()),
         categories=tuple(kind.category.split()),
         verbs=kind.verbs,
@@ -325,13 +296,9 @@ def _build_resource_type(version: _GroupVersion, kind: _Kind) -> ResourceType:
     )
 
 
-def _build_resource_types(versions: Iterable[_GroupVersion]) -> Iterator[ResourceType]:
-    return (_build_resource_type(version, kind) for version in versions for kind in version.kinds)
-
-
 @cache
 def _builtin_resource_types() -> tuple[ResourceType, ...]:
-    return tuple(_build_resource_types(_GROUP_VERSIONS))
+    return tuple(_build_resource_type(version, kind) for version in _GROUP_VERSIONS for kind in version.kinds)
 
 
 def builtin_table() -> ResourceTable:

@@ -23,6 +23,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.names import validate_path_segment
 from kube32_sim.apis.base_strategies import SpecStrategy
+from kube32_sim.apis.validation import validate_enum
 
 _USAGES = (
     "any",
@@ -106,10 +107,7 @@ def _validate_request_conditions(conditions: list[JsonObject], path: str) -> lis
         if not kind:
             errors.append(required(f"{item_path}.type"))
         allowed = ("True",) if kind in _FINAL_CONDITIONS else _STATUSES
-        if not status:
-            errors.append(required(f"{item_path}.status"))
-        elif status not in allowed:
-            errors.append(not_supported(f"{item_path}.status", status, allowed))
+        errors += validate_enum(status, allowed, f"{item_path}.status")
         if kind in _DECISIONS and any(other in _DECISIONS and other != kind for other in seen):
             reason = "Approved and Denied conditions are mutually exclusive"
             errors.append(invalid_value(f"{item_path}.type", kind, reason))

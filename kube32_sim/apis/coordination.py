@@ -46,6 +46,4 @@ def _drop_disabled_fields(obj: JsonObject, old: JsonObject) -> None:
         obj["spec"] = {key: value for key, value in spec.items() if key not in dropped}
 
 
-STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("coordination.k8s.io", "Lease"): LeaseStrategy(),
-}
+STRATEGIES: dict[tuple[str, str], Strategy] = {("coordination.k8s.io", "Lease"): LeaseStrategy()}

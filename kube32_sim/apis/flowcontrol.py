@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.base_strategies import ALL_METADATA, SpecStrategy
-from kube32_sim.apis.validation import validate_lone_wildcard
+from kube32_sim.apis.validation import validate_each, validate_format, validate_lone_wildcard
 
 # Validation follows upstream's `pkg/apis/flowcontrol/validation`.
 
@@ -45,32 +45,24 @@ def validate_flow_schema(obj: JsonObject) -> list[FieldError]:
     if method is not None and method.get("type", "") not in _DISTINGUISHER_METHODS:
         formatted = {"Type": method.get("type", "")}
         errors.append(not_supported(f"{path}.distinguisherMethod.type", formatted, _DISTINGUISHER_METHODS))
-    name, subpath = (
-        (spec.get("priorityLevelConfiguration") or {}).get("name", ""),
-        f"{path}.priorityLevelConfiguration.name",
-    )
+    name = (spec.get("priorityLevelConfiguration") or {}).get("name", "")
+    subpath = f"{path}.priorityLevelConfiguration.name"
     if name:
-        errors += [invalid_value(subpath, name, reason) for reason in names.validate_dns1123_subdomain(name)]
+        errors += validate_format(name, names.validate_dns1123_subdomain, subpath)
     else:
         errors.append(required(subpath, "must reference a priority level"))
-    for index, rule in enumerate(spec.get("rules") or ()):
-        errors += _validate_rule(rule, f"{path}.rules[{index}]")
+    errors += validate_each(spec.get("rules"), _validate_rule, f"{path}.rules")
     return errors + validate_flow_status(obj)
 
 
 def _validate_rule(rule: JsonObject, path: str) -> list[FieldError]:
-    errors: list[FieldError] = []
-    for index, subject in enumerate(rule.get("subjects") or ()):
-        errors += _validate_subject(subject, f"{path}.subjects[{index}]")
+    errors = validate_each(rule.get("subjects"), _validate_subject, f"{path}.subjects")
     if not rule.get("subjects"):
         errors.append(required(f"{path}.subjects", "subjects must contain at least one value"))
     if not rule.get("resourceRules") and not rule.get("nonResourceRules"):
         errors.append(required(path, "at least one of resourceRules and nonResourceRules has to be non-empty"))
-    for index, item in enumerate(rule.get("resourceRules") or ()):
-        errors += _validate_resource_rule(item, f"{path}.resourceRules[{index}]")
-    for index, item in enumerate(rule.get("nonResourceRules") or ()):
-        errors += _validate_url_rule(item, f"{path}.nonResourceRules[{index}]")
-    return errors
+    errors += validate_each(rule.get("resourceRules"), _validate_resource_rule, f"{path}.resourceRules")
+    return errors + validate_each(rule.get("nonResourceRules"), _validate_url_rule, f"{path}.nonResourceRules")
 
 
 def _validate_subject(subject: JsonObject, path: str) -> list[FieldError]:
@@ -81,12 +73,10 @@ def _validate_subject(subject: JsonObject, path: str) -> list[FieldError]:
     identity = subject.get(field)
     if identity is None:
         errors = [required(f"{path}.{field}", f"{field} is required when subject kind is '{kind}'")]
+    elif kind == "ServiceAccount":
+        errors = _validate_service_account(identity, f"{path}.{field}")
     else:
-        errors = (
-            _validate_service_account(identity, f"{path}.{field}")
-            if kind == "ServiceAccount"
-            else _validate_subject_name(identity, f"{path}.{field}")
-        )
+        errors = _validate_subject_name(identity, f"{path}.{field}")
     for other in ("ServiceAccount", "User", "Group"):
         name = _SUBJECT_FIELDS[other]
         if other != kind and subject.get(name) is not None:
@@ -103,12 +93,10 @@ def _validate_service_account(identity: JsonObject, path: str) -> list[FieldErro
     name, namespace = identity.get("name", ""), identity.get("namespace", "")
     errors = _validate_subject_name(identity, path)
     if name not in ("", "*"):
-        errors += [invalid_value(f"{path}.name", name, reason) for reason in names.validate_dns1123_subdomain(name)]
+        errors += validate_format(name, names.validate_dns1123_subdomain, f"{path}.name")
     if not namespace:
         return [*errors, required(f"{path}.namespace", "must specify namespace for service account")]
-    return errors + [
-        invalid_value(f"{path}.namespace", namespace, reason) for reason in names.validate_dns1123_label(namespace)
-    ]
+    return errors + validate_format(namespace, names.validate_dns1123_label, f"{path}.namespace")
 
 
 def _validate_verbs(rule: JsonObject, path: str) -> list[FieldError]:
@@ -193,7 +181,7 @@ def validate_priority_level(obj: JsonObject) -> list[FieldError]:
         if limited is not None:
             errors.append(forbidden_field(f"{path}.limited", "must be nil if the type is not Limited"))
         if exempt is not None:
-            errors += _validate_exempt(exempt, f"{path}.exempt")
+            errors += _validate_shares(exempt, f"{path}.exempt") + _validate_lendable(exempt, f"{path}.exempt")
     elif kind == "Limited":
         if exempt is not None:
             errors.append(forbidden_field(f"{path}.exempt", "must be nil if the type is Limited"))
@@ -204,10 +192,6 @@ def validate_priority_level(obj: JsonObject) -> list[FieldError]:
     else:
         errors.append(not_supported(f"{path}.type", kind, ("Exempt", "Limited")))
     return errors + validate_flow_status(obj)
-
-
-def _validate_exempt(exempt: JsonObject, path: str) -> list[FieldError]:
-    return _validate_shares(exempt, path) + _validate_lendable(exempt, path)
 
 
 def _validate_shares(config: JsonObject, path: str) -> list[FieldError]:
@@ -225,9 +209,8 @@ def _validate_lendable(config: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_limited(limited: JsonObject, path: str) -> list[FieldError]:
-    errors = _validate_shares(limited, path) + _validate_response(
-        limited.get("limitResponse") or {}, f"{path}.limitResponse"
-    )
+    errors = _validate_shares(limited, path)
+    errors += _validate_response(limited.get("limitResponse") or {}, f"{path}.limitResponse")
     errors += _validate_lendable(limited, path)
     borrowed = limited.get("borrowingLimitPercent")
     if borrowed is not None and borrowed < 0:
@@ -272,6 +255,8 @@ def _validate_queuing(queuing: JsonObject, path: str) -> list[FieldError]:
 
 
 class FlowSchemaStrategy(SpecStrategy):
+    """Write strategy for FlowSchema objects."""
+
     status_reset_metadata = (*ALL_METADATA, "uid", "deletionGracePeriodSeconds")
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
@@ -286,6 +271,8 @@ class FlowSchemaStrategy(SpecStrategy):
 
 
 class PriorityLevelConfigurationStrategy(SpecStrategy):
+    """Write strategy for PriorityLevelConfiguration objects."""
+
     status_reset_metadata = (*ALL_METADATA, "uid", "deletionGracePeriodSeconds")
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:

@@ -71,14 +71,14 @@ def validate_non_special_ip(text: str, path: str) -> list[FieldError]:
         errors.append(invalid_value(path, text, "may not be in the loopback range (127.0.0.0/8, ::1/128)"))
     if address.is_link_local:
         errors.append(invalid_value(path, text, "may not be in the link-local range (169.254.0.0/16, fe80::/10)"))
-    if _is_link_local_multicast(address):
+    if is_link_local_multicast(address):
         errors.append(
             invalid_value(path, text, "may not be in the link-local multicast range (224.0.0.0/24, ff02::/10)")
         )
     return errors
 
 
-def _is_link_local_multicast(address: Address) -> bool:
+def is_link_local_multicast(address: Address) -> bool:
     if address.version == 4:
         return address.packed[:3] == b"\xe0\x00\x00"
     return address.packed[0] == 0xFF and address.packed[1] & 0x0F == 2

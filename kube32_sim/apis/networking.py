@@ -32,9 +32,12 @@ from kube32_sim.apis.ip_validation import (
 )
 from kube32_sim.apis.validation import (
     validate_domain_prefixed_path,
+    validate_each,
+    validate_format,
     validate_immutable,
     validate_label_selector,
     validate_one_of,
+    validate_required,
 )
 
 # Validation follows upstream's `pkg/apis/networking/validation`.
@@ -55,19 +58,15 @@ def validate_ingress(ingress: JsonObject, *, is_create: bool, skip_secret_names:
         errors.append(invalid_value(path, rules, "either `defaultBackend` or `rules` must be specified"))
     if backend is not None:
         errors += _validate_backend(backend, f"{path}.defaultBackend")
-    for index, rule in enumerate(rules or ()):
-        errors += _validate_ingress_rule(rule, f"{path}.rules[{index}]")
+    errors += validate_each(rules, _validate_ingress_rule, f"{path}.rules")
     for index, tls in enumerate(spec.get("tls") or ()):
-        for position, host in enumerate(tls.get("hosts") or ()):
-            errors += _validate_host(host, f"{path}.tls[{index}].hosts[{position}]")
+        errors += validate_each(tls.get("hosts"), _validate_host, f"{path}.tls[{index}].hosts")
         if not skip_secret_names:
             errors += _validate_secret_name(tls.get("secretName", ""), f"{path}.tls[{index}].secretName")
     class_name = spec.get("ingressClassName")
     if class_name is not None:
         subpath = f"{path}.ingressClassName"
-        errors += [
-            invalid_value(subpath, class_name, reason) for reason in names.validate_dns1123_subdomain(class_name)
-        ]
+        errors += validate_format(class_name, names.validate_dns1123_subdomain, subpath)
     old_class = (ingress["metadata"].get("annotations") or {}).get(INGRESS_CLASS_ANNOTATION)
     if is_create and class_name is not None and old_class not in (None, class_name):
         reason = "must match `ingressClassName` when both are specified"
@@ -76,7 +75,7 @@ def validate_ingress(ingress: JsonObject, *, is_create: bool, skip_secret_names:
 
 
 def _validate_secret_name(name: str, path: str) -> list[FieldError]:
-    return [invalid_value(path, name, reason) for reason in names.validate_dns1123_subdomain(name)] if name else []
+    return validate_format(name, names.validate_dns1123_subdomain, path) if name else []
 
 
 def has_invalid_secret_names(ingress: JsonObject) -> bool:
@@ -104,7 +103,7 @@ def _validate_host(host: str, path: str) -> list[FieldError]:
     check: Callable[[str], list[str]] = (
         names.validate_wildcard_subdomain if "*" in host else names.validate_dns1123_subdomain
     )
-    return [invalid_value(path, host, reason) for reason in check(host)]
+    return validate_format(host, check, path)
 
 
 def _validate_ingress_rule(rule: JsonObject, path: str) -> list[FieldError]:
@@ -119,9 +118,7 @@ def _validate_ingress_rule(rule: JsonObject, path: str) -> list[FieldError]:
     paths = http.get("paths") or []
     if not paths:
         errors.append(required(f"{path}.http.paths"))
-    for index, entry in enumerate(paths):
-        errors += _validate_ingress_path(entry, f"{path}.http.paths[{index}]")
-    return errors
+    return errors + validate_each(paths, _validate_ingress_path, f"{path}.http.paths")
 
 
 _INVALID_PATH_SEQUENCES = ("//", "/./", "/../", "%2f", "%2F")
@@ -169,46 +166,28 @@ def _validate_backend(backend: JsonObject, path: str) -> list[FieldError]:
 def _validate_reference(reference: JsonObject, path: str) -> list[FieldError]:
     """Validate a TypedLocalObjectReference."""
     group = reference.get("apiGroup")
-    errors = (
-        []
-        if group is None
-        else [invalid_value(f"{path}.apiGroup", group, reason) for reason in names.validate_dns1123_subdomain(group)]
-    )
+    errors = [] if group is None else validate_format(group, names.validate_dns1123_subdomain, f"{path}.apiGroup")
     return errors + _validate_path_names(reference, path, "kind", "name")
 
 
 def _validate_path_names(parent: JsonObject, path: str, *fields: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for field in fields:
-        value = parent.get(field, "")
-        reasons = names.validate_path_segment(value)
-        errors += (
-            [invalid_value(f"{path}.{field}", value, reason) for reason in reasons]
-            if value
-            else [required(f"{path}.{field}")]
-        )
+        errors += validate_required(parent.get(field), names.validate_path_segment, f"{path}.{field}")
     return errors
 
 
 def _validate_service_backend(service: JsonObject, path: str) -> list[FieldError]:
     """Validate the service of the Ingress backend at `path`."""
     name, port, subpath = service.get("name", ""), service.get("port") or {}, f"{path}.service"
-    errors: list[FieldError] = []
-    if name:
-        errors += [invalid_value(f"{subpath}.name", name, reason) for reason in names.validate_dns1123_label(name)]
-    else:
-        errors.append(required(f"{subpath}.name"))
+    errors = validate_required(name, names.validate_dns1123_label, f"{subpath}.name")
     port_name, number = port.get("name", ""), port.get("number", 0)
     if port_name and number:
         errors.append(invalid_value(path, "", "cannot set both port name & port number"))
     elif port_name:
-        errors += [
-            invalid_value(f"{subpath}.port.name", port_name, reason) for reason in names.validate_port_name(port_name)
-        ]
+        errors += validate_format(port_name, names.validate_port_name, f"{subpath}.port.name")
     elif number:
-        errors += [
-            invalid_value(f"{subpath}.port.number", number, reason) for reason in names.validate_port_number(number)
-        ]
+        errors += validate_format(number, names.validate_port_number, f"{subpath}.port.number")
     else:
         errors.append(required(path, "port name or number is required"))
     return errors
@@ -235,10 +214,7 @@ def _validate_class_parameters(parameters: JsonObject, path: str) -> list[FieldE
         if namespace is None:
             errors.append(required(f"{path}.namespace", "`parameters.scope` is set to 'Namespace'"))
         else:
-            errors += [
-                invalid_value(f"{path}.namespace", namespace, reason)
-                for reason in names.validate_dns1123_label(namespace)
-            ]
+            errors += validate_format(namespace, names.validate_dns1123_label, f"{path}.namespace")
     elif namespace is not None:
         errors.append(forbidden_field(f"{path}.namespace", "`parameters.scope` is set to 'Cluster'"))
     return errors
@@ -249,8 +225,7 @@ def validate_network_policy(spec: JsonObject, old_cidrs: frozenset[str] = frozen
     for field, peers in (("ingress", "from"), ("egress", "to")):
         for index, rule in enumerate(spec.get(field) or ()):
             path = f"spec.{field}[{index}]"
-            for position, port in enumerate(rule.get("ports") or ()):
-                errors += _validate_policy_port(port, f"{path}.ports[{position}]")
+            errors += validate_each(rule.get("ports"), _validate_policy_port, f"{path}.ports")
             for position, peer in enumerate(rule.get(peers) or ()):
                 errors += _validate_policy_peer(peer, f"{path}.{peers}[{position}]", old_cidrs)
     types = spec.get("policyTypes") or []
@@ -269,17 +244,17 @@ def _validate_policy_port(port: JsonObject, path: str) -> list[FieldError]:
     if protocol is not None and protocol not in _PROTOCOLS:
         errors.append(not_supported(f"{path}.protocol", protocol, _PROTOCOLS))
     if isinstance(number, int):
-        errors += [invalid_value(f"{path}.port", number, reason) for reason in names.validate_port_number(number)]
+        errors += validate_format(number, names.validate_port_number, f"{path}.port")
         if end is not None and end < number:
             errors.append(invalid_value(f"{path}.endPort", end, "must be greater than or equal to `port`"))
         if end is not None:
-            errors += [invalid_value(f"{path}.endPort", end, reason) for reason in names.validate_port_number(end)]
+            errors += validate_format(end, names.validate_port_number, f"{path}.endPort")
         return errors
     if end is not None:
         problem = "not specified" if number is None else "non-numeric"
         errors.append(invalid_value(f"{path}.endPort", end, f"may not be specified when `port` is {problem}"))
     if number is not None:
-        errors += [invalid_value(f"{path}.port", number, reason) for reason in names.validate_port_name(number)]
+        errors += validate_format(number, names.validate_port_name, f"{path}.port")
     return errors
 
 
@@ -348,11 +323,9 @@ def validate_ip_address(obj: JsonObject) -> list[FieldError]:
     group, namespace = reference.get("group", ""), reference.get("namespace", "")
     errors: list[FieldError] = []
     if group:
-        errors += [invalid_value(f"{path}.group", group, reason) for reason in names.validate_dns1123_subdomain(group)]
+        errors += validate_format(group, names.validate_dns1123_subdomain, f"{path}.group")
     errors += _validate_path_names(reference, path, "resource", "name")
-    return errors + [
-        invalid_value(f"{path}.namespace", namespace, reason) for reason in names.validate_path_segment(namespace)
-    ]
+    return errors + validate_format(namespace, names.validate_path_segment, f"{path}.namespace")
 
 
 def validate_ip_address_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
@@ -371,9 +344,7 @@ def validate_service_cidr(spec: JsonObject) -> list[FieldError]:
         return [required(path, "at least one CIDR required")]
     if len(cidrs) > 2:
         return [invalid_value(path, {"CIDRs": cidrs}, "may only hold up to 2 values")]
-    errors: list[FieldError] = []
-    for index, text in enumerate(cidrs):
-        errors += validate_canonical_cidr(text, f"{path}[{index}]")
+    errors = validate_each(cidrs, validate_canonical_cidr, path)
     families = [network.version for network in map(parse_cidr_sloppy, cidrs) if network is not None]
     if len(families) == 2 and families[0] == families[1]:
         reason = "may specify no more than one IP for each IP family, i.e 192.168.0.0/24 and 2001:db8::/64"
@@ -395,6 +366,8 @@ def validate_service_cidr_update(new: JsonObject, old: JsonObject) -> list[Field
 
 
 class IngressStrategy(SpecStrategy):
+    """Write strategy for Ingress objects."""
+
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         """Drop empty `rules` if there is a default backend. Otherwise keep them for the validation error."""
         if not spec.get("rules") and "defaultBackend" in spec:
@@ -419,6 +392,8 @@ class IngressStrategy(SpecStrategy):
 
 
 class IngressClassStrategy(SpecStrategy):
+    """Write strategy for IngressClass objects."""
+
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         if "parameters" in spec:
             spec["parameters"].setdefault("scope", "Cluster")
@@ -433,6 +408,8 @@ class IngressClassStrategy(SpecStrategy):
 
 
 class NetworkPolicyStrategy(SpecStrategy):
+    """Write strategy for NetworkPolicy objects."""
+
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         for field in ("ingress", "egress"):
             for rule in spec.get(field) or ():
@@ -452,6 +429,8 @@ class NetworkPolicyStrategy(SpecStrategy):
 
 
 class IPAddressStrategy(SpecStrategy):
+    """Write strategy for IPAddress objects."""
+
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_ip_address(obj)
 
@@ -463,6 +442,8 @@ class IPAddressStrategy(SpecStrategy):
 
 
 class ServiceCIDRStrategy(SpecStrategy):
+    """Write strategy for ServiceCIDR objects."""
+
     status_reset_metadata = ALL_METADATA
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:

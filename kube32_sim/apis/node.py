@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, required
+from kube32_sim.apimachinery.errors import FieldError, duplicate
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
@@ -10,13 +10,12 @@ from kube32_sim.apimachinery.validation.meta import validate_labels
 from kube32_sim.apis.core import node_labels
 from kube32_sim.apis.core.pod.validation.resources import validate_resources
 from kube32_sim.apis.core.pod.validation.scheduling import validate_tolerations
-from kube32_sim.apis.validation import validate_immutable
+from kube32_sim.apis.validation import validate_immutable, validate_required
 
 
 def validate_runtime_class(obj: JsonObject) -> list[FieldError]:
     handler = obj.get("handler", "")
-    errors = [invalid_value("handler", handler, reason) for reason in names.validate_dns1123_label(handler) if handler]
-    errors += [] if handler else [required("handler")]
+    errors = validate_required(handler, names.validate_dns1123_label, "handler")
     if obj.get("overhead") is not None:
         errors += validate_resources({"limits": obj["overhead"].get("podFixed")}, (), "overhead")
     scheduling = obj.get("scheduling") or {}
@@ -37,11 +36,9 @@ def _format_toleration(toleration: JsonObject) -> JsonObject:
     return struct | {"TolerationSeconds": toleration.get("tolerationSeconds")}
 
 
-def validate_runtime_class_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    return validate_immutable(new.get("handler", ""), old.get("handler", ""), "handler")
-
-
 class RuntimeClassStrategy(Strategy):
+    """Write strategy for RuntimeClass objects."""
+
     create_on_update = True
     unconditional_update = False
 
@@ -49,12 +46,12 @@ class RuntimeClassStrategy(Strategy):
         return validate_runtime_class(obj)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return self.validate(obj, context) + validate_runtime_class_update(obj, old)
+        return self.validate(obj, context) + validate_immutable(
+            obj.get("handler", ""), old.get("handler", ""), "handler"
+        )
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return node_labels.scheduling_warnings(obj)
 
 
-STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("node.k8s.io", "RuntimeClass"): RuntimeClassStrategy(),
-}
+STRATEGIES: dict[tuple[str, str], Strategy] = {("node.k8s.io", "RuntimeClass"): RuntimeClassStrategy()}

@@ -47,6 +47,8 @@ def validate_disruption_status(status: JsonObject) -> list[FieldError]:
 
 
 class PodDisruptionBudgetStrategy(ConditionalUpdateStrategy):
+    """Write strategy for PodDisruptionBudget objects."""
+
     counters = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
@@ -59,6 +61,4 @@ class PodDisruptionBudgetStrategy(ConditionalUpdateStrategy):
         return validate_disruption_status(obj.get("status") or {})
 
 
-STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("policy", "PodDisruptionBudget"): PodDisruptionBudgetStrategy(),
-}
+STRATEGIES: dict[tuple[str, str], Strategy] = {("policy", "PodDisruptionBudget"): PodDisruptionBudgetStrategy()}

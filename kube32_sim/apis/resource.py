@@ -5,22 +5,20 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from kube32_sim.apimachinery.errors import (
-    FieldError,
-    duplicate,
-    invalid_value,
-    not_supported,
-    required,
-    too_long,
-    too_many,
-)
+from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, not_supported, required, too_long
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.base_strategies import ALL_METADATA, SpecStrategy
 from kube32_sim.apis.core.pod.validation.scheduling import validate_node_selector
 from kube32_sim.apis.core.volume.sources import validate_driver_name
-from kube32_sim.apis.validation import validate_immutable
+from kube32_sim.apis.validation import (
+    validate_each,
+    validate_format,
+    validate_immutable,
+    validate_max_items,
+    validate_required,
+)
 
 # Validation follows upstream's `pkg/apis/resource/validation`. CEL expressions are not compiled.
 
@@ -39,10 +37,7 @@ _NO_REQUEST_MSG = (
 
 
 def _validate_list(items: Sequence[Any], maximum: int, check: Validator, path: str) -> list[FieldError]:
-    errors = [too_many(path, len(items), maximum)] if len(items) > maximum else []
-    for index, item in enumerate(items):
-        errors += check(item, f"{path}[{index}]")
-    return errors
+    return validate_max_items(items, path, maximum) + validate_each(items, check, path)
 
 
 def _validate_set(
@@ -88,9 +83,8 @@ def validate_resource_claim(spec: JsonObject, path: str = "spec") -> list[FieldE
         return errors
 
     def validate_config(item: JsonObject, item_path: str) -> list[FieldError]:
-        return _validate_set(
-            item.get("requests") or [], _MAX_ITEMS, validate_reference, str, f"{item_path}.requests"
-        ) + _validate_opaque(item, item_path)
+        errors = _validate_set(item.get("requests") or [], _MAX_ITEMS, validate_reference, str, f"{item_path}.requests")
+        return errors + _validate_opaque(item, item_path)
 
     errors = _validate_set(requests, _MAX_ITEMS, _validate_request, _name_of, f"{field_path}.requests")
     errors += _validate_list(
@@ -100,7 +94,7 @@ def validate_resource_claim(spec: JsonObject, path: str = "spec") -> list[FieldE
 
 
 def _validate_label(name: str, path: str) -> list[FieldError]:
-    return [invalid_value(path, name, reason) for reason in names.validate_dns1123_label(name)]
+    return validate_format(name, names.validate_dns1123_label, path)
 
 
 def _validate_request(request: JsonObject, path: str) -> list[FieldError]:
@@ -128,11 +122,7 @@ _MODES = ("All", "ExactCount")
 
 def _validate_exact_request(request: JsonObject, path: str) -> list[FieldError]:
     name, field_path = request.get("deviceClassName", ""), f"{path}.deviceClassName"
-    errors = (
-        [invalid_value(field_path, name, reason) for reason in names.validate_dns1123_subdomain(name)]
-        if name
-        else [required(field_path)]
-    )
+    errors = validate_required(name, names.validate_dns1123_subdomain, field_path)
     errors += _validate_list(request.get("selectors") or [], _MAX_ITEMS, _validate_selector, f"{path}.selectors")
     mode, count = request.get("allocationMode", ""), request.get("count", 0)
     if mode not in _MODES:
@@ -211,7 +201,7 @@ def _validate_node_selection(spec: JsonObject) -> list[FieldError]:
     given = [f"`{name}`" for name in _NODE_SELECTION_FIELDS if spec.get(name)]
     if "nodeName" in spec:
         node, path = spec["nodeName"], "spec.nodeName"
-        errors += [invalid_value(path, node, reason) for reason in names.validate_dns1123_subdomain(node)]
+        errors += validate_format(node, names.validate_dns1123_subdomain, path)
     if spec.get("nodeSelector"):
         errors += validate_node_selector(spec["nodeSelector"], "spec.nodeSelector")
     for field in ("allNodes", "perDeviceNodeSelection"):
@@ -257,6 +247,8 @@ def _default_request(request: JsonObject) -> None:
 
 
 class ResourceClaimTemplateStrategy(SpecStrategy):
+    """Write strategy for ResourceClaimTemplate objects."""
+
     returns_deleted = True
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
@@ -270,6 +262,8 @@ class ResourceClaimTemplateStrategy(SpecStrategy):
 
 
 class DeviceClassStrategy(SpecStrategy):
+    """Write strategy for DeviceClass objects."""
+
     returns_deleted = True
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
@@ -277,6 +271,8 @@ class DeviceClassStrategy(SpecStrategy):
 
 
 class ResourceSliceStrategy(SpecStrategy):
+    """Write strategy for ResourceSlice objects."""
+
     returns_deleted = True
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:

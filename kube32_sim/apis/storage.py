@@ -35,19 +35,6 @@ def _total_bytes(mapping: JsonObject) -> int:
     return sum(names.byte_length(text) for item in mapping.items() for text in item)
 
 
-def validate_storage_class(obj: JsonObject) -> list[FieldError]:
-    errors = _validate_provisioner(obj.get("provisioner", ""), "provisioner")
-    errors += _validate_parameters(obj.get("parameters") or {})
-    policy = obj.get("reclaimPolicy")
-    if policy and policy not in ("Delete", "Retain"):
-        errors.append(not_supported("reclaimPolicy", policy, ("Delete", "Retain")))
-    mode = obj.get("volumeBindingMode")
-    if mode not in _BINDING_MODES:
-        path = "volumeBindingMode"
-        errors.append(required(path) if mode is None else not_supported(path, mode, _BINDING_MODES))
-    return errors + _validate_topologies(obj.get("allowedTopologies") or ())
-
-
 def _validate_provisioner(name: str, path: str) -> list[FieldError]:
     if not name:
         return [required(path)]
@@ -92,15 +79,6 @@ def validate_storage_class_update(new: JsonObject, old: JsonObject) -> list[Fiel
     errors = validate_immutable(parameters, old.get("parameters") or None, "parameters")
     for field in ("provisioner", "reclaimPolicy", "volumeBindingMode"):
         errors += validate_immutable(new.get(field), old.get(field), field)
-    return errors
-
-
-def validate_volume_attributes_class(obj: JsonObject) -> list[FieldError]:
-    errors = _validate_provisioner(obj.get("driverName", ""), "driverName") + _validate_parameters(
-        obj.get("parameters") or {}
-    )
-    if not obj.get("parameters"):
-        errors.append(required("parameters", "must contain at least one key/value pair"))
     return errors
 
 
@@ -171,21 +149,6 @@ _LIFECYCLES = ("Persistent", "Ephemeral")
 _MIN_EXPIRATION_SECONDS, _MAX_EXPIRATION_SECONDS = 600, 1 << 32
 
 
-def validate_csi_driver(spec: JsonObject) -> list[FieldError]:
-    errors: list[FieldError] = []
-    policy = spec.get("fsGroupPolicy")
-    if policy is not None and policy not in _FS_GROUP_POLICIES:
-        errors.append(not_supported("spec.fsGroupPolicy", policy, _FS_GROUP_POLICIES))
-    errors += _validate_token_requests(spec.get("tokenRequests") or ())
-    for mode in spec.get("volumeLifecycleModes") or ():
-        if mode not in _LIFECYCLES:
-            errors.append(not_supported("spec.volumeLifecycleModes", mode, _LIFECYCLES))
-    period, path = spec.get("nodeAllocatableUpdatePeriodSeconds"), "spec.nodeAllocatableUpdatePeriodSeconds"
-    if period is not None and period < 10:
-        errors.append(invalid_value(path, period, "must be greater than or equal to 10 seconds"))
-    return errors
-
-
 def _validate_token_requests(requests: Sequence[JsonObject]) -> list[FieldError]:
     errors: list[FieldError] = []
     seen: set[str] = set()
@@ -210,26 +173,6 @@ def validate_csi_driver_update(new: JsonObject, old: JsonObject) -> list[FieldEr
 
 
 _MAX_NODE_ID_LENGTH = 256
-
-
-def validate_csi_node(spec: JsonObject) -> list[FieldError]:
-    errors: list[FieldError] = []
-    seen: set[str] = set()
-    for index, driver in enumerate(spec.get("drivers") or ()):
-        path, name, node = f"spec.drivers[{index}]", driver.get("name", ""), driver.get("nodeID", "")
-        errors += validate_driver_name(name, f"{path}.name")
-        if not node:
-            errors.append(required(f"{path}.nodeID"))
-        elif names.byte_length(node) > _MAX_NODE_ID_LENGTH:
-            errors.append(invalid_value(f"{path}.nodeID", node, f"must be {_MAX_NODE_ID_LENGTH} characters or less"))
-        count = (driver.get("allocatable") or {}).get("count", 0)
-        if count < 0:
-            errors.append(invalid_value(f"{path}.allocatable.count", count, NON_NEGATIVE_MSG))
-        if name in seen:
-            errors.append(duplicate(f"{path}.name", name))
-        seen.add(name)
-        errors += _validate_topology_keys(driver.get("topologyKeys") or [], path)
-    return errors
 
 
 def _validate_topology_keys(keys: list[str], path: str) -> list[FieldError]:
@@ -261,13 +204,6 @@ def _immutable_driver_fields(driver: JsonObject) -> JsonObject:
     return {go_name: driver.get(field, "") for go_name, field in fields} | {"TopologyKeys": driver.get("topologyKeys")}
 
 
-def validate_csi_storage_capacity(obj: JsonObject) -> list[FieldError]:
-    name, capacity = obj.get("storageClassName", ""), obj.get("capacity")
-    errors = validate_label_selector(obj.get("nodeTopology"), "nodeTopology")
-    errors += validate_class_name(name, "storageClassName") if name else _missing_class_errors()
-    return errors + (validate_non_negative_quantity(capacity, "capacity") if capacity is not None else [])
-
-
 def _missing_class_errors() -> list[FieldError]:
     return [invalid_value("storageClassName", "", reason) for reason in names.validate_dns1123_subdomain("")]
 
@@ -279,6 +215,8 @@ def validate_csi_storage_capacity_update(new: JsonObject, old: JsonObject) -> li
 
 
 class StorageClassStrategy(Strategy):
+    """Write strategy for StorageClass objects."""
+
     returns_deleted = True
 
     def default(self, obj: JsonObject) -> None:
@@ -286,7 +224,16 @@ class StorageClassStrategy(Strategy):
         obj.setdefault("volumeBindingMode", "Immediate")
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return validate_storage_class(obj)
+        errors = _validate_provisioner(obj.get("provisioner", ""), "provisioner")
+        errors += _validate_parameters(obj.get("parameters") or {})
+        policy = obj.get("reclaimPolicy")
+        if policy and policy not in ("Delete", "Retain"):
+            errors.append(not_supported("reclaimPolicy", policy, ("Delete", "Retain")))
+        mode = obj.get("volumeBindingMode")
+        if mode not in _BINDING_MODES:
+            path = "volumeBindingMode"
+            errors.append(required(path) if mode is None else not_supported(path, mode, _BINDING_MODES))
+        return errors + _validate_topologies(obj.get("allowedTopologies") or ())
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return self.validate(obj, context) + validate_storage_class_update(obj, old)
@@ -296,16 +243,24 @@ class StorageClassStrategy(Strategy):
 
 
 class VolumeAttributesClassStrategy(Strategy):
+    """Write strategy for VolumeAttributesClass objects."""
+
     returns_deleted = True
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return validate_volume_attributes_class(obj)
+        errors = _validate_provisioner(obj.get("driverName", ""), "driverName")
+        errors += _validate_parameters(obj.get("parameters") or {})
+        if not obj.get("parameters"):
+            errors.append(required("parameters", "must contain at least one key/value pair"))
+        return errors
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return self.validate(obj, context) + validate_volume_attributes_class_update(obj, old)
 
 
 class VolumeAttachmentStrategy(ConditionalUpdateStrategy):
+    """Write strategy for VolumeAttachment objects."""
+
     returns_deleted = True
     status_reset_metadata = ALL_METADATA
 
@@ -324,6 +279,8 @@ class VolumeAttachmentStrategy(ConditionalUpdateStrategy):
 
 
 class CsiDriverStrategy(ConditionalUpdateStrategy):
+    """Write strategy for CSIDriver objects."""
+
     returns_deleted = True
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
@@ -337,27 +294,65 @@ class CsiDriverStrategy(ConditionalUpdateStrategy):
         spec.setdefault("seLinuxMount", False)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return validate_csi_driver(obj["spec"])
+        spec = obj["spec"]
+        errors: list[FieldError] = []
+        policy = spec.get("fsGroupPolicy")
+        if policy is not None and policy not in _FS_GROUP_POLICIES:
+            errors.append(not_supported("spec.fsGroupPolicy", policy, _FS_GROUP_POLICIES))
+        errors += _validate_token_requests(spec.get("tokenRequests") or ())
+        for mode in spec.get("volumeLifecycleModes") or ():
+            if mode not in _LIFECYCLES:
+                errors.append(not_supported("spec.volumeLifecycleModes", mode, _LIFECYCLES))
+        period, path = spec.get("nodeAllocatableUpdatePeriodSeconds"), "spec.nodeAllocatableUpdatePeriodSeconds"
+        if period is not None and period < 10:
+            errors.append(invalid_value(path, period, "must be greater than or equal to 10 seconds"))
+        return errors
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return self.validate(obj, context) + validate_csi_driver_update(obj["spec"], old["spec"])
 
 
 class CsiNodeStrategy(ConditionalUpdateStrategy):
+    """Write strategy for CSINode objects."""
+
     returns_deleted = True
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return validate_csi_node(obj["spec"])
+        spec = obj["spec"]
+        errors: list[FieldError] = []
+        seen: set[str] = set()
+        for index, driver in enumerate(spec.get("drivers") or ()):
+            path, name, node = f"spec.drivers[{index}]", driver.get("name", ""), driver.get("nodeID", "")
+            errors += validate_driver_name(name, f"{path}.name")
+            if not node:
+                errors.append(required(f"{path}.nodeID"))
+            elif names.byte_length(node) > _MAX_NODE_ID_LENGTH:
+                errors.append(
+                    invalid_value(f"{path}.nodeID", node, f"must be {_MAX_NODE_ID_LENGTH} characters or less")
+                )
+            count = (driver.get("allocatable") or {}).get("count", 0)
+            if count < 0:
+                errors.append(invalid_value(f"{path}.allocatable.count", count, NON_NEGATIVE_MSG))
+            if name in seen:
+                errors.append(duplicate(f"{path}.name", name))
+            seen.add(name)
+            errors += _validate_topology_keys(driver.get("topologyKeys") or [], path)
+        return errors
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return self.validate(obj, context) + validate_csi_node_update(obj["spec"], old["spec"])
 
 
 class CsiStorageCapacityStrategy(Strategy):
+    """Write strategy for CSIStorageCapacity objects."""
+
     unconditional_update = False
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return validate_csi_storage_capacity(obj)
+        name, capacity = obj.get("storageClassName", ""), obj.get("capacity")
+        errors = validate_label_selector(obj.get("nodeTopology"), "nodeTopology")
+        errors += validate_class_name(name, "storageClassName") if name else _missing_class_errors()
+        return errors + (validate_non_negative_quantity(capacity, "capacity") if capacity is not None else [])
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return self.validate(obj, context) + validate_csi_storage_capacity_update(obj, old)

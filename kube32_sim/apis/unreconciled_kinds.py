@@ -26,7 +26,7 @@ UNRECONCILED_KINDS: Mapping[tuple[str, str], tuple[str, str]] = {
     (_NETWORK, "ingresses"): ("Ingresses", _NOT_ENFORCED_MSG),
     (_NETWORK, "networkpolicies"): ("NetworkPolicies", _NOT_ENFORCED_MSG),
     ("certificates.k8s.io", "certificatesigningrequests"): ("CertificateSigningRequests", "signs none of them"),
-    ("apiregistration.k8s.io", "apiservices"): ("APIServices", "forwards no requests to other API servers"),
+    ("apiregistration.k8s.io", "apiservices"): ("APIServices", "does not forward requests to aggregated API servers"),
     ("resource.k8s.io", "resourceclaims"): ("ResourceClaims", "allocates no devices"),
 }
 """Maps a group-resource to its display name and the limitation to warn about."""

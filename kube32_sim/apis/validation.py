@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from kube32_sim.apimachinery.errors import (
@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.errors import (
     invalid_value,
     not_supported,
     required,
+    too_many,
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
@@ -21,6 +22,34 @@ from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG
 PROTOCOLS = ("SCTP", "TCP", "UDP")
 _PATH_PATTERN = r"[A-Za-z0-9/\-._~%!$&'()*+,;=:]+"
 _MAX_DIGITS = 18  # longer numbers are truncated to limit parsing time
+
+
+def validate_format(value: Any, rule: Callable[[Any], Iterable[str]], path: str) -> list[FieldError]:
+    """Return an "Invalid value" error for each reason that `rule` gives for rejecting the value."""
+    return [invalid_value(path, value, reason) for reason in rule(value)]
+
+
+def validate_required(value: Any, rule: Callable[[Any], Iterable[str]], path: str) -> list[FieldError]:
+    """Require a non-empty value that satisfies `rule`."""
+    return validate_format(value, rule, path) if value else [required(path)]
+
+
+def validate_each(
+    items: Iterable[Any] | None, check: Callable[[Any, str], list[FieldError]], path: str
+) -> list[FieldError]:
+    """Call `check` with each item of a list and its indexed path, and return all errors."""
+    return [error for index, item in enumerate(items or ()) for error in check(item, f"{path}[{index}]")]
+
+
+def validate_max_items(items: Sequence[Any], path: str, maximum: int) -> list[FieldError]:
+    return [too_many(path, len(items), maximum)] if len(items) > maximum else []
+
+
+def validate_enum(value: str | None, supported: Sequence[str], path: str) -> list[FieldError]:
+    """Validate that a required value is one of `supported`."""
+    if value in supported:
+        return []
+    return [not_supported(path, value, supported)] if value else [required(path)]
 
 
 def validate_non_negative(parent: JsonObject, path: str, *fields: str) -> list[FieldError]:
@@ -54,7 +83,7 @@ def validate_domain_prefixed_path(value: str, path: str) -> list[FieldError]:
     domain, _, rest = value.partition("/")
     if not domain or not rest:
         return [invalid_value(path, value, 'must be a domain-prefixed path (such as "acme.io/foo")')]
-    errors = [invalid_value(path, domain, reason) for reason in names.validate_dns1123_subdomain(domain)]
+    errors = validate_format(domain, names.validate_dns1123_subdomain, path)
     if not re.fullmatch(_PATH_PATTERN, rest):
         errors.append(invalid_value(path, rest, f"Invalid path (regex used for validation is '{_PATH_PATTERN}')"))
     return errors
@@ -62,7 +91,7 @@ def validate_domain_prefixed_path(value: str, path: str) -> list[FieldError]:
 
 def validate_int_or_percent(value: Any, path: str) -> list[FieldError]:
     if isinstance(value, str):
-        return [invalid_value(path, value, reason) for reason in names.validate_percent(value)]
+        return validate_format(value, names.validate_percent, path)
     return [invalid_value(path, value, NON_NEGATIVE_MSG)] if isinstance(value, int) and value < 0 else []
 
 
@@ -76,11 +105,9 @@ def int_or_percent_value(value: Any) -> int:
 
 def validate_max_100_percent(value: Any, path: str) -> list[FieldError]:
     is_percent = isinstance(value, str) and not names.validate_percent(value)
-    return (
-        [invalid_value(path, value, "must not be greater than 100%")]
-        if is_percent and int_or_percent_value(value) > 100
-        else []
-    )
+    if is_percent and int_or_percent_value(value) > 100:
+        return [invalid_value(path, value, "must not be greater than 100%")]
+    return []
 
 
 def validate_immutable(new: Any, old: Any, path: str, display_value: Any = None) -> list[FieldError]:
@@ -119,11 +146,9 @@ def validate_label_selector(selector: Mapping[str, Any] | None, path: str) -> li
         return []
     errors: list[FieldError] = []
     for key, value in sorted((selector.get("matchLabels") or {}).items()):
-        errors += [invalid_value(f"{path}.matchLabels", key, reason) for reason in names.validate_qualified_name(key)]
-        errors += [invalid_value(f"{path}.matchLabels", value, reason) for reason in names.validate_label_value(value)]
-    for index, expression in enumerate(selector.get("matchExpressions") or ()):
-        errors += _validate_expression(expression, f"{path}.matchExpressions[{index}]")
-    return errors
+        errors += validate_format(key, names.validate_qualified_name, f"{path}.matchLabels")
+        errors += validate_format(value, names.validate_label_value, f"{path}.matchLabels")
+    return errors + validate_each(selector.get("matchExpressions"), _validate_expression, f"{path}.matchExpressions")
 
 
 def _validate_expression(expression: Mapping[str, Any], path: str) -> list[FieldError]:
@@ -138,11 +163,9 @@ def _validate_expression(expression: Mapping[str, Any], path: str) -> list[Field
             errors.append(forbidden_field(f"{path}.values", reason))
     else:
         errors.append(invalid_value(f"{path}.operator", operator, "not a valid selector operator"))
-    errors += [invalid_value(f"{path}.key", key, reason) for reason in names.validate_qualified_name(key)]
+    errors += validate_format(key, names.validate_qualified_name, f"{path}.key")
     for index, value in enumerate(values):
-        errors += [
-            invalid_value(f"{path}.values[{index}]", value, reason) for reason in names.validate_label_value(value)
-        ]
+        errors += validate_format(value, names.validate_label_value, f"{path}.values[{index}]")
     return errors
 
 

@@ -53,7 +53,7 @@ _PRIORITIES = {
 }
 """Upstream's (group priority, version priority) for each group version. apiregistration.k8s.io has none."""
 _ALL_RESOURCE_RULES = [
-    {"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"], "namespaces": ["*"], "clusterScope": True},
+    {"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"], "namespaces": ["*"], "clusterScope": True}
 ]
 _ALL_NON_RESOURCE_RULES = [{"verbs": ["*"], "nonResourceURLs": ["*"]}]
 _AUTO_UPDATE_ANNOTATIONS = {"apf.kubernetes.io/autoupdate-spec": "true"}
@@ -100,11 +100,7 @@ def _build_flow_schema(name: str, precedence: int, groups: list[str], distinguis
         "resourceRules": _ALL_RESOURCE_RULES,
         "nonResourceRules": _ALL_NON_RESOURCE_RULES,
     }
-    spec: JsonObject = {
-        "priorityLevelConfiguration": {"name": name},
-        "matchingPrecedence": precedence,
-        "rules": [rule],
-    }
+    spec: JsonObject = {"priorityLevelConfiguration": {"name": name}, "matchingPrecedence": precedence, "rules": [rule]}
     if distinguisher is not None:
         spec["distinguisherMethod"] = {"type": distinguisher}
     return {"metadata": {"name": name, "annotations": _AUTO_UPDATE_ANNOTATIONS}, "spec": spec}

@@ -97,11 +97,8 @@ class LocalClient(HeartbeatClient):
     @staticmethod
     def _to_version(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
         """Convert a private copy of a stored object to the requested version, with apiVersion and kind."""
-        return {
-            "kind": resource_type.kind,
-            "apiVersion": resource_type.api_version,
-            **conversion.from_storage_version(resource_type, obj),
-        }
+        converted = conversion.from_storage_version(resource_type, obj)
+        return {"kind": resource_type.kind, "apiVersion": resource_type.api_version, **converted}
 
     def _copy(self, resource_type: ResourceType, result: WriteResult) -> JsonObject:
         if result.stored is not None:
@@ -116,9 +113,8 @@ class LocalClient(HeartbeatClient):
             return conversion.to_storage_version(
                 resource_type, decode_custom(content, resource_type.kind, resource_type)[0]
             )
-        if (
-            not resource_type.stored and "update" in resource_type.verbs
-        ):  # As over HTTP, virtual resources are decoded strictly because an ignored field would go unnoticed.
+        # As over HTTP, virtual resources are decoded strictly because an ignored field would go unnoticed.
+        if not resource_type.stored and "update" in resource_type.verbs:
             return bodies.decode_body(orjson.dumps(content), "json", resource_type, field_validation.STRICT)[0]
         decoded, _ = decode.decode(content, resource_type.schema, resource_type.kind, resource_type.api_version)
         return conversion.to_storage_version(resource_type, decoded)
@@ -144,12 +140,10 @@ class LocalClient(HeartbeatClient):
         selection = _parse_selection(resource_type, namespace, label_selector, field_selector)
         if not resource_type.stored:
             page = self._registry.virtual.page(resource_type, selection)
-            return ListResult(
-                [self._to_version(resource_type, stored.copy()) for stored in page.items], str(page.revision)
-            )
-        revision = parse_resource_version(at)
-        await self._wait_for_revision(revision)
-        page = list_page(self._registry.store, resource_type, selection, revision=revision)
+        else:
+            revision = parse_resource_version(at)
+            await self._wait_for_revision(revision)
+            page = list_page(self._registry.store, resource_type, selection, revision=revision)
         return ListResult([self._to_version(resource_type, stored.copy()) for stored in page.items], str(page.revision))
 
     async def _wait_for_revision(self, revision: int | None) -> None:
@@ -258,20 +252,15 @@ class LocalClient(HeartbeatClient):
     def heartbeat_writer(
         self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat
     ) -> HeartbeatWriter | None:
+        registry = self._registry
         resource_type = self._resolve_type(resource)
         request = self._build_request(resource_type, namespace, name)
-        stored = self._registry.store.get(resource_type.group_resource, request.key)
+        stored = registry.store.get(resource_type.group_resource, request.key)
         entries = stored.object()["metadata"].get("managedFields") if stored is not None else None
         if entries and entries[-1]["manager"] != self._field_manager:
             return None  # another manager wrote last, so managedFields must be reordered
-        writer = self._registry.store.heartbeat_writer(
-            resource_type.group_resource, request.key, int(version), heartbeat
-        )
-        return (
-            AdmittedHeartbeatWriter(writer, resource_type, self._registry.dynamic_admission)
-            if writer is not None
-            else None
-        )
+        writer = registry.store.heartbeat_writer(resource_type.group_resource, request.key, int(version), heartbeat)
+        return None if writer is None else AdmittedHeartbeatWriter(writer, resource_type, registry.dynamic_admission)
 
     async def patch(
         self,
@@ -290,11 +279,7 @@ class LocalClient(HeartbeatClient):
             current = self._registry.get(request).object()
             return await self._update_virtual(request, virtual_patcher.apply(current, field_validation.STRICT)[0])
         sub = resource_type.subresource(subresource)
-        scale = (
-            bodies.build_body_type(sub.group, sub.version, sub.kind)
-            if sub is not None and sub.kind == "Scale"
-            else None
-        )
+        scale = bodies.build_body_type(sub.group, sub.version, sub.kind) if sub and sub.kind == "Scale" else None
         patcher = bodies.create_patcher(orjson.dumps(patch), PATCHES[kind], scale or resource_type)
 
         def apply_patch(current: JsonObject) -> JsonObject:

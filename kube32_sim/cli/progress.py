@@ -52,6 +52,21 @@ def progress_bar(total: int, description: str, delay: float = 0.5) -> Iterator[C
         yield advance
 
 
+@contextmanager
+def percent_bar(description: str) -> Iterator[Callable[[int, int], None]]:
+    """Show a percentage bar. The yielded function takes the total and completed numbers of steps."""
+    reported = 0
+
+    def update(total: int, done: int) -> None:
+        nonlocal reported
+        percent = 100 * done // max(1, total)
+        advance(percent - reported)
+        reported = percent
+
+    with progress_bar(100, description) as advance:
+        yield update
+
+
 def stderr_is_tty() -> bool:
     """Return whether stderr is a terminal."""
     return sys.stderr is not None and sys.stderr.isatty()

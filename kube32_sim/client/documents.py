@@ -61,12 +61,8 @@ def _parse_json_document(data: bytes) -> Document:
 
     value = jsontext.loads(data)
     may_have_duplicates = jsontext.may_have_duplicate_keys(data, jsontext.check_limits(value))
-    return Document(
-        value,
-        tuple(map(_format_duplicate_warning, field_validation.find_strict_errors(data, ())))
-        if may_have_duplicates
-        else (),
-    )
+    duplicates = field_validation.find_strict_errors(data, ()) if may_have_duplicates else ()
+    return Document(value, tuple(map(_format_duplicate_warning, duplicates)))
 
 
 def _find_json_spans(text: str) -> Iterator[tuple[int, int]]:

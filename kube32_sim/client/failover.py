@@ -8,24 +8,35 @@ suggests that it has lost its connection to etcd.
 from __future__ import annotations
 
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
-from typing import TYPE_CHECKING, Any, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self, TypeVar
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.client import ListResult, Resource, UnreachableError, WatchEvent
+from kube32_sim.client import Client, UnreachableError, WatchEvent
 
 if TYPE_CHECKING:
     from kube32_sim.client.http import HttpClient
 
+P = ParamSpec("P")
 T = TypeVar("T")
 
 FAILOVER_TIMEOUT = 3.0  # seconds of server errors before failing over
 OUTAGE_FAILOVER_TIMEOUT = 30.0  # used if all other replicas failed too, since switching would only add load
 
 log = logging.getLogger(__name__)
+
+
+def _with_failover(
+    method: Callable[Concatenate[Client, P], Awaitable[T]], *, is_read: bool = False
+) -> Callable[Concatenate[FailoverClient, P], Coroutine[Any, Any, T]]:
+    """Build a method that forwards a `Client` call to the current replica."""
+
+    async def forward(self: FailoverClient, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return await self._call(lambda client: getattr(client, method.__name__)(*args, **kwargs), is_read=is_read)
+
+    return forward
 
 
 class FailoverClient:
@@ -120,88 +131,30 @@ class FailoverClient:
         if index not in self._unavailable:
             self._unavailable.add(index)
             if len(self._unavailable) < len(self._clients):
-                log.warning(
-                    "%s is unavailable: %s; failing over to %s",
-                    self._clients[index].url,
-                    reason,
-                    self._clients[next_index].url,
-                )
+                url, next_url = self._clients[index].url, self._clients[next_index].url
+                log.warning("%s is unavailable: %s; failing over to %s", url, reason, next_url)
             else:
                 log.warning("all %d servers are unavailable: %s; retrying", len(self._clients), reason)
         self._switch_to(next_index)
         self._clients[index].close_watches()
 
-    async def get(self, resource: Resource, namespace: str, name: str) -> JsonObject:
-        return await self._call(lambda client: client.get(resource, namespace, name), is_read=True)
-
-    async def list(
-        self,
-        resource: Resource,
-        namespace: str = "",
-        *,
-        label_selector: str = "",
-        field_selector: str = "",
-        at: str = "",
-    ) -> ListResult:
-        selectors = {"label_selector": label_selector, "field_selector": field_selector}
-        return await self._call(lambda client: client.list(resource, namespace, **selectors, at=at), is_read=True)
+    get = _with_failover(Client.get, is_read=True)
+    list = _with_failover(Client.list, is_read=True)
+    create = _with_failover(Client.create)
+    update = _with_failover(Client.update)
+    patch = _with_failover(Client.patch)
+    delete = _with_failover(Client.delete)
 
     @asynccontextmanager
-    async def watch(
-        self,
-        resource: Resource,
-        namespace: str = "",
-        *,
-        resource_version: str = "",
-        label_selector: str = "",
-        field_selector: str = "",
-        heartbeats: bool = True,
-    ) -> AsyncIterator[AsyncIterator[WatchEvent]]:
+    async def watch(self, *args: Any, **kwargs: Any) -> AsyncIterator[AsyncIterator[WatchEvent]]:
         """Open a watch that ends without an error if the connection breaks, so that the caller can resume it."""
 
         async def open_watch(client: HttpClient) -> tuple[HttpClient, AsyncIterator[WatchEvent]]:
-            stream = client.watch(
-                resource,
-                namespace,
-                resource_version=resource_version,
-                label_selector=label_selector,
-                field_selector=field_selector,
-                heartbeats=heartbeats,
-            )
-            return client, await stack.enter_async_context(stream)
+            return client, await stack.enter_async_context(client.watch(*args, **kwargs))
 
         async with AsyncExitStack() as stack:
             client, events = await self._call(open_watch, is_read=True)
             yield _iter_until_disconnect(events) if client is self._clients[self._index] else _empty_watch()
-
-    async def create(
-        self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "", name: str = ""
-    ) -> JsonObject:
-        return await self._call(
-            lambda client: client.create(resource, namespace, obj, subresource=subresource, name=name)
-        )
-
-    async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
-        return await self._call(lambda client: client.update(resource, namespace, obj, subresource=subresource))
-
-    async def patch(
-        self,
-        resource: Resource,
-        namespace: str,
-        name: str,
-        patch: JsonObject,
-        *,
-        subresource: str = "",
-        kind: str = "merge",
-    ) -> JsonObject:
-        return await self._call(
-            lambda client: client.patch(resource, namespace, name, patch, subresource=subresource, kind=kind)
-        )
-
-    async def delete(
-        self, resource: Resource, namespace: str, name: str, *, options: Mapping[str, Any] | None = None
-    ) -> JsonObject:
-        return await self._call(lambda client: client.delete(resource, namespace, name, options=options))
 
 
 def _describe_error(error: ApiError | UnreachableError) -> str:

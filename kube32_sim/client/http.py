@@ -90,20 +90,8 @@ class HttpClient:
         for response in list(self._watches):
             response.close()
 
-    async def request(
-        self,
-        method: str,
-        path: str,
-        query: Mapping[str, str] | None = None,
-        *,
-        body: Any = None,
-        media: str | None = None,
-    ) -> JsonObject:
-        """Send an arbitrary request, such as discovery or a dry run. `media` is the body's type if not JSON."""
-        return await self._call(method, path, query, body=body, media=media or JSON)
-
     async def get(self, resource: Resource, namespace: str, name: str) -> JsonObject:
-        return await self._call("GET", build_path(resource, namespace, name))
+        return await self.request("GET", build_path(resource, namespace, name))
 
     async def list(
         self,
@@ -118,7 +106,7 @@ class HttpClient:
         if at:
             query |= {"resourceVersion": at, "resourceVersionMatch": "Exact"}
         path = build_path(resource, namespace)
-        result = await self._call("GET", path, query)
+        result = await self.request("GET", path, query)
         items, metadata = result.get("items") or [], result.get("metadata")
         version = metadata.get("resourceVersion") if isinstance(metadata, dict) else None
         if not isinstance(version, str) or not isinstance(items, list) or not all(map(_is_object, items)):
@@ -165,11 +153,11 @@ class HttpClient:
         self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "", name: str = ""
     ) -> JsonObject:
         path = build_path(resource, namespace, name if subresource else "", subresource)
-        return await self._call("POST", path, body=obj)
+        return await self.request("POST", path, body=obj)
 
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
         path = build_path(resource, namespace, obj["metadata"]["name"], subresource)
-        return await self._call("PUT", path, body=obj)
+        return await self.request("PUT", path, body=obj)
 
     async def patch(
         self,
@@ -182,24 +170,25 @@ class HttpClient:
         kind: str = "merge",
     ) -> JsonObject:
         path = build_path(resource, namespace, name, subresource)
-        return await self._call("PATCH", path, body=patch, media=PATCHES[kind])
+        return await self.request("PATCH", path, body=patch, media=PATCHES[kind])
 
     async def delete(
         self, resource: Resource, namespace: str, name: str, *, options: Mapping[str, Any] | None = None
     ) -> JsonObject:
         body = {"apiVersion": "v1", "kind": "DeleteOptions", **options} if options else None
-        return await self._call("DELETE", build_path(resource, namespace, name), body=body)
+        return await self.request("DELETE", build_path(resource, namespace, name), body=body)
 
-    async def _call(
+    async def request(
         self,
         method: str,
         path: str,
         query: Mapping[str, str] | None = None,
         *,
-        body: JsonObject | None = None,
-        media: str = JSON,
+        body: Any = None,
+        media: str | None = None,
     ) -> JsonObject:
-        response = await self._send(method, path, query, body=body, media=media)
+        """Send an arbitrary request, such as discovery or a dry run. `media` is the body's type if not JSON."""
+        response = await self._send(method, path, query, body=body, media=media or JSON)
         try:
             content = await _read(response)
         finally:
@@ -209,9 +198,8 @@ class HttpClient:
         obj = _parse_object(content)
         if obj is None:
             raise UnreachableError(f"{method} {self._base}{path}: the response is not a JSON object")
-        if path.startswith(_SIM_API_PREFIX) and not isinstance(
-            obj.get("kind"), str
-        ):  # A server other than kube32-sim may return arbitrary JSON here
+        # A server other than kube32-sim may return arbitrary JSON here.
+        if path.startswith(_SIM_API_PREFIX) and not isinstance(obj.get("kind"), str):
             raise UnreachableError(f"{method} {self._base}{path}: the response is not from kube32-sim")
         return obj
 

@@ -49,14 +49,8 @@ def find_type(table: ResourceTable, text: str) -> ResourceType:
             or rest in (resource_type.group, f"{resource_type.version}.{resource_type.group}", resource_type.version)
         ):
             return resource_type
-    suggestions = get_close_matches(
-        query,
-        sorted(
-            {resource_type.plural for resource_type in resource_types}
-            | {resource_type.singular for resource_type in resource_types}
-        ),
-        n=1,
-    )
+    names = {name for resource_type in resource_types for name in (resource_type.plural, resource_type.singular)}
+    suggestions = get_close_matches(query, sorted(names), n=1)
     hint = f"; did you mean {suggestions[0]!r}?" if suggestions else ""
     raise ValueError(f"unknown resource type {text!r}{hint}")
 

@@ -9,7 +9,6 @@ from dataclasses import replace
 from datetime import timedelta
 from functools import partial
 from inspect import isawaitable
-from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from kube32_controllers.scheduler import Scheduler
@@ -178,7 +177,7 @@ class Cluster:
             admission_config(options),
             hooks,
             collects_garbage="garbage-collector" in self.profile.controllers,
-            counts_reports=scheduler is not None,
+            force_status_writes=scheduler is not None,
             computed=computed,
             authorizer=self._build_authorizer(),
         )
@@ -311,7 +310,7 @@ class Cluster:
         options = self.options
         allow_all = not options.authorization_mode
         superusers = [user.name for user in (self._users_by_token or {}).values()] if allow_all else []
-        return build_authorizer(options.authorization_modes, self.store, superusers, certified=allow_all)
+        return build_authorizer(options.authorization_modes, self.store, superusers, allow_certificates=allow_all)
 
     async def _start_components(self, scheduler: Scheduler | None, table: ResourceTable) -> None:
         """Start the controllers and kubelets, or defer them until this replica leads or this fork is used."""
@@ -451,19 +450,15 @@ class Cluster:
         await self.start()
         return self
 
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    async def __aexit__(self, *_: object) -> None:
         await self.stop()
 
     def __enter__(self) -> BlockingCluster:
-        from kube32_sim.cluster.sync import start_blocking
+        from kube32_sim.cluster.sync import BlockingCluster
 
-        self._blocking = start_blocking(self)
+        self._blocking = BlockingCluster(self)
         return self._blocking
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         if self._blocking is not None:
             self._blocking.close()

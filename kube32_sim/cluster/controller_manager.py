@@ -14,7 +14,7 @@ from kube32_controllers.namespace import NamespaceController
 from kube32_controllers.node_lifecycle.controller import NodeLifecycleController, NodeTimeouts
 from kube32_controllers.pod_garbage_collector import CHECK_PERIOD, PodGarbageCollector
 from kube32_controllers.resource_quota import ResourceQuotaController
-from kube32_controllers.scheduler import COMPONENT as SCHEDULING
+from kube32_controllers.scheduler import COMPONENT as SCHEDULER_COMPONENT
 from kube32_controllers.scheduler import Scheduler
 from kube32_controllers.serviceaccount import ServiceAccountController, ServiceAccountTokenController
 from kube32_controllers.volume_protection import VolumeProtectionController
@@ -96,7 +96,9 @@ def create_recorder(client: LocalClient, clock: Clock) -> EventRecorder:
         component: client.with_identity(component, _system_user(component))
         for component in (CONTROLLER_MANAGER, SCHEDULER)
     }
-    return EventRecorder(clients[CONTROLLER_MANAGER], clock, component_clients={SCHEDULING: clients[SCHEDULER]})
+    return EventRecorder(
+        clients[CONTROLLER_MANAGER], clock, component_clients={SCHEDULER_COMPONENT: clients[SCHEDULER]}
+    )
 
 
 def node_timeouts(options: ServeOptions) -> NodeTimeouts:

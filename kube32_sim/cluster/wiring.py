@@ -83,14 +83,15 @@ def admission_config(options: ServeOptions) -> AdmissionConfig:
 
 
 _PLACEMENT_OPTIONS = (
-    *("reconcile_interval", "lease_check_interval", "not_ready_timeout", "eviction_timeout"),
-    *(
-        "default_toleration_seconds",
-        "controllers",
-        "scheduler_profile",
-        "node_lease_duration_seconds",
-        "node_status_update_frequency",
-    ),
+    "reconcile_interval",
+    "lease_check_interval",
+    "not_ready_timeout",
+    "eviction_timeout",
+    "default_toleration_seconds",
+    "controllers",
+    "scheduler_profile",
+    "node_lease_duration_seconds",
+    "node_status_update_frequency",
 )
 
 

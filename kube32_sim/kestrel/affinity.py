@@ -133,10 +133,8 @@ class AffinityFilter:
 
     def conflicts_with(self, other: PodAffinityInfo) -> bool:
         """Return whether either pod has an anti-affinity term that matches the other."""
-        anti_terms, matching_selectors = (
-            self.affinity_info.anti_affinity_terms,
-            self.affinity_info.label_set.selected_by,
-        )
+        anti_terms = self.affinity_info.anti_affinity_terms
+        matching_selectors = self.affinity_info.label_set.selected_by
         return any(selector in other.label_set.selected_by for _, selector in anti_terms) or any(
             selector in matching_selectors for _, selector in other.anti_affinity_terms
         )

@@ -48,7 +48,7 @@ class NodeColumns:
 
     _zone_ids: NDArray[np.intp]
     _capacity: list[IntArray]
-    _barred: Mask
+    _unschedulable: Mask
     _taint_ids: NDArray[np.intp]
     _label_masks: dict[tuple[str, str], Mask]
     _static_masks: dict[tuple[Any, ...], Mask]
@@ -92,7 +92,7 @@ class NodeColumns:
         self._zone_ids = np.insert(self._zone_ids, positions, zones)
         self.free = [np.insert(column, positions, 0) for column in self.free]
         self._capacity = [np.insert(column, positions, 1) for column in self._capacity]
-        self._barred = np.insert(self._barred, positions, False)
+        self._unschedulable = np.insert(self._unschedulable, positions, False)
         self._taint_ids = np.insert(self._taint_ids, positions, 0)
         self._label_masks = {item: np.insert(mask, positions, False) for item, mask in self._label_masks.items()}
         self._static_masks.clear()
@@ -114,7 +114,7 @@ class NodeColumns:
         self.free = [np.zeros(len(nodes), np.int64) for _ in self._policy.fitted]
         self._capacity = [np.ones(len(nodes), np.int64) for _ in self._policy.scored]
         self._zero_capacity: dict[str, Node] = {}
-        self._barred = np.zeros(len(nodes), np.bool_)
+        self._unschedulable = np.zeros(len(nodes), np.bool_)
         self._taints: dict[tuple[Taint, ...], int] = {}
         self._taint_ids = np.zeros(len(nodes), np.intp)
         self._label_masks = {}
@@ -130,7 +130,7 @@ class NodeColumns:
         self._overflowing.discard(node.name)
         for column, amount in zip(self.free, node.free, strict=True):
             column[row] = amount
-        attributes = (node.barred, node.labels, node.taints, node.capacity)
+        attributes = (node.unschedulable_reason, node.labels, node.taints, node.capacity)
         if attributes != self._attributes[row]:
             self._attributes[row] = attributes
             self._write_attributes(row, node)
@@ -141,7 +141,7 @@ class NodeColumns:
             column[row] = max(node.capacity[index], 1)
             if node.capacity[index] <= 0:
                 self._zero_capacity[node.name] = node
-        self._barred[row] = bool(node.barred)
+        self._unschedulable[row] = bool(node.unschedulable_reason)
         self._taint_ids[row] = self._taints.setdefault(node.taints, len(self._taints))
         for (key, value), mask in self._label_masks.items():
             mask[row] = node.labels.get(key) == value
@@ -192,8 +192,8 @@ class NodeColumns:
 
     def reasons(self, request: Request, affinity: AffinityFilter | None = None) -> Counter[str]:
         """Count the rejected nodes by the reason of their first failing filter."""
-        reasons = Counter(self._table.barred)
-        remaining = ~self._barred
+        reasons = Counter(self._table.unschedulable_counts)
+        remaining = ~self._unschedulable
         for reason, fails in self._static_filters(request):
             reasons[reason] += int(np.count_nonzero(remaining & fails))
             remaining &= ~fails
@@ -217,14 +217,14 @@ class NodeColumns:
         if mask is None:
             if len(self._static_masks) >= MAX_CACHED_MASKS:
                 self._static_masks.clear()
-            mask = self._barred.copy()
+            mask = self._unschedulable.copy()
             for _, fails in self._static_filters(request):
                 mask |= fails
             self._static_masks[key] = mask
         return mask
 
     def _static_filters(self, request: Request) -> Iterator[tuple[str, Mask]]:
-        """Yield (reason, rejected nodes) in the order of `filters.static_reason`, ignoring `Node.barred`."""
+        """Yield (reason, rejected nodes) in the order of `filters.static_reason`, except for its first check."""
         if request.node_name:
             yield REASON_NODE_NAME, ~self.mask_of(name for name in [request.node_name] if name in self.rows)
         for item in request.selector:

@@ -38,8 +38,8 @@ def find_untolerated_taint(taints: Iterable[Taint], tolerations: tuple[Toleratio
 
 def static_reason(policy: SchedulingPolicy, request: Request, node: Node) -> str:
     """Return the reason for rejecting a node regardless of its pods, or "". `NodeColumns` mirrors this."""
-    if node.barred:
-        return node.barred
+    if node.unschedulable_reason:
+        return node.unschedulable_reason
     if request.node_name and request.node_name != node.name:
         return REASON_NODE_NAME
     if request.selector and not selector_matches(request.selector, node.labels):

@@ -69,7 +69,7 @@ def build_request(amounts: Amounts, selector: Labels = (), tolerations: tuple[To
 class Node:
     """A node to schedule on. Scores compare `free`, the amounts left by its pods, with `capacity`.
 
-    `barred` is the reason why the node rejects all pods, or "".
+    `unschedulable_reason` explains why the node rejects all pods, or "".
     """
 
     name: str
@@ -78,7 +78,7 @@ class Node:
     taints: tuple[Taint, ...]
     capacity: Amounts
     free: Amounts
-    barred: str = ""
+    unschedulable_reason: str = ""
 
 
 @dataclass(frozen=True, slots=True)

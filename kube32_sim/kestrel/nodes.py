@@ -17,14 +17,14 @@ JOURNAL_SLACK = 1024  # the journal is halved when it exceeds this plus four ent
 class NodeTable:
     """Nodes by name, with a label index and a change journal.
 
-    `barred` counts the nodes that reject all pods, by reason. `layout` counts node additions, removals and zone
-    changes.
+    `unschedulable_counts` counts the nodes that reject all pods, by reason. `layout` counts node additions,
+    removals and zone changes.
     """
 
     def __init__(self, policy: SchedulingPolicy) -> None:
         self.policy = policy
         self.nodes: dict[str, Node] = {}
-        self.barred: Counter[str] = Counter()
+        self.unschedulable_counts: Counter[str] = Counter()
         self.layout = 0
         self._by_label: dict[tuple[str, str], set[str]] = {}
         self._journal: list[str] = []
@@ -77,15 +77,15 @@ class NodeTable:
 
     def _reindex(self, old: Node | None, new: Node | None) -> None:
         if old is not None:
-            if old.barred:
-                self.barred[old.barred] -= 1
+            if old.unschedulable_reason:
+                self.unschedulable_counts[old.unschedulable_reason] -= 1
             for item in old.labels.items():
                 self._by_label[item].discard(old.name)
                 if not self._by_label[item]:
                     del self._by_label[item]
         if new is not None:
-            if new.barred:
-                self.barred[new.barred] += 1
+            if new.unschedulable_reason:
+                self.unschedulable_counts[new.unschedulable_reason] += 1
             for item in new.labels.items():
                 self._by_label.setdefault(item, set()).add(new.name)
 

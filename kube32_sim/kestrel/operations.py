@@ -162,7 +162,9 @@ class OperationRunner:
             "evictions": cluster.evictions - evictions,
             "pending": len(cluster.pending()),
             "digest": fingerprint(results),
-            "final": fingerprint((name, self._final_location(name, result)) for name, result in results),
+            "final": fingerprint(
+                (name, "-" if result == UNSCHEDULABLE else self.where(name)) for name, result in results
+            ),
         }
 
     def _submit_all(self, params: generator.PodParams) -> list[tuple[str, str]]:
@@ -174,9 +176,6 @@ class OperationRunner:
                 self._progress(PROGRESS_INTERVAL)
         self._progress(params.count % PROGRESS_INTERVAL if params.count else 1)
         return results
-
-    def _final_location(self, name: str, result: str) -> str:
-        return "-" if result == UNSCHEDULABLE else self.where(name)
 
     def _pod(self, name: Any) -> Pod:
         pod = self._cluster.pods.get(name) if isinstance(name, str) else None

@@ -42,7 +42,7 @@ class PreemptionEvaluator:
         """Return the node with the lowest preemption cost and its victims, or None if preemption cannot help."""
         rules = build_affinity_filter(pod.affinity_info) if self._policy.affinity else None
         sensitive = affinity_sensitive_nodes(rules) if rules is not None else set()
-        conflicts_with = cache(rules.conflicts_with) if rules is not None else _no_conflict
+        conflicts_with = cache(rules.conflicts_with) if rules is not None else lambda other: False
         deferred: list[PreemptionCost] = []
         best: Candidate | None = None
         for bound in self._bounds(pod, rules, sensitive):
@@ -172,10 +172,6 @@ class PreemptionEvaluator:
     def _restore(self, pods: Iterable[Pod], node: Node) -> None:
         for pod in pods:
             self._bindings.affinity.add(pod.affinity_info, node)
-
-
-def _no_conflict(affinity_info: PodAffinityInfo) -> bool:
-    return False
 
 
 def select_victims_by_requests(pod: Pod, node: Node, preemptible: Sequence[Pod]) -> list[Pod]:

@@ -132,14 +132,16 @@ class NodePicker:
     def _candidate_reasons(
         self, candidates: set[str], request: Request, affinity: AffinityFilter | None
     ) -> Counter[str]:
-        """Count rejections by evaluating only `candidates`. Other nodes are barred or fail the selector."""
+        """Count rejections by evaluating only `candidates`. Other nodes are unschedulable or fail the selector."""
         nodes = self._table.nodes
         if request.node_name:
             return self._count_reasons(nodes.values(), request, affinity)
         reasons = self._count_reasons((nodes[name] for name in candidates), request, affinity)
-        barred = self._table.barred - Counter(nodes[name].barred for name in candidates)
-        reasons += barred
-        reasons[REASON_NODE_SELECTOR] += len(nodes) - len(candidates) - barred.total()
+        unschedulable = self._table.unschedulable_counts - Counter(
+            nodes[name].unschedulable_reason for name in candidates
+        )
+        reasons += unschedulable
+        reasons[REASON_NODE_SELECTOR] += len(nodes) - len(candidates) - unschedulable.total()
         return +reasons
 
     def columns(self, request: Request) -> NodeColumns | None:

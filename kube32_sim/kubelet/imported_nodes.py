@@ -80,7 +80,7 @@ def parse_runs_as(text: str, node: JsonObject) -> NodeType | None:
     info = status.get("nodeInfo") or {}
     total = {name: quantity.value(amount) for name, amount in (status.get("capacity") or {}).items()}
     return ImportedNodeType(
-        name="played",
+        name="imported",
         instance_type="",
         arch=info.get("architecture", ""),
         os=info.get("operatingSystem", ""),

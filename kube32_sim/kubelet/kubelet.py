@@ -181,10 +181,8 @@ class Kubelet:
             if last_heartbeats is not None:
                 reported, renewed = last_heartbeats
                 self._report_succeeded = reported > 0
-                self._report_at, self._renew_at = (
-                    reported + self._heartbeat.report_interval,
-                    renewed + self._renew_interval,
-                )
+                self._report_at = reported + self._heartbeat.report_interval
+                self._renew_at = renewed + self._renew_interval
                 return
             self._resuming = False
         await self._node.register(self._pods.allocatable())

@@ -11,8 +11,7 @@ from kube32_sim.apimachinery.errors import ApiError, already_exists
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, parse_time, rfc3339, rfc3339_micro
 from kube32_sim.apis.core.pod.requests import Amounts
-from kube32_sim.apis.sim import annotations as steering
-from kube32_sim.apis.sim.annotations import FAULT, NO_FAULT, NodeFault, validate_sim_annotations
+from kube32_sim.apis.sim.annotations import FAULT, NO_FAULT, NodeFault, parse_fault, validate_sim_annotations
 from kube32_sim.client import LEASES, NODES, Client, HeartbeatClient, WatchEvent
 from kube32_sim.client.runtime.controller import Emit, object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
@@ -137,10 +136,8 @@ class NodeStatusManager:
         """Build a complete status patch. An imported Node keeps its capacity, addresses and system info."""
         boot = {"bootID": self._boot_id} if self._boot_id else {}
         if self.node_type.fully_specified:
-            status, stale = (
-                build_node_status(self.name, self.node_type, free, node, now),
-                stale_resources_patch(node, self.node_type),
-            )
+            status = build_node_status(self.name, self.node_type, free, node, now)
+            stale = stale_resources_patch(node, self.node_type)
             status["nodeInfo"] |= boot
             return status | {field: status[field] | names for field, names in stale.items()}
         return heartbeat_patch(free, node, now) | ({"nodeInfo": boot} if boot else {})
@@ -195,7 +192,8 @@ class NodeStatusManager:
             if error.reason != "AlreadyExists":
                 raise
             existing = await self._client.get(LEASES, LEASE_NAMESPACE, self.name)
-            await self._update_lease({**existing, "metadata": {**existing["metadata"], **_owner_references(lease)}})
+            owners = lease["metadata"]["ownerReferences"]  # An earlier Node of this name may own the Lease.
+            await self._update_lease({**existing, "metadata": {**existing["metadata"], "ownerReferences": owners}})
 
     async def _update_lease(self, lease: JsonObject) -> None:
         self._set_lease(None)
@@ -305,7 +303,7 @@ class NodeStatusManager:
 def get_node_fault(node: JsonObject) -> NodeFault:
     """Return the fault in a Node's annotation, or NO_FAULT if it is missing or invalid."""
     text = (node["metadata"].get("annotations") or {}).get(FAULT, "")
-    return (steering.parse_fault(text) if text else None) or NO_FAULT
+    return (parse_fault(text) if text else None) or NO_FAULT
 
 
 def _revision(node: JsonObject | None) -> int:
@@ -315,8 +313,3 @@ def _revision(node: JsonObject | None) -> int:
 def is_ready(node: JsonObject) -> bool:
     conditions = (node.get("status") or {}).get("conditions") or ()
     return any(condition.get("type") == "Ready" and condition.get("status") == "True" for condition in conditions)
-
-
-def _owner_references(lease: JsonObject) -> JsonObject:
-    """Return the owner references that replace those of an earlier Node with the same name."""
-    return {"ownerReferences": lease["metadata"]["ownerReferences"]}

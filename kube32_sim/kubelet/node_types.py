@@ -91,12 +91,7 @@ class NodeType:
 
     def capacity(self) -> dict[str, int]:
         """Return the node's `status.capacity`."""
-        amounts = {
-            "cpu": self.cores,
-            "memory": self.memory,
-            "ephemeral-storage": self.storage,
-            "pods": MAX_PODS,
-        }
+        amounts = {"cpu": self.cores, "memory": self.memory, "ephemeral-storage": self.storage, "pods": MAX_PODS}
         return amounts | (self.chip.resources() if self.chip else {})
 
     def allocatable(self) -> dict[str, int]:

@@ -120,9 +120,8 @@ def reject_pod(pod: JsonObject, now: float, rejection: Rejection) -> tuple[PodSt
     init = tuple(ContainerState(container["name"]) for container in spec.get("initContainers") or ())
     containers = tuple(ContainerState(container["name"]) for container in spec["containers"])
     message = rejection.message.removeprefix("Pod was rejected: ")
-    return PodState(now, now, init, containers, failure=rejection), (
-        PodLifecycleEvent("Warning", rejection.reason, message),
-    )
+    event = PodLifecycleEvent("Warning", rejection.reason, message)
+    return PodState(now, now, init, containers, failure=rejection), (event,)
 
 
 def advance(pod: JsonObject, state: PodState, now: float) -> AdvanceResult:
@@ -174,17 +173,13 @@ def restart_after_reset(
     spec = pod["spec"]
 
     def restart(container: JsonObject, before: ContainerState) -> ContainerState:
-        terminated = (
-            before.last_terminated
-            if before.running_since is None
-            else TerminatedState(EXIT_POWER_LOSS, before.running_since, reset_at, BROWNOUT_MESSAGE)
-        )
+        terminated = before.last_terminated
+        if before.running_since is not None:
+            terminated = TerminatedState(EXIT_POWER_LOSS, before.running_since, reset_at, BROWNOUT_MESSAGE)
         if before.terminated is not None or terminated is None:
             return before
-        if (
-            not (is_sidecar(container) or should_restart(pod, container, terminated.code))
-            or state.stopping_since is not None
-        ):
+        restartable = is_sidecar(container) or should_restart(pod, container, terminated.code)
+        if not restartable or state.stopping_since is not None:
             return replace(before, running_since=None, waiting_until=None, terminated=terminated, last_terminated=None)
         events.extend(_start_events(pod, container))
         return ContainerState(before.name, running_since=now, last_terminated=terminated, restarts=before.restarts + 1)
@@ -307,24 +302,13 @@ def _restart(
 ) -> ContainerState:
     """Restart a container immediately or start its backoff."""
     delay = _next_backoff(container, terminated.finished - terminated.started)
+    container = replace(container, last_terminated=terminated, backoff=delay)
     if delay == 0.0:
         events.extend(_start_events(pod, spec))
-        return replace(
-            container,
-            running_since=terminated.finished,
-            last_terminated=terminated,
-            restarts=container.restarts + 1,
-            backoff=delay,
-        )
+        return replace(container, running_since=terminated.finished, restarts=container.restarts + 1)
     message = f"Back-off restarting failed container {container.name} in pod {format_pod(pod)}"
     events.append(PodLifecycleEvent("Warning", "BackOff", message, _field_path(pod, spec)))
-    return replace(
-        container,
-        running_since=None,
-        last_terminated=terminated,
-        waiting_until=terminated.finished + delay,
-        backoff=delay,
-    )
+    return replace(container, running_since=None, waiting_until=terminated.finished + delay)
 
 
 def _next_backoff(container: ContainerState, run_seconds: float) -> float:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -69,14 +68,10 @@ class PodEntry:
 
         The scheduler subtracts all other pods itself.
         """
-        state = self.state
+        if self.state is None or self.state.is_terminal:
+            return False
         running = (self.pod.get("status") or {}).get("phase") == "Running"
-        return (
-            state is not None
-            and not state.is_terminal
-            and running
-            and not any(c.waiting_until for c in state.containers)
-        )
+        return running and not any(container.waiting_until for container in self.state.containers)
 
     def requeue(self, at: float | None) -> None:
         """Schedule a sync at `at`, unless an earlier one is already scheduled."""
@@ -216,7 +211,8 @@ class PodManager:
             )
         if entry.state is not None or pod["metadata"].get("deletionTimestamp"):
             return
-        rejection = admit(pod, self._node_type, [other.requests for other in self._other_active_pods(entry)])
+        running = [other.requests for other in self._entries.values() if other is not entry and other.holds_resources]
+        rejection = admit(pod, self._node_type, running)
         entry.state, events = start_pod(pod, now) if rejection is None else reject_pod(pod, now, rejection)
         entry.pending_events.extend(events)
 
@@ -226,9 +222,6 @@ class PodManager:
         ip = (pod.get("status") or {}).get("podIP") or addresses.allocate_pod_ip(self._cidr_index, self._addresses)
         self._addresses.add(ip)
         return str(ip)
-
-    def _other_active_pods(self, entry: PodEntry) -> Iterator[PodEntry]:
-        return (other for other in self._entries.values() if other is not entry and other.holds_resources)
 
     async def _publish(self, entry: PodEntry, state: PodState, can_delete: bool) -> None:
         """Write any status changes, record pending events, and delete the pod if it has stopped."""

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339
 from kube32_sim.kubelet.behavior import PodBehavior, parse_behavior
 from kube32_sim.kubelet.pod_lifecycle import (
     INITIAL_BACKOFF,
@@ -48,12 +48,12 @@ def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: 
     if specs:
         status["initContainerStatuses"] = [
             _container_status(
-                pod, spec, container, container.terminated is not None or container.running_since is not None, state
+                pod, spec, container, container.terminated is not None or container.running_since is not None
             )
             for spec, container in zip(specs, state.init, strict=True)
         ]
     status["containerStatuses"] = [
-        _container_status(pod, spec, container, _is_ready(container, behavior, state), state)
+        _container_status(pod, spec, container, _is_ready(container, behavior, state))
         for spec, container in zip(spec["containers"], state.containers, strict=True)
     ]
     status["conditions"] = _merge_conditions(
@@ -135,9 +135,7 @@ def _with_generation(pod: JsonObject, status: JsonObject) -> JsonObject:
     return status
 
 
-def _container_status(
-    pod: JsonObject, spec: JsonObject, container: ContainerState, ready: bool, state: PodState
-) -> JsonObject:
+def _container_status(pod: JsonObject, spec: JsonObject, container: ContainerState, ready: bool) -> JsonObject:
     image = spec.get("image", "")
     status: JsonObject = {
         "name": container.name,
@@ -254,21 +252,17 @@ def _by_name(statuses: Any) -> dict[str, JsonObject]:
 
 
 def _parse_time_or(text: Any, default: float) -> float:
-    try:
-        return parse_time(text) if isinstance(text, str) else default
-    except ValueError:
-        return default
+    parsed = parse_optional_time(text)
+    return default if parsed is None else parsed
 
 
 def _restore_container(spec: JsonObject, status: JsonObject | None, now: float, long_running: bool) -> ContainerState:
     """Rebuild a container's state. Without a status, it starts now if `long_running` and is otherwise done."""
     name = spec["name"]
     if status is None:
-        return (
-            ContainerState(name, running_since=now)
-            if long_running
-            else ContainerState(name, terminated=TerminatedState(0, now, now))
-        )
+        if long_running:
+            return ContainerState(name, running_since=now)
+        return ContainerState(name, terminated=TerminatedState(0, now, now))
     state = status.get("state") or {}
     restarts = int(status.get("restartCount") or 0)
     last = _parse_terminated((status.get("lastState") or {}).get("terminated"), now)
@@ -287,12 +281,8 @@ def _parse_terminated(terminated: Any, now: float) -> TerminatedState | None:
     if not terminated:
         return None
     started = _parse_time_or(terminated.get("startedAt"), now)
-    return TerminatedState(
-        int(terminated.get("exitCode") or 0),
-        started,
-        _parse_time_or(terminated.get("finishedAt"), now),
-        terminated.get("message") or "",
-    )
+    finished = _parse_time_or(terminated.get("finishedAt"), now)
+    return TerminatedState(int(terminated.get("exitCode") or 0), started, finished, terminated.get("message") or "")
 
 
 def _restart_backoff(restart: int) -> float:

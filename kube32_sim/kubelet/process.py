@@ -121,12 +121,8 @@ async def run_kubelets(
         kubelets = KubeletGroup(
             lambda _: client, clock, IdGenerator(), [(name, type_name) for name in names], heartbeat_config
         )
-        log.info(
-            "starting %s nodes for %s: %s",
-            type_name,
-            ", ".join(access.server for access in servers),
-            _format_name_range(names),
-        )
+        urls = ", ".join(access.server for access in servers)
+        log.info("starting %s nodes for %s: %s", type_name, urls, _format_name_range(names))
         await _warn_if_virtual_clock(client)
         try:
             await kubelets.start_staggered()
@@ -141,16 +137,9 @@ async def run_kubelets(
 def _log_unregistered(kubelets: Sequence[Kubelet]) -> None:
     missing = [kubelet for kubelet in kubelets if not kubelet.registered.is_set()]
     if missing:
-        reason = next(
-            (kubelet.registration_error for kubelet in missing if kubelet.registration_error), "no response yet"
-        )
-        log.warning(
-            "%d of %d nodes are not registered yet and will retry: %s: %s",
-            len(missing),
-            len(kubelets),
-            missing[0].name,
-            reason,
-        )
+        errors = (kubelet.registration_error for kubelet in missing if kubelet.registration_error)
+        detail = f"{missing[0].name}: {next(errors, 'no response yet')}"
+        log.warning("%d of %d nodes are not registered yet and will retry: %s", len(missing), len(kubelets), detail)
 
 
 def _connect(

@@ -211,10 +211,10 @@ class SchedulerCache:
     def restrict_node(self, name: str, reason: str, taints: tuple[Taint, ...]) -> None:
         """Override a node's taints and its reason for rejecting all pods ("" for none)."""
         node = self.table.nodes[name]
-        self.on_rollback(self.restrict_node, name, node.barred, node.taints)
-        self.table.barred[node.barred] -= bool(node.barred)
-        self.table.barred[reason] += bool(reason)
-        node.barred, node.taints = reason, taints
+        self.on_rollback(self.restrict_node, name, node.unschedulable_reason, node.taints)
+        self.table.unschedulable_counts[node.unschedulable_reason] -= bool(node.unschedulable_reason)
+        self.table.unschedulable_counts[reason] += bool(reason)
+        node.unschedulable_reason, node.taints = reason, taints
         self.table.release(node, (0,) * len(node.free))  # Invalidates incremental results.
         self.position += 1
 
@@ -298,7 +298,7 @@ class SchedulerCache:
                 uncountable.append(f"{pod.key}: {pod.requirements.uncountable}")
         free = tuple(map(sum, zip(node.free, *credits, strict=True))) if credits else node.free
         capacity = free if self.model.capacity_is_allocatable else node.capacity
-        reason = node.barred
+        reason = node.unschedulable_reason
         if uncountable and not reason:
             reason = f"node(s) had a pod that Kestrel cannot count ({min(uncountable)})"
         self.bindings.put_node(Node(node.name, node.zone, node.labels, node.taints, capacity, free, reason))

@@ -134,11 +134,9 @@ class Framework:
 
     def affinity(self, spec: PodSpec) -> AffinityFilter | None:
         """Return the inter-pod constraints that currently apply to a pod."""
-        return (
-            build_affinity_filter(self.cache.bindings.affinity.get_info(spec))
-            if self.plugins.model.policy.affinity
-            else None
-        )
+        if not self.plugins.model.policy.affinity:
+            return None
+        return build_affinity_filter(self.cache.bindings.affinity.get_info(spec))
 
     def _run_pre_filters(self, pod: PodInfo) -> str:
         for plugin in self.plugins.pre_filters:

@@ -15,7 +15,7 @@ from kube32_sim.kestrel.models import Node, PodSpec, Request, Taint, Term, Toler
 from kube32_sim.kestrel.policies import KESTREL
 from kube32_sim.scheduler.cache import ZONE_LABEL, PodInfo, Requirements, ResourceModel, SchedulerCache
 from kube32_sim.scheduler.framework import PluginSet
-from kube32_sim.scheduler.kube32 import amount as parse_amount
+from kube32_sim.scheduler.kube32 import parse_amount
 from kube32_sim.scheduler.plugins.inter_pod_affinity import check_topology, filter_inter_pod_affinity
 from kube32_sim.scheduler.plugins.node_constraints import (
     filter_node_name,
@@ -181,11 +181,8 @@ def binding_order(pod: JsonObject) -> tuple[str, str]:
     kube-scheduler compares `status.startTime`. Pods that have not started use their binding or creation time.
     """
     status = pod.get("status") or {}
-    bound = (
-        condition.get("lastTransitionTime")
-        for condition in status.get("conditions") or ()
-        if condition["type"] == "PodScheduled"
-    )
+    conditions = status.get("conditions") or ()
+    bound = (condition.get("lastTransitionTime") for condition in conditions if condition["type"] == "PodScheduled")
     times = (status.get("startTime"), *bound, pod["metadata"].get("creationTimestamp"), NO_TIMESTAMP)
     return next(str(time) for time in times if time), namespaced_name(pod)
 
@@ -236,7 +233,7 @@ def _notes(spec: PodSpec) -> Iterator[Problem]:
 def _read_node(obj: JsonObject) -> Node:
     node, problems = translate_node(obj)
     if problems:
-        node.barred = f"node(s) had a field that Kestrel cannot parse ({problems[0].field})"
+        node.unschedulable_reason = f"node(s) had a field that Kestrel cannot parse ({problems[0].field})"
     return node
 
 

@@ -29,7 +29,7 @@ NOT_READY = "node(s) were not ready"
 _INDEX = {name: index for index, name in enumerate(KUBE32.fitted)}
 
 
-def amount(text: object) -> int:
+def parse_amount(text: object) -> int:
     """Parse a resource quantity into whole units. An invalid quantity counts as 0."""
     try:
         return quantity.value(str(text))
@@ -50,7 +50,7 @@ def _resource_index(name: str) -> tuple[int, bool] | None:
 def _container_requests(container: JsonObject) -> dict[str, int]:
     """Return a container's tracked requests by canonical name, falling back to its limits."""
     named = _resolve_aliases(container_requests_or_limits(container))
-    return {name: amount(value) for name, value in named.items() if _resource_index(name) is not None}
+    return {name: parse_amount(value) for name, value in named.items() if _resource_index(name) is not None}
 
 
 def _aliases_used(containers: Iterable[JsonObject]) -> dict[str, str]:
@@ -123,7 +123,7 @@ def _amounts(primary: JsonObject, fallback: JsonObject) -> Amounts:
 @lru_cache(maxsize=1024)
 def _parse_amounts(*quantities: str) -> Amounts:
     """Parse quantities once for all boards that report the same values."""
-    return tuple(map(amount, quantities))
+    return tuple(map(parse_amount, quantities))
 
 
 def _unschedulable_reason(node: JsonObject) -> str:
@@ -149,7 +149,7 @@ def node_resources(node: JsonObject) -> Node:
         taints=(),
         capacity=_amounts(capacity, allocatable),
         free=_amounts(allocatable, capacity),
-        barred=_unschedulable_reason(node),
+        unschedulable_reason=_unschedulable_reason(node),
     )
 
 

@@ -27,7 +27,7 @@ class ClonedStore(MemoryStore):
         self._limits = other._limits
         self._buckets.oldest = other._buckets.oldest
         for group_resource, bucket in other._buckets.items():
-            table.expect(group_resource)
+            table.ensure_known(group_resource)
             self._buckets[group_resource] = _copy_bucket(bucket)
             self._inherited_fields[group_resource] = (*bucket.resource_type.fields, *bucket.resource_type.indexed)
         self._log = other._log.copy()
@@ -40,10 +40,8 @@ class ClonedStore(MemoryStore):
     ) -> None:
         """Update a resource type, but skip rebuilding its objects when a copied CRD is first registered."""
         bucket = self._buckets.get(group_resource)
-        if bucket is not None and self._inherited_fields.pop(group_resource, None) == (
-            *resource_type.fields,
-            *resource_type.indexed,
-        ):
+        fields = (*resource_type.fields, *resource_type.indexed)
+        if bucket is not None and self._inherited_fields.pop(group_resource, None) == fields:
             indexes = bucket.indexes
             bucket.update_type(resource_type)
             bucket.indexes = indexes

@@ -205,11 +205,7 @@ class MemoryStore:
         return self.bucket(group_resource).count_after(namespace, after)
 
     def count_in(self, group_resource: GroupResource, namespace: str) -> int:
-        return (
-            self.bucket(group_resource).count_after(namespace, f"{namespace}/")
-            if namespace
-            else self.count(group_resource)
-        )
+        return self.count_after(group_resource, namespace, f"{namespace}/") if namespace else self.count(group_resource)
 
     def list_unordered(self, group_resource: GroupResource) -> Iterable[StoredObject]:
         return dict.values(self.bucket(group_resource).objects)
@@ -245,7 +241,7 @@ class MemoryStore:
             k for k, old in past.items() if old is not None and k.startswith(prefix) and (after is None or k > after)
         ]
         keys = sorted({key for key in bucket.keys(namespace, after) if key not in past}.union(past_keys))
-        return (past.get(key) or bucket.objects[key] for key in sorted(keys))
+        return (past.get(key) or bucket.objects[key] for key in keys)
 
     def snapshot(self, group_resource: GroupResource, namespace: str, revision: int) -> Sequence[StoredObject]:
         return list(self.page(group_resource, namespace, revision))
@@ -367,18 +363,9 @@ class MemoryStore:
         return event
 
     def _new_revision(self, bucket: Bucket, key: str, obj: JsonObject) -> StoredObject:
-        values = bucket.values(obj)
-        stored = StoredObject(
-            bucket.group_resource,
-            key,
-            obj,
-            self.last_revision + 1,
-            bucket.resource_type.fields,
-            values,
-            self._decode_cache,
-        )
-        self.last_revision += 1
-        self.revision = self.last_revision
+        revision, paths = self.last_revision + 1, bucket.resource_type.fields
+        stored = StoredObject(bucket.group_resource, key, obj, revision, paths, bucket.values(obj), self._decode_cache)
+        self.revision = self.last_revision = revision
         return stored
 
     def _remove(self, bucket: Bucket, current: StoredObject) -> Change:

@@ -255,7 +255,11 @@ class StoredObject:
     def at_revision(self, revision: int) -> StoredObject:
         """Return the same content under a later revision, for use in a DELETED event."""
         head, old_head = _VERSIONED_PREFIX % revision, len(_VERSIONED_PREFIX % self.revision)
-        return self._successor(revision, head + self.raw[old_head:], len(head) - old_head)
+        other = object.__new__(StoredObject)
+        other.raw = head + self.raw[old_head:]
+        other._meta_end = self._meta_end + len(head) - old_head
+        self._copy_attributes(other, revision)
+        return other
 
     def content(self) -> bytes:
         """Return the encoded object without its resourceVersion."""
@@ -284,14 +288,6 @@ class StoredObject:
         """Return a new revision whose heartbeat timestamp is `text`, which must have the same length."""
         other = object.__new__(HeartbeatRevision)
         other.base, other.base_heartbeat, other.text = self, heartbeat, text
-        self._copy_attributes(other, revision)
-        return other
-
-    def _successor(self, revision: int, raw: bytes, shift: int) -> StoredObject:
-        """Return a copy with new bytes, in which the metadata ends `shift` bytes later."""
-        other = object.__new__(StoredObject)
-        other.raw = raw
-        other._meta_end = self._meta_end + shift
         self._copy_attributes(other, revision)
         return other
 
@@ -369,12 +365,7 @@ class Event:
     __slots__ = ("heartbeat", "previous", "revision", "stored", "time", "type")
 
     def __init__(
-        self,
-        kind: EventType,
-        stored: StoredObject,
-        previous: StoredObject | None,
-        time: float,
-        heartbeat: str = "",
+        self, kind: EventType, stored: StoredObject, previous: StoredObject | None, time: float, heartbeat: str = ""
     ) -> None:
         self.type: EventType = kind
         self.heartbeat = heartbeat

@@ -57,10 +57,6 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
         pytest.fail(f"{reason}, such as {NAME}_nodes", pytrace=False)
 
 
-def _read_settings(config: pytest.Config) -> dict[str, str]:
-    return {name: str(config.getini(f"{NAME}_{name}")) for name in SETTINGS}
-
-
 def _marker_options(request: pytest.FixtureRequest) -> list[Mapping[str, Any]]:
     markers = list(request.node.iter_markers(NAME))
     if any(marker.args for marker in markers):
@@ -75,8 +71,9 @@ def _start_cluster(
     from kube32_sim.options import OptionError
     from kube32_sim.testing.options import build_options
 
+    settings = {name: str(request.config.getini(f"{NAME}_{name}")) for name in SETTINGS}
     try:
-        return Cluster(build_options(_read_settings(request.config), markers, kubeconfig)).__enter__()
+        return Cluster(build_options(settings, markers, kubeconfig)).__enter__()
     except OptionError as error:
         reason = str(error)
     pytest.fail(reason, pytrace=False)
@@ -158,8 +155,7 @@ def pytest_assertrepr_compare(op: str, left: object, right: object) -> list[str]
     module = sys.modules.get("kube32_sim.cluster.sync.matching")
     if module is None or op != "==":
         return None
-    sides = (left, right) if isinstance(right, module.Matching) else (right, left)
-    actual, matcher = sides
+    actual, matcher = (left, right) if isinstance(right, module.Matching) else (right, left)
     if not isinstance(matcher, module.Matching):
         return None
     differences = list(module.find_differences(matcher.expected, actual))

@@ -90,8 +90,10 @@ def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now
     deleting = "deletionTimestamp" in metadata
     target_hash = _target_hash(deployment, current_hash)
     classified = classify_pods(filter_owned_pods(pods, "Deployment", metadata), current_hash, target_hash)
-    started = current_hash if target_hash == current_hash != _rolled_out_hash(deployment) and not deleting else ""
-    observed = DeploymentState(deployment, classified.active, classified.updated, len(classified.terminating), started)
+    started_hash = current_hash if target_hash == current_hash != _rolled_out_hash(deployment) and not deleting else ""
+    observed = DeploymentState(
+        deployment, classified.active, classified.updated, len(classified.terminating), started_hash
+    )
     status = calculate_status(observed, now)
     actions: list[Action] = []
     resume_at: float | None = None
@@ -99,21 +101,21 @@ def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now
         actions, resume_at = _pod_actions(deployment, classified, current_hash, target_hash, now)
     creates_pods = any(isinstance(action, Create) for action in actions)
     actions += _status_actions(
-        deployment, status, started, with_replica_failure(observed, status, now) if creates_pods else None
+        deployment, status, started_hash, with_replica_failure(observed, status, now) if creates_pods else None
     )
     requeue_times = [at for at in (resume_at, _requeue_time(spec, status, classified, now)) if at is not None]
     return ReconcileResult(tuple(actions), min(requeue_times, default=None))
 
 
 def _status_actions(
-    deployment: JsonObject, status: JsonObject, started: str, failure_status: JsonObject | None
+    deployment: JsonObject, status: JsonObject, started_hash: str, failure_status: JsonObject | None
 ) -> list[Patch]:
     """Return the status patch, using `failure_status` as the fallback if creating a pod fails.
 
     The patch also sets the revision annotations, because a status write does not increment the generation.
     """
     metadata = deployment["metadata"]
-    revision = _revision_annotations(deployment, started) if started else {}
+    revision = _revision_annotations(deployment, started_hash) if started_hash else {}
     patch = _build_patch(deployment, status, revision)
     fallback = None if failure_status is None else _build_patch(deployment, failure_status, revision)
     if not patch and not fallback:
@@ -141,14 +143,11 @@ def _target_hash(deployment: JsonObject, current_hash: str) -> str:
     return _rolled_out_hash(deployment) if deployment["spec"].get("paused") else current_hash
 
 
-def _revision_annotations(deployment: JsonObject, started: str) -> dict[str, str]:
-    before = (
-        deployment["metadata"].get("annotations", {}).get(REVISION_ANNOTATION, "")
-        if _rolled_out_hash(deployment)
-        else ""
-    )
+def _revision_annotations(deployment: JsonObject, started_hash: str) -> dict[str, str]:
+    annotations = deployment["metadata"].get("annotations", {})
+    before = annotations.get(REVISION_ANNOTATION, "") if _rolled_out_hash(deployment) else ""
     number = int(before) if before.isascii() and before.isdecimal() and len(before) < 10 else 0
-    return {REVISION_ANNOTATION: str(number + 1), TEMPLATE_HASH_ANNOTATION: started}
+    return {REVISION_ANNOTATION: str(number + 1), TEMPLATE_HASH_ANNOTATION: started_hash}
 
 
 def classify_pods(pods: Iterable[JsonObject], current_hash: str, target_hash: str) -> DeploymentPods:
@@ -178,9 +177,7 @@ def _pod_actions(
     deleted_ids = {id(pod) for pod in to_delete}
     stale = [pod for pod in observed.stale if id(pod) not in deleted_ids]
     updated = [pod for pod in observed.updated if id(pod) not in deleted_ids]
-    template = (
-        deployment["spec"]["template"] if target_hash == current_hash else _recover_template(observed, target_hash)
-    )
+    template = spec["template"] if target_hash == current_hash else _recover_template(observed, target_hash)
     missing = 0 if template is None else _count_missing(spec, observed, len(stale) + len(updated), current_hash, now)
     maximum, resume_at = creation_budget(observed.active, now) if missing else (0, None)
     create_count = min(missing, maximum)
@@ -268,10 +265,8 @@ def _recover_template(observed: DeploymentPods, target_hash: str) -> JsonObject 
     if pod is None:
         return None
     metadata = {key: pod["metadata"][key] for key in ("labels", "annotations") if key in pod["metadata"]}
-    return {
-        "metadata": metadata,
-        "spec": {key: value for key, value in pod["spec"].items() if key not in _NON_TEMPLATE_FIELDS},
-    }
+    spec = {key: value for key, value in pod["spec"].items() if key not in _NON_TEMPLATE_FIELDS}
+    return {"metadata": metadata, "spec": spec}
 
 
 def _last_failed_pods(finished: Sequence[JsonObject]) -> list[JsonObject]:

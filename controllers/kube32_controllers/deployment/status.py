@@ -25,7 +25,7 @@ class DeploymentState:
     pods: Sequence[JsonObject]
     updated: Sequence[JsonObject]  # pods that have the current template
     terminating: int
-    started: str = ""  # template hash of a rollout that starts in this pass
+    started_hash: str = ""  # template hash of a rollout that starts in this pass
 
     @property
     def spec(self) -> JsonObject:
@@ -128,12 +128,9 @@ def _replace_condition(
     conditions: list[JsonObject], condition_type: str, value: str, reason: str, message: str, now: float
 ) -> list[JsonObject]:
     current = _find_condition(conditions, condition_type)
-    timestamp = rfc3339(now)
-    since = (
-        current.get("lastTransitionTime", timestamp)
-        if current is not None and current["status"] == value
-        else timestamp
-    )
+    since = timestamp = rfc3339(now)
+    if current is not None and current["status"] == value:
+        since = current.get("lastTransitionTime", timestamp)
     changed = {
         "lastTransitionTime": since,
         "lastUpdateTime": timestamp,
@@ -174,8 +171,8 @@ def _with_rollout(observed: DeploymentState, conditions: list[JsonObject], now: 
         conditions = _set_condition(
             conditions, "Progressing", "Unknown", "DeploymentResumed", "Deployment is resumed", now
         )
-    if observed.started:
-        message = f'Created new pod template "{observed.name}-{observed.started}"'
+    if observed.started_hash:
+        message = f'Created new pod template "{observed.name}-{observed.started_hash}"'
         return _replace_condition(conditions, "Progressing", "True", "NewReplicaSetCreated", message, now)
     return conditions
 

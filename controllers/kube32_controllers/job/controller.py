@@ -110,10 +110,8 @@ def _track_status_and_remove_finalizers(
     actions: list[Action] = []
     if observed.finished:
         interim = {**old, **counts.tracking_status()}
-        actions += [
-            *_status_patch(reference, old, interim),
-            *(remove_finalizer_patch(pod) for pod in observed.finished),
-        ]
+        actions += _status_patch(reference, old, interim)
+        actions += map(remove_finalizer_patch, observed.finished)
         old = interim
     return [*actions, *_status_patch(reference, old, status)]
 
@@ -193,10 +191,8 @@ def _pod_actions(
         create_pod(pod, reference, COMPONENT, emit_success=True, cause=create_cause)
         for pod in _build_pods(job, reference, indexes, pods)
     ]
-    return [*delete_uncounted(surplus, reference, _job_cause(job, "ScaledDown", summary)), *creates], [
-        resume_at,
-        *backoffs.values(),
-    ]
+    deletes = delete_uncounted(surplus, reference, _job_cause(job, "ScaledDown", summary))
+    return [*deletes, *creates], [resume_at, *backoffs.values()]
 
 
 def _job_cause(job: JsonObject, reason: str, message: str) -> Cause:
@@ -206,14 +202,10 @@ def _job_cause(job: JsonObject, reason: str, message: str) -> Cause:
 def _build_pods(
     job: JsonObject, reference: JsonObject, indexes: Iterable[int], pods: Sequence[JsonObject]
 ) -> Iterator[JsonObject]:
-    if not has_backoff_limit_per_index(job):
-        yield from (build_job_pod(job, reference, index, {}) for index in indexes)
-        return
-    failures = count_index_failures(pods, job)
-    yield from (
-        build_job_pod(job, reference, index, {FAILURE_COUNT_ANNOTATION: str(failures.get(index, 0))})
-        for index in indexes
-    )
+    failures = count_index_failures(pods, job) if has_backoff_limit_per_index(job) else None
+    for index in indexes:
+        annotations = {} if failures is None else {FAILURE_COUNT_ANNOTATION: str(failures.get(index, 0))}
+        yield build_job_pod(job, reference, index, annotations)
 
 
 def _desired_active(job: JsonObject, counts: JobCounts) -> int:
@@ -329,13 +321,8 @@ class JobController(Controller):
             return ReconcileResult()
         pods = lister.owned(PODS, job["metadata"]["uid"])
         if is_namespace_terminating(lister, namespace):
-            return ReconcileResult(
-                tuple(
-                    remove_finalizer_patch(pod)
-                    for pod in pods
-                    if has_tracking_finalizer(pod) and "deletionTimestamp" in pod["metadata"]
-                )
-            )
+            tracked = (pod for pod in pods if has_tracking_finalizer(pod) and "deletionTimestamp" in pod["metadata"])
+            return ReconcileResult(tuple(map(remove_finalizer_patch, tracked)))
         return reconcile_job(job, pods, now)
 
     @staticmethod
@@ -343,8 +330,5 @@ class JobController(Controller):
         if pod is None or not has_tracking_finalizer(pod):
             return ReconcileResult()
         owner = get_controller_ref(pod)
-        return (
-            ReconcileResult()
-            if owner is not None and owner.get("kind") == "Job"
-            else ReconcileResult((remove_finalizer_patch(pod),))
-        )
+        has_job = owner is not None and owner.get("kind") == "Job"
+        return ReconcileResult(() if has_job else (remove_finalizer_patch(pod),))

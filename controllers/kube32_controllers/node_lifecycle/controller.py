@@ -149,11 +149,8 @@ def _recover(observed: NodeObservation, now: float) -> tuple[Action, ...]:
         message = "kubelet is renewing its lease again"
         ready = {"type": "Ready", "status": "True", "reason": "KubeletReady", "message": message}
         ready |= {"lastHeartbeatTime": timestamp, "lastTransitionTime": timestamp}
-        actions.append(
-            _update_conditions(
-                node, [ready if _is_ready_condition(condition) else condition for condition in _conditions(node)], cause
-            )
-        )
+        conditions = [ready if _is_ready_condition(condition) else condition for condition in _conditions(node)]
+        actions.append(_update_conditions(node, conditions, cause))
     actions += (*_taint_patch(node, {}, cause), _status_event(node, "NodeReady"))
     for pod in observed.pods:
         actions += restore_pod_readiness(pod, now)
@@ -164,12 +161,8 @@ def _mark_unknown(node: JsonObject, expired: float, now: float) -> Action:
     """Set the node's Ready and pressure conditions to Unknown."""
     unknown = {"status": "Unknown", "reason": REASON_STATUS_UNKNOWN, "message": "Kubelet stopped posting node status."}
     unknown["lastTransitionTime"] = rfc3339(now)
-    conditions = [
-        {**condition, **unknown}
-        if _is_ready_condition(condition) or condition.get("type") in PRESSURE_CONDITIONS
-        else condition
-        for condition in _conditions(node)
-    ]
+    affected = {"Ready", *PRESSURE_CONDITIONS}
+    conditions = [old | unknown if old.get("type") in affected else old for old in _conditions(node)]
     if not ready_condition(node):
         conditions.append({"type": "Ready", **unknown, "message": "Kubelet never posted node status."})
     when = f" at {rfc3339(expired)}" if expired > 0 else ""

@@ -12,7 +12,7 @@ from math import inf
 from kube32_controllers.util.pod_conditions import disruption_target, with_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating, ready_condition
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Action, Delete, Emit, Update, object_reference
@@ -80,7 +80,8 @@ def mark_pod_not_ready(pod: JsonObject, lost_at: float, now: float) -> tuple[Act
     A pod that became Ready after that time is skipped, because its status is evidently still being reported.
     """
     old = ready_condition(pod)
-    if old is None or _transition_time(old) > lost_at:
+    since = parse_optional_time(old.get("lastTransitionTime")) if old else None
+    if old is None or (since is not None and since > lost_at):
         return ()
     condition = {**old, "status": "False", "lastTransitionTime": rfc3339(now)}
     event = Emit(object_reference("v1", "Pod", pod), "Warning", "NodeNotReady", "Node is not ready", COMPONENT)
@@ -97,13 +98,6 @@ def restore_pod_readiness(pod: JsonObject, now: float) -> tuple[Action, ...]:
     if is_finished(pod) or old.get("status") != "False" or old.get("reason") or containers.get("status") != "True":
         return ()
     return (_status_update(pod, {**old, "status": "True", "lastTransitionTime": rfc3339(now)}),)
-
-
-def _transition_time(condition: JsonObject) -> float:
-    try:
-        return parse_time(condition.get("lastTransitionTime") or "")
-    except ValueError:
-        return -inf
 
 
 def _status_update(pod: JsonObject, condition: JsonObject) -> Update:
@@ -136,13 +130,8 @@ def evict_actions(pod: JsonObject, node: str, now: float) -> tuple[Action, ...]:
         )
         return () if force_deleted else (Delete(PODS, namespace, name, uid, grace_period_seconds=0, cause=cause),)
     message = f"Node {node} is unreachable and the pod does not tolerate {UNREACHABLE}:{NO_EXECUTE} any longer"
+    cause = Cause(COMPONENT, "Evicted", message, node_ref)
     return (
-        Update(
-            PODS,
-            namespace,
-            build_evicted_pod(pod, message, rfc3339(now)),
-            UNBIND,
-            Cause(COMPONENT, "Evicted", message, node_ref),
-        ),
+        Update(PODS, namespace, build_evicted_pod(pod, message, rfc3339(now)), UNBIND, cause),
         Emit(object_reference("v1", "Pod", pod), "Warning", "Evicted", message, COMPONENT),
     )

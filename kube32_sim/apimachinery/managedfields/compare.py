@@ -78,9 +78,7 @@ def _index_unique_items(shape: Shape, values: Any) -> dict[str, Any] | None:
 def effective_kind(shape: Shape, value: Any) -> int:
     """Return the shape kind to use when traversing `value`. A value of the wrong type is a LEAF."""
     kind = shape.kind
-    if kind == FREE:
-        return MAP if isinstance(value, dict) else LEAF
-    if kind == MAP:
+    if kind in (FREE, MAP):
         return MAP if isinstance(value, dict) else LEAF
     if kind in (KEYED, SET):
         return kind if isinstance(value, list) else LEAF

@@ -123,12 +123,8 @@ def _inline_shape(field_schema: JsonObject, map_type: str | None) -> Shape:
         return ANY_LEAF
     shape = _map_shape(field_schema)
     if map_type == "atomic":
-        return Shape(
-            LEAF,
-            expects="map",
-            properties=field_schema.get("properties"),
-            item=FREE_SHAPE if shape is FREE_SHAPE else shape.item,
-        )
+        item = FREE_SHAPE if shape is FREE_SHAPE else shape.item
+        return Shape(LEAF, expects="map", properties=field_schema.get("properties"), item=item)
     return shape
 
 

@@ -54,11 +54,8 @@ def _validate_scalar(expects: str, value: Any, path: str) -> list[str]:
     if expects == "number":
         return [_prefix_path(path, f"expected numeric (int or float), got {gotext.type_name(value)}")]
     if expects == "string":
-        return [
-            _prefix_path(
-                path, f"expected string, got &value.valueUnstructured{{Value:{gotext.format_go_syntax(value)}}}"
-            )
-        ]
+        actual = f"&value.valueUnstructured{{Value:{gotext.format_go_syntax(value)}}}"
+        return [_prefix_path(path, f"expected string, got {actual}")]
     expected = "any scalar" if expects == "scalar" else expects
     return [_prefix_path(path, f"expected {expected}, got &{{{gotext.format_value(value)}}}")]
 

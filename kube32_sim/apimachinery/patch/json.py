@@ -11,7 +11,7 @@ from typing import Any
 
 import orjson
 
-from kube32_sim.apimachinery.errors import ApiError, bad_request
+from kube32_sim.apimachinery.errors import ApiError, bad_request, too_large
 from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
 
 MAX_OPERATIONS = 10000
@@ -256,12 +256,8 @@ def check_operations(operations: Any) -> None:
             f"error decoding patch: {_unmarshal_message(operations)} into Go value of type []handlers.jsonPatchOp"
         )
     if len(operations) > MAX_OPERATIONS:
-        raise ApiError(
-            413,
-            "RequestEntityTooLarge",
-            "Request entity too large: The allowed maximum operations in a JSON patch is "
-            f"{MAX_OPERATIONS}, got {len(operations)}",
-        )
+        detail = f"The allowed maximum operations in a JSON patch is {MAX_OPERATIONS}, got {len(operations)}"
+        raise too_large(f"Request entity too large: {detail}")
     for operation in operations:
         if operation is not None and not isinstance(operation, dict):
             detail = f"{_unmarshal_message(operation)} into Go value of type handlers.jsonPatchOp"

@@ -14,7 +14,7 @@ from typing import Any
 
 from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.errors import ApiError, bad_request
-from kube32_sim.apimachinery.patch.gomap import format_go_value
+from kube32_sim.apimachinery.managedfields.gotext import format_value
 from kube32_sim.apimachinery.patch.json import PatchNotApplicableError
 from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
 from kube32_sim.apimachinery.types import JsonObject
@@ -100,12 +100,8 @@ _UNKNOWN = PatchMeta()
 @cache
 def lookup_patch_meta(key: str) -> Mapping[str, PatchMeta]:
     """Return the patch strategy of each field of an OpenAPI definition."""
-    definition = schema.all_definitions().get(key)
-    return (
-        {}
-        if definition is None
-        else {name: _parse_patch_meta(entry) for name, entry in definition.get("properties", {}).items()}
-    )
+    properties = schema.all_definitions().get(key, {}).get("properties", {})
+    return {name: _parse_patch_meta(entry) for name, entry in properties.items()}
 
 
 def _parse_patch_meta(field_schema: JsonObject) -> PatchMeta:
@@ -164,7 +160,7 @@ def _apply_map_directive(patch: JsonObject) -> JsonObject:
 
 
 def _bad_directive(directive: Any, patch: JsonObject) -> ApiError:
-    return bad_request(f"unknown patch type [{format_go_value(directive)}] in map [{format_go_value(patch)}]")
+    return bad_request(f"unknown patch type [{format_value(directive)}] in map [{format_value(patch)}]")
 
 
 def _list_name(name: str, prefix: str, message: str) -> str:
@@ -359,8 +355,8 @@ def _check_order(patch_items: list[Any], order: list[Any], merge_key: str) -> No
             index += 1
     if index < len(items):
         raise bad_request(
-            f"the order in patch list:\n{format_go_value(patch_items)}\n"
-            f" doesn't match {ORDER_PREFIX} list:\n{format_go_value(order)}\n"
+            f"the order in patch list:\n{format_value(patch_items)}\n"
+            f" doesn't match {ORDER_PREFIX} list:\n{format_value(order)}\n"
         )
 
 

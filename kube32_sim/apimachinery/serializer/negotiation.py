@@ -184,7 +184,7 @@ def has_protobuf(resource_type: ResourceType) -> bool:
     """Return whether a resource type has a protobuf encoding. Only built-in Kubernetes types do."""
     from kube32_sim.apimachinery.serializer.protobuf.messages import message_for
 
-    return not resource_type.names_in_list and message_for(resource_type.api_version, resource_type.kind) is not None
+    return not resource_type.unstructured and message_for(resource_type.api_version, resource_type.kind) is not None
 
 
 @lru_cache(maxsize=512)
@@ -269,7 +269,7 @@ def check_transform(accepted: NegotiatedFormat, resource_type: ResourceType, *, 
 
 def _go_type(resource_type: ResourceType) -> str:
     """Return the name of the internal Go type, such as `core.Pod`."""
-    if resource_type.names_in_list:
+    if resource_type.unstructured:
         return "unstructured.Unstructured"
     group = "core" if resource_type.group in ("", "events.k8s.io") else resource_type.group.partition(".")[0]
     return f"{group}.{resource_type.kind}"

@@ -56,7 +56,7 @@ class _OpenCollection:
 class _ParserState:
     stack: list[_OpenCollection] = field(default_factory=list)
     anchors: dict[str, tuple[Any, int]] = field(default_factory=dict)
-    repeated: list[str] = field(default_factory=list)
+    duplicate_keys: list[str] = field(default_factory=list)
     plain: dict[str, Any] = field(default_factory=dict)
     root: Any = None
     nodes: int = 0
@@ -77,7 +77,7 @@ def loads(data: bytes) -> tuple[Any, list[str]]:
                 break
     except yaml.YAMLError as error:
         raise YamlError(f"yaml: {_format_error(error)}") from None
-    return state.root, state.repeated
+    return state.root, state.duplicate_keys
 
 
 @cache
@@ -87,8 +87,8 @@ def _event_handlers() -> dict[type, Callable[[_ParserState, Any], None]]:
     return {
         yaml.ScalarEvent: _handle_scalar,
         yaml.AliasEvent: _handle_alias,
-        yaml.MappingStartEvent: _open_mapping,
-        yaml.SequenceStartEvent: _open_sequence,
+        yaml.MappingStartEvent: lambda state, event: _open(state, {}, event),
+        yaml.SequenceStartEvent: lambda state, event: _open(state, [], event),
         yaml.MappingEndEvent: _close,
         yaml.SequenceEndEvent: _close,
     }
@@ -145,14 +145,6 @@ def _handle_alias(state: _ParserState, event: Any) -> None:
     _add(state, value, event)
 
 
-def _open_mapping(state: _ParserState, event: Any) -> None:
-    _open(state, {}, event)
-
-
-def _open_sequence(state: _ParserState, event: Any) -> None:
-    _open(state, [], event)
-
-
 def _open(state: _ParserState, value: Any, event: Any) -> None:
     _count_node(state)
     if len(state.stack) >= MAX_DEPTH:
@@ -204,8 +196,8 @@ def _set(state: _ParserState, parent: _OpenCollection, value: Any, event: Any) -
     if name == "<<":
         parent.merges.append(value)
         return
-    if name in parent.value and len(state.repeated) < MAX_STRICT_ERRORS:
-        state.repeated.append(f'line {event.start_mark.line + 1}: key "{name}" already set in map')
+    if name in parent.value and len(state.duplicate_keys) < MAX_STRICT_ERRORS:
+        state.duplicate_keys.append(f'line {event.start_mark.line + 1}: key "{name}" already set in map')
     parent.value[name] = value
 
 

@@ -39,15 +39,15 @@ class Placement(NamedTuple):
     Attributes:
         node: The chosen node, or "" if the pod is unschedulable, in which case `message` gives the reason.
         score: The chosen node's score, if reported.
-        second: The runner-up's (score, node), if any.
-        by: The scheduler's name, as it appears in events.
+        runner_up: The runner-up's (score, node), if any.
+        scheduler: The scheduler's name, as it appears in events.
     """
 
     node: str
     score: int | None = None
-    second: tuple[int, str] | None = None
+    runner_up: tuple[int, str] | None = None
     message: str = ""
-    by: str = "default-scheduler"
+    scheduler: str = "default-scheduler"
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,18 +55,18 @@ class Cause:
     """The reason for a controller's action.
 
     Attributes:
-        by: The controller's name, as it appears in events.
+        controller: The controller's name, as it appears in events.
         reason: A CamelCase reason code.
         message: One sentence without a final period, or "" if `placement` explains the action.
-        about: The object that triggered the action, such as a Deployment that needs another pod.
-        also: Related objects, such as the node of a DaemonSet pod.
+        trigger: The object that triggered the action, such as a Deployment that needs another pod.
+        related: Related objects, such as the node of a DaemonSet pod.
     """
 
-    by: str
+    controller: str
     reason: str
     message: str = ""
-    about: ObjectRef | None = None
-    also: Sequence[ObjectRef] = ()
+    trigger: ObjectRef | None = None
+    related: Sequence[ObjectRef] = ()
     placement: Placement | None = None
 
 

@@ -162,11 +162,7 @@ def _validate_mutable_fields(metadata: JsonObject, path: str) -> list[FieldError
 
 
 def _validate_maps_and_owners(metadata: JsonObject, path: str) -> list[FieldError]:
-    errors: list[FieldError] = []
-    if labels := metadata.get("labels"):
-        errors += validate_labels(labels, f"{path}.labels")
-    if annotations := metadata.get("annotations"):
-        errors += validate_annotations(annotations, f"{path}.annotations")
+    errors = validate_template_metadata(metadata, path)
     if owners := metadata.get("ownerReferences"):
         errors += validate_owner_references(owners, f"{path}.ownerReferences")
     return errors
@@ -313,11 +309,9 @@ def validate_metadata_update(
     if (passes := _WITHOUT_UPDATE_CHECK.get(resource_type.group, {}).get(target)) is not None:
         return [*create_errors, *update_errors, *(create_errors + names) * passes]
     errors = [*create_errors, *update_errors, *update_errors, *names]
-    return (
-        [*errors, *create_errors, *names]
-        if (resource_type.group, resource_type.kind) in _REVALIDATED_KINDS and not subresource
-        else errors
-    )
+    if (resource_type.group, resource_type.kind) in _REVALIDATED_KINDS and not subresource:
+        return [*errors, *create_errors, *names]
+    return errors
 
 
 def _validate_changed(new: JsonObject, old: JsonObject, path: str) -> list[FieldError]:

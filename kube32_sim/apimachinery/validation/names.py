@@ -137,17 +137,13 @@ def validate_dns1123_label(value: str, *, prefix: bool = False) -> list[str]:
 def validate_dns1123_subdomain(value: str, *, prefix: bool = False) -> list[str]:
     value = _mask_trailing_dash(value, prefix)
     errors = [max_len_error(253)] if byte_length(value) > 253 else NO_ERRORS
-    if not _is_subdomain(value):
-        errors = [*errors, _SUBDOMAIN_MSG]
-    return errors
+    return errors if _is_subdomain(value) else [*errors, _SUBDOMAIN_MSG]
 
 
 def validate_dns1035_label(value: str, *, prefix: bool = False) -> list[str]:
     value = _mask_trailing_dash(value, prefix)
     errors = [max_len_error(63)] if byte_length(value) > 63 else NO_ERRORS
-    if not _is_dns1035(value):
-        errors = [*errors, _DNS1035_MSG]
-    return errors
+    return errors if _is_dns1035(value) else [*errors, _DNS1035_MSG]
 
 
 def validate_path_segment(value: str, *, prefix: bool = False) -> list[str]:
@@ -159,9 +155,7 @@ def validate_path_segment(value: str, *, prefix: bool = False) -> list[str]:
 
 def validate_wildcard_subdomain(value: str) -> list[str]:
     errors = [max_len_error(253)] if byte_length(value) > 253 else NO_ERRORS
-    if not _is_wildcard(value):
-        errors = [*errors, _WILDCARD_MSG]
-    return errors
+    return errors if _is_wildcard(value) else [*errors, _WILDCARD_MSG]
 
 
 def validate_qualified_name(value: str) -> list[str]:
@@ -189,9 +183,7 @@ def validate_qualified_name(value: str) -> list[str]:
 
 def validate_label_value(value: str) -> list[str]:
     errors = [max_bytes_error(63)] if byte_length(value) > 63 else NO_ERRORS
-    if not _is_label_value(value):
-        errors = [*errors, _LABEL_VALUE_MSG]
-    return errors
+    return errors if _is_label_value(value) else [*errors, _LABEL_VALUE_MSG]
 
 
 def validate_port_name(value: str) -> list[str]:

@@ -196,13 +196,11 @@ class ExpressionCompiler:
         try:
             kind = environment.check(literals.checked)
         except CompileError as error:
-            return Expression(
-                source, DYN, None, f"compilation failed: {restore_type_names(str(error), literals)}", uses
-            )
+            message = f"compilation failed: {restore_type_names(str(error), literals)}"
+            return Expression(source, DYN, None, message, uses)
         if returns and kind not in returns:
-            return Expression(
-                source, kind, None, restore_type_names(_wrong_type_message(returns, kind), literals), uses
-            )
+            message = restore_type_names(_wrong_type_message(returns, kind), literals)
+            return Expression(source, kind, None, message, uses)
         return Expression(source, kind, _build_program(literals.evaluated, kind, self._own_bindings), "", uses)
 
     def _get_checker(self, literals: Mapping[str, CelType], authorizer: bool) -> Environment:

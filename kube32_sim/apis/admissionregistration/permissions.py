@@ -6,9 +6,9 @@ Otherwise, policy messages could leak them. Follows upstream's `pkg/registry/adm
 from __future__ import annotations
 
 from functools import cache
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
-from kube32_sim.apimachinery.authorization import MASTERS_GROUP, Attributes, Authorizer
+from kube32_sim.apimachinery.authorization import MASTERS_GROUP, Attributes
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field
 from kube32_sim.apimachinery.groupkinds import split_version
 from kube32_sim.apimachinery.types import JsonObject
@@ -17,27 +17,20 @@ from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 
 if TYPE_CHECKING:
     from kube32_sim.apimachinery.resources import ResourceTable
-    from kube32_sim.apimachinery.strategy import ObjectReader
+    from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 
 
 _ALL_RESOURCES = Attributes("", "*", "*", "*")
 
 
-class AuthorizationContext(Protocol):
-    """The parts of a `WriteContext` that these checks need."""
-
-    @property
-    def user(self) -> User: ...
-    @property
-    def authorizer(self) -> Authorizer: ...
-    @property
-    def cluster(self) -> ObjectReader: ...
-
-
-def authorize_policy(obj: JsonObject, old: JsonObject | None, context: AuthorizationContext) -> list[FieldError]:
+def authorize_policy(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[FieldError]:
     """Check that the user can get all objects of a new or changed paramKind. `old` is None on create."""
     kind = obj["spec"].get("paramKind")
-    if kind is None or (old is not None and old["spec"].get("paramKind") == kind) or _is_master(context.user):
+    if (
+        kind is None
+        or (old is not None and old["spec"].get("paramKind") == kind)
+        or MASTERS_GROUP in context.user.groups
+    ):
         return []
     attributes = _resolve_param_kind(kind, context.cluster)._replace(verb="get", namespace="*", name="*")
     if context.authorizer.decide(context.user, attributes).allowed:
@@ -48,10 +41,10 @@ def authorize_policy(obj: JsonObject, old: JsonObject | None, context: Authoriza
     return [forbidden_field("spec.paramKind", reason)]
 
 
-def authorize_binding(obj: JsonObject, policies: tuple[str, str], context: AuthorizationContext) -> list[FieldError]:
+def authorize_binding(obj: JsonObject, policies: tuple[str, str], context: WriteContext) -> list[FieldError]:
     """Check that the user can read a binding's paramRef. `policies` is the bound policy's group-resource."""
     reference = obj["spec"].get("paramRef")
-    if reference is None or _is_master(context.user):
+    if reference is None or MASTERS_GROUP in context.user.groups:
         return []
     policy = context.cluster.get(policies, "", obj["spec"]["policyName"])
     kind = policy["spec"].get("paramKind") if policy is not None else None
@@ -64,10 +57,6 @@ def authorize_binding(obj: JsonObject, policies: tuple[str, str], context: Autho
     # Upstream swaps the user and the verb in this message.
     reason = f'user {verb} does not have "{_format_user(context.user)}" permission on the object referenced by paramRef'
     return [forbidden_field("spec.paramRef", reason)]
-
-
-def _is_master(user: User) -> bool:
-    return MASTERS_GROUP in user.groups
 
 
 def _resolve_param_kind(kind: JsonObject, cluster: ObjectReader) -> Attributes:

@@ -37,7 +37,7 @@ from kube32_sim.apis.admissionregistration.webhook_validation import (
     validate_required_enum,
 )
 from kube32_sim.apis.cel.types import BOOL, NULL, STRING
-from kube32_sim.apis.validation import validate_label_selector
+from kube32_sim.apis.validation import validate_format, validate_label_selector, validate_one_of, validate_required
 
 _REASONS = ("Forbidden", "Invalid", "RequestEntityTooLarge")
 _ACTIONS = ("Audit", "Deny", "Warn")
@@ -60,10 +60,7 @@ def validate_policy(policy: JsonObject) -> list[FieldError]:
     errors = _validate_common(spec, path, compiler)
     validations, annotations = spec.get("validations") or [], spec.get("auditAnnotations") or []
     if not validations and not annotations:
-        return [
-            *errors,
-            *(required(f"{path}.{field}", _EMPTY_POLICY_MSG) for field in ("validations", "auditAnnotations")),
-        ]
+        return errors + [required(f"spec.{field}", _EMPTY_POLICY_MSG) for field in ("validations", "auditAnnotations")]
     for index, validation in enumerate(validations):
         errors += _validate_validation(validation, f"{path}.validations[{index}]", compiler)
     return errors + _validate_audit_annotations(
@@ -151,17 +148,17 @@ def _validate_variable(variable: JsonObject, path: str, compiler: ExpressionComp
         errors.append(required(f"{path}.name", "name is not specified"))
     elif not _is_identifier(name) or name in _RESERVED:
         errors.append(invalid_value(f"{path}.name", name, "name is not a valid CEL identifier"))
-    errors += _validate_expression(variable, path, "expression")
+    errors += _require_expression(variable, path, "expression")
     source = variable.get("expression", "")
     return errors + validate_expression(compiler.add(name, source), f"{path}.expression") if source.strip() else errors
 
 
-def _validate_expression(owner: JsonObject, path: str, field: str) -> list[FieldError]:
+def _require_expression(owner: JsonObject, path: str, field: str) -> list[FieldError]:
     return [] if owner.get(field, "").strip() else [required(f"{path}.{field}", f"{field} is not specified")]
 
 
 def _validate_validation(validation: JsonObject, path: str, compiler: ExpressionCompiler) -> list[FieldError]:
-    errors, source = _validate_expression(validation, path, "expression"), validation.get("expression", "")
+    errors, source = _require_expression(validation, path, "expression"), validation.get("expression", "")
     if source.strip():
         errors += validate_expression(compiler.compile(source, returns=(BOOL,)), f"{path}.expression")
     message_source, message = validation.get("messageExpression", ""), validation.get("message", "")
@@ -190,10 +187,8 @@ def _validate_audit_annotations(
     for index, annotation in enumerate(annotations):
         item_path, key = f"{path}[{index}]", annotation.get("key", "")
         full_key = f"{policy}/{key}"
-        errors += [
-            invalid_value(f"{item_path}.key", full_key, reason) for reason in names.validate_qualified_name(full_key)
-        ]
-        errors += _validate_expression(annotation, item_path, "valueExpression")
+        errors += validate_format(full_key, names.validate_qualified_name, f"{item_path}.key")
+        errors += _require_expression(annotation, item_path, "valueExpression")
         value = annotation.get("valueExpression", "")
         if names.byte_length(value.strip()) > _MAX_VALUE_LENGTH:
             errors.append(
@@ -230,10 +225,7 @@ def _validate_mutation(mutation: JsonObject, path: str, compiler: ExpressionComp
 
 def validate_policy_binding(spec: JsonObject, *, validating: bool) -> list[FieldError]:
     name = spec.get("policyName", "")
-    errors = [] if name else [required("spec.policyName")]
-    errors += [
-        invalid_value("spec.policyName", name, reason) for reason in names.validate_dns1123_subdomain(name) if name
-    ]
+    errors = validate_required(name, names.validate_dns1123_subdomain, "spec.policyName")
     if spec.get("paramRef") is not None:
         errors += _validate_param_ref(spec["paramRef"], "spec.paramRef")
     match = spec.get("matchResources")
@@ -246,7 +238,7 @@ def validate_policy_binding(spec: JsonObject, *, validating: bool) -> list[Field
 def _validate_param_ref(reference: JsonObject, path: str) -> list[FieldError]:
     name, selector = reference.get("name", ""), reference.get("selector")
     exclusive_msg = "name and selector are mutually exclusive"
-    errors = [invalid_value(f"{path}.name", name, reason) for reason in names.validate_path_segment(name)]
+    errors = validate_format(name, names.validate_path_segment, f"{path}.name")
     if name and selector is not None:
         errors.append(forbidden_field(f"{path}.name", exclusive_msg))
     errors += validate_label_selector(selector, f"{path}.selector")
@@ -254,12 +246,7 @@ def _validate_param_ref(reference: JsonObject, path: str) -> list[FieldError]:
         errors.append(forbidden_field(f"{path}.selector", exclusive_msg))
     if not name and selector is None:
         errors.append(required(path, "one of name or selector must be specified"))
-    action = reference.get("parameterNotFoundAction", "")
-    if not action:
-        errors.append(required(f"{path}.parameterNotFoundAction"))
-    elif action not in _NOT_FOUND_ACTIONS:
-        errors.append(not_supported(f"{path}.parameterNotFoundAction", action, _NOT_FOUND_ACTIONS))
-    return errors
+    return errors + validate_one_of(reference, path, "parameterNotFoundAction", _NOT_FOUND_ACTIONS)
 
 
 def _validate_actions(actions: Sequence[str], path: str) -> list[FieldError]:

@@ -14,9 +14,7 @@ from kube32_sim.apis.base_strategies import ALL_METADATA, SpecStrategy
 
 def default_webhook(webhook: JsonObject, *, mutating: bool) -> None:
     webhook.setdefault("failurePolicy", "Fail")
-    webhook.setdefault("matchPolicy", "Equivalent")
-    webhook.setdefault("namespaceSelector", {})
-    webhook.setdefault("objectSelector", {})
+    default_match(webhook)
     webhook.setdefault("timeoutSeconds", 10)
     if mutating:
         webhook.setdefault("reinvocationPolicy", "Never")
@@ -28,7 +26,7 @@ def default_webhook(webhook: JsonObject, *, mutating: bool) -> None:
 
 
 def default_match(match: JsonObject | None) -> None:
-    """Set the defaults of a policy's or binding's MatchResources."""
+    """Set the defaults of the matching fields of a webhook, policy or binding."""
     if match is None:
         return
     match.setdefault("matchPolicy", "Equivalent")

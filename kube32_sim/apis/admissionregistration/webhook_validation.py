@@ -6,14 +6,20 @@ Rules and messages follow upstream's `pkg/apis/admissionregistration/validation`
 from __future__ import annotations
 
 from collections.abc import Sequence
-from urllib.parse import SplitResult, urlsplit
+from urllib.parse import urlsplit
 
 from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, not_supported, required, too_many
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.admissionregistration.expressions import Expression, ExpressionCompiler
 from kube32_sim.apis.cel.types import BOOL
-from kube32_sim.apis.validation import validate_label_selector, validate_lone_wildcard
+from kube32_sim.apis.validation import (
+    validate_each,
+    validate_format,
+    validate_label_selector,
+    validate_lone_wildcard,
+    validate_required,
+)
 
 FAILURE_POLICIES = ("Fail", "Ignore")
 _MATCH_POLICIES = ("Equivalent", "Exact")
@@ -32,7 +38,7 @@ def validate_webhooks(obj: JsonObject) -> list[FieldError]:
     for index, webhook in enumerate(obj.get("webhooks") or ()):
         path, name = f"webhooks[{index}]", webhook.get("name", "")
         errors += _validate_webhook(webhook, path)
-        errors += _validate_review_versions(
+        errors += validate_review_versions(
             webhook.get("admissionReviewVersions") or [], f"{path}.admissionReviewVersions"
         )
         if name and name in seen:
@@ -49,8 +55,7 @@ def validate_optional_enum(owner: JsonObject, path: str, field: str, supported: 
 
 def _validate_webhook(webhook: JsonObject, path: str) -> list[FieldError]:
     errors = validate_fully_qualified(webhook.get("name", ""), f"{path}.name")
-    for index, rule in enumerate(webhook.get("rules") or ()):
-        errors += validate_rule(rule, f"{path}.rules[{index}]")
+    errors += validate_each(webhook.get("rules"), validate_rule, f"{path}.rules")
     errors += validate_optional_enum(webhook, path, "failurePolicy", FAILURE_POLICIES)
     errors += validate_optional_enum(webhook, path, "matchPolicy", _MATCH_POLICIES)
     if webhook.get("sideEffects") is None:
@@ -78,7 +83,7 @@ def validate_fully_qualified(name: str, path: str) -> list[FieldError]:
     return []
 
 
-def _validate_review_versions(versions: Sequence[str], path: str) -> list[FieldError]:
+def validate_review_versions(versions: Sequence[str], path: str) -> list[FieldError]:
     supported = ", ".join(_REVIEW_VERSIONS)
     if not versions:
         return [required(path, f"must specify one of {supported}")]
@@ -87,9 +92,7 @@ def _validate_review_versions(versions: Sequence[str], path: str) -> list[FieldE
         if version in versions[:index]:
             errors.append(invalid_value(f"{path}[{index}]", version, "duplicate version"))
         else:
-            errors += [
-                invalid_value(f"{path}[{index}]", version, reason) for reason in names.validate_dns1035_label(version)
-            ]
+            errors += validate_format(version, names.validate_dns1035_label, f"{path}[{index}]")
     if not any(version in _REVIEW_VERSIONS for version in versions):
         errors.append(invalid_value(path, list(versions), f"must include at least one of {supported}"))
     return errors
@@ -116,11 +119,6 @@ def _validate_url(url: str, path: str) -> list[FieldError]:
         errors.append(invalid_value(path, host, f"host must be specified{_URL_FORMAT_HINT}"))
     if separator:
         errors.append(invalid_value(path, user, "user information is not permitted in the URL"))
-    return errors + _validate_no_url_extras(parts, path)
-
-
-def _validate_no_url_extras(parts: SplitResult, path: str) -> list[FieldError]:
-    errors: list[FieldError] = []
     if parts.fragment:
         errors.append(invalid_value(path, parts.fragment, "fragments are not permitted in the URL"))
     if parts.query:
@@ -221,12 +219,7 @@ def validate_match_conditions(owner: JsonObject, path: str, *, params: bool = Fa
             errors += validate_expression(compiler.compile(expression, returns=(BOOL,)), f"{item_path}.expression")
         else:
             errors.append(required(f"{item_path}.expression"))
-        if name:
-            errors += [
-                invalid_value(f"{item_path}.name", name, reason) for reason in names.validate_qualified_name(name)
-            ]
-        else:
-            errors.append(required(f"{item_path}.name"))
+        errors += validate_required(name, names.validate_qualified_name, f"{item_path}.name")
         if name and name in seen:
             errors.append(duplicate(f"{item_path}.name", name))
         seen.add(name)
@@ -235,11 +228,9 @@ def validate_match_conditions(owner: JsonObject, path: str, *, params: bool = Fa
 
 def validate_expression(expression: Expression, path: str, original: str = "") -> list[FieldError]:
     """Report an expression's compile error, quoting the untrimmed `original` source if it is given."""
-    return (
-        [invalid_value(path, original or expression.source, expression.compile_error)]
-        if expression.compile_error
-        else []
-    )
+    if expression.compile_error:
+        return [invalid_value(path, original or expression.source, expression.compile_error)]
+    return []
 
 
 def validate_match(match: JsonObject | None, path: str) -> list[FieldError]:
@@ -270,7 +261,7 @@ def validate_required_enum(owner: JsonObject, path: str, field: str, supported: 
 def _validate_resource_names(resource_names: Sequence[str], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for index, name in enumerate(resource_names):
-        errors += [invalid_value(f"{path}[{index}]", name, reason) for reason in names.validate_path_segment(name)]
+        errors += validate_format(name, names.validate_path_segment, f"{path}[{index}]")
         if name in resource_names[:index]:
             errors.append(duplicate(f"{path}[{index}]", name))
     return errors

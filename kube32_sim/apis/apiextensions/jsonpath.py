@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
+from operator import eq, ge, gt, le, lt, ne
 from typing import Any
 
 Step = Callable[[Any], Iterator[Any]]
@@ -117,10 +118,6 @@ def _index_step(index: int) -> Step:
     return step
 
 
-def _parse_wildcard(match: re.Match[str]) -> Step:
-    return _iter_children
-
-
 def _parse_filter(match: re.Match[str]) -> Step:
     predicate = _parse_condition(match.group(1).strip())
 
@@ -148,7 +145,7 @@ def _parse_condition(text: str) -> Callable[[Any], bool]:
         exists = _parse_operand(text)
         return lambda item: bool(exists(item))
     left, operator, right = _parse_operand(match[1]), match[2], _parse_operand(match[3].strip())
-    compare = _COMPARATORS[operator]
+    compare = _comparator(_COMPARATORS[operator])
     return lambda item: compare(left(item), right(item))
 
 
@@ -184,19 +181,12 @@ def _comparator(compare: Callable[[Any, Any], bool]) -> Callable[[Sequence[Any],
     return predicate
 
 
-_COMPARATORS: dict[str, Callable[[Sequence[Any], Sequence[Any]], bool]] = {
-    "==": _comparator(lambda value, other: value == other),
-    "!=": _comparator(lambda value, other: value != other),
-    "<": _comparator(lambda value, other: value < other),
-    ">": _comparator(lambda value, other: value > other),
-    "<=": _comparator(lambda value, other: value <= other),
-    ">=": _comparator(lambda value, other: value >= other),
-}
+_COMPARATORS = {"==": eq, "!=": ne, "<": lt, ">": gt, "<=": le, ">=": ge}
 
 _STEP_PARSERS: Sequence[tuple[re.Pattern[str], Callable[[re.Match[str]], Step]]] = (
     (_FILTER, _parse_filter),
     (_QUOTED, _parse_quoted),
-    (re.compile(r"\[\*\]"), _parse_wildcard),
+    (re.compile(r"\[\*\]"), lambda _: _iter_children),
     (_SLICE, _parse_slice),
     (_UNION, _parse_union),
     (_FIELD, _parse_field),

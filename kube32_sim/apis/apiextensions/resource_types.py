@@ -223,7 +223,7 @@ def _build_resource_type(
         generation=True,
         strategy=CustomResourceStrategy(version),
         columns=build_columns(entry),
-        names_in_list=True,
+        unstructured=True,
         list_kind=names.get("listKind") or f"{kind}List",
         custom=version,
     )

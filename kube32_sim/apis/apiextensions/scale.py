@@ -66,14 +66,10 @@ def _type_of(value: Any) -> str:
     return "<nil>" if value is None else type_name(value)
 
 
-def validate_scale_spec(paths: ScalePaths, obj: JsonObject) -> list[FieldError]:
-    """Validate the desired replica count."""
-    return _validate_replicas(paths.replicas, obj)
-
-
-def validate_scale_status(paths: ScalePaths, obj: JsonObject) -> list[FieldError]:
-    """Validate the observed replica count and the label selector."""
-    errors = _validate_replicas(paths.status, obj)
+def validate_scale(paths: ScalePaths, obj: JsonObject, *, only_status: bool = False) -> list[FieldError]:
+    """Validate the replica counts and the label selector. `only_status` skips the desired count."""
+    errors = [] if only_status else _validate_replicas(paths.replicas, obj)
+    errors += _validate_replicas(paths.status, obj)
     return errors + _validate_readable(nested_string, obj, paths.selector, "") if paths.selector else errors
 
 

@@ -17,7 +17,7 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
     """Strategy for CRDs. As upstream, a write to the status subresource can also change metadata."""
 
     returns_deleted = True
-    counts_deletion = False
+    deletion_bumps_generation = False
 
     def default(self, obj: JsonObject) -> None:
         super().default(obj)

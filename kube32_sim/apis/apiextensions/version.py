@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.managedfields.shapes import Shape
 from kube32_sim.apimachinery.resources import version_rank
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.jsonpath import parse_simple_path
-from kube32_sim.apis.apiextensions.scale import ScalePaths, validate_scale_spec, validate_scale_status
+from kube32_sim.apis.apiextensions.scale import ScalePaths, validate_scale
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
 from kube32_sim.apis.apiextensions.structural.defaulting import DefaultingLimitError
 
@@ -133,9 +133,7 @@ class CustomVersion:
         previous = None if old is None else self.from_storage(old)
         errors = self.schema.validate(new, previous)
         if self.scale is not None:
-            errors += ([] if only_status else validate_scale_spec(self.scale, new)) + validate_scale_status(
-                self.scale, new
-            )
+            errors += validate_scale(self.scale, new, only_status=only_status)
         if self.rules is None:
             return errors
         if any(error.reason in _BLOCKING_REASONS for error in errors):

@@ -10,7 +10,6 @@ from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_dns1123_label
 from kube32_sim.apis.apps import validation
-from kube32_sim.apis.apps import validation as apps
 from kube32_sim.apis.apps.rollouts import preserve_rollout_annotations
 from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.core.pod.defaults import default_pod_template
@@ -45,8 +44,8 @@ class WorkloadStrategy(SpecStrategy):
     # Upstream validates the spec of some updates twice, which duplicates the errors.
     update_validation_passes = 1
     # Pod names derive from the object's name, so warn if it is not a DNS label.
-    names_pods = False
-    counts = validation.StatusCounters(())
+    warn_non_dns_name = False
+    status_counters = validation.StatusCounters(())
 
     def default(self, obj: JsonObject) -> None:
         spec = obj.setdefault("spec", {})
@@ -65,11 +64,11 @@ class WorkloadStrategy(SpecStrategy):
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if is_same_generation(obj, old):
             return []
-        warnings = name_warnings(obj, old) if self.names_pods else []
+        warnings = name_warnings(obj, old) if self.warn_non_dns_name else []
         return warnings + pod_template_warnings(obj["spec"].get("template") or {}, "spec.template")
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return validation.validate_counts(obj.get("status") or {}, old.get("status") or {}, self.counts)
+        return validation.validate_counts(obj.get("status") or {}, old.get("status") or {}, self.status_counters)
 
 
 class DeploymentStrategy(WorkloadStrategy):
@@ -77,8 +76,8 @@ class DeploymentStrategy(WorkloadStrategy):
 
     status_reset_metadata = ("labels",)
     annotations_bump_generation = True
-    names_pods = True
-    counts = validation.DEPLOYMENT
+    warn_non_dns_name = True
+    status_counters = validation.DEPLOYMENT
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         preserve_rollout_annotations(obj["metadata"], old["metadata"])
@@ -95,7 +94,7 @@ class DeploymentStrategy(WorkloadStrategy):
             rolling.setdefault("maxSurge", "25%")
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return apps.validate_deployment(obj["spec"])
+        return validation.validate_deployment(obj["spec"])
 
 
 class ReplicaSetStrategy(WorkloadStrategy):
@@ -103,14 +102,14 @@ class ReplicaSetStrategy(WorkloadStrategy):
 
     counters = ("replicas",)
     update_validation_passes = 2
-    names_pods = True
-    counts = validation.REPLICA_SET
+    warn_non_dns_name = True
+    status_counters = validation.REPLICA_SET
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("replicas", 1)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return apps.validate_replica_set(obj["spec"])
+        return validation.validate_replica_set(obj["spec"])
 
 
 class ReplicationControllerStrategy(WorkloadStrategy):
@@ -119,8 +118,8 @@ class ReplicationControllerStrategy(WorkloadStrategy):
     counters = ("replicas",)
     immutable_selector = False
     update_validation_passes = 2
-    names_pods = True
-    counts = validation.REPLICATION_CONTROLLER
+    warn_non_dns_name = True
+    status_counters = validation.REPLICATION_CONTROLLER
     orphans_by_default = True
 
     def default(self, obj: JsonObject) -> None:
@@ -129,7 +128,7 @@ class ReplicationControllerStrategy(WorkloadStrategy):
         template = spec.get("template")
         if template is not None:
             default_pod_template(template)
-            self._default_from_labels(obj, spec, apps.template_labels(template))
+            self._default_from_labels(obj, spec, validation.template_labels(template))
         spec.setdefault("replicas", 1)
 
     @staticmethod
@@ -142,7 +141,7 @@ class ReplicationControllerStrategy(WorkloadStrategy):
             obj["metadata"]["labels"] = dict(labels)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return apps.validate_replication_controller(obj["spec"])
+        return validation.validate_replication_controller(obj["spec"])
 
 
 class DaemonSetStrategy(WorkloadStrategy):
@@ -150,7 +149,7 @@ class DaemonSetStrategy(WorkloadStrategy):
 
     counters = ("currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled", "numberReady")
     update_validation_passes = 2
-    counts = validation.DAEMON_SET
+    status_counters = validation.DAEMON_SET
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("revisionHistoryLimit", 10)
@@ -174,7 +173,7 @@ class DaemonSetStrategy(WorkloadStrategy):
         _set_template_generation(obj, _template_generation(old))
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return apps.validate_daemon_set(obj["spec"])
+        return validation.validate_daemon_set(obj["spec"])
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return template_warnings(obj["spec"]["template"], old and old["spec"].get("template"), "spec.template")
@@ -194,7 +193,7 @@ class StatefulSetStrategy(WorkloadStrategy):
     """Defaults, validation and warnings for StatefulSet."""
 
     counters = ("replicas", "availableReplicas")
-    counts = validation.STATEFUL_SET
+    status_counters = validation.STATEFUL_SET
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("replicas", 1)
@@ -224,11 +223,11 @@ class StatefulSetStrategy(WorkloadStrategy):
         return validate_dns1123_label(name, prefix=prefix)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return apps.validate_stateful_set(obj["spec"], is_create=True)
+        return validation.validate_stateful_set(obj["spec"], is_create=True)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        errors = apps.validate_stateful_set(obj["spec"], is_create=False)
-        return errors + apps.validate_stateful_set_update(obj["spec"], old["spec"])
+        errors = validation.validate_stateful_set(obj["spec"], is_create=False)
+        return errors + validation.validate_stateful_set_update(obj["spec"], old["spec"])
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if context.subresource == "status":

@@ -16,6 +16,7 @@ from kube32_sim.apis.validation import (
     int_or_percent_value,
     is_empty_selector,
     selector_matches,
+    validate_format,
     validate_int_or_percent,
     validate_label_selector,
     validate_max_100_percent,
@@ -93,25 +94,22 @@ def _validate_deployment_strategy(strategy: JsonObject) -> list[FieldError]:
         return [forbidden_field(f"{path}.rollingUpdate", reason)] if rolling is not None else []
     if kind == "RollingUpdate":
         return _validate_rolling_update(rolling or {}, f"{path}.rollingUpdate")
-    return [
-        not_supported(path, _format_strategy(strategy, ("maxUnavailable", "maxSurge")), ("Recreate", "RollingUpdate"))
-    ]
+    return [not_supported(path, _format_strategy(strategy), ("Recreate", "RollingUpdate"))]
 
 
-def _format_strategy(strategy: JsonObject, fields: Sequence[str]) -> JsonObject:
+def _format_strategy(strategy: JsonObject) -> JsonObject:
     """Convert an update strategy to the Go struct that upstream prints in error messages."""
     rolling = strategy.get("rollingUpdate")
     formatted = None
     if rolling is not None:
-        formatted = {field[:1].upper() + field[1:]: rolling.get(field, 0) for field in fields}
+        formatted = {"MaxUnavailable": rolling.get("maxUnavailable", 0), "MaxSurge": rolling.get("maxSurge", 0)}
     return {"Type": strategy.get("type", ""), "RollingUpdate": formatted}
 
 
 def _validate_rolling_update(rolling: JsonObject, path: str) -> list[FieldError]:
     unavailable, surge = rolling.get("maxUnavailable", 0), rolling.get("maxSurge", 0)
-    errors = validate_int_or_percent(unavailable, f"{path}.maxUnavailable") + validate_int_or_percent(
-        surge, f"{path}.maxSurge"
-    )
+    errors = validate_int_or_percent(unavailable, f"{path}.maxUnavailable")
+    errors += validate_int_or_percent(surge, f"{path}.maxSurge")
     if int_or_percent_value(unavailable) == 0 and int_or_percent_value(surge) == 0:
         errors.append(invalid_value(f"{path}.maxUnavailable", unavailable, "may not be 0 when `maxSurge` is 0"))
     return errors + validate_max_100_percent(unavailable, f"{path}.maxUnavailable")
@@ -159,19 +157,17 @@ def _validate_daemon_set_strategy(strategy: JsonObject) -> list[FieldError]:
     if strategy.get("type") == "OnDelete":
         return []
     if strategy.get("type") != "RollingUpdate":
-        formatted = _format_strategy(strategy, ("maxUnavailable", "maxSurge"))
+        formatted = _format_strategy(strategy)
         return [not_supported(path, formatted, ("RollingUpdate", "OnDelete"))]
     path += ".rollingUpdate"
     rolling = strategy.get("rollingUpdate")
     if rolling is None:
         return [required(path)]
     unavailable, surge = rolling.get("maxUnavailable", 0), rolling.get("maxSurge", 0)
-    errors = validate_int_or_percent(unavailable, f"{path}.maxUnavailable") + validate_int_or_percent(
-        surge, f"{path}.maxSurge"
-    )
-    errors += validate_max_100_percent(unavailable, f"{path}.maxUnavailable") + validate_max_100_percent(
-        surge, f"{path}.maxSurge"
-    )
+    errors = validate_int_or_percent(unavailable, f"{path}.maxUnavailable")
+    errors += validate_int_or_percent(surge, f"{path}.maxSurge")
+    errors += validate_max_100_percent(unavailable, f"{path}.maxUnavailable")
+    errors += validate_max_100_percent(surge, f"{path}.maxSurge")
     if int_or_percent_value(unavailable) and int_or_percent_value(surge):
         errors.append(invalid_value(f"{path}.maxSurge", surge, "may not be set when maxUnavailable is non-zero"))
     elif not int_or_percent_value(unavailable) and not int_or_percent_value(surge):
@@ -188,9 +184,7 @@ def validate_stateful_set(spec: JsonObject, *, is_create: bool) -> list[FieldErr
     errors += validate_non_negative(spec.get("ordinals") or {}, "spec.ordinals", "start")
     service = spec.get("serviceName", "")
     if is_create and service:
-        errors += [
-            invalid_value("spec.serviceName", service, reason) for reason in names.validate_dns1123_label(service)
-        ]
+        errors += validate_format(service, names.validate_dns1123_label, "spec.serviceName")
     selector_errors, usable = _validate_selector(spec, "statefulset", "")
     errors += selector_errors
     template, path = spec["template"], "spec.template"

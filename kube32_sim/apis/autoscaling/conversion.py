@@ -21,7 +21,7 @@ BEHAVIOR = f"{_PREFIX}behavior"
 _ANNOTATIONS = (METRICS, CURRENT_METRICS, CONDITIONS, BEHAVIOR)
 
 _TARGET_TYPES = {"averageUtilization": "Utilization", "averageValue": "AverageValue", "value": "Value"}
-_SOURCE_FIELDS = {
+SOURCE_FIELDS = {
     "Resource": "resource",
     "ContainerResource": "containerResource",
     "Pods": "pods",
@@ -98,7 +98,7 @@ _V1_REQUIRED_QUANTITIES = {
 
 def _metric_to_v1(metric: JsonObject, section: str) -> JsonObject:
     kind = metric.get("type", "")
-    key = _SOURCE_FIELDS.get(kind, "")
+    key = SOURCE_FIELDS.get(kind, "")
     if not key:
         return metric
     fields, targets, currents = _V1_FIELD_MAPPINGS[kind]
@@ -119,7 +119,7 @@ def _metric_to_v2(metric: Any, section: str) -> JsonObject | None:
     kind = metric.get("type") if isinstance(metric, dict) else None
     if not isinstance(kind, str) or kind not in _V1_FIELD_MAPPINGS:
         return None
-    key = _SOURCE_FIELDS[kind]
+    key = SOURCE_FIELDS[kind]
     v1_source = metric.get(key)
     if not isinstance(v1_source, dict):
         return None
@@ -135,9 +135,7 @@ def _metric_to_v2(metric: Any, section: str) -> JsonObject | None:
         del names[required_field]  # The zero is only present because v1 cannot omit the field.
     values = {old: v1_source[new] for new, old in names.items()}
     if section == "target":
-        target_type = next(
-            (_TARGET_TYPES[name] for name in ("averageUtilization", "averageValue", "value") if name in values), ""
-        )
+        target_type = next((_TARGET_TYPES[name] for name in _TARGET_TYPES if name in values), "")
         source[section] = {"type": target_type, **values}
     else:
         source[section] = values

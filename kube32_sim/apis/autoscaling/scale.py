@@ -51,11 +51,9 @@ def _build_scale(metadata: JsonObject, replicas: int, status: JsonObject) -> Jso
 
 
 def _scale_paths(resource_type: ResourceType) -> ScalePaths | None:
-    return (
-        ScalePaths(*resource_type.custom.scale)
-        if resource_type.custom is not None and resource_type.custom.scale is not None
-        else None
-    )
+    if resource_type.custom is not None and resource_type.custom.scale is not None:
+        return ScalePaths(*resource_type.custom.scale)
+    return None
 
 
 def replicas_path(resource_type: ResourceType) -> tuple[str, ...]:
@@ -86,11 +84,9 @@ def _custom_scale(resource_type: ResourceType, obj: JsonObject, default_replicas
 
 def _format_selector(resource_type: ResourceType, spec: JsonObject) -> str:
     selector = spec.get("selector")
-    return (
-        selector_from_set(selector).text
-        if resource_type.kind == "ReplicationController"
-        else label_selector(selector).text
-    )
+    if resource_type.kind == "ReplicationController":
+        return selector_from_set(selector).text
+    return label_selector(selector).text
 
 
 def apply_scale(resource_type: ResourceType, obj: JsonObject, scale: JsonObject) -> JsonObject:

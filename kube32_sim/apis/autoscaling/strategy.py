@@ -5,8 +5,9 @@ from __future__ import annotations
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.autoscaling.validation import validate_autoscaler, validate_autoscaler_status
+from kube32_sim.apis.autoscaling.validation import validate_autoscaler
 from kube32_sim.apis.base_strategies import SpecStrategy
+from kube32_sim.apis.validation import validate_non_negative
 
 _DEFAULT_CPU_UTILIZATION = 80
 
@@ -34,7 +35,7 @@ class HorizontalPodAutoscalerStrategy(SpecStrategy):
         return validate_autoscaler(obj, old)
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return validate_autoscaler_status(obj.get("status") or {})
+        return validate_non_negative(obj.get("status") or {}, "status", "currentReplicas", "desiredReplicas")
 
 
 _DEFAULT_PERIOD_SECONDS = 15

@@ -8,7 +8,8 @@ from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_
 from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apis.validation import validate_non_negative
+from kube32_sim.apis.autoscaling.conversion import SOURCE_FIELDS
+from kube32_sim.apis.validation import validate_each, validate_format
 
 _MAX_WINDOW_SECONDS, _MAX_PERIOD_SECONDS = 3600, 1800
 
@@ -58,7 +59,7 @@ def _validate_segment(parent: JsonObject, path: str, field: str, required_messag
     value = parent.get(field, "")
     if not value:
         return [required(f"{path}.{field}", required_message)]
-    return [invalid_value(f"{path}.{field}", value, reason) for reason in names.validate_path_segment(value)]
+    return validate_format(value, names.validate_path_segment, f"{path}.{field}")
 
 
 def _validate_api_version(reference: JsonObject, path: str, *, allow_core_group: bool) -> list[FieldError]:
@@ -74,9 +75,7 @@ def _validate_api_version(reference: JsonObject, path: str, *, allow_core_group:
 
 def _validate_metrics(spec: JsonObject, min_replicas: int | None, path: str) -> list[FieldError]:
     metrics = spec.get("metrics") or ()
-    errors: list[FieldError] = []
-    for index, metric in enumerate(metrics):
-        errors += _validate_metric(metric, f"{path}[{index}]")
+    errors = validate_each(metrics, _validate_metric, path)
     if min_replicas == 0 and not any(metric.get("type") in ("Object", "External") for metric in metrics):
         reason = "must specify at least one Object or External metric to support scaling to zero replicas"
         errors.append(forbidden_field(path, reason))
@@ -88,19 +87,19 @@ def _validate_metric(metric: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if not kind:
         errors.append(required(f"{path}.type", "must specify a metric source type"))
-    if kind not in _SOURCE_FIELDS:
-        errors.append(not_supported(f"{path}.type", kind, sorted(_SOURCE_FIELDS)))
+    if kind not in SOURCE_FIELDS:
+        errors.append(not_supported(f"{path}.type", kind, sorted(SOURCE_FIELDS)))
     populated = [field for field, _ in _SOURCE_VALIDATORS if metric.get(field) is not None]
     for field, validate in _SOURCE_VALIDATORS:
         if populated[:1] == [field]:
             errors += validate(metric[field], f"{path}.{field}")
-    if kind in _SOURCE_FIELDS:
-        field = _SOURCE_FIELDS[kind]
+    if kind in SOURCE_FIELDS:
+        field = SOURCE_FIELDS[kind]
         if field not in populated:
             errors.append(required(f"{path}.{field}", "must populate information for the given metric source"))
     else:
         field = ""
-        errors.append(not_supported(f"{path}.type", kind, sorted(_SOURCE_FIELDS)))
+        errors.append(not_supported(f"{path}.type", kind, sorted(SOURCE_FIELDS)))
     if len(populated) != 1:
         reason = "must populate the given metric source only"
         errors += [forbidden_field(f"{path}.{other}", reason) for other in populated if other != field]
@@ -143,9 +142,7 @@ def _validate_container_resource(source: JsonObject, path: str) -> list[FieldErr
     if not container:
         errors.append(required(f"{path}.container", "must specify a container"))
     else:
-        errors += [
-            invalid_value(f"{path}.container", container, reason) for reason in names.validate_dns1123_label(container)
-        ]
+        errors += validate_format(container, names.validate_dns1123_label, f"{path}.container")
     return errors + _validate_resource_target(source.get("target") or {}, f"{path}.target")
 
 
@@ -192,13 +189,6 @@ def _validate_target(target: JsonObject, path: str) -> list[FieldError]:
     return errors
 
 
-_SOURCE_FIELDS = {
-    "ContainerResource": "containerResource",
-    "External": "external",
-    "Object": "object",
-    "Pods": "pods",
-    "Resource": "resource",
-}
 _SOURCE_VALIDATORS: tuple[tuple[str, Callable[[JsonObject, str], list[FieldError]]], ...] = (
     ("object", _validate_object_source),
     ("external", _validate_external_source),
@@ -220,8 +210,7 @@ def _validate_scaling_rules(rules: JsonObject, path: str) -> list[FieldError]:
         errors.append(not_supported(f"{path}.selectPolicy", select, ("Disabled", "Max", "Min")))
     if not rules.get("policies"):
         errors.append(required(f"{path}.policies", "must specify at least one Policy"))
-    for index, policy in enumerate(rules.get("policies") or ()):
-        errors += _validate_scaling_policy(policy, f"{path}.policies[{index}]")
+    errors += validate_each(rules.get("policies"), _validate_scaling_policy, f"{path}.policies")
     tolerance = rules.get("tolerance")
     if tolerance is not None and parse(tolerance).nanos < 0:
         errors.append(invalid_value(f"{path}.tolerance", tolerance, "must be greater or equal to zero"))
@@ -241,7 +230,3 @@ def _validate_scaling_policy(policy: JsonObject, path: str) -> list[FieldError]:
         reason = f"must be less than or equal to {_MAX_PERIOD_SECONDS}"
         errors.append(invalid_value(f"{path}.periodSeconds", seconds, reason))
     return errors
-
-
-def validate_autoscaler_status(status: JsonObject) -> list[FieldError]:
-    return validate_non_negative(status, "status", "currentReplicas", "desiredReplicas")

@@ -10,13 +10,11 @@ import json
 import re
 from functools import cache
 
-
-def _split_names(text: str) -> list[str]:
-    return text.split()
-
-
-_MONTHS = {name: n for n, name in enumerate(_split_names("jan feb mar apr may jun jul aug sep oct nov dec"), 1)}
-_DAYS = {name: n for n, name in enumerate(_split_names("sun mon tue wed thu fri sat"))}
+_MONTHS = {
+    name: n
+    for n, name in enumerate(("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"), 1)
+}
+_DAYS = {name: n for n, name in enumerate(("sun", "mon", "tue", "wed", "thu", "fri", "sat"))}
 _FIELD_RANGES: tuple[tuple[int, int, dict[str, int]], ...] = (
     (0, 59, {}),
     (0, 23, {}),

@@ -116,11 +116,8 @@ def _validate_finished_jobs(update: _StatusUpdate) -> Iterator[FieldError]:
         yield _conditions_error("cannot set Complete=True condition without the SuccessCriteriaMet=true condition")
     if not _is_finished(status):
         return
-    transitioned, active, uncounted = (
-        update.finished_changed,
-        status.get("active", 0),
-        status.get("uncountedTerminatedPods"),
-    )
+    transitioned = update.finished_changed
+    active, uncounted = status.get("active", 0), status.get("uncountedTerminatedPods")
     nothing_to_do = update.spec.get("suspend") and update.spec.get("completions") == 0
     if active > 0 and (transitioned or update.changed("active")):
         yield invalid_value("status.active", active, "active>0 is invalid for finished job")

@@ -6,15 +6,7 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
-from kube32_sim.apimachinery.errors import (
-    FieldError,
-    duplicate,
-    invalid_value,
-    not_supported,
-    required,
-    too_long,
-    too_many,
-)
+from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, not_supported, required, too_long
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.apps.validation import selector_mismatch, template_labels
@@ -24,8 +16,11 @@ from kube32_sim.apis.validation import (
     format_selector,
     selector_matches,
     validate_domain_prefixed_path,
+    validate_each,
+    validate_format,
     validate_immutable,
     validate_label_selector,
+    validate_max_items,
     validate_non_negative,
     validate_one_of,
 )
@@ -39,14 +34,10 @@ def validate_pod_failure_policy(policy: JsonObject, spec: JsonObject, path: str)
     rules = policy.get("rules") or []
     pod = spec["template"].get("spec") or {}
     containers = {container.get("name") for key in ("containers", "initContainers") for container in pod.get(key) or ()}
-    errors = _validate_max_items(rules, f"{path}.rules", _MAX_RULES)
+    errors = validate_max_items(rules, f"{path}.rules", _MAX_RULES)
     for index, rule in enumerate(rules):
         errors += _validate_failure_rule(rule, spec, containers, f"{path}.rules[{index}]")
     return errors
-
-
-def _validate_max_items(items: Sequence[Any], path: str, maximum: int) -> list[FieldError]:
-    return [too_many(path, len(items), maximum)] if len(items) > maximum else []
 
 
 def _validate_enum(parent: JsonObject, path: str, field: str, supported: Sequence[str]) -> list[FieldError]:
@@ -64,9 +55,8 @@ def _validate_failure_rule(rule: JsonObject, spec: JsonObject, containers: set[A
     codes, conditions = rule.get("onExitCodes"), rule.get("onPodConditions") or []
     if codes is not None:
         errors += _validate_exit_codes(codes, containers, f"{path}.onExitCodes")
-    errors += _validate_max_items(conditions, f"{path}.onPodConditions", _MAX_CONDITIONS)
-    for index, condition in enumerate(conditions):
-        errors += _validate_pod_condition(condition, f"{path}.onPodConditions[{index}]")
+    errors += validate_max_items(conditions, f"{path}.onPodConditions", _MAX_CONDITIONS)
+    errors += validate_each(conditions, _validate_pod_condition, f"{path}.onPodConditions")
     if codes is not None and conditions:
         reason = "Invalid value: specifying both OnExitCodes and OnPodConditions is not supported"
         errors.append(FieldError("FieldValueInvalid", path, reason))
@@ -86,7 +76,7 @@ def _validate_exit_codes(codes: JsonObject, containers: set[Any], path: str) -> 
     values = raw_values or []
     if not values:
         errors.append(invalid_value(f"{path}.values", raw_values, "at least one value is required"))
-    errors += _validate_max_items(values, f"{path}.values", _MAX_EXIT_CODES)
+    errors += validate_max_items(values, f"{path}.values", _MAX_EXIT_CODES)
     seen: set[int] = set()
     for index, value in enumerate(values):
         if value == 0 and codes.get("operator") == "In":
@@ -101,7 +91,7 @@ def _validate_exit_codes(codes: JsonObject, containers: set[Any], path: str) -> 
 
 def _validate_pod_condition(condition: JsonObject, path: str) -> list[FieldError]:
     kind = condition.get("type", "")
-    errors = [invalid_value(f"{path}.type", kind, reason) for reason in names.validate_qualified_name(kind)]
+    errors = validate_format(kind, names.validate_qualified_name, f"{path}.type")
     return errors + _validate_enum(condition, path, "status", ("False", "True", "Unknown"))
 
 
@@ -117,7 +107,7 @@ def validate_success_policy(policy: JsonObject, spec: JsonObject, path: str) -> 
     if not rules:
         reason = "at least one rules must be specified when the successPolicy is specified"
         errors.append(required(f"{path}.rules", reason))
-    errors += _validate_max_items(rules, f"{path}.rules", _MAX_RULES)
+    errors += validate_max_items(rules, f"{path}.rules", _MAX_RULES)
     completions: int = spec.get("completions") or 0
     for index, rule in enumerate(rules):
         errors += _validate_success_rule(rule, completions, f"{path}.rules[{index}]")
@@ -439,7 +429,7 @@ def validate_cron_job(cron_job: JsonObject, old: JsonObject | None) -> list[Fiel
         errors = [required(f"{path}.schedule")]
     errors += validate_non_negative(spec, path, "startingDeadlineSeconds")
     if zone is not None and (old is None or zone != old_spec.get("timeZone")):
-        errors += [invalid_value(f"{path}.timeZone", zone, reason) for reason in validate_time_zone(zone)]
+        errors += validate_format(zone, validate_time_zone, f"{path}.timeZone")
     errors += validate_one_of(spec, path, "concurrencyPolicy", ("Allow", "Forbid", "Replace"))
     errors += _validate_job_template(spec["jobTemplate"], f"{path}.jobTemplate")
     errors += validate_non_negative(spec, path, "successfulJobsHistoryLimit", "failedJobsHistoryLimit")
@@ -465,9 +455,8 @@ _PARALLELISM_SOFT_LIMIT = 10_000
 
 def job_warnings(spec: JsonObject, path: str) -> list[str]:
     """Return the warnings for a Job spec, excluding its pod template."""
-    is_large = (spec.get("completions") or 0) > _COMPLETIONS_SOFT_LIMIT and (
-        spec.get("parallelism") or 0
-    ) > _PARALLELISM_SOFT_LIMIT
+    completions, parallelism = spec.get("completions") or 0, spec.get("parallelism") or 0
+    is_large = completions > _COMPLETIONS_SOFT_LIMIT and parallelism > _PARALLELISM_SOFT_LIMIT
     if spec.get("completionMode") != "Indexed" or not is_large:
         return []
     return [

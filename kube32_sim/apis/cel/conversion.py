@@ -7,7 +7,6 @@ Subtrees that need no conversion are not traversed.
 from __future__ import annotations
 
 import base64
-import binascii
 import re
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
@@ -118,18 +117,11 @@ def _parse_unit(word: str) -> str:
     return word[0] if word[0] in _SECONDS_PER_UNIT else "s"
 
 
-def _parse_bytes(text: str) -> bytes:
-    try:
-        return base64.b64decode(text, validate=True)
-    except binascii.Error as error:
-        raise ValueError(str(error)) from None
-
-
 _FORMAT_CONVERTERS: dict[str, Converter] = {
     "date-time": _string_converter(_parse_date_time),
     "date": _string_converter(_parse_date),
     "duration": _string_converter(_parse_duration),
-    "byte": _string_converter(_parse_bytes),
+    "byte": _string_converter(partial(base64.b64decode, validate=True)),
 }
 
 

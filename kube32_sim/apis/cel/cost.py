@@ -100,11 +100,8 @@ class CostContext:
 
     def loop_variable(self, container: Expr) -> Variable:
         """Return the variable of a one-variable comprehension: a list item or a map key."""
-        return (
-            self.value_variable(container)
-            if self._container_kind(container) == "list"
-            else self.key_variable(container)
-        )
+        is_list = self._container_kind(container) == "list"
+        return self.value_variable(container) if is_list else self.key_variable(container)
 
     def _container_kind(self, container: Expr) -> str:
         entries = self.entries(container)

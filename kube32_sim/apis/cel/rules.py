@@ -143,9 +143,7 @@ def _build_properties(validations: JsonObject, schema: JsonObject) -> dict[str, 
 def _compile_rule(rule: JsonObject, schema: JsonObject) -> CompiledRule:
     optional = bool(rule.get("optionalOldSelf"))
     program, error, uses_old = _compile_program(rule["rule"], optional)
-    message = (
-        _compile_program(rule.get("messageExpression") or "''", optional)[0] if rule.get("messageExpression") else None
-    )
+    message = _compile_program(rule["messageExpression"], optional)[0] if rule.get("messageExpression") else None
     field = normalize_field_path(rule["fieldPath"], schema) if rule.get("fieldPath") else ""
     return CompiledRule(rule, program, error, message, uses_old, optional, field)
 

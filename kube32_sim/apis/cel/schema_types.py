@@ -3,31 +3,9 @@
 from __future__ import annotations
 
 from kube32_sim.apis.cel.cost_sizes import SizedType
-from kube32_sim.apis.cel.types import (
-    BOOL,
-    BYTES,
-    DOUBLE,
-    DURATION,
-    DYN,
-    INT,
-    STRING,
-    TIMESTAMP,
-    CelType,
-    list_of,
-    map_of,
-    object_type,
-)
+from kube32_sim.apis.cel.types import DURATION, DYN, TIMESTAMP, CelType, list_of, map_of, object_type
 
-_SCALAR_TYPES = {
-    "dyn": DYN,
-    "bool": BOOL,
-    "int": INT,
-    "double": DOUBLE,
-    "string": STRING,
-    "bytes": BYTES,
-    "timestamp": TIMESTAMP,
-    "duration": DURATION,
-}
+_TIME_TYPES = {"timestamp": TIMESTAMP, "duration": DURATION}  # Other scalar kinds are already CEL type names.
 
 
 _MAX_FIELDS = 4000
@@ -41,6 +19,6 @@ def to_cel_type(kind: SizedType, name: str = "selfType") -> CelType:
             return DYN
         return object_type(name, {field: to_cel_type(inner, f"{name}_{field}") for field, inner in kind.fields.items()})
     if kind.element is None:
-        return _SCALAR_TYPES[kind.kind]
+        return _TIME_TYPES.get(kind.kind) or CelType(kind.kind)
     element = to_cel_type(kind.element, f"{name}_{'items' if kind.kind == 'list' else 'values'}")
     return list_of(element) if kind.kind == "list" else map_of(element)

@@ -8,16 +8,20 @@ from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.base_strategies import CreateOnUpdateStrategy, SpecStrategy
-from kube32_sim.apis.core import config_validation as data
-from kube32_sim.apis.core import quota_validation as limits
+from kube32_sim.apis.core import config_validation, quota_validation
+from kube32_sim.apis.validation import validate_immutable
 
 
 class ConfigMapStrategy(Strategy):
+    """Write strategy for ConfigMap objects."""
+
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return data.validate_config_map(obj)
+        return config_validation.validate_config_map(obj)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return data.validate_immutable_fields(obj, old, "data", "binaryData") + data.validate_config_map(obj)
+        return config_validation.validate_immutable_fields(
+            obj, old, "data", "binaryData"
+        ) + config_validation.validate_config_map(obj)
 
 
 class SecretStrategy(Strategy):
@@ -34,24 +38,30 @@ class SecretStrategy(Strategy):
             obj["data"] = (obj.get("data") or {}) | {key: value.decode() for key, value in encoded.items()}
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return data.validate_secret(obj)
+        return config_validation.validate_secret(obj)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        errors = data.validate_secret_type_update(obj, old)
-        return errors + data.validate_immutable_fields(obj, old, "data") + data.validate_secret(obj)
+        errors = validate_immutable(obj.get("type", ""), old.get("type", ""), "type")
+        return (
+            errors
+            + config_validation.validate_immutable_fields(obj, old, "data")
+            + config_validation.validate_secret(obj)
+        )
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        return data.secret_warnings(obj)
+        return config_validation.secret_warnings(obj)
 
 
 class LimitRangeStrategy(CreateOnUpdateStrategy):
+    """Write strategy for LimitRange objects."""
+
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         for limit in spec.get("limits") or ():
             if limit.get("type") == "Container":
                 _default_limit(limit)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return limits.validate_limit_range(obj["spec"])
+        return quota_validation.validate_limit_range(obj["spec"])
 
 
 def _default_limit(limit: JsonObject) -> None:
@@ -65,16 +75,18 @@ def _default_limit(limit: JsonObject) -> None:
 
 
 class ResourceQuotaStrategy(SpecStrategy):
+    """Write strategy for ResourceQuota objects."""
+
     returns_deleted = True
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return limits.validate_quota(obj["spec"])
+        return quota_validation.validate_quota(obj["spec"])
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return self.validate(obj, context) + limits.validate_quota_scopes_update(obj["spec"], old["spec"])
+        return self.validate(obj, context) + quota_validation.validate_quota_scopes_update(obj["spec"], old["spec"])
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return limits.validate_quota_status(obj.get("status") or {})
+        return quota_validation.validate_quota_status(obj.get("status") or {})
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

@@ -10,8 +10,8 @@ from kube32_sim.apimachinery.redaction import REDACTED
 from kube32_sim.apimachinery.serializer import jsontext
 from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG
 from kube32_sim.apimachinery.validation.names import byte_length, validate_config_map_key
+from kube32_sim.apis.validation import validate_format
 
 MAX_DATA_BYTES = 1024 * 1024  # total size of the values in a ConfigMap or Secret
 
@@ -29,12 +29,12 @@ def validate_config_map(obj: JsonObject) -> list[FieldError]:
     errors: list[FieldError] = []
     size = 0
     for key in sorted(data):
-        errors += [invalid_value(f"data[{key}]", key, reason) for reason in validate_config_map_key(key)]
+        errors += validate_format(key, validate_config_map_key, f"data[{key}]")
         if key in binary:
             errors.append(invalid_value(f"data[{key}]", key, "duplicate of key present in binaryData"))
         size += byte_length(data[key])
     for key in sorted(binary):
-        errors += [invalid_value(f"binaryData[{key}]", key, reason) for reason in validate_config_map_key(key)]
+        errors += validate_format(key, validate_config_map_key, f"binaryData[{key}]")
         size += decoded_size(binary[key])
     return [*errors, too_long("[]", MAX_DATA_BYTES)] if size > MAX_DATA_BYTES else errors
 
@@ -51,7 +51,7 @@ def validate_secret(obj: JsonObject) -> list[FieldError]:
     data = obj.get("data") or {}
     errors: list[FieldError] = []
     for key in sorted(data):
-        errors += [invalid_value(f"data[{key}]", key, reason) for reason in validate_config_map_key(key)]
+        errors += validate_format(key, validate_config_map_key, f"data[{key}]")
     if sum(decoded_size(value) for value in data.values()) > MAX_DATA_BYTES:
         errors.append(too_long("data", MAX_DATA_BYTES))
     return errors + _validate_secret_type(obj, obj.get("type", ""), data)
@@ -87,11 +87,6 @@ def _validate_docker_config(data: JsonObject, key: str) -> list[FieldError]:
         return []
     reason = f"json: cannot unmarshal {json_type_name(config)} into Go value of type map[string]interface {{}}"
     return [invalid_value(f"data[{key}]", REDACTED, reason)]
-
-
-def validate_secret_type_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    kind = new.get("type", "")
-    return [] if kind == old.get("type", "") else [invalid_value("type", kind, IMMUTABLE_MSG)]
 
 
 _PEM_MARK = re.compile(r"-----(BEGIN(?= [^-\n]++-----\r?\n)|END) ([^-\n]++)-----")

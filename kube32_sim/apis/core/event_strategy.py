@@ -16,29 +16,20 @@ from kube32_sim.apimachinery.validation.names import (
     validate_path_segment,
     validate_qualified_name,
 )
+from kube32_sim.apis.validation import validate_format
 
 _UNSET_MSG = "needs to be unset"
 _MISMATCH_MSG = "does not match event.namespace"
+# Immutable in events.k8s.io, in upstream's order. Upstream reports `reason` twice.
 _IMMUTABLE_FIELDS = (
-    ("involvedObject", "involvedObject"),
-    ("reason", "reason"),
-    ("message", "message"),
-    ("source", "source"),
-    ("firstTimestamp", "firstTimestamp"),
-    ("lastTimestamp", "lastTimestamp"),
-    ("count", "count"),
-    ("reason", "reason"),  # Upstream reports this field twice.
-    ("type", "type"),
-    ("eventTime", "eventTime"),
-    ("action", "action"),
-    ("related", "related"),
-    ("reportingComponent", "reportingController"),
-    ("reportingInstance", "reportingInstance"),
+    "involvedObject reason message source firstTimestamp lastTimestamp count reason type eventTime action related "
+    "reportingComponent reportingInstance"
 )
-"""Fields that are immutable in events.k8s.io, with their paths in error messages."""
 
 
 class EventStrategy(Strategy):
+    """Write strategy for Event objects."""
+
     create_on_update = True
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
@@ -54,8 +45,9 @@ class EventStrategy(Strategy):
             return errors
         if obj.get("series") != old.get("series"):
             errors += _validate_series(obj)
-        for key, path in _IMMUTABLE_FIELDS:
+        for key in _IMMUTABLE_FIELDS.split():
             if obj.get(key) != old.get(key):
+                path = "reportingController" if key == "reportingComponent" else key
                 errors.append(invalid_value(path, _to_go_struct(key, obj.get(key)), IMMUTABLE_MSG))
         return errors
 
@@ -84,9 +76,8 @@ def _validate_legacy(event: JsonObject, context: WriteContext) -> list[FieldErro
     namespace = event["metadata"].get("namespace", "")
     object_namespace = (event.get("involvedObject") or {}).get("namespace", "")
     if event.get("eventTime"):
-        return _validate_involved_object(
-            object_namespace, namespace, ("default", "kube-system"), False
-        ) + _validate_report(event, "reportingController" if _is_strict(context) else "reportingComponent")
+        errors = _validate_involved_object(object_namespace, namespace, ("default", "kube-system"), False)
+        return errors + _validate_report(event, "reportingController" if _is_strict(context) else "reportingComponent")
     return _validate_involved_object(object_namespace, namespace, ("", "default"), True)
 
 
@@ -104,7 +95,7 @@ def _validate_report(event: JsonObject, controller_path: str) -> list[FieldError
     controller = event.get("reportingComponent", "")
     if not controller:
         errors.append(required(controller_path))
-    errors += [invalid_value(controller_path, controller, reason) for reason in validate_qualified_name(controller)]
+    errors += validate_format(controller, validate_qualified_name, controller_path)
     for key in ("reportingInstance", "action", "reason"):
         value = event.get(key, "")
         if not value:
@@ -126,7 +117,7 @@ def _validate_names(metadata: JsonObject) -> list[FieldError]:
         invalid_value("metadata.generateName", prefix, reason)
         for reason in (validate_dns1123_subdomain(prefix, prefix=True) if prefix else ())
     ]
-    return errors + [invalid_value("metadata.name", name, reason) for reason in validate_dns1123_subdomain(name)]
+    return errors + validate_format(name, validate_dns1123_subdomain, "metadata.name")
 
 
 def _validate_strict(event: JsonObject) -> list[FieldError]:

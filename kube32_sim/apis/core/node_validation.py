@@ -6,14 +6,7 @@ import json
 import re
 from collections.abc import Sequence
 
-from kube32_sim.apimachinery.errors import (
-    FieldError,
-    duplicate,
-    forbidden_field,
-    invalid_value,
-    not_supported,
-    required,
-)
+from kube32_sim.apimachinery.errors import FieldError, duplicate, forbidden_field, invalid_value
 from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
@@ -21,6 +14,7 @@ from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.resources import validate_quantity
 from kube32_sim.apis.core.pod.validation.scheduling import TAINT_EFFECTS
 from kube32_sim.apis.ip_validation import cidr_warnings, validate_cidr
+from kube32_sim.apis.validation import validate_format, validate_one_of
 
 _MAX_FEATURE_LENGTH = 253
 _FEATURE = re.compile(r"[A-Z][A-Za-z0-9]*(/[A-Za-z][A-Za-z0-9]*)*").fullmatch
@@ -114,13 +108,10 @@ def _validate_taints(taints: Sequence[JsonObject], path: str) -> list[FieldError
     for index, taint in enumerate(taints):
         item_path = f"{path}[{index}]"
         key, value, effect = taint.get("key", ""), taint.get("value", ""), taint.get("effect", "")
-        errors += [invalid_value(f"{item_path}.key", key, reason) for reason in validate_qualified_name(key)]
+        errors += validate_format(key, validate_qualified_name, f"{item_path}.key")
         if reasons := validate_label_value(value):
             errors.append(invalid_value(f"{item_path}.value", value, ";".join(reasons)))
-        if not effect:
-            errors.append(required(f"{item_path}.effect"))
-        elif effect not in TAINT_EFFECTS:
-            errors.append(not_supported(f"{item_path}.effect", effect, TAINT_EFFECTS))
+        errors += validate_one_of(taint, item_path, "effect", TAINT_EFFECTS)
         if (key, effect) in seen:
             error = duplicate(item_path, formatting.format_taint(taint))
             text = f"{error.message}: taints must be unique by key and effect pair"

@@ -16,24 +16,13 @@ from kube32_sim.apimachinery.errors import (
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
+from kube32_sim.apis.core.pod.validation.resources import OBJECT_COUNT_RESOURCES, is_extended, is_huge_page, is_native
+from kube32_sim.apis.validation import validate_format
 
 _LIMIT_FIELDS = ("max", "min", "default", "defaultRequest", "maxLimitRequestRatio")
 _INTEGER_MSG = "must be an integer"
-_OBJECT_COUNT_RESOURCES = frozenset(
-    (
-        "pods",
-        "resourcequotas",
-        "services",
-        "replicationcontrollers",
-        "secrets",
-        "persistentvolumeclaims",
-        "configmaps",
-        "services.nodeports",
-        "services.loadbalancers",
-    )
-)
 _COMPUTE_RESOURCES = ("cpu", "memory", "ephemeral-storage")
-_QUOTA_RESOURCES = _OBJECT_COUNT_RESOURCES.union(
+_QUOTA_RESOURCES = OBJECT_COUNT_RESOURCES.union(
     _COMPUTE_RESOURCES,
     (f"{kind}.{name}" for kind in ("requests", "limits") for name in _COMPUTE_RESOURCES),
     ("requests.storage",),
@@ -55,7 +44,7 @@ def to_nanos(text: Any) -> int:
 
 def validate_resource_name(name: str, path: str) -> list[FieldError]:
     """Validate that a resource name is either standard or qualified with a domain."""
-    errors = [invalid_value(path, name, reason) for reason in names.validate_qualified_name(name)]
+    errors = validate_format(name, names.validate_qualified_name, path)
     huge = name.startswith(("hugepages-", "requests.hugepages-"))
     if errors or "/" in name or name in _QUOTA_RESOURCES or name == "storage" or huge:
         return errors
@@ -66,25 +55,15 @@ def _validate_container_resource(name: str, path: str) -> list[FieldError]:
     """Validate a container resource name. As upstream, an unknown name produces two errors."""
     errors = validate_resource_name(name, path)
     if "/" not in name:
-        if name not in _COMPUTE_RESOURCES and not name.startswith("hugepages-"):
+        if name not in _COMPUTE_RESOURCES and not is_huge_page(name):
             errors.append(invalid_value(path, name, "must be a standard resource for containers"))
-    elif "kubernetes.io/" not in name and not _is_extended(name):
+    elif "kubernetes.io/" not in name and not is_extended(name):
         errors.append(invalid_value(path, name, "doesn't follow extended resource name standard"))
     return errors
 
 
-def _is_extended(name: str) -> bool:
-    if "/" not in name or "kubernetes.io/" in name or name.startswith("requests."):
-        return False
-    return not names.validate_qualified_name(f"requests.{name}")
-
-
-def _is_integer_resource(name: str) -> bool:
-    return name in _OBJECT_COUNT_RESOURCES or _is_extended(name)
-
-
 def _may_overcommit(name: str) -> bool:
-    return ("/" not in name or "kubernetes.io/" in name) and not name.startswith("hugepages-")
+    return is_native(name) and not is_huge_page(name)
 
 
 def validate_non_negative_quantity(value: Any, path: str) -> list[FieldError]:
@@ -105,7 +84,7 @@ def validate_limit_range(spec: JsonObject) -> list[FieldError]:
 
 
 def _validate_limit_type(kind: str, path: str) -> list[FieldError]:
-    errors = [invalid_value(path, kind, reason) for reason in names.validate_qualified_name(kind)]
+    errors = validate_format(kind, names.validate_qualified_name, path)
     if not errors and "/" not in kind and kind not in ("Container", "PersistentVolumeClaim", "Pod"):
         errors.append(invalid_value(path, kind, "must be a standard limit type or fully qualified"))
     return errors
@@ -263,9 +242,8 @@ def _validate_scope_expression(expr: JsonObject, scope: str, path: str) -> list[
 
 
 def validate_quota_status(status: JsonObject) -> list[FieldError]:
-    return _validate_quantities(status.get("hard") or {}, "status.hard") + _validate_quantities(
-        status.get("used") or {}, "status.used"
-    )
+    errors = _validate_quantities(status.get("hard") or {}, "status.hard")
+    return errors + _validate_quantities(status.get("used") or {}, "status.used")
 
 
 def _validate_quantities(values: JsonObject, path: str) -> list[FieldError]:
@@ -273,7 +251,7 @@ def _validate_quantities(values: JsonObject, path: str) -> list[FieldError]:
     for name in sorted(values):
         subpath, value = f"{path}[{name}]", values[name]
         errors += _validate_quota_name(name, subpath) + validate_non_negative_quantity(value, subpath)
-        if _is_integer_resource(name) and to_nanos(value) % quantity.NANO:
+        if (name in OBJECT_COUNT_RESOURCES or is_extended(name)) and to_nanos(value) % quantity.NANO:
             errors.append(invalid_value(subpath, str(value), _INTEGER_MSG))
     return errors
 

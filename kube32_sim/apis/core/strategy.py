@@ -123,6 +123,8 @@ class NamespaceStrategy(Strategy):
 
 
 class ServiceAccountStrategy(Strategy):
+    """Write strategy for ServiceAccount objects."""
+
     returns_deleted = True
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:

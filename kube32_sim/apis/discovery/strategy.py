@@ -6,11 +6,13 @@ from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.service import warnings
-from kube32_sim.apis.discovery import validation as endpoints
+from kube32_sim.apis.discovery import validation
 from kube32_sim.apis.validation import validate_immutable
 
 
 class EndpointsStrategy(Strategy):
+    """Write strategy for Endpoints objects."""
+
     create_on_update = True
 
     def default(self, obj: JsonObject) -> None:
@@ -19,13 +21,15 @@ class EndpointsStrategy(Strategy):
                 port.setdefault("protocol", "TCP")
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return endpoints.validate_endpoints(obj)
+        return validation.validate_endpoints(obj)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return warnings.endpoints_warnings(obj)
 
 
 class EndpointSliceStrategy(Strategy):
+    """Write strategy for EndpointSlice objects."""
+
     def default(self, obj: JsonObject) -> None:
         for port in obj.get("ports") or ():
             port.setdefault("name", "")
@@ -42,12 +46,11 @@ class EndpointSliceStrategy(Strategy):
             metadata["generation"] = old_metadata.get("generation", 0) + labels_changed
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return endpoints.validate_endpoint_slice(obj)
+        return validation.validate_endpoint_slice(obj)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return self.validate(obj, context) + validate_immutable(
-            obj.get("addressType"), old.get("addressType"), "addressType"
-        )
+        errors = self.validate(obj, context)
+        return errors + validate_immutable(obj.get("addressType"), old.get("addressType"), "addressType")
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return warnings.endpoint_slice_warnings(obj, is_create=old is None)

@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, not_supported, required, too_many
+from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, required, too_many
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.meta import validate_labels
 from kube32_sim.apis.ip_validation import is_ipv6, validate_ip, validate_non_special_ip
-from kube32_sim.apis.validation import PROTOCOLS, validate_one_of
+from kube32_sim.apis.validation import (
+    PROTOCOLS,
+    validate_each,
+    validate_enum,
+    validate_format,
+    validate_max_items,
+    validate_one_of,
+)
 
 
 def validate_endpoints(endpoints: JsonObject) -> list[FieldError]:
@@ -18,8 +25,7 @@ def validate_endpoints(endpoints: JsonObject) -> list[FieldError]:
         if not ready and not not_ready:
             errors.append(required(path, "must specify `addresses` or `notReadyAddresses`"))
         for field, addresses in (("addresses", ready), ("notReadyAddresses", not_ready)):
-            for position, address in enumerate(addresses):
-                errors += _validate_endpoint_address(address, f"{path}.{field}[{position}]")
+            errors += validate_each(addresses, _validate_endpoint_address, f"{path}.{field}")
         ports = subset.get("ports") or []
         for position, port in enumerate(ports):
             errors += _validate_endpoint_port(port, len(ports) > 1, f"{path}.ports[{position}]")
@@ -31,11 +37,9 @@ def _validate_endpoint_address(address: JsonObject, path: str) -> list[FieldErro
     ip, hostname, node = address.get("ip", ""), address.get("hostname", ""), address.get("nodeName")
     errors = validate_ip(ip, f"{path}.ip")
     if hostname:
-        errors += [
-            invalid_value(f"{path}.hostname", hostname, reason) for reason in names.validate_dns1123_label(hostname)
-        ]
+        errors += validate_format(hostname, names.validate_dns1123_label, f"{path}.hostname")
     if node is not None:
-        errors += [invalid_value(f"{path}.nodeName", node, reason) for reason in names.validate_dns1123_subdomain(node)]
+        errors += validate_format(node, names.validate_dns1123_subdomain, f"{path}.nodeName")
     return errors + validate_non_special_ip(ip, f"{path}.ip")
 
 
@@ -43,10 +47,10 @@ def _validate_endpoint_port(port: JsonObject, require_name: bool, path: str) -> 
     name, number = port.get("name", ""), port.get("port", 0)
     errors: list[FieldError] = []
     if name:
-        errors += [invalid_value(f"{path}.name", name, reason) for reason in names.validate_dns1123_label(name)]
+        errors += validate_format(name, names.validate_dns1123_label, f"{path}.name")
     elif require_name:
         errors.append(required(f"{path}.name"))
-    errors += [invalid_value(f"{path}.port", number, reason) for reason in names.validate_port_number(number)]
+    errors += validate_format(number, names.validate_port_number, f"{path}.port")
     errors += validate_one_of(port, path, "protocol", PROTOCOLS)
     return errors + _validate_app_protocol(port, path)
 
@@ -55,9 +59,7 @@ def _validate_app_protocol(port: JsonObject, path: str) -> list[FieldError]:
     protocol = port.get("appProtocol")
     if protocol is None:
         return []
-    return [
-        invalid_value(f"{path}.appProtocol", protocol, reason) for reason in names.validate_qualified_name(protocol)
-    ]
+    return validate_format(protocol, names.validate_qualified_name, f"{path}.appProtocol")
 
 
 _ADDRESS_TYPES = ("FQDN", "IPv4", "IPv6")
@@ -70,11 +72,7 @@ _MAX_HINTS = 8
 
 def validate_endpoint_slice(obj: JsonObject) -> list[FieldError]:
     kind = obj.get("addressType", "")
-    errors: list[FieldError] = []
-    if not kind:
-        errors.append(required("addressType"))
-    elif kind not in _ADDRESS_TYPES:
-        errors.append(not_supported("addressType", kind, _ADDRESS_TYPES))
+    errors = validate_enum(kind, _ADDRESS_TYPES, "addressType")
     endpoints, ports = obj.get("endpoints") or [], obj.get("ports") or []
     if len(endpoints) > _MAX_ENDPOINTS:
         return [*errors, too_many("endpoints", len(endpoints), _MAX_ENDPOINTS)]
@@ -99,15 +97,12 @@ def _validate_slice_endpoint(endpoint: JsonObject, kind: str, path: str) -> list
         errors += _validate_slice_address(address, kind, f"{path}.addresses[{index}]")
     node, hostname, labels = endpoint.get("nodeName"), endpoint.get("hostname"), endpoint.get("deprecatedTopology")
     if node is not None:
-        errors += [invalid_value(f"{path}.nodeName", node, reason) for reason in names.validate_dns1123_subdomain(node)]
+        errors += validate_format(node, names.validate_dns1123_subdomain, f"{path}.nodeName")
     if labels:
-        if len(labels) > _MAX_LABELS:
-            errors.append(too_many(f"{path}.deprecatedTopology", len(labels), _MAX_LABELS))
+        errors += validate_max_items(labels, f"{path}.deprecatedTopology", _MAX_LABELS)
         errors += validate_labels(labels, f"{path}.deprecatedTopology")
     if hostname is not None:
-        errors += [
-            invalid_value(f"{path}.hostname", hostname, reason) for reason in names.validate_dns1123_label(hostname)
-        ]
+        errors += validate_format(hostname, names.validate_dns1123_label, f"{path}.hostname")
     return errors + _validate_hints(endpoint.get("hints") or {}, f"{path}.hints")
 
 
@@ -150,16 +145,14 @@ def _validate_hints(hints: JsonObject, path: str) -> list[FieldError]:
             if name in seen:
                 errors.append(duplicate(name_path, name))
             seen.add(name)
-            errors += [invalid_value(name_path, name, reason) for reason in check(name)]
+            errors += validate_format(name, check, name_path)
     return errors
 
 
 def _validate_slice_port(port: JsonObject, seen: set[str], path: str) -> list[FieldError]:
     """Validate an EndpointSlice port. As upstream, the port number is not range-checked."""
     name = port.get("name") or ""
-    errors = (
-        [invalid_value(f"{path}.name", name, reason) for reason in names.validate_dns1123_label(name)] if name else []
-    )
+    errors = validate_format(name, names.validate_dns1123_label, f"{path}.name") if name else []
     if name in seen:
         errors.append(duplicate(f"{path}.name", name))
     seen.add(name)

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.meta import name_of
-from kube32_sim.apimachinery.tables import Cell, Columns, human_duration
+from kube32_sim.apimachinery.tables import Cell, human_duration
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers.helpers import (
     AGE,
     NAME,
     age_of,
+    build_table,
     condition_status,
     integer_column,
     nested_map,
@@ -149,84 +150,72 @@ def _print_api_service(obj: JsonObject) -> Sequence[Cell]:
     return name_of(obj), location, _format_available(obj), age_of(obj)
 
 
-_BINDING_COLUMNS = Columns(
-    (
-        NAME,
-        string_column("Role", "The role that is granted."),
-        AGE,
-        string_column("Users", "Users in the binding.", wide=True),
-        string_column("Groups", "Groups in the binding.", wide=True),
-        string_column("ServiceAccounts", "Service accounts in the binding.", wide=True),
-    ),
+_BINDING_COLUMNS = build_table(
     _print_binding,
+    NAME,
+    string_column("Role", "The role that is granted."),
+    AGE,
+    string_column("Users", "Users in the binding.", wide=True),
+    string_column("Groups", "Groups in the binding.", wide=True),
+    string_column("ServiceAccounts", "Service accounts in the binding.", wide=True),
 )
-_WEBHOOKS_COLUMNS = Columns((NAME, integer_column("Webhooks", "The number of webhooks."), AGE), _print_webhooks)
+_WEBHOOKS_COLUMNS = build_table(_print_webhooks, NAME, integer_column("Webhooks", "The number of webhooks."), AGE)
 _PARAM_KIND = string_column("ParamKind", "The kind of the policy's parameter objects.")
-_POLICY_BINDING_COLUMNS = Columns(
-    (
-        NAME,
-        string_column("PolicyName", "The policy that is bound."),
-        string_column("ParamRef", "The name or selector of the parameter objects."),
-        AGE,
-    ),
+_POLICY_BINDING_COLUMNS = build_table(
     _print_policy_binding,
+    NAME,
+    string_column("PolicyName", "The policy that is bound."),
+    string_column("ParamRef", "The name or selector of the parameter objects."),
+    AGE,
 )
 _ADMISSION = "admissionregistration.k8s.io"
 
 COLUMNS = {
     ("rbac.authorization.k8s.io", "RoleBinding"): _BINDING_COLUMNS,
     ("rbac.authorization.k8s.io", "ClusterRoleBinding"): _BINDING_COLUMNS,
-    ("certificates.k8s.io", "CertificateSigningRequest"): Columns(
-        (
-            NAME,
-            AGE,
-            string_column("SignerName", "The requested signer."),
-            string_column("Requestor", "The user who created the request."),
-            string_column("RequestedDuration", "How long the certificate should be valid."),
-            string_column("Condition", "The approval and issuance status."),
-        ),
+    ("certificates.k8s.io", "CertificateSigningRequest"): build_table(
         _print_signing_request,
+        NAME,
+        AGE,
+        string_column("SignerName", "The requested signer."),
+        string_column("Requestor", "The user who created the request."),
+        string_column("RequestedDuration", "How long the certificate should be valid."),
+        string_column("Condition", "The approval and issuance status."),
     ),
     (_ADMISSION, "MutatingWebhookConfiguration"): _WEBHOOKS_COLUMNS,
     (_ADMISSION, "ValidatingWebhookConfiguration"): _WEBHOOKS_COLUMNS,
-    (_ADMISSION, "ValidatingAdmissionPolicy"): Columns(
-        (NAME, integer_column("Validations", "The number of validations."), _PARAM_KIND, AGE), _print_validating_policy
+    (_ADMISSION, "ValidatingAdmissionPolicy"): build_table(
+        _print_validating_policy, NAME, integer_column("Validations", "The number of validations."), _PARAM_KIND, AGE
     ),
-    (_ADMISSION, "MutatingAdmissionPolicy"): Columns(
-        (NAME, integer_column("Mutations", "The number of mutations."), _PARAM_KIND, AGE), _print_mutating_policy
+    (_ADMISSION, "MutatingAdmissionPolicy"): build_table(
+        _print_mutating_policy, NAME, integer_column("Mutations", "The number of mutations."), _PARAM_KIND, AGE
     ),
     (_ADMISSION, "ValidatingAdmissionPolicyBinding"): _POLICY_BINDING_COLUMNS,
     (_ADMISSION, "MutatingAdmissionPolicyBinding"): _POLICY_BINDING_COLUMNS,
-    ("flowcontrol.apiserver.k8s.io", "FlowSchema"): Columns(
-        (
-            NAME,
-            string_column("PriorityLevel", "The priority level of matching requests."),
-            string_column("MatchingPrecedence", "Lower numbers are tried first."),
-            string_column("DistinguisherMethod", "How requests are divided into flows."),
-            AGE,
-            string_column("MissingPL", "Whether the priority level does not exist."),
-        ),
+    ("flowcontrol.apiserver.k8s.io", "FlowSchema"): build_table(
         _print_flow_schema,
+        NAME,
+        string_column("PriorityLevel", "The priority level of matching requests."),
+        string_column("MatchingPrecedence", "Lower numbers are tried first."),
+        string_column("DistinguisherMethod", "How requests are divided into flows."),
+        AGE,
+        string_column("MissingPL", "Whether the priority level does not exist."),
     ),
-    ("flowcontrol.apiserver.k8s.io", "PriorityLevelConfiguration"): Columns(
-        (
-            NAME,
-            string_column("Type", "Whether requests are limited or exempt."),
-            string_column("NominalConcurrencyShares", "The share of the server's concurrency limit."),
-            string_column("Queues", "The number of queues."),
-            string_column("HandSize", "How many queues a flow may use."),
-            string_column("QueueLengthLimit", "The maximum number of requests per queue."),
-            AGE,
-        ),
+    ("flowcontrol.apiserver.k8s.io", "PriorityLevelConfiguration"): build_table(
         _print_priority_level,
+        NAME,
+        string_column("Type", "Whether requests are limited or exempt."),
+        string_column("NominalConcurrencyShares", "The share of the server's concurrency limit."),
+        string_column("Queues", "The number of queues."),
+        string_column("HandSize", "How many queues a flow may use."),
+        string_column("QueueLengthLimit", "The maximum number of requests per queue."),
+        AGE,
     ),
-    ("apiregistration.k8s.io", "APIService"): Columns(
-        (
-            NAME,
-            string_column("Service", "The service that serves the group."),
-            string_column("Available", "Whether the API service is available."),
-            AGE,
-        ),
+    ("apiregistration.k8s.io", "APIService"): build_table(
         _print_api_service,
+        NAME,
+        string_column("Service", "The service that serves the group."),
+        string_column("Available", "Whether the API service is available."),
+        AGE,
     ),
 }

@@ -5,9 +5,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.meta import name_of
-from kube32_sim.apimachinery.tables import Cell, ColumnDefinition, Columns
+from kube32_sim.apimachinery.tables import Cell, ColumnDefinition
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, int_or_zero, integer_column, nested_map, string_column
+from kube32_sim.apis.printers.helpers import (
+    AGE,
+    NAME,
+    age_of,
+    build_table,
+    int_or_zero,
+    integer_column,
+    nested_map,
+    string_column,
+)
 
 _MAX_METRICS_SHOWN = 2
 _SOURCE_FIELDS = {
@@ -83,25 +92,21 @@ def _print_scale(obj: JsonObject) -> Sequence[Cell]:
 
 
 COLUMNS = {
-    ("autoscaling", "HorizontalPodAutoscaler"): Columns(
-        (
-            NAME,
-            string_column("Reference", "The object that is scaled."),
-            string_column("Targets", "The current and target value of each metric."),
-            string_column("MinPods", "The minimum number of replicas."),
-            string_column("MaxPods", "The maximum number of replicas."),
-            string_column("Replicas", "The current number of replicas."),
-            AGE,
-        ),
+    ("autoscaling", "HorizontalPodAutoscaler"): build_table(
         _print_autoscaler,
+        NAME,
+        string_column("Reference", "The object that is scaled."),
+        string_column("Targets", "The current and target value of each metric."),
+        string_column("MinPods", "The minimum number of replicas."),
+        string_column("MaxPods", "The maximum number of replicas."),
+        string_column("Replicas", "The current number of replicas."),
+        AGE,
     ),
-    ("autoscaling", "Scale"): Columns(
-        (
-            ColumnDefinition("Name", NAME.description),
-            integer_column("Desired", "The desired number of replicas."),
-            integer_column("Available", "The current number of replicas."),
-            AGE,
-        ),
+    ("autoscaling", "Scale"): build_table(
         _print_scale,
+        ColumnDefinition("Name", NAME.description),
+        integer_column("Desired", "The desired number of replicas."),
+        integer_column("Available", "The current number of replicas."),
+        AGE,
     ),
 }

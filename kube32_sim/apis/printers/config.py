@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.meta import name_of
-from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition, Columns
+from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, name_and_age, nested_map, string_column
+from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, build_table, name_and_age, nested_map, string_column
 
 
 def _print_config_map(obj: JsonObject) -> Sequence[Cell]:
@@ -63,51 +63,43 @@ def _print_event(obj: JsonObject) -> Sequence[Cell]:
     )
 
 
-_EVENT_COLUMNS = Columns(
-    (
-        string_column("Last Seen", "Time since the event last occurred."),
-        string_column("Type", "Normal or Warning."),
-        string_column("Reason", "A short, machine-readable reason for the event."),
-        string_column("Object", "The object that the event is about."),
-        string_column("Subobject", "The field path within the object.", wide=True),
-        string_column("Source", "The component that reported the event.", wide=True),
-        string_column("Message", "A human-readable description of the event."),
-        string_column("First Seen", "Time since the event first occurred.", wide=True),
-        string_column("Count", "The number of occurrences.", wide=True),
-        ColumnDefinition("Name", NAME.description, format="name", priority=1),
-    ),
+_EVENT_COLUMNS = build_table(
     _print_event,
+    string_column("Last Seen", "Time since the event last occurred."),
+    string_column("Type", "Normal or Warning."),
+    string_column("Reason", "A short, machine-readable reason for the event."),
+    string_column("Object", "The object that the event is about."),
+    string_column("Subobject", "The field path within the object.", wide=True),
+    string_column("Source", "The component that reported the event.", wide=True),
+    string_column("Message", "A human-readable description of the event."),
+    string_column("First Seen", "Time since the event first occurred.", wide=True),
+    string_column("Count", "The number of occurrences.", wide=True),
+    ColumnDefinition("Name", NAME.description, format="name", priority=1),
 )
 
 COLUMNS = {
-    ("", "ConfigMap"): Columns((NAME, string_column("Data", "The number of data keys."), AGE), _print_config_map),
-    ("", "Secret"): Columns(
-        (
-            NAME,
-            string_column("Type", "The type of the secret."),
-            string_column("Data", "The number of data keys."),
-            AGE,
-        ),
+    ("", "ConfigMap"): build_table(_print_config_map, NAME, string_column("Data", "The number of data keys."), AGE),
+    ("", "Secret"): build_table(
         _print_secret,
+        NAME,
+        string_column("Type", "The type of the secret."),
+        string_column("Data", "The number of data keys."),
+        AGE,
     ),
-    ("", "ServiceAccount"): Columns((NAME, AGE), name_and_age),
-    ("", "ResourceQuota"): Columns(
-        (
-            NAME,
-            string_column("Request", "Usage and quota for object counts and resource requests."),
-            string_column("Limit", "Usage and quota for resource limits."),
-            AGE,
-        ),
+    ("", "ServiceAccount"): build_table(name_and_age, NAME, AGE),
+    ("", "ResourceQuota"): build_table(
         _print_resource_quota,
+        NAME,
+        string_column("Request", "Usage and quota for object counts and resource requests."),
+        string_column("Limit", "Usage and quota for resource limits."),
+        AGE,
     ),
-    ("", "ComponentStatus"): Columns(
-        (
-            NAME,
-            string_column("Status", "Whether the component is healthy."),
-            string_column("Message", "The message from the health check."),
-            string_column("Error", "The error from the health check."),
-        ),
+    ("", "ComponentStatus"): build_table(
         _print_component_status,
+        NAME,
+        string_column("Status", "Whether the component is healthy."),
+        string_column("Message", "The message from the health check."),
+        string_column("Error", "The error from the health check."),
     ),
     ("", "Event"): _EVENT_COLUMNS,
     ("events.k8s.io", "Event"): _EVENT_COLUMNS,

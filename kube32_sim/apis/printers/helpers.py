@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from kube32_sim.apimachinery.meta import name_of
-from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition
+from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition, Columns
 from kube32_sim.apimachinery.types import JsonObject
 
 NAME = ColumnDefinition("Name", "The object's name, unique among its kind in its namespace.", format="name")
@@ -14,6 +14,10 @@ AGE = ColumnDefinition("Age", "Time since the object was created.")
 CONTAINERS = ColumnDefinition("Containers", "The names of the template's containers.", priority=1)
 IMAGES = ColumnDefinition("Images", "The images of the template's containers.", priority=1)
 SELECTOR = ColumnDefinition("Selector", "The label selector for the object's pods.", priority=1)
+
+
+def build_table(cells: Callable[[JsonObject], Sequence[Cell]], *definitions: ColumnDefinition) -> Columns:
+    return Columns(definitions, cells)
 
 
 def string_column(name: str, description: str, *, wide: bool = False) -> ColumnDefinition:

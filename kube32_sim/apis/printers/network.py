@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.meta import name_of
-from kube32_sim.apimachinery.tables import Cell, Columns
+from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers.helpers import (
     AGE,
     NAME,
     SELECTOR,
     age_of,
+    build_table,
     format_labels,
     format_truncated,
     nested_map,
@@ -139,58 +140,50 @@ def _print_ip_address(obj: JsonObject) -> Sequence[Cell]:
 
 
 COLUMNS = {
-    ("", "Service"): Columns(
-        (
-            NAME,
-            string_column("Type", "How the service is exposed."),
-            string_column("Cluster-IP", "The primary cluster IP of the service."),
-            string_column("External-IP", "The external addresses of the service."),
-            string_column("Port(s)", "The ports, node ports and protocols of the service."),
-            AGE,
-            SELECTOR,
-        ),
+    ("", "Service"): build_table(
         _print_service,
+        NAME,
+        string_column("Type", "How the service is exposed."),
+        string_column("Cluster-IP", "The primary cluster IP of the service."),
+        string_column("External-IP", "The external addresses of the service."),
+        string_column("Port(s)", "The ports, node ports and protocols of the service."),
+        AGE,
+        SELECTOR,
     ),
-    ("", "Endpoints"): Columns(
-        (NAME, string_column("Endpoints", "Addresses and ports that are ready."), AGE), _print_endpoints
+    ("", "Endpoints"): build_table(
+        _print_endpoints, NAME, string_column("Endpoints", "Addresses and ports that are ready."), AGE
     ),
-    ("discovery.k8s.io", "EndpointSlice"): Columns(
-        (
-            NAME,
-            string_column("AddressType", "IPv4, IPv6 or FQDN."),
-            string_column("Ports", "The ports of each endpoint."),
-            string_column("Endpoints", "The addresses of the endpoints."),
-            AGE,
-        ),
+    ("discovery.k8s.io", "EndpointSlice"): build_table(
         _print_endpoint_slice,
+        NAME,
+        string_column("AddressType", "IPv4, IPv6 or FQDN."),
+        string_column("Ports", "The ports of each endpoint."),
+        string_column("Endpoints", "The addresses of the endpoints."),
+        AGE,
     ),
-    ("networking.k8s.io", "Ingress"): Columns(
-        (
-            NAME,
-            string_column("Class", "The name of the IngressClass."),
-            string_column("Hosts", "The hosts that the rules match."),
-            string_column("Address", "The addresses of the load balancer."),
-            string_column("Ports", "The ports that the ingress exposes."),
-            AGE,
-        ),
+    ("networking.k8s.io", "Ingress"): build_table(
         _print_ingress,
+        NAME,
+        string_column("Class", "The name of the IngressClass."),
+        string_column("Hosts", "The hosts that the rules match."),
+        string_column("Address", "The addresses of the load balancer."),
+        string_column("Ports", "The ports that the ingress exposes."),
+        AGE,
     ),
-    ("networking.k8s.io", "IngressClass"): Columns(
-        (
-            NAME,
-            string_column("Controller", "The controller that implements the class."),
-            string_column("Parameters", "The object that configures the controller."),
-            AGE,
-        ),
+    ("networking.k8s.io", "IngressClass"): build_table(
         _print_ingress_class,
+        NAME,
+        string_column("Controller", "The controller that implements the class."),
+        string_column("Parameters", "The object that configures the controller."),
+        AGE,
     ),
-    ("networking.k8s.io", "NetworkPolicy"): Columns(
-        (NAME, string_column("Pod-Selector", "The pods that the policy applies to."), AGE), _print_network_policy
+    ("networking.k8s.io", "NetworkPolicy"): build_table(
+        _print_network_policy, NAME, string_column("Pod-Selector", "The pods that the policy applies to."), AGE
     ),
-    ("networking.k8s.io", "ServiceCIDR"): Columns(
-        (NAME, string_column("CIDRs", "The IP ranges for services."), AGE), _print_service_cidr
+    ("networking.k8s.io", "ServiceCIDR"): build_table(
+        _print_service_cidr, NAME, string_column("CIDRs", "The IP ranges for services."), AGE
     ),
-    ("networking.k8s.io", "IPAddress"): Columns(
-        (NAME, string_column("ParentRef", "The object that uses the address."), AGE), _print_ip_address
+    ("networking.k8s.io", "IPAddress"): build_table(
+        _print_ip_address, NAME, string_column("ParentRef", "The object that uses the address."), AGE
     ),
 }

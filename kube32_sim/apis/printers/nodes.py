@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.meta import name_of
-from kube32_sim.apimachinery.tables import Cell, Columns
+from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, condition_status, nested_map, string_column
+from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, build_table, condition_status, nested_map, string_column
 
 ROLE_PREFIX = "node-role.kubernetes.io/"
 ROLE_LABEL = "kubernetes.io/role"
@@ -68,28 +68,26 @@ def _print_runtime_class(obj: JsonObject) -> Sequence[Cell]:
 
 
 COLUMNS = {
-    ("", "Node"): Columns(
-        (
-            NAME,
-            string_column("Status", "Whether the node is ready and schedulable."),
-            string_column("Roles", "The node's roles, derived from its labels."),
-            AGE,
-            string_column("Version", "The version of the node's kubelet."),
-            string_column("Internal-IP", "The node's first internal address.", wide=True),
-            string_column("External-IP", "The node's first external address.", wide=True),
-            string_column("OS-Image", "The operating system the node reports.", wide=True),
-            string_column("Kernel-Version", "The kernel the node reports, and its architecture.", wide=True),
-            string_column("Container-Runtime", "The container runtime the node reports.", wide=True),
-        ),
+    ("", "Node"): build_table(
         _print_node,
+        NAME,
+        string_column("Status", "Whether the node is ready and schedulable."),
+        string_column("Roles", "The node's roles, derived from its labels."),
+        AGE,
+        string_column("Version", "The version of the node's kubelet."),
+        string_column("Internal-IP", "The node's first internal address.", wide=True),
+        string_column("External-IP", "The node's first external address.", wide=True),
+        string_column("OS-Image", "The operating system the node reports.", wide=True),
+        string_column("Kernel-Version", "The kernel the node reports, and its architecture.", wide=True),
+        string_column("Container-Runtime", "The container runtime the node reports.", wide=True),
     ),
-    ("", "Namespace"): Columns(
-        (NAME, string_column("Status", "Whether the namespace is active."), AGE), _print_namespace
+    ("", "Namespace"): build_table(
+        _print_namespace, NAME, string_column("Status", "Whether the namespace is active."), AGE
     ),
-    ("coordination.k8s.io", "Lease"): Columns(
-        (NAME, string_column("Holder", "The identity of the lease holder."), AGE), _print_lease
+    ("coordination.k8s.io", "Lease"): build_table(
+        _print_lease, NAME, string_column("Holder", "The identity of the lease holder."), AGE
     ),
-    ("node.k8s.io", "RuntimeClass"): Columns(
-        (NAME, string_column("Handler", "The container runtime handler."), AGE), _print_runtime_class
+    ("node.k8s.io", "RuntimeClass"): build_table(
+        _print_runtime_class, NAME, string_column("Handler", "The container runtime handler."), AGE
     ),
 }

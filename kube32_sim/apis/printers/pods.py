@@ -12,6 +12,7 @@ from kube32_sim.apis.printers.helpers import (
     AGE,
     NAME,
     age_of,
+    build_table,
     containers_and_images,
     format_labels,
     nested_map,
@@ -192,13 +193,11 @@ COLUMNS = {
         _print_pod,
         _pod_conditions,
     ),
-    ("", "PodTemplate"): Columns(
-        (
-            NAME,
-            string_column("Containers", "The names of the template's containers."),
-            string_column("Images", "The images of the template's containers."),
-            string_column("Pod Labels", "The labels of the template's pods."),
-        ),
+    ("", "PodTemplate"): build_table(
         _print_pod_template,
+        NAME,
+        string_column("Containers", "The names of the template's containers."),
+        string_column("Images", "The images of the template's containers."),
+        string_column("Pod Labels", "The labels of the template's pods."),
     ),
 }

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.meta import name_of
-from kube32_sim.apimachinery.tables import Cell, Columns
+from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import sim
-from kube32_sim.apis.printers.helpers import NAME, nested_map, string_column
+from kube32_sim.apis.printers.helpers import NAME, build_table, nested_map, string_column
 
 
 def _print_clock(obj: JsonObject) -> Sequence[Cell]:
@@ -22,21 +22,17 @@ def _print_fork(obj: JsonObject) -> Sequence[Cell]:
 
 
 COLUMNS = {
-    (sim.GROUP, "Clock"): Columns(
-        (
-            NAME,
-            string_column("Mode", "Real or Virtual. A virtual clock moves only when it is advanced."),
-            string_column("Now", "The current time of the clock."),
-        ),
+    (sim.GROUP, "Clock"): build_table(
         _print_clock,
+        NAME,
+        string_column("Mode", "Real or Virtual. A virtual clock moves only when it is advanced."),
+        string_column("Now", "The current time of the clock."),
     ),
-    (sim.GROUP, "Fork"): Columns(
-        (
-            NAME,
-            string_column("Server", "The URL of the fork's API server."),
-            string_column("Revision", "The resourceVersion at which the cluster was forked."),
-            string_column("Forked", "The cluster time at which the fork was created."),
-        ),
+    (sim.GROUP, "Fork"): build_table(
         _print_fork,
+        NAME,
+        string_column("Server", "The URL of the fork's API server."),
+        string_column("Revision", "The resourceVersion at which the cluster was forked."),
+        string_column("Forked", "The cluster time at which the fork was created."),
     ),
 }

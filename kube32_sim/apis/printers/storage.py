@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.meta import name_of
-from kube32_sim.apimachinery.tables import Cell, ColumnDefinition, Columns
+from kube32_sim.apimachinery.tables import Cell, ColumnDefinition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.default_classes import (
@@ -19,6 +19,7 @@ from kube32_sim.apis.printers.helpers import (
     NAME,
     age_of,
     boolean_column,
+    build_table,
     integer_column,
     name_and_age,
     nested_map,
@@ -153,98 +154,84 @@ _ATTRIBUTES = string_column("VolumeAttributesClass", "The name of the VolumeAttr
 _STORAGE_CLASS = string_column("StorageClass", "The name of the StorageClass.")
 
 COLUMNS = {
-    ("", "PersistentVolume"): Columns(
-        (
-            NAME,
-            string_column("Capacity", "The size of the volume."),
-            string_column("Access Modes", "How the volume can be mounted."),
-            string_column("Reclaim Policy", "What happens to the volume when it is released."),
-            string_column("Status", "The phase of the volume."),
-            string_column("Claim", "The claim that the volume is bound to."),
-            _STORAGE_CLASS,
-            _ATTRIBUTES,
-            string_column("Reason", "The reason why the volume failed."),
-            AGE,
-            _VOLUME_MODE,
-        ),
+    ("", "PersistentVolume"): build_table(
         _print_volume,
+        NAME,
+        string_column("Capacity", "The size of the volume."),
+        string_column("Access Modes", "How the volume can be mounted."),
+        string_column("Reclaim Policy", "What happens to the volume when it is released."),
+        string_column("Status", "The phase of the volume."),
+        string_column("Claim", "The claim that the volume is bound to."),
+        _STORAGE_CLASS,
+        _ATTRIBUTES,
+        string_column("Reason", "The reason why the volume failed."),
+        AGE,
+        _VOLUME_MODE,
     ),
-    ("", "PersistentVolumeClaim"): Columns(
-        (
-            NAME,
-            string_column("Status", "The phase of the claim."),
-            string_column("Volume", "The volume that the claim is bound to."),
-            string_column("Capacity", "The size of the bound volume."),
-            string_column("Access Modes", "How the volume can be mounted."),
-            _STORAGE_CLASS,
-            _ATTRIBUTES,
-            AGE,
-            _VOLUME_MODE,
-        ),
+    ("", "PersistentVolumeClaim"): build_table(
         _print_claim,
+        NAME,
+        string_column("Status", "The phase of the claim."),
+        string_column("Volume", "The volume that the claim is bound to."),
+        string_column("Capacity", "The size of the bound volume."),
+        string_column("Access Modes", "How the volume can be mounted."),
+        _STORAGE_CLASS,
+        _ATTRIBUTES,
+        AGE,
+        _VOLUME_MODE,
     ),
-    ("storage.k8s.io", "StorageClass"): Columns(
-        (
-            NAME,
-            string_column("Provisioner", "The provisioner that creates volumes of this class."),
-            string_column("ReclaimPolicy", "What happens to volumes that are released."),
-            string_column("VolumeBindingMode", "When claims are bound."),
-            string_column("AllowVolumeExpansion", "Whether volumes can be expanded."),
-            AGE,
-        ),
+    ("storage.k8s.io", "StorageClass"): build_table(
         _print_storage_class,
+        NAME,
+        string_column("Provisioner", "The provisioner that creates volumes of this class."),
+        string_column("ReclaimPolicy", "What happens to volumes that are released."),
+        string_column("VolumeBindingMode", "When claims are bound."),
+        string_column("AllowVolumeExpansion", "Whether volumes can be expanded."),
+        AGE,
     ),
-    ("storage.k8s.io", "VolumeAttributesClass"): Columns(
-        (NAME, string_column("DriverName", "The driver the attributes are for."), AGE), _print_attributes_class
+    ("storage.k8s.io", "VolumeAttributesClass"): build_table(
+        _print_attributes_class, NAME, string_column("DriverName", "The driver the attributes are for."), AGE
     ),
-    ("storage.k8s.io", "VolumeAttachment"): Columns(
-        (
-            NAME,
-            ColumnDefinition("Attacher", "The driver that attaches the volume.", format="name"),
-            string_column("PV", "The name of the PersistentVolume."),
-            string_column("Node", "The node that the volume is attached to."),
-            boolean_column("Attached", "Whether the volume is attached."),
-            AGE,
-        ),
+    ("storage.k8s.io", "VolumeAttachment"): build_table(
         _print_attachment,
+        NAME,
+        ColumnDefinition("Attacher", "The driver that attaches the volume.", format="name"),
+        string_column("PV", "The name of the PersistentVolume."),
+        string_column("Node", "The node that the volume is attached to."),
+        boolean_column("Attached", "Whether the volume is attached."),
+        AGE,
     ),
-    ("storage.k8s.io", "CSINode"): Columns(
-        (NAME, integer_column("Drivers", "The number of CSI drivers on the node."), AGE), _print_csi_node
+    ("storage.k8s.io", "CSINode"): build_table(
+        _print_csi_node, NAME, integer_column("Drivers", "The number of CSI drivers on the node."), AGE
     ),
-    ("storage.k8s.io", "CSIDriver"): Columns(
-        (
-            NAME,
-            boolean_column("AttachRequired", "Whether volumes must be attached."),
-            boolean_column("PodInfoOnMount", "Whether the driver needs pod information to mount a volume."),
-            boolean_column("StorageCapacity", "Whether the driver reports capacity."),
-            string_column("TokenRequests", "Audiences of the tokens that the driver requests."),
-            boolean_column("RequiresRepublish", "Whether volumes are republished periodically."),
-            string_column("Modes", "The supported volume lifecycle modes."),
-            AGE,
-        ),
+    ("storage.k8s.io", "CSIDriver"): build_table(
         _print_csi_driver,
+        NAME,
+        boolean_column("AttachRequired", "Whether volumes must be attached."),
+        boolean_column("PodInfoOnMount", "Whether the driver needs pod information to mount a volume."),
+        boolean_column("StorageCapacity", "Whether the driver reports capacity."),
+        string_column("TokenRequests", "Audiences of the tokens that the driver requests."),
+        boolean_column("RequiresRepublish", "Whether volumes are republished periodically."),
+        string_column("Modes", "The supported volume lifecycle modes."),
+        AGE,
     ),
-    ("storage.k8s.io", "CSIStorageCapacity"): Columns(
-        (
-            NAME,
-            string_column("StorageClassName", "The name of the StorageClass."),
-            string_column("Capacity", "The available capacity."),
-        ),
+    ("storage.k8s.io", "CSIStorageCapacity"): build_table(
         _print_csi_capacity,
+        NAME,
+        string_column("StorageClassName", "The name of the StorageClass."),
+        string_column("Capacity", "The available capacity."),
     ),
-    ("resource.k8s.io", "DeviceClass"): Columns((NAME, AGE), name_and_age),
-    ("resource.k8s.io", "ResourceClaimTemplate"): Columns((NAME, AGE), name_and_age),
-    ("resource.k8s.io", "ResourceClaim"): Columns(
-        (NAME, string_column("State", "The allocation state of the claim."), AGE), _print_resource_claim
+    ("resource.k8s.io", "DeviceClass"): build_table(name_and_age, NAME, AGE),
+    ("resource.k8s.io", "ResourceClaimTemplate"): build_table(name_and_age, NAME, AGE),
+    ("resource.k8s.io", "ResourceClaim"): build_table(
+        _print_resource_claim, NAME, string_column("State", "The allocation state of the claim."), AGE
     ),
-    ("resource.k8s.io", "ResourceSlice"): Columns(
-        (
-            NAME,
-            string_column("Node", "The node with the devices."),
-            string_column("Driver", "The driver of the devices."),
-            string_column("Pool", "The pool the devices belong to."),
-            AGE,
-        ),
+    ("resource.k8s.io", "ResourceSlice"): build_table(
         _print_resource_slice,
+        NAME,
+        string_column("Node", "The node with the devices."),
+        string_column("Driver", "The driver of the devices."),
+        string_column("Pool", "The pool the devices belong to."),
+        AGE,
     ),
 }

@@ -16,6 +16,7 @@ from kube32_sim.apis.printers.helpers import (
     SELECTOR,
     age_of,
     boolean_column,
+    build_table,
     condition_status,
     containers_and_images,
     format_bool,
@@ -176,111 +177,99 @@ def _print_priority_class(obj: JsonObject) -> Sequence[Cell]:
     return name_of(obj), int_or_zero(obj.get("value")), bool(obj.get("globalDefault")), age_of(obj), preemption
 
 
-_REPLICA_COLUMNS = Columns(
-    (
+_REPLICA_COLUMNS = build_table(
+    _print_replica_set,
+    NAME,
+    integer_column("Desired", "Desired number of pods."),
+    integer_column("Current", "Current number of pods."),
+    integer_column("Ready", "Number of ready pods."),
+    AGE,
+    CONTAINERS,
+    IMAGES,
+    SELECTOR,
+)
+
+COLUMNS = {
+    ("apps", "Deployment"): build_table(
+        _print_deployment,
         NAME,
-        integer_column("Desired", "Desired number of pods."),
-        integer_column("Current", "Current number of pods."),
-        integer_column("Ready", "Number of ready pods."),
+        string_column("Ready", "Ready pods out of the desired number."),
+        string_column("Up-to-date", "Number of pods that use the current template."),
+        string_column("Available", "Number of pods that have been ready for at least minReadySeconds."),
         AGE,
         CONTAINERS,
         IMAGES,
         SELECTOR,
     ),
-    _print_replica_set,
-)
-
-COLUMNS = {
-    ("apps", "Deployment"): Columns(
-        (
-            NAME,
-            string_column("Ready", "Ready pods out of the desired number."),
-            string_column("Up-to-date", "Number of pods that use the current template."),
-            string_column("Available", "Number of pods that have been ready for at least minReadySeconds."),
-            AGE,
-            CONTAINERS,
-            IMAGES,
-            SELECTOR,
-        ),
-        _print_deployment,
-    ),
     ("apps", "ReplicaSet"): _REPLICA_COLUMNS,
     ("", "ReplicationController"): Columns(_REPLICA_COLUMNS.definitions, _print_replication_controller),
-    ("apps", "StatefulSet"): Columns(
-        (NAME, string_column("Ready", "Ready pods out of the desired number."), AGE, CONTAINERS, IMAGES),
+    ("apps", "StatefulSet"): build_table(
         _print_stateful_set,
+        NAME,
+        string_column("Ready", "Ready pods out of the desired number."),
+        AGE,
+        CONTAINERS,
+        IMAGES,
     ),
-    ("apps", "DaemonSet"): Columns(
-        (
-            NAME,
-            integer_column("Desired", "Number of nodes that should run the pod."),
-            integer_column("Current", "Number of eligible nodes that run the pod."),
-            integer_column("Ready", "Number of nodes with a ready pod."),
-            integer_column("Up-to-date", "Number of nodes whose pod uses the current template."),
-            integer_column("Available", "Number of nodes with an available pod."),
-            string_column("Node Selector", "Labels of the nodes that should run the pod."),
-            AGE,
-            CONTAINERS,
-            IMAGES,
-            SELECTOR,
-        ),
+    ("apps", "DaemonSet"): build_table(
         _print_daemon_set,
+        NAME,
+        integer_column("Desired", "Number of nodes that should run the pod."),
+        integer_column("Current", "Number of eligible nodes that run the pod."),
+        integer_column("Ready", "Number of nodes with a ready pod."),
+        integer_column("Up-to-date", "Number of nodes whose pod uses the current template."),
+        integer_column("Available", "Number of nodes with an available pod."),
+        string_column("Node Selector", "Labels of the nodes that should run the pod."),
+        AGE,
+        CONTAINERS,
+        IMAGES,
+        SELECTOR,
     ),
-    ("apps", "ControllerRevision"): Columns(
-        (
-            NAME,
-            string_column("Controller", "The controller that owns the revision."),
-            string_column("Revision", "The revision number."),
-            AGE,
-        ),
+    ("apps", "ControllerRevision"): build_table(
         _print_controller_revision,
+        NAME,
+        string_column("Controller", "The controller that owns the revision."),
+        string_column("Revision", "The revision number."),
+        AGE,
     ),
-    ("batch", "Job"): Columns(
-        (
-            NAME,
-            string_column("Status", "Status of the job."),
-            string_column("Completions", "Succeeded pods out of the desired number."),
-            string_column("Duration", "How long the job took, or has been running."),
-            AGE,
-            CONTAINERS,
-            IMAGES,
-            SELECTOR,
-        ),
+    ("batch", "Job"): build_table(
         _print_job,
+        NAME,
+        string_column("Status", "Status of the job."),
+        string_column("Completions", "Succeeded pods out of the desired number."),
+        string_column("Duration", "How long the job took, or has been running."),
+        AGE,
+        CONTAINERS,
+        IMAGES,
+        SELECTOR,
     ),
-    ("batch", "CronJob"): Columns(
-        (
-            NAME,
-            string_column("Schedule", "When jobs start, in cron format."),
-            string_column("Timezone", "The time zone of the schedule."),
-            boolean_column("Suspend", "Whether the creation of new jobs is suspended."),
-            integer_column("Active", "How many jobs are running."),
-            string_column("Last Schedule", "Time since the last job was started."),
-            AGE,
-            CONTAINERS,
-            IMAGES,
-            SELECTOR,
-        ),
+    ("batch", "CronJob"): build_table(
         _print_cron_job,
+        NAME,
+        string_column("Schedule", "When jobs start, in cron format."),
+        string_column("Timezone", "The time zone of the schedule."),
+        boolean_column("Suspend", "Whether the creation of new jobs is suspended."),
+        integer_column("Active", "How many jobs are running."),
+        string_column("Last Schedule", "Time since the last job was started."),
+        AGE,
+        CONTAINERS,
+        IMAGES,
+        SELECTOR,
     ),
-    ("policy", "PodDisruptionBudget"): Columns(
-        (
-            NAME,
-            string_column("Min Available", "How many pods must stay available."),
-            string_column("Max Unavailable", "How many pods may be unavailable."),
-            integer_column("Allowed Disruptions", "How many pods may be evicted now."),
-            AGE,
-        ),
+    ("policy", "PodDisruptionBudget"): build_table(
         _print_disruption_budget,
+        NAME,
+        string_column("Min Available", "How many pods must stay available."),
+        string_column("Max Unavailable", "How many pods may be unavailable."),
+        integer_column("Allowed Disruptions", "How many pods may be evicted now."),
+        AGE,
     ),
-    ("scheduling.k8s.io", "PriorityClass"): Columns(
-        (
-            NAME,
-            integer_column("Value", "The priority of pods in this class."),
-            boolean_column("Global-Default", "Whether pods without a class get this one."),
-            AGE,
-            string_column("PreemptionPolicy", "Whether pods in this class can preempt other pods."),
-        ),
+    ("scheduling.k8s.io", "PriorityClass"): build_table(
         _print_priority_class,
+        NAME,
+        integer_column("Value", "The priority of pods in this class."),
+        boolean_column("Global-Default", "Whether pods without a class get this one."),
+        AGE,
+        string_column("PreemptionPolicy", "Whether pods in this class can preempt other pods."),
     ),
 }

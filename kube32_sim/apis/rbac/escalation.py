@@ -73,9 +73,8 @@ class _RuleIndex:
 
     def find_uncovered(self, rule: JsonObject) -> Iterator[JsonObject]:
         """Yield the subrules of `rule` that no indexed rule covers."""
-        verbs = [
-            (verb, self._matching("verbs", verb, "*")) for verb in rule.get("verbs") or ()
-        ]  # The rule has not been validated yet, so it may have no verbs.
+        # The rule has not been validated yet, so it may have no verbs.
+        verbs = [(verb, self._matching("verbs", verb, "*")) for verb in rule.get("verbs") or ()]
         yield from self._missing_resources(rule, verbs)
         for path in rule.get("nonResourceURLs") or ():
             allowing = self._matching_path(path)
@@ -86,8 +85,8 @@ class _RuleIndex:
     def _missing_resources(self, rule: JsonObject, verbs: Masks) -> Iterator[JsonObject]:
         groups = [(group, self._matching("apiGroups", group, "*")) for group in rule.get("apiGroups") or ()]
         resources = [
-            (each, self._matching("resources", each, "*", _wildcard_subresource(each)))
-            for each in rule.get("resources") or ()
+            (name, self._matching("resources", name, "*", _wildcard_subresource(name)))
+            for name in rule.get("resources") or ()
         ]
         names: Masks = [("", self._any_name_mask)]
         if named := rule.get("resourceNames"):

@@ -6,8 +6,7 @@ from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_path_segment
-from kube32_sim.apis.rbac import escalation
-from kube32_sim.apis.rbac import validation as rbac
+from kube32_sim.apis.rbac import escalation, validation
 
 
 class _RbacStrategy(Strategy):
@@ -32,7 +31,7 @@ class RoleStrategy(_RbacStrategy):
         escalation.check_role(obj, old, context, context.resource_type.plural)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return rbac.validate_rules(obj, self.namespaced) + rbac.validate_aggregation(obj)
+        return validation.validate_rules(obj, self.namespaced) + validation.validate_aggregation(obj)
 
 
 class RoleBindingStrategy(_RbacStrategy):
@@ -49,24 +48,21 @@ class RoleBindingStrategy(_RbacStrategy):
     def default(self, obj: JsonObject) -> None:
         reference = obj.setdefault("roleRef", {})
         if not reference.get("apiGroup"):
-            reference["apiGroup"] = rbac.GROUP
+            reference["apiGroup"] = validation.GROUP
         for subject in obj.get("subjects") or ():
             if not subject.get("apiGroup") and subject.get("kind") in ("User", "Group"):
-                subject["apiGroup"] = rbac.GROUP
+                subject["apiGroup"] = validation.GROUP
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return rbac.validate_binding(obj, self.namespaced)
+        return validation.validate_binding(obj, self.namespaced)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return self.validate(obj, context) + rbac.validate_role_ref_update(obj, old)
-
-
-_RBAC = "rbac.authorization.k8s.io"
+        return self.validate(obj, context) + validation.validate_role_ref_update(obj, old)
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    (_RBAC, "Role"): RoleStrategy(namespaced=True),
-    (_RBAC, "ClusterRole"): RoleStrategy(namespaced=False),
-    (_RBAC, "RoleBinding"): RoleBindingStrategy(namespaced=True),
-    (_RBAC, "ClusterRoleBinding"): RoleBindingStrategy(namespaced=False),
+    (validation.GROUP, "Role"): RoleStrategy(namespaced=True),
+    (validation.GROUP, "ClusterRole"): RoleStrategy(namespaced=False),
+    (validation.GROUP, "RoleBinding"): RoleBindingStrategy(namespaced=True),
+    (validation.GROUP, "ClusterRoleBinding"): RoleBindingStrategy(namespaced=False),
 }

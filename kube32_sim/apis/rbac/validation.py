@@ -1,11 +1,11 @@
-"""Validate RBAC objects and PriorityClasses, with upstream's rules, error order and messages."""
+"""Validate RBAC objects with upstream's rules, error order and messages."""
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, not_supported, required
+from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_supported, required
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apis.validation import validate_label_selector
+from kube32_sim.apis.validation import validate_format, validate_label_selector, validate_required
 
 GROUP = "rbac.authorization.k8s.io"
 
@@ -64,10 +64,7 @@ def validate_binding(obj: JsonObject, namespaced: bool) -> list[FieldError]:
     kinds = ("Role", "ClusterRole") if namespaced else ("ClusterRole",)
     if kind not in kinds:
         errors.append(not_supported("roleRef.kind", kind, kinds))
-    if not name:
-        errors.append(required("roleRef.name"))
-    else:
-        errors += [invalid_value("roleRef.name", name, reason) for reason in names.validate_path_segment(name)]
+    errors += validate_required(name, names.validate_path_segment, "roleRef.name")
     for index, subject in enumerate(obj.get("subjects") or ()):
         errors += _validate_subject(subject, namespaced, f"subjects[{index}]")
     return errors
@@ -78,7 +75,7 @@ def _validate_subject(subject: JsonObject, namespaced: bool, path: str) -> list[
     errors = [] if name else [required(f"{path}.name")]
     if kind == "ServiceAccount":
         if name:
-            errors += [invalid_value(f"{path}.name", name, reason) for reason in names.validate_dns1123_subdomain(name)]
+            errors += validate_format(name, names.validate_dns1123_subdomain, f"{path}.name")
         if group:
             errors.append(not_supported(f"{path}.apiGroup", group, ("",)))
         if not namespaced and not subject.get("namespace"):
@@ -101,31 +98,3 @@ def validate_role_ref_update(new: JsonObject, old: JsonObject) -> list[FieldErro
         "Name": reference.get("name", ""),
     }
     return [invalid_value("roleRef", go_struct, "cannot change roleRef")]
-
-
-def validate_reserved_name(name: str, value: int) -> list[FieldError]:
-    """Reject PriorityClasses with the `system-` prefix, except for the two built-in ones."""
-    if not name.startswith("system-") or (name, value) in _SYSTEM_PRIORITY_CLASSES:
-        return []
-    reason = "priority class names with 'system-' prefix are reserved for system use only. error: "
-    expected = next((number for builtin, number in _SYSTEM_PRIORITY_CLASSES if builtin == name), None)
-    if expected is None:
-        return [forbidden_field("metadata.name", f"{reason}{name} is not a known system priority class")]
-    return [forbidden_field("metadata.name", f"{reason}value of {name} PriorityClass must be {expected}")]
-
-
-_SYSTEM_PRIORITY_CLASSES = (("system-node-critical", 2_000_001_000), ("system-cluster-critical", 2_000_000_000))
-_MAX_USER_PRIORITY = 1_000_000_000
-
-
-def validate_priority_class(obj: JsonObject) -> list[FieldError]:
-    name, value = obj["metadata"].get("name", ""), obj.get("value", 0)
-    errors = validate_reserved_name(name, value)
-    if not name.startswith("system-") and value > _MAX_USER_PRIORITY:
-        reason = f"maximum allowed value of a user defined priority is {_MAX_USER_PRIORITY}"
-        errors.append(forbidden_field("value", reason))
-    policy = obj.get("preemptionPolicy")
-    if policy not in ("Never", "PreemptLowerPriority"):
-        supported = ("PreemptLowerPriority", "Never")
-        errors.append(not_supported("preemptionPolicy", policy, supported) if policy else required("preemptionPolicy"))
-    return errors

@@ -3,7 +3,15 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.schema_helpers import boolean, integer, kind_schema, object_schema, sim_reference, string
+from kube32_sim.apis.sim.schema_helpers import (
+    boolean,
+    integer,
+    kind_schema,
+    object_schema,
+    sim_reference,
+    string,
+    string_array,
+)
 
 
 def definitions() -> dict[str, JsonObject]:
@@ -27,11 +35,7 @@ def definitions() -> dict[str, JsonObject]:
             "phase": string("Staged (waiting for more parts), Checked (dry run) or Loaded (stored)."),
             "loaded": integer("Number of objects stored."),
             "replaced": integer("Number of stored objects that replaced existing ones."),
-            "notes": {
-                "description": "Notes on anything that was skipped, added or changed.",
-                "items": {"type": "string"},
-                "type": ["array", "null"],
-            },
+            "notes": string_array("Notes on anything that was skipped, added or changed."),
         },
     )
     snapshot = kind_schema(

@@ -68,8 +68,8 @@ class EquivalentResourceMapper:
 
     def find(self, resource_type: ResourceType, subresource: str) -> Sequence[ResourceType]:
         """Return the other resource types that share this type's storage and have the given subresource."""
-        if self._table_version != self._table.changed:
-            self._table_version = self._table.changed
+        if self._table_version != self._table.generation:
+            self._table_version = self._table.generation
             self._cache = {}
             for other in self._table:
                 if other.stored:

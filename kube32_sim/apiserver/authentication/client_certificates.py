@@ -91,4 +91,6 @@ def _parse_identity(certificate: bytes) -> _CertificateIdentity:
         return _CertificateIdentity(None, start, end)
     groups = (*subject_values(NameOID.ORGANIZATION_NAME), "system:authenticated")
     extra = {CREDENTIAL_ID_KEY: [f"X509SHA256={parsed.fingerprint(SHA256()).hex()}"]}
-    return _CertificateIdentity(User(names[-1], uids[0] if uids else "", groups, extra, certified=True), start, end)
+    return _CertificateIdentity(
+        User(names[-1], uids[0] if uids else "", groups, extra, has_client_certificate=True), start, end
+    )

@@ -53,8 +53,8 @@ def impersonate(
         for attributes in _build_attributes(target, "impersonate", ""):
             authorize(authorizer, user, attributes)
     except ApiError:
-        mode = _find_allowed_mode(user, target, authorizer, request_attributes)
-        if not mode:
+        modes = _candidate_modes(user, target)
+        if not any(_is_mode_allowed(user, target, authorizer, request_attributes, mode) for mode in modes):
             raise
         if target.node:
             groups = [NODES_GROUP]
@@ -75,30 +75,13 @@ def _parse_headers(headers: CIMultiDictProxy[str]) -> ImpersonatedUser:
     node = name.removeprefix(NODE_USER_PREFIX) if name.startswith(NODE_USER_PREFIX) else ""
     if node and validate_dns1123_subdomain(node, prefix=False):
         node = ""
-    return ImpersonatedUser(
-        User(name, _sanitize_header(headers.get("Impersonate-Uid", "")), groups, extra),
-        _split_service_account(name),
-        node,
-    )
+    uid = _sanitize_header(headers.get("Impersonate-Uid", ""))
+    return ImpersonatedUser(User(name, uid, groups, extra), _split_service_account(name), node)
 
 
 def _sanitize_header(header: str) -> str:
     """Replace invalid UTF-8 so that the header value can appear in a response."""
     return header.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
-
-
-def _find_allowed_mode(
-    user: User, impersonated: ImpersonatedUser, authorizer: Authorizer, attributes: Attributes
-) -> str:
-    """Return the first constrained impersonation mode that allows the request, or an empty string."""
-    return next(
-        (
-            mode
-            for mode in _candidate_modes(user, impersonated)
-            if _is_mode_allowed(user, impersonated, authorizer, attributes, mode)
-        ),
-        "",
-    )
 
 
 def _candidate_modes(user: User, impersonated: ImpersonatedUser) -> Iterator[str]:

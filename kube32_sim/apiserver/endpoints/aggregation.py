@@ -18,5 +18,6 @@ def reject_aggregated(store: Store, info: RequestInfo) -> None:
             continue
         if spec.get("service") is not None:
             raise errors.not_implemented(
-                f"kube32-sim forwards no requests to other API servers: APIService {stored.name} is stored only"
+                "kube32-sim does not forward requests to aggregated API servers: "
+                f"APIService {stored.name} is stored only"
             )

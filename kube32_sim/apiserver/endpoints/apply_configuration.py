@@ -78,7 +78,7 @@ class ApplyConfiguration:
             group, _, version = group_version.rpartition("/")
             raise errors.bad_request(f"invalid object type: {group}/{version}, Kind={name}")
 
-    def decoded(self, obj: JsonObject) -> JsonObject:
+    def decode(self, obj: JsonObject) -> JsonObject:
         """Decode the merged object against the resource's schema. Raise a 400 ApiError on a type mismatch."""
         resource_type = self._resource_type
         if not resource_type.schema:

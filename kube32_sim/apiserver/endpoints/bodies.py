@@ -188,12 +188,12 @@ def _summarize(data: bytes) -> str:
 
 def _check_type(body: _Body, resource_type: ResourceType) -> None:
     """Reject a body whose kind or version conflicts with the path. Omitted values default to the path's."""
-    if resource_type.names_in_list:
+    if resource_type.unstructured:
         _require_type_meta(body, resource_type)
     api_version, kind = body.api_version or resource_type.api_version, body.kind or resource_type.kind
     if api_version == resource_type.api_version and kind == resource_type.kind:
         return
-    if not resource_type.names_in_list:
+    if not resource_type.unstructured:
         reason = groupkinds.kind_mismatch_message(api_version, kind, resource_type.group, resource_type.kind)
         if reason is not None:
             raise decode_error(kind, api_version, resource_type.kind, reason)

@@ -61,12 +61,8 @@ def build_api_versions(address: str) -> JsonObject:
     }
 
 
-def _build_group_version(group: str, version: str) -> JsonObject:
-    return {"groupVersion": f"{group}/{version}", "version": version}
-
-
 def _build_group(group: str, versions: list[str]) -> JsonObject:
-    entries = [_build_group_version(group, version) for version in versions]
+    entries = [{"groupVersion": f"{group}/{version}", "version": version} for version in versions]
     return {"name": group, "versions": entries, "preferredVersion": entries[0]}
 
 
@@ -92,11 +88,8 @@ GroupResources = Collection[tuple[str, str]]
 
 
 def _allowed_verbs(resource_type: ResourceType, read_only: GroupResources) -> tuple[str, ...]:
-    return (
-        tuple(verb for verb in resource_type.verbs if verb in READ_VERBS)
-        if resource_type.group_resource in read_only
-        else resource_type.verbs
-    )
+    verbs = resource_type.verbs
+    return tuple(verb for verb in verbs if verb in READ_VERBS) if resource_type.group_resource in read_only else verbs
 
 
 def storage_version_hash(resource_type: ResourceType) -> str:
@@ -183,7 +176,7 @@ def build_aggregated_discovery(table: ResourceTable, *, core: bool, read_only: G
 
 def _response_kind(resource_type: ResourceType, kind: str, group: str, version: str) -> JsonObject:
     """Build a responseKind. As in upstream, only custom resources spell out their own group and version."""
-    if resource_type.names_in_list and not group:
+    if resource_type.unstructured and not group:
         group, version = resource_type.group, resource_type.version
     return {"group": group, "version": version, "kind": kind}
 
@@ -247,9 +240,9 @@ class DiscoveryHandler:
 
     def handle(self, info: RequestInfo, accepted: NegotiatedFormat) -> EncodedDocument:
         """Return the JSON document for a discovery path, or raise a 404 or 405 ApiError."""
-        if self._table.changed != self._table_version:
+        if self._table.generation != self._table_version:
             self._documents.clear()
-            self._table_version = self._table.changed
+            self._table_version = self._table.generation
         key = (info.prefix, info.group, info.version, accepted.version if accepted.form == "discovery" else "")
         document = self._documents.get(key)
         if document is None:

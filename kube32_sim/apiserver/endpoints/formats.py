@@ -43,7 +43,7 @@ class VersioningCodec:
 
     def encode_item(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
         """Encode a list item. Items of built-in kinds omit apiVersion and kind."""
-        if resource_type.names_in_list:
+        if resource_type.unstructured:
             return self.encode_object(resource_type, stored)
         if self.is_storage_version(resource_type):
             return stored.raw
@@ -57,11 +57,11 @@ class VersioningCodec:
         )
         return _type_meta_prefix(resource_type.kind, resource_type.api_version) + raw[1:]
 
-    def stored(self, resource_type: ResourceType, obj: JsonObject) -> JsonObject:
+    def to_storage_version(self, resource_type: ResourceType, obj: JsonObject) -> JsonObject:
         """Convert an object from the resource type's version to the storage version."""
         return obj if self.is_storage_version(resource_type) else conversion.to_storage_version(resource_type, obj)
 
-    def view(self, resource_type: ResourceType, obj: JsonObject) -> JsonObject:
+    def to_versioned(self, resource_type: ResourceType, obj: JsonObject) -> JsonObject:
         """Convert a stored object to the resource type's version, and add apiVersion and kind."""
         converted = (
             obj if self.is_storage_version(resource_type) else conversion.from_storage_version(resource_type, obj)
@@ -102,14 +102,8 @@ def build_lazy_list(response_format: ResponseFormat, resource_type: ResourceType
 
 def _build_bookmark_object(resource_type: ResourceType, metadata: JsonObject) -> JsonObject:
     """Build the zero value of a kind as Go serializes it, with the given metadata."""
-    obj: JsonObject = {
-        "kind": resource_type.kind,
-        "apiVersion": resource_type.api_version,
-        "metadata": {},
-        **new_empty_object(resource_type),
-    }
-    obj["metadata"] = metadata
-    return obj
+    header = {"kind": resource_type.kind, "apiVersion": resource_type.api_version, "metadata": {}}
+    return {**header, **new_empty_object(resource_type), "metadata": metadata}
 
 
 class JsonFormat:
@@ -126,7 +120,7 @@ class JsonFormat:
         return self._codec.encode_object(resource_type, stored)
 
     def encode_unstored(self, resource_type: ResourceType, obj: JsonObject) -> bytes:
-        return orjson.dumps(self._codec.view(resource_type, obj))
+        return orjson.dumps(self._codec.to_versioned(resource_type, obj))
 
     def encode_list(self, resource_type: ResourceType, page: Page) -> bytes:
         return b",".join(self.parts(resource_type, page))
@@ -134,15 +128,11 @@ class JsonFormat:
     def parts(self, resource_type: ResourceType, page: Page) -> list[bytes]:
         """Encode a list as fragments that must be joined with commas."""
         meta = tables.list_meta(str(page.revision), page.continue_token, page.remaining)
-        if resource_type.names_in_list and not page.continue_token:
+        if resource_type.unstructured and not page.continue_token:
             meta = b'{"continue":"",' + meta[1:]  # Go omits an empty `continue` only in typed lists
-        head = (
-            _type_meta_prefix(resource_type.list_kind, resource_type.api_version)
-            + b'"metadata":'
-            + meta
-            + b',"items":['
-        )
-        if self._codec.is_storage_version(resource_type) and not resource_type.names_in_list:
+        type_meta = _type_meta_prefix(resource_type.list_kind, resource_type.api_version)
+        head = type_meta + b'"metadata":' + meta + b',"items":['
+        if self._codec.is_storage_version(resource_type) and not resource_type.unstructured:
             items = [stored.raw for stored in page.items]
         else:
             items = [self._codec.encode_item(resource_type, stored) for stored in page.items]
@@ -241,7 +231,7 @@ class TableFormat:
     def encode_unstored(self, resource_type: ResourceType, obj: JsonObject) -> bytes:
         columns = self._columns(resource_type)
         embedded = orjson.dumps(
-            obj["metadata"] if self._include == "Metadata" else self._codec.view(resource_type, obj)
+            obj["metadata"] if self._include == "Metadata" else self._codec.to_versioned(resource_type, obj)
         )
         template, revision = tables.row_template(columns, obj), obj["metadata"].get("resourceVersion", "")
         return tables.table_object(
@@ -290,14 +280,8 @@ class WatchEncoder:
     def __init__(
         self, resource_type: ResourceType, response_format: ResponseFormat, chunked: bool, protobuf: bool = False
     ) -> None:
-        self.key: Any = (
-            resource_type.group,
-            resource_type.version,
-            resource_type.plural,
-            response_format.key,
-            chunked,
-            protobuf,
-        )
+        gvr = resource_type.group, resource_type.version, resource_type.plural
+        self.key: Any = (*gvr, response_format.key, chunked, protobuf)
         self._resource_type = resource_type
         self._format = response_format
         self._chunked = chunked

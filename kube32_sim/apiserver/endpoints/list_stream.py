@@ -71,12 +71,8 @@ async def send_list(
     elif sum(len(stored.raw) for stored in page.items) < STREAMING_THRESHOLD:
         return build_response(response_format.encode_list(resource_type, page), content_type=accepted.content_type)
     headers["Content-Type"] = accepted.content_type
-    return await _send_lazy_list(
-        request,
-        headers,
-        build_lazy_list(response_format, resource_type, page),
-        "pretty" if pretty else accepted.encoding,
-    )
+    lazy_list = build_lazy_list(response_format, resource_type, page)
+    return await _send_lazy_list(request, headers, lazy_list, "pretty" if pretty else accepted.encoding)
 
 
 async def _send_json(request: web.BaseRequest, headers: CIMultiDict[str], parts: Sequence[bytes]) -> web.StreamResponse:

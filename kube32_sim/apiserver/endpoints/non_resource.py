@@ -44,6 +44,8 @@ PROMETHEUS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
 @dataclass(frozen=True, slots=True)
 class NonResourceResponse:
+    """The body, status and headers returned by a non-resource endpoint."""
+
     body: bytes
     content_type: str = negotiation.JSON
     status: int = 200

@@ -8,8 +8,8 @@ import orjson
 
 from kube32_sim.apimachinery import errors, groupkinds
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.managedfields.gotext import format_value
 from kube32_sim.apimachinery.patch import apply_json_patch, apply_merge_patch, apply_strategic
-from kube32_sim.apimachinery.patch.gomap import format_go_value
 from kube32_sim.apimachinery.patch.json import has_copy_or_move, unknown_members
 from kube32_sim.apimachinery.redaction import REDACTED, is_sensitive, redact_message, redact_patch_error
 from kube32_sim.apimachinery.resources import ResourceType
@@ -151,7 +151,7 @@ class _PatchErrorContext:
         if self._redact:
             value, reason = REDACTED, redact_message(reason)
         elif self._patch_kind == "strategic":
-            value = format_go_value(self._patch)
+            value = format_value(self._patch)
         else:
             document = {"apiVersion": self._api_version, "kind": self._kind, **self._patched}
             value = _to_sorted_json({name: item for name, item in document.items() if item is not None})

@@ -149,12 +149,8 @@ class ResourceHandler:
         resource_type = replace(
             bodies.build_body_type(group, version, obj["kind"]), columns=columns_for(group, obj["kind"])
         )
-        return self._respond(
-            context.accepted,
-            self._select_format(context, is_list=False).encode_unstored(resource_type, obj),
-            status,
-            warnings,
-        )
+        body = self._select_format(context, is_list=False).encode_unstored(resource_type, obj)
+        return self._respond(context.accepted, body, status, warnings)
 
     async def _wait_for_revision(self, version: int | None) -> None:
         if version is not None and not await self._registry.store.wait_for_revision(version):
@@ -193,20 +189,15 @@ class ResourceHandler:
         context.observed_revision = page.revision
         if not await self._wait_until_durable(page.revision):  # a streamed response cannot be retried
             return await self._list(context)
-        return await send_list(
-            context.request,
-            context.build_stream_headers(),
-            context.accepted,
-            response_format,
-            context.resource_type,
-            page,
-        )
+        headers = context.build_stream_headers()
+        return await send_list(context.request, headers, context.accepted, response_format, context.resource_type, page)
 
     async def _watch(self, context: RequestContext) -> web.StreamResponse:
+        resource_type = context.resource_type
         name = context.info.name
-        opts = options.parse_list_options(context.query, context.resource_type, watch=True, name=name)
+        opts = options.parse_list_options(context.query, resource_type, watch=True, name=name)
         response_format = self._select_format(context, is_list=False)
-        context.stale_reason = await self._registry.ensure_fresh(context.resource_type)
+        context.stale_reason = await self._registry.ensure_fresh(resource_type)
         version, initial = opts.resource_version, opts.send_initial_events
         await self._wait_for_revision(version)
         if initial is not None:
@@ -218,14 +209,14 @@ class ResourceHandler:
         watch_options = WatchOptions(
             since, send_initial, bool(initial and opts.allow_bookmarks), opts.allow_bookmarks, timeout
         )
-        selection = build_selection(context.resource_type, context.info.namespace, opts.labels, opts.fields)
+        selection = build_selection(resource_type, context.info.namespace, opts.labels, opts.fields)
         protobuf = context.accepted.encoding == "protobuf"
         stream_factory = context.stream or WatchStream
         stream = stream_factory(
             context.request,
             self._registry,
             self._broadcaster,
-            context.resource_type,
+            resource_type,
             selection,
             response_format,
             watch_options,
@@ -246,7 +237,7 @@ class ResourceHandler:
     ) -> tuple[JsonObject, list[str]]:
         data = await read_body(context.request)
         kind = negotiation.body_encoding(
-            context.request.headers.get("Content-Type", ""), protobuf=not context.resource_type.names_in_list
+            context.request.headers.get("Content-Type", ""), protobuf=not context.resource_type.unstructured
         )
         if not context.resource_type.stored and "update" in context.resource_type.verbs:
             validation = STRICT  # nothing is stored, so an ignored field would go unnoticed
@@ -257,29 +248,23 @@ class ResourceHandler:
     async def _create(self, context: RequestContext) -> web.StreamResponse:
         opts = options.parse_create_options(context.query)
         obj, warnings = await self._decode_body(context, opts.field_validation)
+        request = context.to_write_request(opts)
         if not context.resource_type.stored and "get" in context.resource_type.verbs:
-            result = await self._registry.virtual.create(context.to_write_request(opts), obj)
+            result = await self._registry.virtual.create(request, obj)
             return self._respond_with_result(context, replace(result, warnings=warnings))
         if not context.resource_type.stored:
-            review = await reviews.handle_review(
-                self._registry, context.to_write_request(opts), obj, context.user, self._tokens
-            )
+            review = await reviews.handle_review(self._registry, request, obj, context.user, self._tokens)
             return self._respond_with_object(context, review, 201, warnings)
-        result = await self._registry.create(
-            context.to_write_request(opts), self._codec.stored(context.resource_type, obj)
-        )
+        result = await self._registry.create(request, self._codec.to_storage_version(context.resource_type, obj))
         return self._respond_with_result(context, replace(result, warnings=[*warnings, *result.warnings]))
 
     async def _update(self, context: RequestContext) -> web.StreamResponse:
         opts = options.parse_update_options(context.query)
         obj, warnings = await self._decode_body(context, opts.field_validation)
+        request = context.to_write_request(opts)
         if not context.resource_type.stored:
-            return self._respond_with_object(
-                context, await self._registry.virtual.update(context.to_write_request(opts), obj), 200, warnings
-            )
-        result = await self._registry.update(
-            context.to_write_request(opts), self._codec.stored(context.resource_type, obj)
-        )
+            return self._respond_with_object(context, await self._registry.virtual.update(request, obj), 200, warnings)
+        result = await self._registry.update(request, self._codec.to_storage_version(context.resource_type, obj))
         return self._respond_with_result(context, replace(result, warnings=[*warnings, *result.warnings]))
 
     async def _patch(self, context: RequestContext) -> web.StreamResponse:
@@ -292,10 +277,10 @@ class ResourceHandler:
         warnings = context.warnings
 
         def apply_patch(current: JsonObject) -> JsonObject:
-            versioned = self._codec.view(context.resource_type, current)
+            versioned = self._codec.to_versioned(context.resource_type, current)
             obj, patch_warnings = patcher.apply(versioned, opts.field_validation, context.info.subresource)
             warnings.extend(patch_warnings)
-            return self._codec.stored(context.resource_type, obj)
+            return self._codec.to_storage_version(context.resource_type, obj)
 
         try:
             result = await self._registry.patch(context.to_write_request(opts), apply_patch)
@@ -334,9 +319,7 @@ class ResourceHandler:
 
     async def _delete(self, context: RequestContext) -> web.StreamResponse:
         opts = await self._delete_options(context)
-        context.warnings.extend(
-            self._registry.deletion_warnings(context.resource_type, opts)
-        )  # Also sent if the delete fails.
+        context.warnings.extend(self._registry.deletion_warnings(context.resource_type, opts))  # sent even on failure
         backend = self._registry if context.resource_type.stored else self._registry.virtual
         result = await backend.delete(context.to_write_request(), opts)
         if not result.removed or context.resource_type.strategy.returns_deleted:
@@ -346,22 +329,21 @@ class ResourceHandler:
         )
 
     async def _delete_collection(self, context: RequestContext) -> web.StreamResponse:
-        list_options = options.parse_list_options(context.query, context.resource_type)
+        resource_type = context.resource_type
+        list_options = options.parse_list_options(context.query, resource_type)
         opts = await self._delete_options(context)
         response_format = self._select_format(context, is_list=True)
-        selection = build_selection(
-            context.resource_type, context.info.namespace, list_options.labels, list_options.fields
-        )
+        selection = build_selection(resource_type, context.info.namespace, list_options.labels, list_options.fields)
         page = list_page(
             self._registry.store,
-            context.resource_type,
+            resource_type,
             selection,
             limit=list_options.limit,
             continue_token=list_options.continue_,
         )
         warnings = await self._registry.delete_collection(context.to_write_request(), page.items, opts)
         page = replace(page, revision=self._registry.store.revision)
-        return self._respond(context.accepted, response_format.encode_list(context.resource_type, page), 200, warnings)
+        return self._respond(context.accepted, response_format.encode_list(resource_type, page), 200, warnings)
 
     async def _subresource(self, context: RequestContext, accept: str) -> web.StreamResponse:
         name, verb = context.info.subresource, context.info.verb
@@ -380,15 +362,14 @@ class ResourceHandler:
         return await self._verbs[verb](context)
 
     async def _log(self, context: RequestContext) -> web.StreamResponse:
+        request = context.to_write_request()
         opts = options.parse_log_options(context.query, context.info.name)
-        log = logs.read(self._registry, context.to_write_request(), opts)
+        log = logs.read(self._registry, request, opts)
         if log is None:
             return web.Response(status=204)
         if opts.follow and log.run is not None:
             self.streams.admit()
-            return await LogStream(context.request, context.to_write_request(), log, log.run).run(
-                self._broadcaster, self.streams
-            )
+            return await LogStream(context.request, request, log, log.run).run(self._broadcaster, self.streams)
         return build_response(log.body, 200, TEXT_CONTENT_TYPE)
 
     async def _post_subresource(self, context: RequestContext, sub: Subresource) -> web.StreamResponse:

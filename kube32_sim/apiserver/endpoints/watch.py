@@ -192,12 +192,7 @@ class WatchStream:
         self._streams = streams
         maximum = streams.max_backlog_bytes
         self._watcher = self._broadcaster.add_watcher(
-            self._resource_type.group_resource,
-            self._selection,
-            self._encoder,
-            self._deliver,
-            self.terminate,
-            limit=maximum,
+            self.group_resource, self._selection, self._encoder, self._deliver, self.terminate, limit=maximum
         )
         streams.add(self)
         try:
@@ -240,7 +235,7 @@ class WatchStream:
                 and list_page(self._store, self._resource_type, self._selection, revision=revision).items
             )
             return [("ADDED", stored) for stored in existing or ()]
-        events = self._store.events_since(self._resource_type.group_resource, since)
+        events = self._store.events_since(self.group_resource, since)
         transitions = (self._selection.transition(event) for event in events if event.revision <= revision)
         return [step for step in transitions if step is not None]
 

@@ -234,9 +234,8 @@ class InflightLimiter:
 
     async def run(self, context: RequestContext, accept: str, handler: HandlerFunc) -> web.StreamResponse:
         """Run `handler` within the limits. Raise a 429 ApiError on overload, or a 504 on timeout."""
-        if (context.info.verb == "get" and not context.query) or is_long_running(
-            context
-        ):  # A plain GET of one object returns immediately, so it needs no seat.
+        # A plain GET of one object returns immediately, so it needs no seat.
+        if (context.info.verb == "get" and not context.query) or is_long_running(context):
             return await handler(context, accept)
         seats = self.reads if context.info.verb in READ_VERBS else self.writes
         deadline, reserved, seated = self._start_deadline(context), 0, False

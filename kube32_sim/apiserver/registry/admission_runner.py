@@ -82,9 +82,7 @@ class DynamicAdmissionRunner:
         """Compute and admit an update of the current object. Raise KeyNotFoundError or ApiError on failure."""
         current, pipeline = self._current(request), self._pipeline
         old = current.object()
-        obj = (
-            transform(old) if update.patch else orjson.loads(orjson.dumps(transform({})))
-        )  # copy, so a retry can reuse it
+        obj = transform(old) if update.patch else orjson.loads(orjson.dumps(transform({})))  # copied for retries
         warnings = pipeline.begin_update(request, obj, old, update)
         options = encode_write_options("PatchOptions" if update.patch else "UpdateOptions", request.options)
         attempt = self._dynamic.create_attempt(request, UPDATE, obj, old, options, view=view)

@@ -45,11 +45,7 @@ async def bind(registry: Registry, request: WriteRequest, binding: JsonObject) -
         status = pod.setdefault("status", {})
         status.pop("nominatedNodeName", None)
         others = [c for c in status.get("conditions", ()) if c.get("type") != "PodScheduled"]
-        scheduled = {
-            "type": "PodScheduled",
-            "status": "True",
-            "lastTransitionTime": registry.clock.timestamp(),
-        }
+        scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": registry.clock.timestamp()}
         status["conditions"] = [*others, scheduled]
         return pod
 

@@ -84,9 +84,7 @@ class ComputedEndpoints:
         self._label_index: dict[LabelIndexKey, dict[str, ServiceState]] = {}
         self._slices: dict[str, set[str]] = {}
         self._service_uids: dict[str, str] = {}  # the Service that each Endpoints object was built for
-        self._dirty: dict[GroupResource, dict[str, None]] = {
-            group_resource: {} for group_resource in COMPUTED_RESOURCES
-        }
+        self._dirty: dict[GroupResource, dict[str, None]] = {ENDPOINTS: {}, SLICES: {}}
         self._scheduled = self._writing = False
         self._mark_stored_dirty()
         for stored in store.list(SERVICES):
@@ -217,11 +215,7 @@ class ComputedEndpoints:
         service_state = self._services.get(key)
         existing = sorted(self._slices.get(key, ()))
         previous = [stored.object() for old_key in existing if (stored := self._store.get(SLICES, old_key)) is not None]
-        slices = (
-            build_slices(service_state.service, self._entries(service_state), previous)
-            if service_state is not None
-            else []
-        )
+        slices = build_slices(service_state.service, self._entries(service_state), previous) if service_state else []
         desired = {f"{obj['metadata']['namespace']}/{obj['metadata']['name']}": obj for obj in slices}
         for stale in (old_key for old_key in existing if old_key not in desired):
             await self._drop(SLICES, stale)

@@ -239,13 +239,7 @@ class CRDController:
         served = self._served[stored.name]
         if served.synced_fingerprint == served.fingerprint:
             return
-        for group, version in sorted(
-            {
-                (resource_type.group, resource_type.version)
-                for resource_type in served.resource_types
-                if resource_type.verbs
-            }
-        ):
+        for group, version in sorted({(item.group, item.version) for item in served.resource_types if item.verbs}):
             await self._ensure_api_service(group, version)
         await self._prune_api_services(stored.object()["spec"]["group"])
         served.synced_fingerprint = served.fingerprint
@@ -253,9 +247,7 @@ class CRDController:
     def _register_types(self, stored: StoredObject) -> None:
         """Replace a CRD's resource types in the table and migrate its stored objects, if the CRD has changed."""
         crd = stored.object()
-        from kube32_sim.apis.apiextensions.resource_types import (
-            build_resource_types,  # imported lazily to speed up startup
-        )
+        from kube32_sim.apis.apiextensions.resource_types import build_resource_types  # slow to import
         from kube32_sim.apis.apiextensions.version import CustomType
 
         served = self._served.setdefault(stored.name, _CRDInfo(CustomType(stored.name)))
@@ -265,11 +257,9 @@ class CRDController:
         for resource_type in served.resource_types:
             self._table.remove(resource_type)
         new_types = build_resource_types(crd, served.type)
-        old_types, served.resource_types, served.fingerprint = (
-            served.resource_types,
-            [] if self._is_shadowed(new_types[0]) else new_types,
-            fingerprint,
-        )
+        old_types = served.resource_types
+        served.resource_types = [] if self._is_shadowed(new_types[0]) else new_types
+        served.fingerprint = fingerprint
         served.synced_fingerprint = b""
         for resource_type in served.resource_types:
             self._table.add(resource_type)
@@ -281,15 +271,8 @@ class CRDController:
 
     def _is_shadowed(self, custom_type: ResourceType) -> bool:
         """Return whether a built-in type has the same plural or kind. As upstream, the built-in type wins."""
-        built_in = (
-            resource_type
-            for resource_type in self._table.resource_types(custom_type.group)
-            if resource_type.custom is None
-        )
-        return any(
-            resource_type.plural == custom_type.plural or resource_type.kind == custom_type.kind
-            for resource_type in built_in
-        )
+        built_in = (other for other in self._table.resource_types(custom_type.group) if other.custom is None)
+        return any(other.plural == custom_type.plural or other.kind == custom_type.kind for other in built_in)
 
     async def _ensure_api_service(self, group: str, version: str) -> None:
         name = f"{version}.{group}"

@@ -50,18 +50,19 @@ def plan_deletion(
 
     If the object has no grace period and nothing blocks its deletion, the returned state is `current` itself.
     """
+    strategy = resource_type.strategy
     old: dict[str, Any] = current["metadata"]
     metadata = dict(old)
     obj = {**current, "metadata": metadata}
     finalizers = _compute_gc_finalizers(list(metadata.get("finalizers", [])), resource_type, options)
     if "deletionTimestamp" not in old:
-        finalizers += [name for name in resource_type.strategy.deletion_finalizers(current) if name not in finalizers]
+        finalizers += [name for name in strategy.deletion_finalizers(current) if name not in finalizers]
     metadata.pop("finalizers", None)
     if finalizers:
         metadata["finalizers"] = finalizers
-    grace = resource_type.strategy.grace_period(current, options.grace)
+    grace = strategy.grace_period(current, options.grace)
     graceful = grace is not None
-    if not graceful and not finalizers and resource_type.strategy.can_delete(current):
+    if not graceful and not finalizers and strategy.can_delete(current):
         return current, True
     seconds = grace or 0
     if "deletionTimestamp" in old:
@@ -74,16 +75,12 @@ def plan_deletion(
             )
     else:
         metadata["deletionTimestamp"] = _add_seconds(now, seconds, now)
-        if (
-            "generation" in metadata
-            and (resource_type.generation or graceful)
-            and resource_type.strategy.counts_deletion
-        ):
+        if "generation" in metadata and (resource_type.generation or graceful) and strategy.deletion_bumps_generation:
             metadata["generation"] += 1
-    if resource_type.strategy.counts_deletion:
+    if strategy.deletion_bumps_generation:
         metadata["deletionGracePeriodSeconds"] = seconds
-    resource_type.strategy.mark_deleting(obj)
-    remove_now = not finalizers and seconds == 0 and resource_type.strategy.can_delete(obj)
+    strategy.mark_deleting(obj)
+    remove_now = not finalizers and seconds == 0 and strategy.can_delete(obj)
     return obj, remove_now
 
 

@@ -124,11 +124,7 @@ class AdmissionAttempt:
     """The admission of one write. `obj` holds the object with all mutations so far."""
 
     def __init__(
-        self,
-        dynamic: DynamicAdmission,
-        request: AdmissionRequest,
-        obj: JsonObject | None,
-        view: SubresourceView | None,
+        self, dynamic: DynamicAdmission, request: AdmissionRequest, obj: JsonObject | None, view: SubresourceView | None
     ) -> None:
         self._dynamic = dynamic
         self._request = request

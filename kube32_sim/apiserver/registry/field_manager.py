@@ -148,12 +148,8 @@ class TableVersionConverter:
         if version == self._resource_type.api_version:
             return self._resource_type
         group, _, name = version.rpartition("/")
-        resource_type = self._table.by_kind(group, name, self._resource_type.kind)
-        return (
-            resource_type
-            if resource_type is not None and resource_type.group_resource == self._resource_type.group_resource
-            else None
-        )
+        other = self._table.by_kind(group, name, self._resource_type.kind)
+        return other if other is not None and other.group_resource == self._resource_type.group_resource else None
 
     def shape(self, version: str) -> Shape | None:
         resource_type = self._find_type(version)
@@ -256,11 +252,8 @@ def _new_object_field_set(resource_type: ResourceType, obj: JsonObject) -> Field
                 field_set[fields[name][0]] = EMPTY_SET
             continue
         raw = orjson.dumps(value)
-        children = (
-            _value_field_set(resource_type.schema, name, raw)
-            if len(raw) < MAX_CACHED_FIELD_BYTES
-            else _value_field_set.__wrapped__(resource_type.schema, name, raw)
-        )
+        compute = _value_field_set if len(raw) < MAX_CACHED_FIELD_BYTES else _value_field_set.__wrapped__
+        children = compute(resource_type.schema, name, raw)
         if children is not None:
             field_set[field(name)] = children
     return field_set
@@ -351,7 +344,7 @@ class FieldManager:
         if not owners:
             owners = (
                 self._decode_owners(resource_type, stored_entries)
-                if resource_type.names_in_list
+                if resource_type.unstructured
                 else decode_managed_fields(stored_entries, trusted=True)
             )
         if not owners:
@@ -382,7 +375,7 @@ class FieldManager:
             owners = track_update(
                 write._replace(manager=BEFORE_FIRST_APPLY, subresource=""), {}, new_empty_object(resource_type), live
             )
-        merged, new_owners = self._apply_or_reject(write, owners, live, config, force=force)
+        merged, new_owners = self._apply(write, owners, live, config, force=force)
         obj: JsonObject = orjson.loads(orjson.dumps(live if merged is None else merged))
         obj["metadata"] = obj.get("metadata") or {}
         _set_managed_fields(obj, sort_fields(new_owners))
@@ -404,25 +397,13 @@ class FieldManager:
         self, writer: ManagerInfo, obj: JsonObject, before: JsonObject, config: JsonObject, *, force: bool
     ) -> JsonObject:
         """Apply a configuration to a Scale, set the parent's managedFields in place and return the new Scale."""
+        path = _replicas_field_path(writer)
         write = _scale_write(writer)
         _validate_configuration(write.shape, SCALE_VERSION, "Scale", config)
         owners = decode_managed_fields(obj["metadata"].get("managedFields"), trusted=True)
-        merged, new_owners = self._apply_or_reject(
-            write, to_subresource(owners, _replicas_field_path(writer)), before, config, force=force
-        )
-        _set_managed_fields(
-            obj, to_parent(owners, new_owners, writer.resource_type.api_version, _replicas_field_path(writer))
-        )
+        merged, new_owners = self._apply(write, to_subresource(owners, path), before, config, force=force)
+        _set_managed_fields(obj, to_parent(owners, new_owners, writer.resource_type.api_version, path))
         return before if merged is None else merged
-
-    def _apply_or_reject(
-        self, write: ManagedWrite, owners: ManagedFields, live: JsonObject, config: JsonObject, *, force: bool
-    ) -> tuple[JsonObject | None, ManagedFields]:
-        """Apply a configuration, converting ownership conflicts to a 409."""
-        try:
-            return self._apply(write, owners, live, config, force=force)
-        except ApplyConflictError as conflict:
-            raise conflict_error(conflict.conflicts) from None
 
     def _apply(
         self, write: ManagedWrite, owners: ManagedFields, live: JsonObject, config: JsonObject, *, force: bool
@@ -431,10 +412,10 @@ class FieldManager:
             return apply_config(write, owners, live, config, force=force)
         except ApplyConflictError as conflict:
             if write.manager != KUBECTL_MANAGER:
-                raise
+                raise conflict_error(conflict.conflicts) from None
             remaining = exclude_allowed(conflict.conflicts, _last_applied_fields(write, live))
             if remaining:
-                raise ApplyConflictError(remaining) from None
+                raise conflict_error(remaining) from None
         return apply_config(write, owners, live, config, force=True)
 
 

@@ -129,9 +129,8 @@ class WriteHooks:
     def before_create(self, resource_type: ResourceType, obj: JsonObject, context: WriteContext) -> Sequence[str]:
         if resource_type.group_resource == SERVICES:
             allocate(obj, None, self._allocators)
-        elif (
-            self._binder is not None and resource_type.group_resource == PODS
-        ):  # Bind in a dry run too, so that the response shows what would be stored
+        elif self._binder is not None and resource_type.group_resource == PODS:
+            # Bind in a dry run too, so that the response shows what would be stored
             self._binder.bind_on_create(obj, context.now)
             pod_topology.add_topology_labels(obj, context)
         return ()
@@ -144,12 +143,8 @@ class WriteHooks:
         return ()
 
     def guard_keys(self, resource_type: ResourceType, namespace: str) -> Sequence[str]:
-        keys = (
-            [resource_type.plural]
-            if resource_type.group_resource == SERVICES
-            or (resource_type.group_resource == PODS and self._binder is not None)
-            else []
-        )
+        binds_pod = resource_type.group_resource == PODS and self._binder is not None
+        keys = [resource_type.plural] if binds_pod or resource_type.group_resource == SERVICES else []
         if resource_type.namespaced and self._store is not None and self._store.count_in(quota.QUOTAS, namespace):
             keys.append(f"resourcequotas/{namespace}")
         return keys

@@ -69,11 +69,7 @@ def precondition_failed(request: WriteRequest, field: str, expected: str, actual
     """Build the 409 for a failed precondition. `field` is "UID" or "ResourceVersion"."""
     resource_type = request.resource_type
     group, plural = resource_type.group_resource
-    prefix = (
-        f"{group}/{plural}"
-        if resource_type.names_in_list
-        else _STORAGE_PREFIXES.get(resource_type.group_resource, plural)
-    )
+    prefix = f"{group}/{plural}" if resource_type.unstructured else _STORAGE_PREFIXES.get((group, plural), plural)
     reason = (
         f"StorageError: invalid object, Code: 4, Key: /registry/{prefix}/{request.key}, ResourceVersion: 0, "
         f"AdditionalErrorMsg: Precondition failed: {field} in precondition: {expected}, "

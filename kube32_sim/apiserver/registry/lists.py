@@ -124,10 +124,8 @@ def _find_candidates(
     """Return a superset of the selected objects in key order, using an index if the revision is current."""
     is_current = revision >= store.revision
     if is_current and selection.exact is not None:
-        candidates, prefix = (
-            store.by_field(resource_type.group_resource, *selection.exact),
-            selection.namespace and f"{selection.namespace}/",
-        )
+        candidates = store.by_field(resource_type.group_resource, *selection.exact)
+        prefix = selection.namespace and f"{selection.namespace}/"
         return (
             stored for stored in candidates if stored.key.startswith(prefix) and (after is None or stored.key > after)
         )
@@ -168,11 +166,8 @@ def _scan_by_label(store: Store, resource_type: ResourceType, selection: Selecti
     label = _exact_match_label(selection)
     if label is None or selection.name or selection.exact is not None:
         return None
-    total, in_namespace = (
-        store.count(resource_type.group_resource),
-        store.count_in(resource_type.group_resource, selection.namespace),
-    )
-    if 2 * in_namespace < total:
+    in_namespace = store.count_in(resource_type.group_resource, selection.namespace)
+    if 2 * in_namespace < store.count(resource_type.group_resource):
         return None
     candidates = _filter_by_label(store.list_unordered(resource_type.group_resource), *label)
     return sorted((stored for stored in candidates if selection.matches(stored)), key=lambda stored: stored.key)

@@ -74,25 +74,21 @@ class _PolicySource:
         equivalents: EquivalentResourceMapper,
     ) -> tuple[PolicyWithBindings, ...]:
         """Return the policies that could match an operation on a resource, with their bindings."""
-        if self._table_version != table.changed:
-            self._table_version = table.changed
+        if self._table_version != table.generation:
+            self._table_version = table.generation
             self._match_cache.clear()
         key = (resource_type, subresource, operation)
         policies = self._match_cache.get(key)
         if policies is None:
+            if self._bound is None:
+                self._bound = self._compile_all()
             policies = tuple(
                 (policy, bindings)
-                for policy, bindings in self._list_bound()
+                for policy, bindings in self._bound
                 if policy.matcher.could_match(resource_type, subresource, operation, equivalents)
             )
             self._match_cache[key] = policies
         return policies
-
-    def _list_bound(self) -> tuple[PolicyWithBindings, ...]:
-        """Return every policy that has bindings, together with those bindings."""
-        if self._bound is None:
-            self._bound = self._compile_all()
-        return self._bound
 
     def _compile_all(self) -> tuple[PolicyWithBindings, ...]:
         from kube32_sim.apiserver.admission.policy.compiled import Binding, Policy, compile_binding
@@ -182,11 +178,9 @@ class AdmissionPolicies:
     def _find_matching(
         self, source: _PolicySource, resource_type: ResourceType, subresource: str, operation: str
     ) -> tuple[PolicyWithBindings, ...]:
-        return (
-            source.find_matching(resource_type, subresource, operation, self._table, self._equivalents)
-            if source.active
-            else ()
-        )
+        if not source.active:
+            return ()
+        return source.find_matching(resource_type, subresource, operation, self._table, self._equivalents)
 
 
 log = logging.getLogger(__name__)

@@ -25,19 +25,22 @@ AGGREGATION_MANAGER = "clusterrole-aggregation-controller"  # upstream's field m
 
 
 def build_authorizer(
-    modes: Sequence[str], store: Store, administrators: Iterable[str], *, certified: bool = False
+    modes: Sequence[str], store: Store, administrators: Iterable[str], *, allow_certificates: bool = False
 ) -> Authorizer:
     """Build the authorizer chain for `--authorization-mode`.
 
     Args:
         modes: Authorization modes, in evaluation order.
         administrators: Users who are allowed everything before any mode is consulted.
-        certified: Also allow everything to users who authenticate with a client certificate.
+        allow_certificates: Also allow everything to users who authenticate with a client certificate.
     """
     if list(modes) == ["AlwaysAllow"]:
         return ALWAYS_ALLOW
     return UnionAuthorizer(
-        [AdminAuthorizer(administrators, certified=certified), *(_AUTHORIZER_FACTORIES[mode](store) for mode in modes)]
+        [
+            AdminAuthorizer(administrators, allow_certificates=allow_certificates),
+            *(_AUTHORIZER_FACTORIES[mode](store) for mode in modes),
+        ]
     )
 
 

@@ -122,7 +122,7 @@ class Registry:
         hooks: RegistryHooks,
         *,
         collects_garbage: bool = True,
-        counts_reports: bool = False,
+        force_status_writes: bool = False,
         computed: ComputedResources | None = None,
         authorizer: Authorizer = ALWAYS_ALLOW,
     ) -> None:
@@ -141,7 +141,7 @@ class Registry:
         self._hooks = hooks
         self.check_fit = hooks.check_fit
         self._collects_garbage = collects_garbage
-        self._counts_reports = counts_reports
+        self._force_status_writes = force_status_writes
         self._computed = computed
 
     def manager_info(self, request: WriteRequest) -> ManagerInfo:
@@ -260,20 +260,17 @@ class Registry:
 
     async def apply(self, request: WriteRequest, configuration: ApplyConfiguration, *, force: bool) -> WriteResult:
         """Perform a server-side apply, creating the object if it does not exist."""
+        group_resource = request.resource_type.group_resource
         writer, config = self.manager_info(request), configuration.value
 
         def transform(current: JsonObject | None) -> JsonObject:
-            merged = configuration.decoded(self.fields.apply(writer, config, current, force=force))
+            merged = configuration.decode(self.fields.apply(writer, config, current, force=force))
             return conversion.to_storage_version(request.resource_type, merged)
 
         try:
             return await self._update(request, transform, UpdateMode(patch=True, managed=True))
         except errors.ApiError as error:
-            if (
-                error.code != 404
-                or request.subresource
-                or self.store.get(request.resource_type.group_resource, request.key) is not None
-            ):
+            if error.code != 404 or request.subresource or self.store.get(group_resource, request.key) is not None:
                 raise
         obj = transform(None)
         metadata = obj["metadata"]
@@ -350,7 +347,9 @@ class Registry:
     def _is_status_report(self, request: WriteRequest) -> bool:
         """Return whether this status write needs a new revision even if unchanged, as the scheduler relies on it."""
         return (
-            self._counts_reports and request.subresource == "status" and request.resource_type.strategy.status_is_report
+            self._force_status_writes
+            and request.subresource == "status"
+            and request.resource_type.strategy.status_is_report
         )
 
     @staticmethod
@@ -383,11 +382,8 @@ class Registry:
                 change = await self.store.update(resource_type.group_resource, request.key, updater)
         except KeyNotFoundError:
             raise errors.not_found(resource_type.group, resource_type.plural, request.name) from None
-        self._hooks.changed(
-            request,
-            change,
-            removed=change.changed and change.stored.deleting and self._should_delete(resource_type, outcome.obj),
-        )
+        removed = change.changed and change.stored.deleting and self._should_delete(resource_type, outcome.obj)
+        self._hooks.changed(request, change, removed=removed)
         return WriteResult(None, outcome.obj) if request.dry_run else WriteResult(change.stored)
 
     async def admit(self, request: WriteRequest, operation: str, obj: JsonObject, body: ResourceType) -> JsonObject:
@@ -439,9 +435,8 @@ class Registry:
             return await write()
 
         try:
-            needs_admission = not request.subresource and self.dynamic_admission.handles(
-                resource_type, "", DELETE
-            )  # Evictions have already passed admission
+            # Evictions have already passed admission.
+            needs_admission = not request.subresource and self.dynamic_admission.handles(resource_type, "", DELETE)
             stored = await (retry_on_conflict(request, admit_and_write) if needs_admission else write())
             if outcome.removed and not outcome.immediate and not options.dry_run:
                 stored = await ensure_deleted(self.store, stored)

@@ -55,13 +55,7 @@ def build_ip_address(name: str, service: JsonObject, uid: str, now: str) -> Json
         "fieldsV1": _MANAGED_FIELDS,
     }
     return {
-        "metadata": {
-            "name": name,
-            "uid": uid,
-            "creationTimestamp": now,
-            "labels": labels,
-            "managedFields": [entry],
-        },
+        "metadata": {"name": name, "uid": uid, "creationTimestamp": now, "labels": labels, "managedFields": [entry]},
         "spec": _build_spec(service),
     }
 

@@ -110,7 +110,7 @@ async def patch_scale(
         before = scale.to_scale(resource_type, current, scale.UNSET_REPLICAS)
         after = registry.fields.apply_scale(writer, current, before, patch.value, force=options.force)
         after = {name: value for name, value in after.items() if name not in ("apiVersion", "kind")}
-        return scale.apply_scale(resource_type, current, patch.decoded(after))
+        return scale.apply_scale(resource_type, current, patch.decode(after))
 
     return await _write_scale(registry, request, apply)
 
@@ -130,11 +130,8 @@ async def _write_scale(registry: Registry, request: WriteRequest, apply: Transfo
 
 
 def _scale_without_type_meta(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
-    return {
-        name: value
-        for name, value in scale.to_scale(resource_type, obj, 0).items()
-        if name not in ("apiVersion", "kind")
-    }
+    body = scale.to_scale(resource_type, obj, 0)
+    return {name: value for name, value in body.items() if name not in ("apiVersion", "kind")}
 
 
 async def unbind(registry: Registry, request: WriteRequest, pod: JsonObject) -> JsonObject:

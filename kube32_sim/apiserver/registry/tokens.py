@@ -12,7 +12,13 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core import service_account_tokens
-from kube32_sim.apis.core.service_account_tokens import SigningKey
+from kube32_sim.apis.core.service_account_tokens import (
+    API_AUDIENCES,
+    ISSUER,
+    LEGACY_ISSUER,
+    SigningKey,
+    user_from_claims,
+)
 from kube32_sim.apiserver.registry import reviews
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
@@ -49,23 +55,16 @@ class BearerTokenAuthenticator:
 
     def authenticate_token(self, token: str, audiences: Sequence[str] = ()) -> AuthenticationResult | None:
         """Authenticate a token, or return None if it is neither a static token nor from a known issuer."""
-        targets = audiences or service_account_tokens.API_AUDIENCES
+        targets = audiences or API_AUDIENCES
         user = self._find_static_user(token)
         if user is not None:
-            return _check_audiences(user, service_account_tokens.API_AUDIENCES, targets)
-        if service_account_tokens.unverified_issuer(token) not in (
-            service_account_tokens.ISSUER,
-            service_account_tokens.LEGACY_ISSUER,
-        ):
+            return _check_audiences(user, API_AUDIENCES, targets)
+        if service_account_tokens.unverified_issuer(token) not in (ISSUER, LEGACY_ISSUER):
             return None
         claims = service_account_tokens.verify_token(token, self._key)
         if claims is None:
             return AuthenticationResult(None)
-        result = _check_audiences(
-            service_account_tokens.user_from_claims(claims),
-            claims.get("aud") or service_account_tokens.API_AUDIENCES,
-            targets,
-        )
+        result = _check_audiences(user_from_claims(claims), claims.get("aud") or API_AUDIENCES, targets)
         failure = result.failure or self._check_expiry(claims) or self._check_revoked(claims, token)
         return AuthenticationResult(None, failure=failure) if failure else result
 
@@ -93,7 +92,7 @@ class BearerTokenAuthenticator:
         # A pod-bound token survives the deletion of its node.
         bound = next((kind for kind in ("secret", "pod", "node") if kind in details), "")
         valid = not bound or self._bound_object_exists(bound, namespace, details[bound])
-        if claims["iss"] == service_account_tokens.LEGACY_ISSUER:
+        if claims["iss"] == LEGACY_ISSUER:
             valid = valid and self._secret_has_token(namespace, details["secret"], token)
         return "" if valid else "service account token has been invalidated"
 

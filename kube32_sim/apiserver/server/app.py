@@ -75,9 +75,7 @@ class _Server(web.Server):
 
     def __init__(self, handler: RequestHandler, clock: Clock, limits: Limits) -> None:
         super().__init__(
-            handler,
-            request_factory=request_factory(clock, limits.max_request_body_bytes),
-            handler_cancellation=True,
+            handler, request_factory=request_factory(clock, limits.max_request_body_bytes), handler_cancellation=True
         )
         self._tracker = ConnectionTracker(limits, handler.rejections)
         url, headers = limits.max_url_bytes, limits.max_header_bytes

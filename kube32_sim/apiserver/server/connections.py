@@ -140,11 +140,7 @@ class Connection(web.RequestHandler):
         self.force_close()
 
     def handle_error(
-        self,
-        request: web.BaseRequest,
-        status: int = 500,
-        exc: BaseException | None = None,
-        message: str | None = None,
+        self, request: web.BaseRequest, status: int = 500, exc: BaseException | None = None, message: str | None = None
     ) -> web.StreamResponse:
         """Respond to a malformed request with a Status."""
         if request.writer.output_size > 0 or status >= 500:

@@ -12,10 +12,7 @@ def add(commands: Commands) -> None:
         "Show or advance the clock of a running simulator",
         usage="ACTION [OPTION]...",
         details=["Only a virtual clock (`serve --clock virtual`) can be advanced."],
-        examples={
-            "Show the current time": "show",
-            "Skip five minutes": "advance 5m",
-        },
+        examples={"Show the current time": "show", "Skip five minutes": "advance 5m"},
     )
     actions = add_actions(parser)
     add_output(
@@ -24,10 +21,7 @@ def add(commands: Commands) -> None:
             "show",
             "Show the clock mode (real or virtual) and the current time",
             usage="[OPTION]...",
-            examples={
-                "Show the current time": "",
-                "Print the Clock object": "-o yaml",
-            },
+            examples={"Show the current time": "", "Print the Clock object": "-o yaml"},
         )
     )
     advance = add_action(
@@ -35,10 +29,7 @@ def add(commands: Commands) -> None:
         "advance",
         "Advance a virtual clock and wait for all work that becomes due",
         usage="DURATION [OPTION]...",
-        examples={
-            "Skip five minutes": "5m",
-            "Skip 330 seconds and print the result as JSON": "330 -o json",
-        },
+        examples={"Skip five minutes": "5m", "Skip 330 seconds and print the result as JSON": "330 -o json"},
     )
     add_output(advance)
     advance.add_argument(

@@ -48,9 +48,7 @@ def _add_api_faults(actions: Commands) -> None:
         "set",
         "Inject the API errors defined in a FaultScenario",
         usage="FILE [OPTION]...",
-        examples={
-            "Activate the FaultScenario in a file": "flaky.yaml",
-        },
+        examples={"Activate the FaultScenario in a file": "flaky.yaml"},
     )
     set_action.add_argument("file", metavar="FILE", help="FaultScenario in YAML or JSON, or - for standard input.")
     add_output(set_action)
@@ -60,10 +58,7 @@ def _add_api_faults(actions: Commands) -> None:
             "show",
             "Show the active API faults and how often each was injected",
             usage="[OPTION]...",
-            examples={
-                "List the active API faults": "",
-                "Print them as YAML": "-o yaml",
-            },
+            examples={"List the active API faults": "", "Print them as YAML": "-o yaml"},
         )
     )
     add_action(
@@ -71,7 +66,5 @@ def _add_api_faults(actions: Commands) -> None:
         "clear",
         "Stop injecting API errors",
         usage="[OPTION]...",
-        examples={
-            "Remove all API faults; node faults are not affected": "",
-        },
+        examples={"Remove all API faults; node faults are not affected": ""},
     )

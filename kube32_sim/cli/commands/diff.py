@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.terminal import print_stderr
 from kube32_sim.cli.commands.fork import fork_access
 from kube32_sim.cli.commands.output import format_document, write_stdout
-from kube32_sim.cli.progress import progress_bar
+from kube32_sim.cli.progress import percent_bar
 from kube32_sim.client import FORKS, UnreachableError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access, find_access, read_access
@@ -72,15 +72,7 @@ async def _load_fork(name: str, access: Access) -> ClusterSnapshot:
 
 
 async def _load_server(name: str, access: Access) -> ClusterSnapshot:
-    with progress_bar(100, f"percent of {name}") as progress:
-        reported = 0
-
-        def report_progress(types: int, done: int) -> None:
-            nonlocal reported
-            percent = 100 * done // max(1, types)
-            progress(percent - reported)
-            reported = percent
-
+    with percent_bar(f"percent of {name}") as report_progress:
         async with HttpClient(access, timeout=None) as client:
             try:
                 return await load_from_server(name, client, report_progress)

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
 from kube32_sim.apimachinery.util.terminal import format_table
 from kube32_sim.apis.sim import API_VERSION, GROUP, VERSION
-from kube32_sim.apis.sim import annotations as steering
+from kube32_sim.apis.sim.annotations import FAULT, FAULT_SYNTAX, parse_fault
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.commands.requests import call_server
 from kube32_sim.client import NODES, Client, Resource
@@ -43,9 +43,9 @@ def _explain_error(server: str, error: ApiError) -> str:
 
 def _set_node_fault(parsed: argparse.Namespace) -> ClientCall:
     fault, names = parsed.fault, list(dict.fromkeys(parsed.nodes))
-    if fault != NONE and steering.parse_fault(fault) is None:
-        raise OptionError(f'invalid value "{fault}" for FAULT: must be one of {NONE}, {steering.FAULT_SYNTAX}')
-    annotations = {steering.FAULT: None if fault == NONE else fault}
+    if fault != NONE and parse_fault(fault) is None:
+        raise OptionError(f'invalid value "{fault}" for FAULT: must be one of {NONE}, {FAULT_SYNTAX}')
+    annotations = {FAULT: None if fault == NONE else fault}
 
     async def call(client: Client) -> str:
         await client.list(SCENARIOS)  # fails on a real cluster, whose nodes would ignore the annotation

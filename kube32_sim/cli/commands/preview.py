@@ -118,15 +118,20 @@ def _read(path: str) -> str:
     return sys.stdin.buffer.read().decode("utf-8")
 
 
-def _uses_upstream_controllers(profile: str) -> bool:
+def _expand_manifests(
+    parsed: argparse.Namespace, state: ClusterState, namespace: str
+) -> tuple[Sequence[CandidatePod], ClusterState]:
+    """Return the pods that the `-f` manifests define, and the updated cluster state."""
+    from kube32_sim.client.manifests import read_manifests
     from kube32_sim.features.preview.profiles import PROFILES
+    from kube32_sim.features.preview.workloads import expand_manifests
 
-    return not PROFILES[profile].models_boards
+    loaded = read_manifests(parsed.filename, parsed.namespace or namespace)
+    return expand_manifests(loaded, state, upstream=not PROFILES[_profile(parsed)].models_boards)
 
 
 def run_preview(parsed: argparse.Namespace) -> int:
     """Schedule the pods of the manifests and print their placements."""
-    from kube32_sim.client.manifests import read_manifests
     from kube32_sim.features.preview.placer import (
         MAX_NODE_RESULTS,
         create_placer,
@@ -134,12 +139,10 @@ def run_preview(parsed: argparse.Namespace) -> int:
         place_all,
     )
     from kube32_sim.features.preview.printer import render
-    from kube32_sim.features.preview.workloads import expand_manifests
 
     state, namespace = read_state(parsed)
-    manifests = read_manifests(parsed.filename, parsed.namespace or namespace)
     profile = parsed.profile or "kube32"
-    pods, state = expand_manifests(manifests, state, upstream=_uses_upstream_controllers(profile))
+    pods, state = _expand_manifests(parsed, state, namespace)
     placer = create_placer(profile, state, pods)
     output = parsed.output or "table"
     node_count = min(len(state.nodes), parsed.limit or len(state.nodes))
@@ -283,14 +286,10 @@ def _find_manifest_pod(
     parsed: argparse.Namespace, state: ClusterState, namespace: str
 ) -> tuple[ClusterState, CandidatePod]:
     """Find the manifest pod to explain. Return the state after placing all earlier pods, and the pod."""
-    from kube32_sim.client.manifests import read_manifests
     from kube32_sim.features.preview.explain import state_after_placing
-    from kube32_sim.features.preview.workloads import expand_manifests
 
     profile = _profile(parsed)
-    pods, state = expand_manifests(
-        read_manifests(parsed.filename, namespace), state, upstream=_uses_upstream_controllers(profile)
-    )
+    pods, state = _expand_manifests(parsed, state, namespace)
     index = _find_pod_index(parsed.explain, pods, namespace)
     return state_after_placing(state, pods[:index], pods[index], profile), pods[index]
 
@@ -348,17 +347,14 @@ def _analyze_capacity(parsed: argparse.Namespace) -> int:
     from dataclasses import replace
 
     from kube32_sim.cli.progress import progress_bar
-    from kube32_sim.client.manifests import read_manifests
     from kube32_sim.features.preview.capacity import MAX_PODS, CapacityPlanner, group_templates
     from kube32_sim.features.preview.capacity_printer import render
     from kube32_sim.features.preview.node_failure import estimate_resilient_capacity
-    from kube32_sim.features.preview.workloads import expand_manifests
 
     state, namespace = read_state(parsed)
     profile = _profile(parsed)
-    manifests = read_manifests(parsed.filename, parsed.namespace or namespace)
     # Hide the existing pods, so that none is treated as replaced by the manifests.
-    pods, expanded = expand_manifests(manifests, replace(state, pods=()), upstream=_uses_upstream_controllers(profile))
+    pods, expanded = _expand_manifests(parsed, replace(state, pods=()), namespace)
     state = replace(expanded, pods=state.pods)
     templates = group_templates(pods, dict(parsed.count))
     with progress_bar(MAX_PODS, "pods") as progress:
@@ -373,14 +369,11 @@ def _analyze_capacity(parsed: argparse.Namespace) -> int:
 
 
 def _analyze_node_failure(parsed: argparse.Namespace) -> int:
-    from kube32_sim.client.manifests import read_manifests
     from kube32_sim.features.preview.capacity_printer import render
     from kube32_sim.features.preview.node_failure import analyze_failures
-    from kube32_sim.features.preview.workloads import expand_manifests
 
     state, namespace = read_state(parsed)
     profile = _profile(parsed)
-    manifests = read_manifests(parsed.filename, parsed.namespace or namespace)
-    pods, state = expand_manifests(manifests, state, upstream=_uses_upstream_controllers(profile))
+    pods, state = _expand_manifests(parsed, state, namespace)
     result = analyze_failures(state, pods, profile, parsed.survive)
     return _print_result(render(profile, None, result, parsed.output or "table"), (*state.warnings, *result.warnings))

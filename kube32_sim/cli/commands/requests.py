@@ -32,19 +32,14 @@ def call_server(
     Raises:
         CommandError: The server is unreachable or returned an error.
     """
-    return asyncio.run(_call_server(access, call, explain_error, timeout))
 
-
-async def _call_server(
-    access: Access,
-    call: Callable[[Client], Coroutine[Any, Any, T]],
-    explain_error: Callable[[ApiError], str],
-    timeout: float | None,
-) -> T:
-    async with HttpClient(access, timeout=timeout) as client:
-        try:
+    async def run() -> T:
+        async with HttpClient(access, timeout=timeout) as client:
             return await call(client)
-        except UnreachableError as error:
-            raise CommandError(f"cannot reach the simulator: {error}") from error
-        except ApiError as error:
-            raise CommandError(explain_error(error) or f"{access.server}: {error.message}") from error
+
+    try:
+        return asyncio.run(run())
+    except UnreachableError as error:
+        raise CommandError(f"cannot reach the simulator: {error}") from error
+    except ApiError as error:
+        raise CommandError(explain_error(error) or f"{access.server}: {error.message}") from error

@@ -9,8 +9,8 @@ import sys
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, print_stderr
-from kube32_sim.cli.progress import progress_bar
-from kube32_sim.client import UnreachableError
+from kube32_sim.cli.progress import percent_bar, progress_bar
+from kube32_sim.client import Resource, UnreachableError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access, find_access
 from kube32_sim.features.snapshot import files
@@ -33,7 +33,7 @@ def run(parsed: argparse.Namespace) -> int:
     try:
         if parsed.action == "save":
             excluded = frozenset((SECRETS,)) if parsed.without_secrets else frozenset()
-            _report_saved(asyncio.run(_save(access, parsed.file, SnapshotSaver, excluded)), parsed.file)
+            _report_saved(asyncio.run(_save(access, parsed.file, excluded)), parsed.file)
         else:
             objects = read_snapshot(parsed.files)
             options = LoadOptions(parsed.on_conflict.capitalize(), parsed.strict, parsed.leave_nodes, parsed.dry_run)
@@ -55,28 +55,16 @@ def _explain_error(server: str, action: str, error: ApiError) -> str:
     return f"{server}: {error.message}"
 
 
-async def _save(access: Access, file: str, saver_class: type[SnapshotSaver], excluded: frozenset) -> SaveResult:  # type: ignore[type-arg]
+async def _save(access: Access, file: str, excluded: frozenset[Resource]) -> SaveResult:
     async with HttpClient(access, timeout=None) as client:
         for _ in range(MAX_ATTEMPTS):
             try:
-                return await _save_once(saver_class(client, excluded), file)
+                with files.open_writer(file) as writer, percent_bar("percent of all types") as progress:
+                    return await save(SnapshotSaver(client, excluded), writer.write, progress)
             except RevisionExpiredError:
                 if files.is_stream(file):
                     break
         raise CommandError(f"{access.server} compacted its history during the save; try again when it is less busy")
-
-
-async def _save_once(saver: SnapshotSaver, file: str) -> SaveResult:
-    with files.open_writer(file) as writer, progress_bar(100, "percent of all types") as progress:
-        reported = 0
-
-        def report_progress(types: int, done: int) -> None:
-            nonlocal reported
-            percent = 100 * done // max(1, types)
-            progress(percent - reported)
-            reported = percent
-
-        return await save(saver, writer.write, report_progress)
 
 
 async def _load(access: Access, objects: SnapshotContents, options: LoadOptions) -> LoadResult:

@@ -248,7 +248,4 @@ def _ungate_victim(pod: JsonObject) -> JsonObject:
 
 
 def _format_victims(nodes: dict[str, str]) -> str:
-    def format_victim(item: tuple[str, str]) -> str:
-        return f"{item[0]} (then on {item[1] or '<none>'})"
-
-    return ", ".join(map(format_victim, sorted(nodes.items()))) or "no pods"
+    return ", ".join(f"{pod} (then on {node or '<none>'})" for pod, node in sorted(nodes.items())) or "no pods"

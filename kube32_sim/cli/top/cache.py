@@ -147,18 +147,9 @@ class ClusterCache:
         for name in sorted(self._nodes, key=_natural_sort_key):
             node, amounts = self._nodes[name], self._cache.table.nodes[name]
             capacity, free = amounts_by_name(amounts.capacity), amounts_by_name(amounts.free)
-            resources = [resource for resource in DISPLAYED_RESOURCES if capacity[resource]]
-            rows.append(
-                NodeRow(
-                    name,
-                    node.kind,
-                    node.status,
-                    {resource: free[resource] for resource in resources},
-                    {resource: capacity[resource] for resource in resources},
-                    count[name],
-                    running[name],
-                )
-            )
+            capacity = {resource: capacity[resource] for resource in DISPLAYED_RESOURCES if capacity[resource]}
+            free = {resource: free[resource] for resource in capacity}
+            rows.append(NodeRow(name, node.kind, node.status, free, capacity, count[name], running[name]))
         if sort == "pods":
             rows.sort(key=lambda row: -row.pods)
         elif sort in _RESOURCE_BY_SORT_KEY:

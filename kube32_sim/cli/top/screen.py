@@ -68,10 +68,7 @@ class Screen:
 
 def _parse_keys(pressed: bytes) -> Iterator[str]:
     while pressed:
-        match = next(
-            (sequence for sequence in sorted(_KEY_BINDINGS, key=len, reverse=True) if pressed.startswith(sequence)),
-            None,
-        )
+        match = max(filter(pressed.startswith, _KEY_BINDINGS), key=len, default=None)
         if match is not None:
             yield _KEY_BINDINGS[match]
         pressed = pressed[len(match) if match else 1 :]

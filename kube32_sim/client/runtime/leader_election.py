@@ -167,12 +167,8 @@ class LeaderElector:
         period = self._config.retry_period
         while True:
             while not await self._try_acquire_or_renew(self._config.renew_deadline):
-                await self._pause(
-                    min(
-                        period * (1 + ELECTION_JITTER * self._ids.integer(_JITTER_STEPS) / _JITTER_STEPS),
-                        self._seconds_until_expiry(),
-                    )
-                )
+                jitter = ELECTION_JITTER * self._ids.integer(_JITTER_STEPS) / _JITTER_STEPS
+                await self._pause(min(period * (1 + jitter), self._seconds_until_expiry()))
             await self._lead()
             if self._failures >= MAX_START_FAILURES:
                 await self._back_off()
@@ -284,9 +280,7 @@ class LeaderElector:
             if await self._try_acquire_or_renew(max(remaining, 0.0) or config.retry_period):
                 renewed = now
             elif self._observed_record.holder != self.identity:
-                log.warning(
-                    "lost leadership: %s now holds the lease %s", self._observed_record.holder or "nobody", config.name
-                )
+                log.warning("lost leadership: %s now holds the lease %s", self.leader or "nobody", config.name)
                 return
             elif self._clock.monotonic() - renewed >= config.renew_deadline:
                 log.warning("the lease %s could not be renewed within %g s", config.name, config.renew_deadline)
@@ -367,12 +361,8 @@ class LeaderElector:
 
     def _observe(self, record: LeaderElectionRecord) -> None:
         self._observed_record, self._observed_time = record, self._clock.monotonic()
-        is_new_leader = record.holder not in (
-            "",
-            self._reported_leader,
-            self.identity,
-        )  # _lead() reports our own election
-        if is_new_leader and not self._borrower:
+        # _lead() reports our own election.
+        if record.holder not in ("", self._reported_leader, self.identity) and not self._borrower:
             log.info("new leader elected: %s", record.holder)
         self._reported_leader = record.holder
 

@@ -10,7 +10,7 @@ Both `with Cluster(...)` and the `kube32` pytest fixture provide a `BlockingClus
 from __future__ import annotations
 
 from kube32_sim.cluster.sync.event_loop import acquire_loop, release_loop
-from kube32_sim.cluster.sync.handle import AsyncCluster, BlockingCluster, start_blocking
+from kube32_sim.cluster.sync.handle import AsyncCluster, BlockingCluster
 from kube32_sim.cluster.sync.matching import Matching, matching
 
-__all__ = ["AsyncCluster", "BlockingCluster", "Matching", "acquire_loop", "matching", "release_loop", "start_blocking"]
+__all__ = ["AsyncCluster", "BlockingCluster", "Matching", "acquire_loop", "matching", "release_loop"]

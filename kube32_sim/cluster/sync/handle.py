@@ -211,8 +211,3 @@ class BlockingCluster:
     wait_for = _blocking_method(ClusterOperations.wait_for)
     wait_for_watch = _blocking_method(ClusterOperations.wait_for_watch)
     assert_object = _blocking_method(ClusterOperations.assert_object)
-
-
-def start_blocking(cluster: RunningCluster) -> BlockingCluster:
-    """Start a cluster in the background thread and return a handle to it."""
-    return BlockingCluster(cluster)

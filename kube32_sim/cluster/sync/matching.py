@@ -21,6 +21,8 @@ MAX_VALUE_LENGTH = 300  # characters; longer values are truncated in messages
 
 
 class Difference(NamedTuple):
+    """A mismatch at one field path, with both values formatted for display."""
+
     path: str
     expected: str
     actual: str
@@ -73,14 +75,8 @@ def _is_list(value: Any) -> bool:
 
 
 def _diff_lists(expected: Sequence[Any], actual: Sequence[Any], path: str) -> Iterator[Difference]:
-    key = next(
-        (
-            key
-            for key in LIST_KEYS
-            if expected and all(isinstance(entry, Mapping) and key in entry for entry in expected)
-        ),
-        "",
-    )
+    all_mappings = bool(expected) and all(isinstance(entry, Mapping) for entry in expected)
+    key = next((key for key in LIST_KEYS if all_mappings and all(key in entry for entry in expected)), "")
     if key:
         by_key = {
             entry[key]: entry for entry in actual if isinstance(entry, Mapping) and isinstance(entry.get(key), str)

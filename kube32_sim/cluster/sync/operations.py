@@ -17,8 +17,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.annotations import FAULT, FAULT_SYNTAX
-from kube32_sim.apis.sim.annotations import parse_fault as read_fault
+from kube32_sim.apis.sim.annotations import FAULT, FAULT_SYNTAX, parse_fault
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
 from kube32_sim.apiserver.loopback import LocalClient
@@ -187,7 +186,7 @@ class ClusterOperations:
             fault: `stopped` (powered off), `partitioned` (running but unreachable), `brownout` (resets repeatedly) or
                 `slow` (responds late). `slow:2s` sets the delay, and `brownout:30s` sets the reset interval.
         """
-        if read_fault(fault) is None:
+        if parse_fault(fault) is None:
             raise ValueError(f"invalid fault {fault!r}: must be one of {FAULT_SYNTAX}")
         await self._set_fault(node, fault)
 

@@ -15,16 +15,8 @@ from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.features.diff.states import ClusterSnapshot, ObjectKey
 
-MOVED, PENDING, LOST, NEW, PLACED, REPLACED, RESTARTED, CHANGED = (
-    "moved",
-    "pending",
-    "lost",
-    "new",
-    "placed",
-    "replaced",
-    "restarted",
-    "changed",
-)
+MOVED, PENDING, LOST, NEW = "moved", "pending", "lost", "new"
+PLACED, REPLACED, RESTARTED, CHANGED = "placed", "replaced", "restarted", "changed"
 MAX_OWNER_DEPTH = 8
 _ACTIVE_PHASES = ("Pending", "Running")
 
@@ -114,13 +106,8 @@ def _diff_pod(
 ) -> PlacementDiff:
     before = first.objects[old_key] if old_key is not None else None
     after = second.objects[new_key] if new_key is not None else None
-    owner = (
-        root_owner(second, new_key)
-        if new_key is not None
-        else root_owner(first, old_key)
-        if old_key is not None
-        else ""
-    )
+    state, key = (first, old_key) if new_key is None else (second, new_key)
+    owner = "" if key is None else root_owner(state, key)
     restarts = 0
     if before is not None and after is not None:
         same = before["metadata"].get("uid") == after["metadata"].get("uid")

@@ -147,6 +147,8 @@ class Rule:
 
 @dataclass(frozen=True, slots=True)
 class Scenario:
+    """A parsed FaultScenario: its rules and the seed for their random choices."""
+
     seed: int = 0
     rules: tuple[Rule, ...] = ()
 

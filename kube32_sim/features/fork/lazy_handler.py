@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 
@@ -37,8 +36,6 @@ class LazyHandler:
     async def __call__(self, request: web.BaseRequest) -> web.StreamResponse:
         try:
             await self.ensure_started()
-        except asyncio.CancelledError:
-            raise
         except ApiError as error:
             return _error_response(error)
         except Exception:

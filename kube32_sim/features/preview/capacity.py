@@ -250,12 +250,10 @@ class CapacityPlanner:
 
     def _stop_reason(self, template: Template, rejection: str) -> StopReason:
         obj = template.pod.obj
-        reasons = (
-            {}
-            if rejection
-            else dict(self.simulation.framework.count_rejections(self.simulation.spec(obj)).most_common())
-        )
-        return StopReason(template.name, rejection, reasons, {} if rejection else count_shortages(self.simulation, obj))
+        if rejection:
+            return StopReason(template.name, rejection, {}, {})
+        reasons = self.simulation.framework.count_rejections(self.simulation.spec(obj))
+        return StopReason(template.name, "", dict(reasons.most_common()), count_shortages(self.simulation, obj))
 
     def _summarize(
         self, bound_pods: Sequence[BoundPod]
@@ -294,7 +292,7 @@ class CapacityPlanner:
 def _free_by_node(simulation: SchedulingSimulation) -> dict[str, tuple[int, ...]]:
     zeros = (0,) * len(simulation.resources)
     return {
-        name: zeros if node.barred else tuple(max(0, amount) for amount in node.free)
+        name: zeros if node.unschedulable_reason else tuple(max(0, amount) for amount in node.free)
         for name, node in simulation.table.nodes.items()
     }
 

@@ -89,11 +89,8 @@ def build_explanation(state: ClusterState, candidate: CandidatePod, profile: str
             placement, profile, limits=tuple(_compute_headroom(simulation, candidate.obj)), warnings=warnings
         )
     verifier = ChangeVerifier(state, candidate, profile, simulation, translator)
-    changes = tuple(
-        sorted(
-            verifier.verify_all(_propose_changes(state, simulation, candidate.obj)), key=lambda change: change.sort_key
-        )
-    )
+    verified = verifier.verify_all(_propose_changes(state, simulation, candidate.obj))
+    changes = tuple(sorted(verified, key=lambda change: change.sort_key))
     pair = () if changes else verifier.find_pair()
     return Explanation(placement, profile, changes, pair, warnings=warnings)
 

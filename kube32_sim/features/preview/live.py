@@ -166,12 +166,8 @@ class TranslationCache(Translator):
         self.pods = [obj for _, obj in self._pods.values()]
         self.nodes = self._release_pods([obj for _, obj in self._nodes.values()])
         live_ids = {id(obj) for obj in (*self.pods, *self.nodes)}
-        self._pod_translations = {
-            key: translation for key, translation in self._pod_translations.items() if key in live_ids
-        }
-        self._node_translations = {
-            key: translation for key, translation in self._node_translations.items() if key in live_ids
-        }
+        self._pod_translations = {key: value for key, value in self._pod_translations.items() if key in live_ids}
+        self._node_translations = {key: value for key, value in self._node_translations.items() if key in live_ids}
 
     @property
     def size(self) -> int:

@@ -90,7 +90,7 @@ def propose_paired_fixes(
             ):
                 yield change, second
         with simulation.cache.transaction():
-            simulation.cache.restrict_node(obj["metadata"]["name"], record.barred, record.taints)
+            simulation.cache.restrict_node(obj["metadata"]["name"], record.unschedulable_reason, record.taints)
             for first in propose_pod_changes(simulation, pod):
                 yield first, change
 

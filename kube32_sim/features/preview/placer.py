@@ -157,7 +157,7 @@ class NodeEvaluator:
         for name in changed:
             node = table.nodes[name]
             labels = tuple(node.labels.get(key) for key, _ in request.selector) if request.selector else ()
-            key = (node.barred, node.capacity, node.free, node.taints, labels) if reusable else name
+            key = (node.unschedulable_reason, node.capacity, node.free, node.taints, labels) if reusable else name
             groups.setdefault(key, []).append(node)
         scores, rejected = framework.evaluate(spec, [group[0] for group in groups.values()])
         for group in groups.values():

@@ -20,9 +20,7 @@ from kube32_sim.scheduler.translation.resources import NANOS_PER_UNIT
 from kube32_sim.scheduler.translation.unsupported import REQUIRED, pinned_node
 
 Edit = Callable[[ClusterState, JsonObject], tuple[ClusterState, JsonObject]]
-BYTE_RESOURCES = frozenset(
-    ("memory", "ephemeral-storage", "esp32.io/psram", "esp.io/psram")
-)  # shown with binary suffixes
+BYTE_RESOURCES = frozenset(("memory", "ephemeral-storage", "esp32.io/psram", "esp.io/psram"))
 CHANGE_KINDS = (
     "request",
     "selector",

@@ -34,15 +34,8 @@ def _format_summary(placements: Sequence[Placement], profile: str) -> str:
     rows = [("NAMESPACE", "POD", "NODE", "SCORE", "MESSAGE")]
     for placement in placements:
         pod = placement.pod
-        rows.append(
-            (
-                pod.namespace,
-                pod.name,
-                placement.node or NONE,
-                _format_score(placement.score),
-                _format_message(placement),
-            )
-        )
+        score = NONE if placement.score is None else str(placement.score)
+        rows.append((pod.namespace, pod.name, placement.node or NONE, score, _format_message(placement)))
     show_namespace = len({placement.pod.namespace for placement in placements}) > 1
     return "\n".join(format_table(rows if show_namespace else [row[1:] for row in rows]))
 
@@ -143,10 +136,6 @@ def _format_reason(result: NodeResult, placement: Placement) -> str:
     if chosen and placement.victims:
         reasons.append(f"fits after evicting {len(placement.victims)}")
     return "; ".join(filter(None, reasons))
-
-
-def _format_score(score: int | None) -> str:
-    return NONE if score is None else str(score)
 
 
 def build_document(placements: Sequence[Placement], profile: str) -> JsonObject:

@@ -129,7 +129,9 @@ def count_shortages(simulation: SchedulingSimulation, obj: JsonObject) -> dict[s
 def resource_totals(simulation: SchedulingSimulation, names: Collection[str] | None = None) -> tuple[Amounts, Amounts]:
     """Return the total capacity and free amount of each resource on schedulable nodes, or those in `names`."""
     nodes = [
-        node for node in simulation.table.nodes.values() if not node.barred and (names is None or node.name in names)
+        node
+        for node in simulation.table.nodes.values()
+        if not node.unschedulable_reason and (names is None or node.name in names)
     ]
     indexes = range(len(simulation.resources))
     capacity = tuple(sum(node.capacity[index] for node in nodes) for index in indexes)

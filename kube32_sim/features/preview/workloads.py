@@ -62,11 +62,9 @@ class _Workload(NamedTuple):
     def key(self) -> _ObjectKey | None:
         """The object's identity, or None if its name is generated, which always makes it a new object."""
         metadata = self.obj["metadata"]
-        return (
-            None
-            if "generateName" in metadata
-            else (self.resource_type.group, self.resource_type.kind, self.namespace, metadata["name"])
-        )
+        if "generateName" in metadata:
+            return None
+        return self.resource_type.group, self.resource_type.kind, self.namespace, metadata["name"]
 
     @property
     def owner(self) -> str:

@@ -51,12 +51,9 @@ async def _read_body(context: RequestContext) -> tuple[Any, str]:
             return _decode_patch(data), content_type.partition(";")[0].strip()
         encoding = negotiation.body_encoding(content_type)
         if encoding == "protobuf" and context.info.verb in ("create", "update"):
-            subresource = context.resource_type.subresource(context.info.subresource)
-            resource_type = (
-                context.resource_type
-                if subresource is None
-                else bodies.get_subresource_body_type(context.resource_type, subresource, data)
-            )
+            resource_type = context.resource_type
+            if (subresource := resource_type.subresource(context.info.subresource)) is not None:
+                resource_type = bodies.get_subresource_body_type(resource_type, subresource, data)
             obj, _ = bodies.decode_body(data, encoding, resource_type, field_validation.IGNORE)
             return {"apiVersion": resource_type.api_version, "kind": resource_type.kind, **obj}, negotiation.JSON
         return bodies.decode_untyped(data, encoding), negotiation.JSON

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field, replace
-from functools import partial
 from typing import Any, NamedTuple, Protocol, TypeVar
 from urllib.parse import parse_qsl, quote, unquote
 
@@ -56,12 +55,9 @@ def _find_reason(index: JournalIndex, observed: ObservedStep) -> str:
     placement = entry.placement or (entry.cause.placement if entry.cause is not None else None)
     if observed.step.what == BOUND and placement is not None:
         return causal_chain.format_score(placement)
-    describe = (
-        causal_chain.describe_placement
-        if entry.action == CREATED
-        else partial(causal_chain.describe_write, predecessor=None)
-    )
-    return describe(entry)[2]
+    if entry.action == CREATED:
+        return causal_chain.describe_placement(entry)[2]
+    return causal_chain.describe_write(entry, predecessor=None)[2]
 
 
 PODS = ("", "pods")

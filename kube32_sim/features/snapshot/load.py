@@ -12,12 +12,12 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import API_VERSION, GROUP, VERSION
+from kube32_sim.features.snapshot import CONFLICT_HINT
 from kube32_sim.features.snapshot.reader import MAX_ERRORS, SnapshotContents
 from kube32_sim.features.snapshot.save import RestClient
 from kube32_sim.options import CommandError
 
 MAX_PART_BYTES = 2_500_000  # after JSON escaping; leaves room for the rest of the request body
-CONFLICT_HINT = "use --on-conflict skip to keep existing objects, or --on-conflict replace to overwrite them"
 _LINE_PATH_PATTERN = re.compile(r"spec\.lines\[(\d+)\](?:\.(.*))?", re.DOTALL)
 _PATH = f"/apis/{GROUP}/{VERSION}/snapshots"
 

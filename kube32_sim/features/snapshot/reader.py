@@ -6,8 +6,9 @@ Lists are flattened. CustomResourceDefinitions are moved to the front so that cu
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
+from io import BytesIO
 from typing import Any, NamedTuple
 
 import orjson
@@ -87,8 +88,7 @@ def read_snapshot(files: Sequence[str]) -> SnapshotContents:
         raise CommandError(
             "\n".join([*parser.problems[:MAX_ERRORS], *([f"and {omitted} more"] if omitted > 0 else [])])
         )
-    parser.merge_headers(len(files))
-    return parser.result()
+    return parser.result(len(files))
 
 
 class _KindCache(dict[bytes, str]):
@@ -121,19 +121,15 @@ class _SnapshotParser:
         else:
             self._parse_documents(data, display_name)
 
-    def merge_headers(self, file_count: int) -> None:
-        """Keep only the latest header time, unless there is exactly one file with one header."""
-        if len(self._headers) != 1 or file_count != 1:
-            self._headers = [
-                {"time": max(times)} for times in [[s["time"] for s in self._headers if s.get("time")]] if times
-            ]
-
-    def result(self) -> SnapshotContents:
+    def result(self, file_count: int) -> SnapshotContents:
         entries = self._crds + self._objects
-        header = self._headers[0] if self._headers else {}
-        return SnapshotContents(
-            [line for line, _ in entries], [source for _, source in entries], header, self._warnings
-        )
+        if len(self._headers) == file_count == 1:
+            header = self._headers[0]
+        else:  # Only the latest time applies to a combination of snapshots.
+            times = [spec["time"] for spec in self._headers if spec.get("time")]
+            header = {"time": max(times)} if times else {}
+        lines, sources = [line for line, _ in entries], [source for _, source in entries]
+        return SnapshotContents(lines, sources, header, self._warnings)
 
     def _parse_lines(self, lines: Sequence[bytes], display_name: str) -> None:
         kinds = _KindCache()
@@ -203,7 +199,8 @@ class _SnapshotParser:
 
 def _split_json_lines(data: bytes) -> list[bytes] | None:
     """Split data in JSON lines format. Return None for YAML or multi-line JSON."""
-    if not _is_json_line(next(_nonblank_lines(data), b"")):
+    first = next((line.strip() for line in BytesIO(data) if not line.isspace()), b"")
+    if not _is_json_line(first):
         return None
     lines = data.split(b"\n")
     return None if any(line.startswith(_YAML_MARKERS) for line in lines) else lines
@@ -218,14 +215,3 @@ def _is_json_line(first: bytes) -> bool:
     except orjson.JSONDecodeError:
         return _TYPE_META_PATTERN.match(first) is not None
     return True
-
-
-def _nonblank_lines(data: bytes) -> Iterator[bytes]:
-    start = 0
-    while start < len(data):
-        end = data.find(b"\n", start)
-        end = len(data) if end < 0 else end
-        line = data[start:end].strip()
-        if line:
-            yield line
-        start = end + 1

@@ -141,15 +141,10 @@ class SnapshotSaver:
         resources = []
         for entry in response.get("resources") or ():
             name = entry["name"]
-            if (
-                "/" in name
-                or name in seen
-                or not _REQUIRED_VERBS.issubset(entry.get("verbs") or ())
-                or (group, name) in _ALIASED_RESOURCES
-            ):
-                continue
-            seen.add(name)
-            resources.append(DiscoveredResource(Resource(group, version, name), entry["kind"]))
+            is_stored = "/" not in name and _REQUIRED_VERBS.issubset(entry.get("verbs") or ())
+            if is_stored and name not in seen and (group, name) not in _ALIASED_RESOURCES:
+                seen.add(name)
+                resources.append(DiscoveredResource(Resource(group, version, name), entry["kind"]))
         return resources
 
 

@@ -27,7 +27,7 @@ Description = tuple[str, str, str]
 
 def get_actor(entry: JournalEntry) -> str:
     """Return the controller that made the write, or else the requesting user."""
-    return entry.cause.by if entry.cause is not None else entry.user
+    return entry.cause.controller if entry.cause is not None else entry.user
 
 
 def format_client(entry: JournalEntry) -> str:
@@ -54,9 +54,7 @@ def describe_write(entry: JournalEntry, predecessor: JournalEntry | None) -> Des
 def _describe_create(entry: JournalEntry, predecessor: JournalEntry | None) -> tuple[str, str]:
     if entry.cause is None:
         return "Created", f"created by {format_client(entry)}"
-    suffix = ""
-    if predecessor is not None and entry.group_resource == PODS:
-        suffix = f"; replaces {predecessor.name}"
+    suffix = f"; replaces {predecessor.name}" if predecessor is not None and entry.group_resource == PODS else ""
     return entry.cause.reason, f"{entry.cause.message}{suffix}"
 
 
@@ -112,7 +110,7 @@ def describe_placement(entry: JournalEntry) -> Description:
     if entry.placement is None:
         return get_actor(entry), "NodeNamed", f"spec.nodeName assigns the pod to {entry.node}"
     reason = "Scheduled" if entry.placement.node else "FailedScheduling"
-    return entry.placement.by, reason, format_placement(entry.placement)
+    return entry.placement.scheduler, reason, format_placement(entry.placement)
 
 
 def format_placement(placement: Placement) -> str:
@@ -124,7 +122,7 @@ def format_placement(placement: Placement) -> str:
 
 def format_score(placement: Placement) -> str:
     """Compare the selected node's score with the runner-up's. Return "" if the score is unknown."""
-    score, runner_up = placement.score, placement.second
+    score, runner_up = placement.score, placement.runner_up
     if score is None:
         return ""
     if runner_up is None:
@@ -207,9 +205,6 @@ def _build_link(index: JournalIndex, indexed: IndexedEntry, part: _LinkKey, orde
         (cause.entry for cause in causes if cause.entry.group_resource == PODS and cause.entry.uid != entry.uid), None
     )
     actor, reason, message = describe_write(entry, predecessor)
-    bound = (
-        entry.node
-        if entry.group_resource == PODS and entry.action == CHANGED and entry.node != entry.previous_node
-        else ""
-    )
+    node_changed = entry.group_resource == PODS and entry.action == CHANGED and entry.node != entry.previous_node
+    bound = entry.node if node_changed else ""
     return CausalLink(entry.at, actor, reason, message, about, entry.revision, entry.manager, bound, cause_indexes)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
+from itertools import islice
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
@@ -136,11 +137,8 @@ class Journal:
         if stored.group_resource == PODS:
             self._record_pod_update(request, stored, previous, cause)
             return
-        details = (
-            TRACKED_RESOURCES[stored.group_resource](previous.object(), stored.object())
-            if request.subresource != "status"
-            else ()
-        )
+        diff = TRACKED_RESOURCES[stored.group_resource]
+        details = diff(previous.object(), stored.object()) if request.subresource != "status" else ()
         if details or cause is not None:
             self._append(request, CHANGED, stored, details=details)
 
@@ -166,7 +164,7 @@ class Journal:
 
 def _diff_spec(old: JsonObject, new: JsonObject) -> tuple[FieldChange, ...]:
     before, after = old.get("spec") or {}, new.get("spec") or {}
-    return () if before == after else tuple(_diff_fields("spec", before, after))
+    return tuple(islice(_diff_leaves("spec", before, after), MAX_FIELD_CHANGES))
 
 
 def _diff_node(old: JsonObject, new: JsonObject) -> tuple[FieldChange, ...]:
@@ -209,22 +207,12 @@ MAX_FIELD_CHANGES = 6
 MAX_VALUE_LENGTH = 60
 
 
-def _diff_fields(path: str, old: Any, new: Any) -> Iterator[FieldChange]:
-    """Yield up to `MAX_FIELD_CHANGES` leaf differences between two JSON values."""
-    remaining = MAX_FIELD_CHANGES
-    for detail in _diff_leaves(path, old, new):
-        yield detail
-        remaining -= 1
-        if not remaining:
-            return
-
-
 def _diff_leaves(path: str, old: Any, new: Any) -> Iterator[FieldChange]:
     if old == new:
         return
     if isinstance(old, dict) and isinstance(new, dict):
         keys = [*old, *(key for key in new if key not in old)]
-        keys.sort(key=lambda key: isinstance(new.get(key, old.get(key)), dict | list))  # Scalars first.
+        keys.sort(key=lambda key: isinstance(new.get(key, old.get(key)), dict | list))  # Report scalars first.
         for key in keys:
             yield from _diff_leaves(f"{path}.{key}", old.get(key), new.get(key))
     elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new) and _have_same_names(old, new):

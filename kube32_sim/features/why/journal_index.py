@@ -72,11 +72,8 @@ class JournalIndex:
         """Return the earlier writes that directly caused `write`."""
         entry = write.entry
         if entry.action == REMOVED and not entry.starts_deletion:
-            return self._as_list(
-                self._find_last(
-                    self.by_uid(entry.uid), write.position, lambda item: item.action == DELETED and item.starts_deletion
-                )
-            )
+            deletions = [item for item in self.by_uid(entry.uid) if item.entry.action == DELETED]
+            return self._as_list(self._find_last(deletions, write.position, _starts_deletion))
         if entry.group_resource == PODS and entry.action == CHANGED and entry.node and not entry.previous_node:
             return self._as_list(self._find_last(self.by_uid(entry.uid), write.position, lambda item: True))
         if entry.starts_deletion and entry.manager == KUBELET:  # The node was powered off.
@@ -84,11 +81,11 @@ class JournalIndex:
             return self._as_list(self._find_last(node_history, write.position, _changes_fault))
         if entry.group_resource == NODES and entry.cause is not None:
             return self._as_list(self._find_node_failure(write, entry.cause))
-        if entry.cause is None or entry.cause.about is None:
+        if entry.cause is None or entry.cause.trigger is None:
             return []
         if entry.group_resource == PODS and entry.action == CREATED:
-            return self._creation_causes(write, entry.cause, entry.cause.about)
-        return self._as_list(self._find_trigger(entry.cause, entry.cause.about, write.position))
+            return self._creation_causes(write, entry.cause, entry.cause.trigger)
+        return self._as_list(self._find_trigger(entry.cause, entry.cause.trigger, write.position))
 
     @staticmethod
     def _as_list(found: IndexedEntry | None) -> list[IndexedEntry]:
@@ -114,15 +111,15 @@ class JournalIndex:
         predecessor = self.find_predecessor(write)
         if predecessor is not None:
             return sorted({predecessor, owner} if owner and cause.reason == "RolledOut" else {predecessor})
-        candidates = [owner, *(self._find_last(self._by_ref(ref), write.position, _is_create) for ref in cause.also)]
+        candidates = [owner, *(self._find_last(self._by_ref(ref), write.position, _is_create) for ref in cause.related)]
         return sorted(item for item in candidates if item is not None)[-1:]
 
     def find_predecessor(self, write: IndexedEntry) -> IndexedEntry | None:
         """Return the deletion of the pod that a new pod replaces: the oldest one not yet replaced."""
         cause = write.entry.cause
-        if cause is None or cause.about is None:
+        if cause is None or cause.trigger is None:
             return None
-        owner = cause.about.uid
+        owner = cause.trigger.uid
         if owner not in self._pairs:
             self._pairs[owner] = self._pair_replacements(owner)
         return self._pairs[owner].get(write.position)
@@ -149,11 +146,8 @@ class JournalIndex:
         if cause.reason != "LeaseExpired":
             return None
         fault = self._find_last(history, write.position, _changes_fault)
-        return (
-            fault
-            if fault is not None and any(item.after for item in fault.entry.details if item.field == FAULT)
-            else None
-        )
+        injected = fault is not None and any(item.after for item in fault.entry.details if item.field == FAULT)
+        return fault if injected else None
 
 
 def _pop_predecessor(
@@ -163,7 +157,7 @@ def _pop_predecessor(
     cause = new.entry.cause
     if cause is None or cause.reason == "ScaledUp":
         return None
-    nodes = {ref.name for ref in cause.also if ref.kind == "Node"}
+    nodes = {ref.name for ref in cause.related if ref.kind == "Node"}
     while True:
         item = next((item for item in deletions if not nodes or item.entry.node in nodes), None)
         if item is None:

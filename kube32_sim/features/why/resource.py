@@ -38,15 +38,8 @@ def links_from_pod(pod: JsonObject, scheduled: bool) -> Iterator[CausalLink]:
     creator = f" by {manager}" if manager else ""
     owner = next((ref for ref in metadata.get("ownerReferences") or () if ref.get("controller")), None)
     owned_by = f" for {owner['kind']} {owner['name']}, which owns it" if owner else ""
-    yield CausalLink(
-        created or 0.0,
-        manager or "unknown",
-        "Created",
-        f"created{creator}{owned_by}",
-        about,
-        manager=manager,
-        source=OBJECT,
-    )
+    message = f"created{creator}{owned_by}"
+    yield CausalLink(created or 0.0, manager or "unknown", "Created", message, about, manager=manager, source=OBJECT)
     node = pod.get("spec", {}).get("nodeName", "")
     for condition in pod.get("status", {}).get("conditions") or ():
         at = parse_optional_time(condition.get("lastTransitionTime")) or created or 0.0
@@ -98,12 +91,8 @@ def merge_chains(inferred: Sequence[CausalLink], recorded: Sequence[CausalLink])
     )
     before = sorted(older, key=lambda link: link.at)
     offset = len(before)
-    after = [_shift_causes(link, offset) for link in recorded]
+    after = [replace(link, cause_indexes=tuple(index + offset for index in link.cause_indexes)) for link in recorded]
     return [*before, *after]
-
-
-def _shift_causes(link: CausalLink, offset: int) -> CausalLink:
-    return replace(link, cause_indexes=tuple(index + offset for index in link.cause_indexes)) if offset else link
 
 
 EVENTS = ("", "events")
@@ -187,13 +176,8 @@ class ExplanationResource:
         """Return the Events for a pod name, narrowed by UID if the reference has one."""
         events = self._registry.store.list(EVENTS, about.namespace)
         named = [event for event in events if event.value("involvedObject.name") == about.name]
-        uids = ("", about.uid)
-        return [
-            event
-            for event in named
-            if event.value("involvedObject.kind") == "Pod"
-            and (not about.uid or event.value("involvedObject.uid") in uids)
-        ]
+        pod_events = (event for event in named if event.value("involvedObject.kind") == "Pod")
+        return [event for event in pod_events if not about.uid or event.value("involvedObject.uid") in ("", about.uid)]
 
     def _may_list(self, user: User, plural: str, namespace: str = "") -> bool:
         return self._registry.authorizer.decide(user, Attributes("list", "", "v1", plural, "", namespace)).allowed
@@ -228,9 +212,9 @@ class ExplanationResource:
         creation = next((item for item in index.by_uid(about.uid) if item.entry.action == CREATED), None)
         if creation is not None:
             cause, since = creation.entry.cause, rfc3339(self._journal.since)
-            if cause is None or cause.about is None or index.causes(creation):
+            if cause is None or cause.trigger is None or index.causes(creation):
                 return links, []
-            owner = f"{cause.about.kind} {cause.about.name}"
+            owner = f"{cause.trigger.kind} {cause.trigger.name}"
             return links, [f"recorded history starts at {since}, after the change to {owner} that led to this pod"]
         event_links = list(links_from_events((item.object() for item in self._list_events(about)), about))
         scheduled = any(link.node for link in event_links) or any(

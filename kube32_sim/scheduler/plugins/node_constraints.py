@@ -17,7 +17,7 @@ from kube32_sim.scheduler.framework import CycleState
 
 def filter_unschedulable(state: CycleState, nodes: Collection[Node]) -> dict[str, str]:
     """Reject nodes that accept no pods, such as cordoned or unready boards."""
-    return {node.name: node.barred for node in nodes if node.barred}
+    return {node.name: node.unschedulable_reason for node in nodes if node.unschedulable_reason}
 
 
 def filter_node_name(state: CycleState, nodes: Collection[Node]) -> dict[str, str]:
@@ -29,11 +29,9 @@ def filter_node_name(state: CycleState, nodes: Collection[Node]) -> dict[str, st
 def filter_node_selector(state: CycleState, nodes: Collection[Node]) -> dict[str, str]:
     """Reject nodes that do not match `spec.nodeSelector`."""
     selector = state.spec.request.selector
-    return (
-        {node.name: REASON_NODE_SELECTOR for node in nodes if not selector_matches(selector, node.labels)}
-        if selector
-        else {}
-    )
+    if not selector:
+        return {}
+    return {node.name: REASON_NODE_SELECTOR for node in nodes if not selector_matches(selector, node.labels)}
 
 
 def filter_taints(state: CycleState, nodes: Collection[Node]) -> dict[str, str]:

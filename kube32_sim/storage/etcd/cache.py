@@ -10,7 +10,7 @@ import asyncio
 import heapq
 import logging
 import math
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from contextvars import copy_context
 from itertools import count
 from typing import Any, NamedTuple
@@ -54,30 +54,14 @@ def compute_missed_events(
 
     The revisions of deletions are unknown, so each deletion gets a revision that no existing key uses.
     """
-    written = [
-        MissedEvent(new.revision, object_key, new.content)
-        for object_key, new in current.items()
-        if new.revision > since
-    ]
-    free = _unused_revisions(since, {event.revision for event in written})
-    deleted = [(math.inf, object_key) for object_key in cached if object_key not in current]
-    deleted += [
-        (current[object_key].created, object_key)
-        for object_key in cached
-        if object_key in current and current[object_key].created > since
-    ]
+    written = [MissedEvent(new.revision, key, new.content) for key, new in current.items() if new.revision > since]
+    used = {event.revision for event in written}
+    free = (revision for revision in count(since + 1) if revision not in used)
+    deleted = [(math.inf, key) for key in cached if key not in current]
+    deleted += [(current[key].created, key) for key in cached if key in current and current[key].created > since]
     deleted.sort()
     deletions = [MissedEvent(next(free), object_key, None) for _, object_key in deleted]
     return sorted([*written, *deletions])
-
-
-def _unused_revisions(since: int, used: Iterable[int]) -> Iterator[int]:
-    used = set(used)
-    revision = since
-    while True:
-        revision += 1
-        if revision not in used:
-            yield revision
 
 
 log = logging.getLogger(__name__)
@@ -138,7 +122,7 @@ class WatchCache(MemoryStore):
         try:
             return self._buckets[group_resource]
         except KeyError:  # custom resources may arrive before their CRD is served
-            self._types.expect(group_resource)
+            self._types.ensure_known(group_resource)
             return super().bucket(group_resource)
 
     def load(self, kvs: Iterable[Message], revision: int) -> None:
@@ -155,10 +139,7 @@ class WatchCache(MemoryStore):
 
     def resync(self, kvs: Iterable[Message], revision: int) -> None:
         """Apply a new snapshot, emit events for missed changes, and restart the history at `revision`."""
-        current = {
-            object_key: EtcdValue(kv.value, kv.create_revision, kv.mod_revision)
-            for object_key, kv in self._objects(kvs)
-        }
+        current = {key: EtcdValue(kv.value, kv.create_revision, kv.mod_revision) for key, kv in self._objects(kvs)}
         cached: dict[ObjectKey, int] = {
             (group_resource, key): stored.revision
             for group_resource in self.group_resources()
@@ -206,9 +187,8 @@ class WatchCache(MemoryStore):
                 except _DECODE_ERRORS:
                     log.exception("the value of etcd key %s is not a valid object", name.decode(errors="replace"))
             elif name.startswith(self.keys.guards):
-                self.guards.revisions[name] = (
-                    0 if event.type == DELETE_EVENT else revision
-                )  # etcd treats a missing key as having revision 0.
+                # etcd treats a missing key as having revision 0.
+                self.guards.revisions[name] = 0 if event.type == DELETE_EVENT else revision
             elif name == self.keys.origin:
                 raise StoreError(f"etcd data was deleted under prefix {self.keys.root.decode()}; restart kube32-sim")
         self._apply_committed()
@@ -265,28 +245,13 @@ class WatchCache(MemoryStore):
     def _decode(self, bucket: Bucket, key: str, content: bytes, revision: int) -> StoredObject:
         obj = orjson.loads(content)
         _validate_object(obj, key, bucket.resource_type)
-        return StoredObject(
-            bucket.group_resource,
-            key,
-            obj,
-            revision,
-            bucket.resource_type.fields,
-            bucket.values(obj),
-            self._decode_cache,
-        )
+        paths, values = bucket.resource_type.fields, bucket.values(obj)
+        return StoredObject(bucket.group_resource, key, obj, revision, paths, values, self._decode_cache)
 
     def begin_write(self, bucket: Bucket, key: str, obj: JsonObject) -> PendingWrite:
         """Register an in-flight write. The store takes ownership of `obj`."""
-        values = bucket.values(obj)
-        stored = StoredObject(
-            bucket.group_resource,
-            key,
-            obj,
-            self.revision + 1,
-            bucket.resource_type.fields,
-            values,
-            self._untracked_cache,
-        )
+        paths, values = bucket.resource_type.fields, bucket.values(obj)
+        stored = StoredObject(bucket.group_resource, key, obj, self.revision + 1, paths, values, self._untracked_cache)
         write = PendingWrite(self.keys.object(bucket.group_resource, key), stored)
         self._pending.setdefault(write.name, []).append(write)
         return write
@@ -355,11 +320,8 @@ def _require_dicts(parent: JsonObject, *names: str) -> None:
 
 def _corrupt_object_error(kv: Message, error: Exception) -> StoreError:
     key = kv.key.decode(errors="replace")
-    return StoreError(f"--store: the value of etcd key {key} is not a valid object: {_describe_error(error)}")
-
-
-def _describe_error(error: Exception) -> str:
-    return f"missing field {error}" if isinstance(error, KeyError) else str(error)
+    reason = f"missing field {error}" if isinstance(error, KeyError) else str(error)
+    return StoreError(f"--store: the value of etcd key {key} is not a valid object: {reason}")
 
 
 def _resolve_future(future: asyncio.Future[None]) -> None:

@@ -20,6 +20,7 @@ from kube32_sim.storage.etcd.requests import CHANNEL_OPTIONS, Message
 from kube32_sim.storage.interface import StoreError, StoreUnavailableError
 
 _CLOCK = RealClock()
+sleep = _CLOCK.sleep
 
 
 def now() -> float:
@@ -44,10 +45,6 @@ async def wait_with_timeout(future: asyncio.Future[None], seconds: float) -> boo
     finally:
         cancel_timer()
     return True
-
-
-async def sleep(seconds: float) -> None:
-    await _CLOCK.sleep(seconds)
 
 
 REQUEST_TIMEOUT = 5.0  # seconds

@@ -87,18 +87,17 @@ def _check_header(path: Path, header: bytes) -> None:
         return  # initialization was interrupted, and SQLite will roll it back
     if not header.startswith(_MAGIC) or len(header) < _HEADER_BYTES:
         raise StoreError(f"--store: {path} is not a kube32-sim store, or its header is corrupt; use another file")
-    application_id, version = int.from_bytes(header[68:72], "big"), int.from_bytes(header[60:64], "big")
+    _check_format(path, int.from_bytes(header[68:72], "big"), int.from_bytes(header[60:64], "big"))
+
+
+def _check_format(path: Path, application_id: int, version: int) -> None:
     if application_id != APPLICATION_ID:
         raise StoreError(f"--store: {path} is another program's database; use another file")
     if version != FORMAT_VERSION:
-        raise unsupported_format_error(path, version)
-
-
-def unsupported_format_error(path: Path, version: int) -> StoreError:
-    return StoreError(
-        f"--store: {path} has format {version}, but this version of kube32-sim supports only {FORMAT_VERSION}; "
-        "use the version that wrote it, or use another file"
-    )
+        raise StoreError(
+            f"--store: {path} has format {version}, but this version of kube32-sim supports only {FORMAT_VERSION}; "
+            "use the version that wrote it, or use another file"
+        )
 
 
 _SCHEMA = f"""
@@ -158,7 +157,8 @@ class StoreFile:
         _open_files.add(identity)
         if self._pragma("application_id") == 0 and not self._has_rows("sqlite_master"):
             database.executescript(_SCHEMA)
-        self._check_format()
+        # Check again, because SQLite may have restored the header from a rollback journal.
+        _check_format(self.path, self._pragma("application_id"), self._pragma("user_version"))
         self.fresh = not self._has_rows("state") and not self._has_rows("log")
         database.execute("PRAGMA journal_mode = WAL")
         database.execute(f"PRAGMA wal_autocheckpoint = {_CHECKPOINT_PAGES}")
@@ -168,14 +168,6 @@ class StoreFile:
 
     def _has_rows(self, table: str) -> bool:
         return self.database.execute(f"SELECT 1 FROM {table} LIMIT 1").fetchone() is not None
-
-    def _check_format(self) -> None:
-        """Repeat the header checks, because SQLite may have restored content from a rollback journal."""
-        if self._pragma("application_id") != APPLICATION_ID:
-            raise StoreError(f"--store: {self.path} is another program's database; use another file")
-        version = self._pragma("user_version")
-        if version != FORMAT_VERSION:
-            raise unsupported_format_error(self.path, version)
 
     @property
     def database(self) -> sqlite3.Connection:

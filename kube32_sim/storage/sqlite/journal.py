@@ -214,11 +214,8 @@ class Journal:
         reason = f"the store cannot be written: {error} ({self._file.path}){RETRY_HINT}"
         if reason != self.health_error:
             self.health_error = reason
-            log.error(
-                "%s",
-                reason.removesuffix(RETRY_HINT),
-                exc_info=None if isinstance(error, (sqlite3.Error, FileMovedError)) else error,
-            )
+            expected = isinstance(error, (sqlite3.Error, FileMovedError))
+            log.error("%s", reason.removesuffix(RETRY_HINT), exc_info=None if expected else error)
         self._atomic_error = reason if self._in_atomic else ""
         compacted = [*batch.compacted, *lost.compacted]
         self._next.compacted = [event for event in compacted if event.revision <= self.durable_revision]

@@ -48,11 +48,7 @@ def encode_row(event: Event) -> Row:
     kind, details = _EVENT_CODES[event.type], tuple[Any, ...]()
     if kind != "D":
         if isinstance(stored, HeartbeatRevision):
-            heartbeat = stored.base_heartbeat
-            kind, details = (
-                "H",
-                (stored.base.revision, stored.text, heartbeat.field, heartbeat.text, heartbeat.occurrences),
-            )
+            kind, details = "H", (stored.base.revision, stored.text, *stored.base_heartbeat)
         else:
             raw, details = stored.raw, stored.attributes()
     header = orjson.dumps((kind, format_group_resource(stored.group_resource), stored.key, event.time, *details))

@@ -175,11 +175,7 @@ class SqliteStore(MemoryStore):
         return event
 
     def history(self) -> JsonObject:
-        oldest = {
-            format_group_resource(group_resource): bucket.oldest
-            for group_resource, bucket in self._buckets.items()
-            if bucket.oldest
-        }
+        oldest = {format_group_resource(key): bucket.oldest for key, bucket in self._buckets.items() if bucket.oldest}
         return {"oldest": oldest, "compacted": self._buckets.oldest}
 
     def subscribe(
@@ -205,10 +201,8 @@ class SqliteStore(MemoryStore):
             del self._private[name]
         if not events:
             return
-        self._rolled_back_ranges = [
-            *self._rolled_back_ranges[-MAX_ROLLBACK_RANGES:],
-            range(self.durable_revision + 1, self.last_revision + 1),
-        ]
+        del self._rolled_back_ranges[:-MAX_ROLLBACK_RANGES]
+        self._rolled_back_ranges.append(range(self.durable_revision + 1, self.last_revision + 1))
         self.revision = self.durable_revision
         for bucket in self._buckets.values():
             bucket.oldest = min(bucket.oldest, self.durable_revision)
@@ -275,13 +269,13 @@ def _initial_state(store: SqliteStore) -> JsonObject:
 
 
 class _LoadingBucket:
-    """A bucket during loading. `present` holds the objects read so far, by key."""
+    """A bucket during loading. `objects` holds the objects read so far, by key."""
 
-    __slots__ = ("bucket", "known", "paths", "present")
+    __slots__ = ("bucket", "objects", "paths", "type_is_known")
 
-    def __init__(self, bucket: Bucket, known: bool) -> None:
-        self.bucket, self.known = bucket, known
-        self.present: dict[str, StoredObject] = {}
+    def __init__(self, bucket: Bucket, type_is_known: bool) -> None:
+        self.bucket, self.type_is_known = bucket, type_is_known
+        self.objects: dict[str, StoredObject] = {}
         self.paths = bucket.resource_type.fields
 
 
@@ -316,20 +310,20 @@ class _LogLoader:
     def _load_row(self, revision: int, raw: bytes, header: list[Any]) -> None:
         kind, name, key, time, *details = header
         loading = self._get_bucket(name)
-        previous = loading.present.get(key)
+        previous = loading.objects.get(key)
         self._ledger.count_row(revision)
         if kind == "D":
             if previous is None:
                 raise CorruptRecordError(f"the row before revision {revision} is missing")
             stored = previous.at_revision(revision)
-            del loading.present[key]
+            del loading.objects[key]
         else:
             stored = (
                 self._restore_heartbeat(revision, details)
                 if kind == "H"
                 else self._restore_object(loading, key, revision, raw, details)
             )
-            loading.present[key] = self._states[revision] = stored
+            loading.objects[key] = self._states[revision] = stored
         if revision > self._trimmed_revision:
             self._append_event(
                 loading.bucket, Event(_EVENT_TYPES[kind], stored, previous, time, details[1] if kind == "H" else "")
@@ -349,7 +343,7 @@ class _LogLoader:
         paths = tuple(attributes.fields)
         if paths == loading.paths:
             paths = loading.paths
-        elif loading.known:  # an earlier version had different selectable fields
+        elif loading.type_is_known:  # an earlier version had different selectable fields
             paths = loading.paths
             values = loading.bucket.values(orjson.loads(raw))
             attributes = attributes._replace(fields=dict(zip(paths, values, strict=True)))
@@ -368,15 +362,15 @@ class _LogLoader:
         loading = self._buckets.get(name)
         if loading is None:
             group_resource = parse_group_resource(name)
-            known = self._table.expect(group_resource)
-            loading = self._buckets[name] = _LoadingBucket(self._store.bucket(group_resource), known)
+            type_is_known = self._table.ensure_known(group_resource)
+            loading = self._buckets[name] = _LoadingBucket(self._store.bucket(group_resource), type_is_known)
         return loading
 
     def _finish_bucket(self, loading: _LoadingBucket) -> None:
         """Install and index a bucket's objects after all rows have been read."""
         store, bucket = self._store, loading.bucket
-        bucket.objects = SortedDict(loading.present)
-        for stored in loading.present.values():
+        bucket.objects = SortedDict(loading.objects)
+        for stored in loading.objects.values():
             self._ledger.retain(stored)
             store._uids[stored.uid] = stored
             for uid in stored.owners:

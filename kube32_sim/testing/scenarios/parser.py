@@ -10,8 +10,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apis.sim import API_VERSION
-from kube32_sim.apis.sim.annotations import FAULT_SYNTAX
-from kube32_sim.apis.sim.annotations import parse_fault as read_fault
+from kube32_sim.apis.sim.annotations import FAULT_SYNTAX, parse_fault
 from kube32_sim.client.documents import parse_documents
 from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.cluster.sync.wait import parse_condition
@@ -188,10 +187,10 @@ class _FieldReader:
 
 
 class _StepParser:
-    """Parses steps, resolving manifest paths relative to `folder`."""
+    """Parses steps, resolving manifest paths relative to `directory`."""
 
-    def __init__(self, folder: Path) -> None:
-        self._folder = folder
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
         self._actions: dict[str, Callable[[_FieldReader, str], Action]] = {
             "apply": self._apply,
             "create": self._create,
@@ -235,9 +234,9 @@ class _StepParser:
             return item
         if not isinstance(item, str) or not item:
             raise ScenarioValidationError(f"{location}: must be a path or an object")
-        path = self._folder / Path(item).expanduser()
+        path = self._directory / Path(item).expanduser()
         if not path.exists():
-            raise ScenarioValidationError(f"{location}: {item}: no such file relative to {self._folder}")
+            raise ScenarioValidationError(f"{location}: {item}: no such file relative to {self._directory}")
         return path
 
     def _delete(self, fields: _FieldReader, namespace: str) -> Action:
@@ -253,7 +252,7 @@ class _StepParser:
     def _fail(self, fields: _FieldReader, namespace: str) -> Action:
         inner = _FieldReader(fields.value["fail"], fields.path("fail"), ("node", "nodes", "fault"))
         fault = inner.text("fault") or "stopped"
-        if read_fault(fault) is None:
+        if parse_fault(fault) is None:
             raise ScenarioValidationError(
                 f"{inner.path('fault')}: invalid fault {fault!r}; valid faults: {FAULT_SYNTAX}"
             )
@@ -271,7 +270,10 @@ class _StepParser:
     def _wait(self, fields: _FieldReader, namespace: str) -> Action:
         inner = _FieldReader(fields.value["wait"], fields.path("wait"), ("object", "for", "labels", "timeout"))
         condition = inner.text("for", required=True)
-        _validate_condition(condition, inner.path("for"))
+        try:
+            parse_condition(condition)
+        except ValueError as error:
+            raise ScenarioValidationError(f"{inner.path('for')}: {error}") from None
         timeout = inner.value.get("timeout")
         seconds = None if timeout is None else _parse_duration_field(timeout, inner.path("timeout"))
         return steps.Wait(inner.text("object", required=True), condition, seconds, inner.text("labels"), namespace)
@@ -294,42 +296,24 @@ def _require_strings(fields: _FieldReader, name: str) -> Iterator[str]:
     yield from values
 
 
-def _validate_condition(text: str, location: str) -> None:
-    try:
-        parse_condition(text)
-    except ValueError as error:
-        raise ScenarioValidationError(f"{location}: {error}") from None
-
-
-_CHECK_FIELDS = (
-    "object",
-    "has",
-    "absent",
-    "pods",
-    "objects",
-    "labels",
-    "count",
-    "on",
-    "notOn",
-    "phase",
-    "event",
-    "about",
-)
+_CHECK_FIELDS = {
+    "object": ("has",),
+    "absent": (),
+    "pods": ("count", "on", "notOn", "phase", "has"),
+    "objects": ("labels", "count", "has"),
+    "event": ("about", "count"),
+}
+"""The fields that each kind of check accepts."""
 
 
 def _parse_check(value: Any, location: str) -> Check:
-    fields = _FieldReader(value, location, _CHECK_FIELDS)
-    kinds = [name for name in ("object", "absent", "pods", "objects", "event") if name in fields.value]
+    names = ("object", "has", "absent", "pods", "objects", "labels", "count", "on", "notOn", "phase", "event", "about")
+    fields = _FieldReader(value, location, names)
+    kinds = [name for name in _CHECK_FIELDS if name in fields.value]
     if len(kinds) != 1:
         raise ScenarioValidationError(f"{location}: must have exactly one of object, absent, pods, objects, event")
     (kind,) = kinds
-    allowed = {
-        "object": ("has",),
-        "absent": (),
-        "pods": ("count", "on", "notOn", "phase", "has"),
-        "objects": ("labels", "count", "has"),
-        "event": ("about", "count"),
-    }[kind]
+    allowed = _CHECK_FIELDS[kind]
     for name in fields.value:
         if name != kind and name not in allowed:
             raise ScenarioValidationError(f"{fields.path(name)}: cannot be combined with {kind}")

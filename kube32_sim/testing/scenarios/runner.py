@@ -72,10 +72,8 @@ async def _run_step(step: Step, operations: ClusterOperations, start: float) -> 
     await operations.settle()
     try:
         await step.action.execute(operations)
-    except StepFailedError as error:
+    except (StepFailedError, ValueError) as error:
         return str(error)
     except ApiError as error:
         return f"request rejected: {error.message}"
-    except ValueError as error:
-        return str(error)
     return ""

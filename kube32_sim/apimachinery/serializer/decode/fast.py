@@ -88,7 +88,7 @@ def _always_written_fields(struct: GoStruct) -> list[tuple[str, Any, Decoder | N
 
 
 def _compile_field(field: GoField) -> _FieldDecoder:
-    exact: type = {"string": str, "bool": bool}.get(field.type.kind, _NoClass)
+    exact: type = _EXACT.get(field.type.kind, _NoClass)
     return exact, field.keep_zero, decoder_for(field.type)
 
 

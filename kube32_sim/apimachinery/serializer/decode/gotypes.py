@@ -32,7 +32,6 @@ Event: involvedObject source regarding deprecatedSource
 NodeDaemonEndpoints: kubeletEndpoint
 NodeStatus: daemonEndpoints nodeInfo
 ServiceStatus IngressStatus: loadBalancer
-ServiceBackendPort:
 IngressServiceBackend: port
 NetworkPolicySpec: podSelector
 Endpoint: conditions
@@ -127,7 +126,6 @@ NodeSpec: unschedulable
 PodSpec: hostIPC hostNetwork hostPID
 ServiceSpec: publishNotReadyAddresses
 ResourcePolicyRule: clusterScope
-ResourceSliceSpec:
 PriorityClass: globalDefault
 CustomResourceDefinitionSpec: preserveUnknownFields
 CustomResourceDefinitionVersion: deprecated
@@ -175,14 +173,11 @@ AppArmorProfile SeccompProfile: localhostProfile
 AzureDiskVolumeSource: cachingMode fsType kind
 AzureFilePersistentVolumeSource: secretNamespace
 CSIDriverSpec: fsGroupPolicy
-CSINodeDriver:
 CSIVolumeSource: fsType
-CertificateSigningRequestSpec:
 ClusterTrustBundleProjection: name signerName
 Container EphemeralContainer: restartPolicy
 ContainerStatus: stopSignal
 CronJobSpec: timeZone
-CustomResourceConversion:
 CustomResourceDefinitionVersion: deprecationWarning
 CustomResourceSubresourceScale: labelSelectorPath
 DeviceAttribute: string version
@@ -192,8 +187,6 @@ Endpoint: hostname nodeName zone
 EndpointAddress: nodeName
 EndpointPort: appProtocol
 discovery.EndpointPort: name protocol
-EphemeralContainer:
-ForZone ForNode:
 GRPCAction: service
 GlusterfsPersistentVolumeSource: endpointsNamespace
 HPAScalingRules: selectPolicy
@@ -213,7 +206,6 @@ ValidatingAdmissionPolicySpec: failurePolicy
 MutatingWebhook: failurePolicy matchPolicy reinvocationPolicy
 ValidatingWebhook: failurePolicy matchPolicy
 NetworkPolicyPort: protocol
-ObjectReference:
 ParamRef: parameterNotFoundAction
 PersistentVolumeClaimSpec: storageClassName volumeAttributesClassName volumeMode
 PersistentVolumeClaimStatus: currentVolumeAttributesClassName

@@ -16,19 +16,13 @@ def unwrap(data: bytes) -> tuple[str, str, bytes]:
     if not data:
         raise ValueError("empty data")
     if not data.startswith(PREFIX):
-        raise ValueError(
-            f"provided data does not appear to be a protobuf message, expected prefix [{_format_bytes(PREFIX)}]"
-        )
+        raise ValueError("provided data does not appear to be a protobuf message, expected prefix [107 56 115 0]")
     if len(data) == len(PREFIX):
         raise ValueError("empty body")
     unknown: Any = message_class(_UNKNOWN).FromString(data[len(PREFIX) :])
     if unknown.f3 or unknown.f4 not in ("", PROTOBUF):
         raise ValueError(f"unsupported content of the envelope: type {unknown.f4!r}, encoding {unknown.f3!r}")
     return unknown.f1.f1, unknown.f1.f2, unknown.f2
-
-
-def _format_bytes(data: bytes) -> str:
-    return " ".join(map(str, data))
 
 
 def wrap(api_version: str, kind: str, data: bytes) -> bytes:

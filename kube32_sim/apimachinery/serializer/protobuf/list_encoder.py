@@ -8,8 +8,6 @@ from kube32_sim.apimachinery.serializer.protobuf.messages import fields_of, mess
 from kube32_sim.apimachinery.serializer.protobuf.wire import put_varint
 from kube32_sim.apimachinery.types import JsonObject
 
-_LENGTH_DELIMITED = 2
-
 
 class ListWriter:
     """Incremental list encoder. `head` is the list without its items; an unknown kind raises ValueError."""
@@ -22,7 +20,7 @@ class ListWriter:
             raise ValueError(f'no kind "{self._kind}" is registered for version "{self._api_version}"')
         items = next(field for field in fields_of(message) if field.name == "items")
         self._item = items.type
-        self._tag = put_varint(items.number << 3 | _LENGTH_DELIMITED)
+        self._tag = put_varint(items.number << 3 | 2)  # wire type 2: length-delimited
         self._head = serialize(message, head)
 
     def encode_item(self, obj: JsonObject) -> bytes:

@@ -35,7 +35,7 @@ _GROUPS = frozenset(
     | {f"{name}.k8s.io" for name in ("coordination", "discovery", "events", "networking", "node", "resource")}
     | {f"{name}.k8s.io" for name in ("scheduling", "storage")}
 )
-#: Kinds that belong to every group.
+# Kinds that belong to every group.
 _COMMON_KINDS = frozenset(
     {
         "CreateOptions",

@@ -101,20 +101,13 @@ class StructuralSchema:
         return errors
 
     def _collect_errors(self, obj: JsonObject, old: JsonObject | None) -> list[FieldError]:
-        findings = (
-            validate_value(self._validation_schema, obj)
-            if old is None
-            else validate_object(self._validation_schema, obj, old)
-        )
-        return [violation.error("") for violation in findings.violations.values()]
+        schema = self._validation_schema
+        result = validate_value(schema, obj) if old is None else validate_object(schema, obj, old)
+        return [violation.error("") for violation in result.violations.values()]
 
     def shape(self) -> Shape:
         """Return the object's shape for field ownership tracking."""
         return self._shape
-
-    @property
-    def has_defaults(self) -> bool:
-        return self._has_defaults
 
     @cached_property
     def _pruner(self) -> Pruner:
@@ -125,7 +118,7 @@ class StructuralSchema:
         return defaulting.build_defaulter(self._schema)
 
     @cached_property
-    def _has_defaults(self) -> bool:
+    def has_defaults(self) -> bool:
         return defaulting.has_defaults(self._schema)
 
     @cached_property

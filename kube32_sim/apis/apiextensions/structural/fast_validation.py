@@ -10,6 +10,7 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import Any
 
+from kube32_sim.apimachinery import selectors
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
 from kube32_sim.apis.apiextensions.structural.patterns import PatternError, compile_matcher
@@ -97,12 +98,7 @@ def _compile_predicate(schema: JsonObject, kind: type) -> Predicate | None:
     if _never in parts:
         return _never
     parts += _compile_combinators(schema)
-    if len(parts) < 2:
-        return parts[0] if parts else None
-    if len(parts) == 2:
-        first, second = parts
-        return lambda value: first(value) and second(value)
-    return lambda value: all(part(value) for part in parts)
+    return selectors.all_of(parts) if parts else None
 
 
 def _compile_type(schema: JsonObject, kind: type) -> Predicate | None:
@@ -227,15 +223,11 @@ def _compile_object(schema: JsonObject) -> Predicate | None:
     return test
 
 
-def _no_predicate(_: JsonObject) -> Predicate | None:
-    return None
-
-
 _COMPILERS: dict[type, Callable[[JsonObject], Predicate | None]] = {
     str: _compile_string,
     int: _compile_integer,
     float: _compile_number,
-    bool: _no_predicate,
+    bool: lambda _: None,
     list: _compile_list,
     dict: _compile_object,
 }

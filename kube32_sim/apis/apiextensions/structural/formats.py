@@ -52,8 +52,6 @@ def is_request_uri(text: str) -> bool:
     rest = rest.partition("?")[0]
     if scheme and not rest.startswith("/"):
         return True  # opaque, as in mailto:someone
-    if not rest.startswith("/"):
-        return False
     if rest.startswith("//") and (scheme or not rest.startswith("///")):
         authority, slash, path = rest[2:].partition("/")
         return _is_authority(authority) and not _BAD_ESCAPE.search(slash + path)
@@ -177,8 +175,6 @@ def _is_valid_date(text: str) -> bool:
 
 def _is_date_time(text: str) -> bool:
     """Check for a date and a time with a zone, separated by a case-insensitive `T`."""
-    if len(text) < 4:
-        return False
     parts = text.lower().split("t")
     if len(parts) < 2 or not _is_valid_date(parts[0]):
         return False

@@ -112,8 +112,6 @@ def _group_name_prefix(text: str) -> str:
     return head + angle
 
 
-__all__ = ["PatternError", "compile_matcher", "find_all"]
-
 _SMALL_MEMORY_LIMIT, _LARGE_MEMORY_LIMIT = 1 << 20, 1 << 26  # bytes per program; Go allows 128 MB
 _SURROGATE = re.compile("[\ud800-\udfff]")
 

@@ -103,9 +103,8 @@ def _to_json(value: Any) -> str:
 
 
 def wrong_type(name: str, expected: str, value: str) -> SchemaViolation:
-    return SchemaViolation(
-        ViolationCode.TYPE, name, f"{name} in body must be of type {expected}: {quote(value)}", value
-    )
+    message = f"{name} in body must be of type {expected}: {quote(value)}"
+    return SchemaViolation(ViolationCode.TYPE, name, message, value)
 
 
 def missing(name: str) -> SchemaViolation:
@@ -113,9 +112,8 @@ def missing(name: str) -> SchemaViolation:
 
 
 def not_in_enum(name: str, value: Any, allowed: EnumValues) -> SchemaViolation:
-    return SchemaViolation(
-        ViolationCode.ENUM, name, f"{name} in body should be one of {allowed.formatted}", value, allowed.values
-    )
+    message = f"{name} in body should be one of {allowed.formatted}"
+    return SchemaViolation(ViolationCode.ENUM, name, message, value, allowed.values)
 
 
 def too_many_items(name: str, message: str, value: int, maximum: int) -> SchemaViolation:
@@ -142,19 +140,18 @@ def validate_string(schema: JsonObject, value: str, name: str) -> list[SchemaVio
     """Return the first length or pattern violation, and any format violation."""
     violation = _check_length_and_pattern(schema, value, name)
     violations = [] if violation is None else [violation]
-    form = known_format(schema)
-    check_format = get_format_checker(form) if form else None
+    format_name = known_format(schema)
+    check_format = get_format_checker(format_name) if format_name else None
     if check_format is not None and not check_format(value):
-        violations.append(wrong_type(name, form, value))
+        violations.append(wrong_type(name, format_name, value))
     return violations
 
 
 def _check_length_and_pattern(schema: JsonObject, value: str, name: str) -> SchemaViolation | None:
     maximum, minimum, pattern = schema.get("maxLength"), schema.get("minLength"), schema.get("pattern")
     if maximum is not None and len(value) > maximum:
-        return SchemaViolation(
-            ViolationCode.TOO_LONG, name, f"{name} in body should be at most {maximum} chars long", value, maximum
-        )
+        message = f"{name} in body should be at most {maximum} chars long"
+        return SchemaViolation(ViolationCode.TOO_LONG, name, message, value, maximum)
     if minimum is not None and len(value) < minimum:
         return invalid(name, f"should be at least {minimum} chars long", value)
     if not pattern:
@@ -176,11 +173,11 @@ def validate_number(schema: JsonObject, value: float, name: str) -> list[SchemaV
 
     As upstream, limits are truncated when compared with an integer, and a limit outside the type's range is reported.
     """
-    types, form = allowed_types(schema), known_format(schema)
+    types, format_name = allowed_types(schema), known_format(schema)
     kind = next((item for item in ("integer", "number") if item in types), "")
     violations = []
-    if not _in_range(value, kind, form):
-        violations.append(_out_of_range("Checked", kind, form, name))
+    if not _in_range(value, kind, format_name):
+        violations.append(_out_of_range("Checked", kind, format_name, name))
     for key, subject, check in (
         ("multipleOf", "MultipleOf", _check_multiple_of),
         ("minimum", "Minimum boundary", _check_minimum),
@@ -189,9 +186,9 @@ def validate_number(schema: JsonObject, value: float, name: str) -> list[SchemaV
         bound = schema.get(key)
         if bound is None:
             continue
-        exact = _in_range(bound, kind, form)
+        exact = _in_range(bound, kind, format_name)
         if not exact:
-            violations.append(_out_of_range(subject, kind, form, name))
+            violations.append(_out_of_range(subject, kind, format_name, name))
         exclusive = bool(schema.get(f"exclusive{key.capitalize()}"))
         violation = check(name, *_coerce_numbers(value, bound, exact=exact), exclusive)
         if violation is not None:
@@ -199,17 +196,17 @@ def validate_number(schema: JsonObject, value: float, name: str) -> list[SchemaV
     return violations
 
 
-def _in_range(value: float, kind: str, form: str) -> bool:
+def _in_range(value: float, kind: str, format_name: str) -> bool:
     if kind == "integer":
         if isinstance(value, float) and (not math.isfinite(value) or value != int(value)):
             return False
-        low, high = _INT32 if form == "int32" else (MIN_INT64, MAX_INT64)
+        low, high = _INT32 if format_name == "int32" else (MIN_INT64, MAX_INT64)
         return low <= value <= high
-    return form != "float" or abs(value) < _MAX_FLOAT32
+    return format_name != "float" or abs(value) < _MAX_FLOAT32
 
 
-def _out_of_range(subject: str, kind: str, form: str, name: str) -> SchemaViolation:
-    format_text = f"with format {form}" if form else "(default format)"
+def _out_of_range(subject: str, kind: str, format_name: str, name: str) -> SchemaViolation:
+    format_text = f"with format {format_name}" if format_name else "(default format)"
     return pathless(f"{subject} value must be of type {kind} {format_text} in {name}")
 
 
@@ -309,8 +306,8 @@ def _validate_value(schema: JsonObject, value: Any, name: str, pair: CorrelatedO
         result.matches += 1
     result.add(_validate_combinators(schema, value, name))
     result.matches += 1
-    for findings in _validate_by_kind(schema, value, name, pair):
-        result.add(findings)
+    for kind_result in _validate_by_kind(schema, value, name, pair):
+        result.add(kind_result)
         result.matches += 1
     result.matches += 1
     return result
@@ -340,7 +337,7 @@ def _validate_null(schema: JsonObject, name: str) -> ValidationResult:
 
 
 def _validate_type(schema: JsonObject, value: Any, name: str) -> ValidationResult:
-    types, form = allowed_types(schema), known_format(schema)
+    types, format_name = allowed_types(schema), known_format(schema)
     kind, value_format = json_type(value)
     numeric = "number" in types or "integer" in types
     is_valid = (
@@ -348,9 +345,9 @@ def _validate_type(schema: JsonObject, value: Any, name: str) -> ValidationResul
         or (kind == "integer" and "number" in types)
         or (kind == "number" and "integer" in types and is_integral(value))
     )
-    if form and kind not in ("string", "array") and not is_valid and value_format != form:
-        return ValidationResult([wrong_type(name, form, value_format)])
-    if form and kind in ("string", "array") and not numeric:
+    if format_name and kind not in ("string", "array") and not is_valid and value_format != format_name:
+        return ValidationResult([wrong_type(name, format_name, value_format)])
+    if format_name and kind in ("string", "array") and not numeric:
         return ValidationResult((), 1)
     return ValidationResult((), 1) if is_valid else ValidationResult([wrong_type(name, ",".join(types), kind)])
 

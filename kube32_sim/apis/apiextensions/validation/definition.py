@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import unicodedata
 from collections.abc import Callable, Mapping
 from enum import Enum
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
-from kube32_sim.apimachinery.errors import FieldError, forbidden_field, go_value, invalid_value, not_supported, required
+from kube32_sim.apimachinery.errors import FieldError, forbidden_field, go_value, invalid_value, required
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apis.admissionregistration.webhook_validation import validate_client_config
+from kube32_sim.apis.admissionregistration.webhook_validation import validate_client_config, validate_review_versions
 from kube32_sim.apis.apiextensions.naming import APPROVAL_ANNOTATION, is_condition_true
 from kube32_sim.apis.apiextensions.validation.formatting import format_version
 from kube32_sim.apis.apiextensions.validation.nodes import iter_schemas, walk_schema
@@ -23,7 +22,7 @@ from kube32_sim.apis.apiextensions.validation.openapi import (
 )
 from kube32_sim.apis.apiextensions.validation.schemas import validate_schema
 from kube32_sim.apis.apiextensions.validation.selectable import validate_selectable_fields
-from kube32_sim.apis.validation import validate_immutable
+from kube32_sim.apis.validation import validate_each, validate_immutable, validate_one_of
 
 _HOISTABLE_FIELDS = ("schema", "subresources", "additionalPrinterColumns", "selectableFields")
 _LISTS = ("additionalPrinterColumns", "selectableFields")
@@ -102,20 +101,15 @@ def is_protected(group: str) -> bool:
 def get_approval_state(annotations: JsonObject | None) -> tuple[ApprovalState, str]:
     """Return the state of the approval annotation and upstream's message for it."""
     text = (annotations or {}).get(APPROVAL_ANNOTATION, "")
+    message = f"protected groups must have approval annotation {go_value(APPROVAL_ANNOTATION)}"
     if not text:
-        return (
-            ApprovalState.MISSING,
-            f"protected groups must have approval annotation {go_value(APPROVAL_ANNOTATION)}, {_DOCS_HINT}",
-        )
+        return ApprovalState.MISSING, f"{message}, {_DOCS_HINT}"
     if text.startswith("unapproved"):
         return ApprovalState.BYPASSED, f"not approved: {go_value(text)}"
     if _is_url(text):
         return ApprovalState.APPROVED, f"approved in {text}"
     requirement = 'with either a URL or a reason starting with "unapproved"'
-    return (
-        ApprovalState.INVALID,
-        f"protected groups must have approval annotation {go_value(APPROVAL_ANNOTATION)} {requirement}, {_DOCS_HINT}",
-    )
+    return ApprovalState.INVALID, f"{message} {requirement}, {_DOCS_HINT}"
 
 
 def _is_url(text: str) -> bool:
@@ -136,16 +130,13 @@ def validate_approval(obj: JsonObject, old: JsonObject | None) -> list[FieldErro
         return []
     if state is ApprovalState.MISSING:
         return [required(_APPROVAL_PATH, reason)]
-    return (
-        [invalid_value(_APPROVAL_PATH, annotations[APPROVAL_ANNOTATION], reason)]
-        if annotations and state is ApprovalState.INVALID
-        else []
-    )
+    if annotations and state is ApprovalState.INVALID:
+        return [invalid_value(_APPROVAL_PATH, annotations[APPROVAL_ANNOTATION], reason)]
+    return []
 
 
 _CONVERSION_PATH = "spec.conversion"
 _STRATEGIES = ("None", "Webhook")
-_REVIEW_VERSIONS = ("v1", "v1beta1")
 _ONLY_WEBHOOKS_MSG = "should not be set when strategy is not set to Webhook"
 _WEBHOOK_UNSUPPORTED_MSG = "kube32-sim does not support conversion webhooks; use strategy None"
 
@@ -159,10 +150,7 @@ def validate_conversion(conversion: JsonObject | None, *, preserve_unknown: bool
     if preserve_unknown and strategy != "None":
         reason = "must be None if spec.preserveUnknownFields is true"
         errors.append(invalid_value(f"{_CONVERSION_PATH}.strategy", strategy, reason))
-    if not strategy:
-        errors.append(required(f"{_CONVERSION_PATH}.strategy"))
-    elif strategy not in _STRATEGIES:
-        errors.append(not_supported(f"{_CONVERSION_PATH}.strategy", strategy, _STRATEGIES))
+    errors += validate_one_of(conversion, _CONVERSION_PATH, "strategy", _STRATEGIES)
     if strategy == "Webhook":
         errors += _validate_webhook(webhook)
         return errors or [invalid_value(f"{_CONVERSION_PATH}.strategy", strategy, _WEBHOOK_UNSUPPORTED_MSG)]
@@ -177,20 +165,8 @@ def _validate_webhook(webhook: JsonObject) -> list[FieldError]:
     config, field_path = webhook.get("clientConfig"), f"{_CONVERSION_PATH}.webhookClientConfig"
     missing = [required(field_path, "required when strategy is set to Webhook")]
     errors = missing if config is None else validate_client_config(config, field_path)
-    return errors + _validate_review_versions(webhook.get("conversionReviewVersions") or [])
-
-
-def _validate_review_versions(versions: list[str]) -> list[FieldError]:
-    path = f"{_CONVERSION_PATH}.conversionReviewVersions"
-    if not versions:
-        return [required(path)]
-    errors: list[FieldError] = []
-    for index, version in enumerate(versions):
-        reasons = ["duplicate version"] if version in versions[:index] else names.validate_dns1035_label(version)
-        errors += [invalid_value(f"{path}[{index}]", version, reason) for reason in reasons]
-    if not any(version in _REVIEW_VERSIONS for version in versions):
-        errors.append(invalid_value(path, versions, f"must include at least one of {', '.join(_REVIEW_VERSIONS)}"))
-    return errors
+    versions, path = webhook.get("conversionReviewVersions"), f"{_CONVERSION_PATH}.conversionReviewVersions"
+    return errors + (validate_review_versions(versions, path) if versions else [required(path)])
 
 
 _COLUMN_TYPES = ("boolean", "date", "integer", "number", "string")
@@ -212,24 +188,12 @@ def _validate_warning(text: str) -> list[str]:
     reasons = ["must be <= 256 characters long"] if len(raw) > _MAX_WARNING_LENGTH else []
     if not text:
         reasons.append("must not be an empty string")
-    bad = next((index for index, char in enumerate(text) if not _is_print(char)), None)
+    bad = next((index for index, char in enumerate(text) if not char.isprintable()), None)
     if bad is not None:
         offset = len(text[:bad].encode("utf-8", "surrogatepass"))
         detail = f"non-printable character found at index {offset}"
         reasons.append(f"must only contain printable UTF-8 characters; {detail}")
     return reasons
-
-
-def _is_print(char: str) -> bool:
-    """Match Go's unicode.IsPrint: letters, marks, numbers, punctuation, symbols and the ASCII space."""
-    return char == " " or unicodedata.category(char)[0] in "LMNPS"
-
-
-def validate_columns(columns: list[JsonObject], path: str) -> list[FieldError]:
-    errors: list[FieldError] = []
-    for index, column in enumerate(columns):
-        errors += _validate_column(column, f"{path}[{index}]")
-    return errors
 
 
 def _validate_column(column: JsonObject, path: str) -> list[FieldError]:
@@ -333,11 +297,8 @@ def validate_crd_update(obj: JsonObject, old: JsonObject) -> list[FieldError]:
     errors = _validate_spec(spec, RatchetOptions(old=schemas_by_version(old_spec)))
     if errors:
         errors = _validate_spec(spec, build_ratchet_options(old_spec))
-    return (
-        errors
-        + _validate_immutable(spec, old_spec, is_condition_true(old, "Established"))
-        + _validate_non_spec(obj, old)
-    )
+    errors += _validate_immutable(spec, old_spec, is_condition_true(old, "Established"))
+    return errors + _validate_non_spec(obj, old)
 
 
 def validate_crd_status(obj: JsonObject) -> list[FieldError]:
@@ -383,11 +344,9 @@ def _validate_immutable(spec: JsonObject, old_spec: JsonObject, established: boo
 
 def _validate_spec(spec: JsonObject, ratchet: RatchetOptions) -> list[FieldError]:
     internal, preserve_unknown = to_internal(spec), bool(spec.get("preserveUnknownFields"))
-    errors = _validate_group(spec.get("group", "")) + _validate_scope(spec.get("scope", ""))
+    errors = _validate_group(spec.get("group", "")) + validate_one_of(spec, "spec", "scope", _SCOPES)
     errors += _validate_schemas_present(internal, ratchet, preserve_unknown)
-    if preserve_unknown and any(
-        node.get("default") is not None for schema in iter_schemas(spec) for node in walk_schema(schema)
-    ):
+    if preserve_unknown and _any_schema(spec, lambda node: node.get("default") is not None):
         reason = "must be false in order to use defaults in the schema"
         errors.append(invalid_value("spec.preserveUnknownFields", True, reason))
     for index, version in enumerate(internal.versions):
@@ -406,12 +365,6 @@ def _validate_group(group: str) -> list[FieldError]:
     if "." not in group:
         return [invalid_value("spec.group", group, "should be a domain with at least one dot")]
     return []
-
-
-def _validate_scope(scope: str) -> list[FieldError]:
-    if not scope:
-        return [required("spec.scope")]
-    return [] if scope in _SCOPES else [not_supported("spec.scope", scope, _SCOPES)]
 
 
 def _validate_schemas_present(
@@ -441,9 +394,7 @@ def _validate_version(
 ) -> list[FieldError]:
     """Validate the version-specific fields of one version."""
     name, schema = version.get("name", ""), _get_openapi_schema(version.get("schema"))
-    errors: list[FieldError] = []
-    if reasons := names.validate_dns1035_label(name):
-        errors.append(invalid_value(f"{path}.name", name, ",".join(reasons)))
+    errors = _validate_label(name, f"{path}.name", allow_empty=False)
     errors += validate_deprecation(version, path)
     if schema is not None:
         errors += validate_schema(
@@ -454,7 +405,9 @@ def _validate_version(
             old=ratchet.old.get(name),
         )
     errors += validate_subresources(version.get("subresources"), f"{path}.subresources")
-    errors += validate_columns(version.get("additionalPrinterColumns") or [], f"{path}.additionalPrinterColumns")
+    errors += validate_each(
+        version.get("additionalPrinterColumns"), _validate_column, f"{path}.additionalPrinterColumns"
+    )
     return errors + _validate_selectable(version.get("selectableFields") or [], schema, path, _NO_VERSION_SCHEMA_MSG)
 
 
@@ -487,9 +440,7 @@ def _validate_version_list(internal: InternalSpec) -> list[FieldError]:
     errors = [
         invalid_value("spec.versions", [format_version(entry) for entry in versions], reason) for reason in reasons
     ]
-    if internal.version and (reasons := names.validate_dns1035_label(internal.version)):
-        errors.append(invalid_value("spec.version", internal.version, ",".join(reasons)))
-    return errors
+    return errors + _validate_label(internal.version, "spec.version")
 
 
 def _validate_required_names(crd_names: JsonObject) -> list[FieldError]:
@@ -536,5 +487,5 @@ def _validate_shared_fields(internal: InternalSpec, ratchet: RatchetOptions) -> 
             old=ratchet.old.get(internal.version),
         )
     errors += validate_subresources(internal.subresources, "spec.subresources")
-    errors += validate_columns(internal.columns, "spec.additionalPrinterColumns")
+    errors += validate_each(internal.columns, _validate_column, "spec.additionalPrinterColumns")
     return errors + _validate_selectable(internal.selectable, schema, "spec", _NO_COMMON_SCHEMA_MSG)

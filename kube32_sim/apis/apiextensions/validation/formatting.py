@@ -165,10 +165,6 @@ def format_rule(rule: JsonObject) -> JsonObject:
     return {go_name: rule.get(name, zero) for go_name, name, zero in _RULE_FIELDS}
 
 
-def _format_rules(rules: list[JsonObject]) -> list[JsonObject]:
-    return [format_rule(item) for item in rules]
-
-
 def _format_docs(value: JsonObject) -> JsonObject:
     return {"Description": value.get("description", ""), "URL": value.get("url", "")}
 
@@ -186,5 +182,5 @@ _NESTED_FORMATTERS: dict[str, Callable[[Any], Any]] = {
     "additionalItems": _format_schema_or_bool,
     "definitions": _format_map,
     "externalDocs": _format_docs,
-    "x-kubernetes-validations": _format_rules,
+    "x-kubernetes-validations": lambda rules: [format_rule(rule) for rule in rules],
 }

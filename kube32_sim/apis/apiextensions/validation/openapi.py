@@ -187,9 +187,7 @@ def _validate_field_path(schema: JsonObject, text: str, path: str) -> list[Field
 
 TYPES = ("array", "boolean", "integer", "number", "object", "string")
 _META_FIELDS = ("metadata", "kind", "apiVersion")
-_EXTENSIONS = frozenset(
-    (PRESERVE_UNKNOWN_FIELDS, RULES, *(f"x-kubernetes-{each}" for each in ("list-type", "list-map-keys", "map-type")))
-)
+_EXTENSIONS = frozenset((PRESERVE_UNKNOWN_FIELDS, RULES, LIST_TYPE, MAP_KEYS, MAP_TYPE))
 _UNSUPPORTED = ("id", "additionalItems", "patternProperties", "definitions", "dependencies", "$ref")
 _UNCONVERTIBLE = ("id", "$schema", "$ref", "patternProperties", "dependencies", "additionalItems", "definitions")
 _UNCOMMON = frozenset((*_UNCONVERTIBLE, "items", PRESERVE_UNKNOWN_FIELDS))

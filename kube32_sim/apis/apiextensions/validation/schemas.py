@@ -9,6 +9,7 @@ import orjson
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.defaults import validate_defaults
+from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
 from kube32_sim.apis.apiextensions.validation.formatting import GO_NAMES, format_schema
 from kube32_sim.apis.apiextensions.validation.nodes import MAX_DEPTH, iter_schemas, walk_schema
 from kube32_sim.apis.apiextensions.validation.openapi import OpenApiValidator, ValidationOptions
@@ -82,13 +83,6 @@ def _check_encoded_rules(schema: bytes, path: str, old: bytes | None) -> tuple[F
     return tuple(check_schema_rules(orjson.loads(schema), path, None if old is None else orjson.loads(old)))
 
 
-_FORMAT_NAMES = (
-    "bsonobjectid uri email hostname ipv4 ipv6 cidr mac uuid uuid3 uuid4 uuid5 isbn isbn10 isbn13 creditcard ssn"
-    " hexcolor rgbcolor byte password date duration datetime quantity k8sshortname k8slongname"
-)
-_KNOWN_FORMATS = frozenset(_FORMAT_NAMES.split())  # compared with dashes removed
-
-
 def format_warnings(spec: JsonObject, old: JsonObject | None) -> list[str]:
     """Return a warning for each unknown string format that the old spec did not already use."""
     old_formats = _find_unknown_formats(old) if old else {}
@@ -100,5 +94,5 @@ def _find_unknown_formats(spec: JsonObject) -> dict[str, None]:
         node["format"]: None
         for schema in iter_schemas(spec)
         for node in walk_schema(schema)
-        if node.get("format") and node.get("type") == "string" and node["format"].replace("-", "") not in _KNOWN_FORMATS
+        if node.get("format") and node.get("type") == "string" and get_format_checker(node["format"]) is None
     }

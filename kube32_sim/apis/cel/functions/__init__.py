@@ -17,17 +17,7 @@ from kube32_sim.apis.cel.functions.declarations import Overload
 
 OVERLOADS: list[Overload] = [
     overload
-    for module in (
-        comparisons,
-        strings,
-        lists,
-        urls,
-        addresses,
-        quantities,
-        semvers,
-        formats,
-        authorizer,
-    )
+    for module in (comparisons, strings, lists, urls, addresses, quantities, semvers, formats, authorizer)
     for overload in module.OVERLOADS
 ]
 """All functions that Kubernetes 1.36 adds, except sets and optionals, which the CEL library provides."""

@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 import ipaddress
-import json
 import re
 from collections.abc import Callable
 
+from kube32_sim.apimachinery.errors import go_value
 from kube32_sim.apimachinery.util.hosts import Address
-from kube32_sim.apis.cel.functions.declarations import CIDR, IP, OpaqueValue, Overload, function, method
+from kube32_sim.apis.cel.functions.declarations import CIDR, IP, OpaqueValue, Overload, can_parse, function, method
+from kube32_sim.apis.ip_validation import is_link_local_multicast
 
 _PREFIX_LENGTH_RE = re.compile(r"0|[1-9][0-9]{0,2}")
-
-
-def _quote(text: str) -> str:
-    return json.dumps(text, ensure_ascii=False)
 
 
 def _ipv4_error(text: str) -> str:
@@ -24,10 +21,10 @@ def _ipv4_error(text: str) -> str:
         invalid_char = re.search(r"[^0-9]", digits)
         if invalid_char:
             rest = ".".join([digits[invalid_char.start() :], *fields[index + 1 :]])
-            return f"unexpected character (at {_quote(rest)})"
+            return f"unexpected character (at {go_value(rest)})"
         if not digits:
             rest = ".".join(fields[index:]) if index == 0 else "." + ".".join(fields[index:])
-            return f"IPv4 field must have at least one digit (at {_quote(rest)})"
+            return f"IPv4 field must have at least one digit (at {go_value(rest)})"
         if len(digits) > 1 and digits[0] == "0":
             return "IPv4 field has octet with leading zero"
         if int(digits) > 255:
@@ -54,14 +51,14 @@ def _ipv6_error(text: str) -> str:
         if invalid_char:
             rest = ":".join([digits[invalid_char.start() :], *groups[index + 1 :]])
             if invalid_char.start() == 0:
-                return f"each colon-separated field must have at least one digit (at {_quote(rest)})"
-            return f"unexpected character, want colon (at {_quote(rest)})"
+                return f"each colon-separated field must have at least one digit (at {go_value(rest)})"
+            return f"unexpected character, want colon (at {go_value(rest)})"
         if len(digits) > 4:
             rest = ":".join([digits, *groups[index + 1 :]])
-            return f"each group must have 4 or less digits (at {_quote(rest)})"
+            return f"each group must have 4 or less digits (at {go_value(rest)})"
     if text.count("::") > 1 or ":::" in text:
         rest = text[text.index("::") + 2 :]
-        return f"each colon-separated field must have at least one digit (at {_quote(rest)})"
+        return f"each colon-separated field must have at least one digit (at {go_value(rest)})"
     if text.endswith(":"):
         return 'colon must be followed by more characters (at ":")'
     return "address string too short" if len(groups) < 8 else "trailing garbage after address"
@@ -71,13 +68,13 @@ def _parse_address(text: str) -> Address:
     try:
         address = ipaddress.ip_address(text)
     except ValueError:
-        reason = f"ParseAddr({_quote(text)}): {_address_error(text)}"
-        raise ValueError(f"IP Address {_quote(text)} parse error during conversion from string: {reason}") from None
+        reason = f"ParseAddr({go_value(text)}): {_address_error(text)}"
+        raise ValueError(f"IP Address {go_value(text)} parse error during conversion from string: {reason}") from None
     if isinstance(address, ipaddress.IPv6Address):
         if address.scope_id is not None:
-            raise ValueError(f"IP address {_quote(text)} with zone value is not allowed")
+            raise ValueError(f"IP address {go_value(text)} with zone value is not allowed")
         if address.ipv4_mapped is not None:
-            raise ValueError(f"IPv4-mapped IPv6 address {_quote(text)} is not allowed")
+            raise ValueError(f"IPv4-mapped IPv6 address {go_value(text)} is not allowed")
     return address
 
 
@@ -90,18 +87,18 @@ def _parse_cidr(text: str) -> tuple[Address, int]:
     elif "%" in host:
         reason = "IPv6 zones cannot be present in a prefix"
     elif not _PREFIX_LENGTH_RE.fullmatch(length):
-        reason = f"bad bits after slash: {_quote(length)}"
+        reason = f"bad bits after slash: {go_value(length)}"
     if reason:
-        raise ValueError(_INVALID_CIDR_MSG + f"netip.ParsePrefix({_quote(text)}): {reason}")
+        raise ValueError(_INVALID_CIDR_MSG + f"netip.ParsePrefix({go_value(text)}): {reason}")
     try:
         address = ipaddress.ip_address(host)
     except ValueError:
-        inner = f"ParseAddr({_quote(host)}): {_address_error(host)}"
-        raise ValueError(_INVALID_CIDR_MSG + f"netip.ParsePrefix({_quote(text)}): {inner}") from None
+        inner = f"ParseAddr({go_value(host)}): {_address_error(host)}"
+        raise ValueError(_INVALID_CIDR_MSG + f"netip.ParsePrefix({go_value(text)}): {inner}") from None
     if isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped is not None:
-        raise ValueError(f"IPv4-mapped IPv6 address {_quote(text)} is not allowed")
+        raise ValueError(f"IPv4-mapped IPv6 address {go_value(text)} is not allowed")
     if int(length) > address.max_prefixlen:
-        raise ValueError(_INVALID_CIDR_MSG + f"netip.ParsePrefix({_quote(text)}): prefix length out of range")
+        raise ValueError(_INVALID_CIDR_MSG + f"netip.ParsePrefix({go_value(text)}): prefix length out of range")
     return address, int(length)
 
 
@@ -118,14 +115,6 @@ def _new_cidr(text: str) -> OpaqueValue:
     except ValueError as error:
         raise ValueError(_INVALID_CIDR_MSG + str(error)) from None
     return OpaqueValue(CIDR, f"{address}/{length}")
-
-
-def _can_parse(parse: Callable[[str], object], text: str) -> bool:
-    try:
-        parse(text)
-    except ValueError:
-        return False
-    return True
 
 
 def _split(value: OpaqueValue) -> tuple[Address, int]:
@@ -156,12 +145,6 @@ def _masked(value: OpaqueValue) -> OpaqueValue:
     return OpaqueValue(CIDR, f"{_network(address, length).network_address}/{length}")
 
 
-def _is_link_local_multicast(address: Address) -> bool:
-    if address.version == 4:
-        return address in ipaddress.ip_network("224.0.0.0/24")
-    return int(address) >> 112 & 0xFF0F == 0xFF02
-
-
 def _is_global_unicast(address: Address) -> bool:
     """Return whether an address is global unicast, as defined by Go's `Addr.IsGlobalUnicast`."""
     special = address.is_unspecified or address.is_loopback or address.is_multicast or address.is_link_local
@@ -174,17 +157,17 @@ def _ip_predicate(name: str, id: str, predicate: Callable[[Address], bool]) -> O
 
 OVERLOADS: list[Overload] = [
     function("ip", "string_to_ip", ("string",), IP, _new_ip),
-    function("isIP", "is_ip", ("string",), "bool", lambda text: _can_parse(_parse_address, text)),
+    function("isIP", "is_ip", ("string",), "bool", lambda text: can_parse(_parse_address, text)),
     function("ip.isCanonical", "ip_is_canonical", ("string",), "bool", lambda text: str(_parse_address(text)) == text),
     function("string", "ip_to_string", (IP,), "string", lambda value: value.text),
     method("family", "ip_family", (IP,), "int", lambda value: ipaddress.ip_address(value.text).version),
     _ip_predicate("isUnspecified", "ip_is_unspecified", lambda address: address.is_unspecified),
     _ip_predicate("isLoopback", "ip_is_loopback", lambda address: address.is_loopback),
-    _ip_predicate("isLinkLocalMulticast", "ip_is_link_local_multicast", _is_link_local_multicast),
+    _ip_predicate("isLinkLocalMulticast", "ip_is_link_local_multicast", is_link_local_multicast),
     _ip_predicate("isLinkLocalUnicast", "ip_is_link_local_unicast", lambda address: address.is_link_local),
     _ip_predicate("isGlobalUnicast", "ip_is_global_unicast", _is_global_unicast),
     function("cidr", "string_to_cidr", ("string",), CIDR, _new_cidr),
-    function("isCIDR", "is_cidr", ("string",), "bool", lambda text: _can_parse(_parse_cidr, text)),
+    function("isCIDR", "is_cidr", ("string",), "bool", lambda text: can_parse(_parse_cidr, text)),
     function("string", "cidr_to_string", (CIDR,), "string", lambda value: value.text),
     method("containsIP", "cidr_contains_ip_string", (CIDR, "string"), "bool", _contains_ip),
     method("containsIP", "cidr_contains_ip_ip", (CIDR, IP), "bool", _contains_ip),

@@ -83,11 +83,6 @@ def _check(value: OpaqueValue, verb: str) -> OpaqueValue:
     return _new(DECISION, {"allowed": decision.allowed, "reason": decision.reason})
 
 
-def _decision(value: OpaqueValue) -> dict[str, Any]:
-    decision: dict[str, Any] = json.loads(value.text)
-    return decision
-
-
 _CHECK_SETTERS = {
     "subresource": ("resourcecheck_subresource", "subresource"),
     "namespace": ("resourcecheck_namespace", "namespace"),
@@ -116,6 +111,6 @@ OVERLOADS: list[Overload] = [
     method("check", "resourcecheck_check", (RESOURCE_CHECK, "string"), DECISION, _check),
     method("errored", "decision_errored", (DECISION,), "bool", lambda value: False),
     method("error", "decision_error", (DECISION,), "string", lambda value: ""),
-    method("allowed", "decision_allowed", (DECISION,), "bool", lambda value: _decision(value)["allowed"]),
-    method("reason", "decision_reason", (DECISION,), "string", lambda value: _decision(value)["reason"]),
+    method("allowed", "decision_allowed", (DECISION,), "bool", lambda value: json.loads(value.text)["allowed"]),
+    method("reason", "decision_reason", (DECISION,), "string", lambda value: json.loads(value.text)["reason"]),
 ]  # fmt: skip

@@ -6,6 +6,8 @@ declarations are replaced; the CEL library still provides the implementations.
 
 from __future__ import annotations
 
+from itertools import permutations
+
 from kube32_sim.apis.cel.functions.declarations import Overload, function
 
 _NUMBERS = (("int64", "int"), ("uint64", "uint"), ("double", "double"))
@@ -28,12 +30,8 @@ def _comparison_overloads(operator: str, id_prefix: str) -> list[Overload]:
         function(operator, f"{id_prefix}_{name}", (kind, kind), "bool", None)
         for name, kind in (*_NUMBERS, *_NON_NUMERIC_TYPES)
     ]
-    for left, left_kind in _NUMBERS:
-        for right, right_kind in _NUMBERS:
-            if left != right:
-                overloads.append(
-                    function(operator, f"{id_prefix}_{left}_{right}", (left_kind, right_kind), "bool", None)
-                )
+    for (left, left_kind), (right, right_kind) in permutations(_NUMBERS, 2):
+        overloads.append(function(operator, f"{id_prefix}_{left}_{right}", (left_kind, right_kind), "bool", None))
     return overloads
 
 

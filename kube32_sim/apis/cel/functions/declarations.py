@@ -45,3 +45,12 @@ def function(name: str, id: str, args: tuple[str, ...], returns: str, impl: Call
 
 def method(name: str, id: str, args: tuple[str, ...], returns: str, impl: Callable[..., Any] | None) -> Overload:
     return Overload(name, id, args, returns, impl, method=True)
+
+
+def can_parse(parse: Callable[..., object], *args: Any) -> bool:
+    """Return whether `parse` accepts the arguments without raising `ValueError`."""
+    try:
+        parse(*args)
+    except ValueError:
+        return False
+    return True

@@ -2,26 +2,23 @@
 
 from __future__ import annotations
 
-import json
 import re
+from functools import partial
 
-from kube32_sim.apis.cel.functions.declarations import SEMVER, OpaqueValue, Overload, function, method
+from kube32_sim.apimachinery.errors import go_value
+from kube32_sim.apis.cel.functions.declarations import SEMVER, OpaqueValue, Overload, can_parse, function, method
 
 _DIGITS, _WORD = re.compile(r"[0-9]+"), re.compile(r"[0-9A-Za-z-]+")
 _MAX_UINT64 = 2**64 - 1
 
 
-def _quote(text: str) -> str:
-    return json.dumps(text, ensure_ascii=False)
-
-
 def _parse_number(text: str, part: str) -> int:
     if not _DIGITS.fullmatch(text):
-        raise ValueError(f"Invalid character(s) found in {part} number {_quote(text)}")
+        raise ValueError(f"Invalid character(s) found in {part} number {go_value(text)}")
     if len(text) > 1 and text[0] == "0":
-        raise ValueError(f"{part.capitalize()} number must not contain leading zeroes {_quote(text)}")
+        raise ValueError(f"{part.capitalize()} number must not contain leading zeroes {go_value(text)}")
     if int(text) > _MAX_UINT64:
-        raise ValueError(f"strconv.ParseUint: parsing {_quote(text)}: value out of range")
+        raise ValueError(f"strconv.ParseUint: parsing {go_value(text)}: value out of range")
     return int(text)
 
 
@@ -30,9 +27,9 @@ def _parse_prerelease(text: str) -> str:
         raise ValueError("Prerelease is empty")
     if _DIGITS.fullmatch(text):
         if len(text) > 1 and text[0] == "0":
-            raise ValueError(f"Numeric PreRelease version must not contain leading zeroes {_quote(text)}")
+            raise ValueError(f"Numeric PreRelease version must not contain leading zeroes {go_value(text)}")
     elif not _WORD.fullmatch(text):
-        raise ValueError(f"Invalid character(s) found in prerelease {_quote(text)}")
+        raise ValueError(f"Invalid character(s) found in prerelease {go_value(text)}")
     return text
 
 
@@ -40,7 +37,7 @@ def _check_build(text: str) -> None:
     if not text:
         raise ValueError("Build meta data is empty")
     if not _WORD.fullmatch(text):
-        raise ValueError(f"Invalid character(s) found in build meta data {_quote(text)}")
+        raise ValueError(f"Invalid character(s) found in build meta data {go_value(text)}")
 
 
 def _parse(text: str) -> OpaqueValue:
@@ -78,14 +75,6 @@ def _semver(text: str, normalize: bool = False) -> OpaqueValue:
     return _parse(_normalize(text) if normalize else text)
 
 
-def _is_semver(text: str, normalize: bool = False) -> bool:
-    try:
-        _semver(text, normalize)
-    except ValueError:
-        return False
-    return True
-
-
 def _get_component(value: OpaqueValue, index: int) -> int:
     return int(value.text.partition("-")[0].split(".")[index])
 
@@ -93,11 +82,8 @@ def _get_component(value: OpaqueValue, index: int) -> int:
 def _sort_key(value: OpaqueValue) -> tuple[tuple[int, ...], bool, list[tuple[bool, int, str]]]:
     """Return a key for semver precedence: prereleases before releases, and numeric identifiers first."""
     numbers, dash, prerelease = value.text.partition("-")
-    words = (
-        [(False, int(word), "") if word.isdigit() else (True, 0, word) for word in prerelease.split(".")]
-        if dash
-        else []
-    )
+    identifiers = prerelease.split(".") if dash else []
+    words = [(False, int(word), "") if word.isdigit() else (True, 0, word) for word in identifiers]
     return tuple(map(int, numbers.split("."))), not dash, words
 
 
@@ -110,8 +96,8 @@ _PAIR = (SEMVER, SEMVER)
 OVERLOADS: list[Overload] = [
     function("semver", "string_to_semver", ("string",), SEMVER, _semver),
     function("semver", "string_bool_to_semver", ("string", "bool"), SEMVER, _semver),
-    function("isSemver", "is_semver_string", ("string",), "bool", _is_semver),
-    function("isSemver", "is_semver_string_bool", ("string", "bool"), "bool", _is_semver),
+    function("isSemver", "is_semver_string", ("string",), "bool", partial(can_parse, _semver)),
+    function("isSemver", "is_semver_string_bool", ("string", "bool"), "bool", partial(can_parse, _semver)),
     method("isGreaterThan", "semver_is_greater_than", _PAIR, "bool", lambda a, b: _compare(a, b) > 0),
     method("isLessThan", "semver_is_less_than", _PAIR, "bool", lambda a, b: _compare(a, b) < 0),
     method("compareTo", "semver_compare_to", _PAIR, "int", _compare),

@@ -7,7 +7,7 @@ import re
 from typing import NamedTuple
 from urllib.parse import parse_qsl, quote, unquote
 
-from kube32_sim.apis.cel.functions.declarations import URL, OpaqueValue, Overload, function, method
+from kube32_sim.apis.cel.functions.declarations import URL, OpaqueValue, Overload, can_parse, function, method
 
 _SCHEME = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]*")
 _CONTROL = re.compile(r"[\x00-\x1f\x7f]")
@@ -124,21 +124,13 @@ def _url(text: str) -> OpaqueValue:
     return OpaqueValue(URL, text)
 
 
-def _is_url(text: str) -> bool:
-    try:
-        parse_request_uri(text)
-    except ValueError:
-        return False
-    return True
-
-
 def _unwrap(value: OpaqueValue) -> GoUrl:
     return parse_request_uri(value.text)
 
 
 OVERLOADS: list[Overload] = [
     function("url", "string_to_url", ("string",), URL, _url),
-    function("isURL", "is_url_string", ("string",), "bool", _is_url),
+    function("isURL", "is_url_string", ("string",), "bool", lambda text: can_parse(parse_request_uri, text)),
     method("getScheme", "url_get_scheme", (URL,), "string", lambda value: _unwrap(value).scheme),
     method("getHost", "url_get_host", (URL,), "string", lambda value: _unwrap(value).host),
     method("getHostname", "url_get_hostname", (URL,), "string", lambda value: _unwrap(value).hostname),

@@ -214,12 +214,8 @@ def _default_network_disks(volume: JsonObject) -> None:
         for field, value in (("pool", "rbd"), ("user", "admin"), ("keyring", "/etc/ceph/keyring")):
             volume["rbd"].setdefault(field, value)
     if "azureDisk" in volume:
-        for field, setting in (
-            ("cachingMode", "ReadWrite"),
-            ("kind", "Shared"),
-            ("fsType", "ext4"),
-            ("readOnly", False),
-        ):
+        defaults = {"cachingMode": "ReadWrite", "kind": "Shared", "fsType": "ext4", "readOnly": False}
+        for field, setting in defaults.items():
             volume["azureDisk"].setdefault(field, setting)
     if "scaleIO" in volume:
         volume["scaleIO"].setdefault("storageMode", "ThinProvisioned")

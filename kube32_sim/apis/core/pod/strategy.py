@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
 from kube32_sim.apis.base_strategies import reset_non_status_fields
 from kube32_sim.apis.core.pod.defaults import default_pod
 from kube32_sim.apis.core.pod.prepare import apply_app_armor_annotations, merge_label_keys
@@ -23,6 +22,8 @@ TERMINAL_PHASES = ("Succeeded", "Failed")
 
 
 class PodStrategy(Strategy):
+    """Write strategy for Pod objects."""
+
     returns_deleted = True
 
     def default(self, obj: JsonObject) -> None:
@@ -75,9 +76,6 @@ class PodStrategy(Strategy):
             if field in old_status and not status.get(field):
                 status[field] = old_status[field]
         _preserve_observed_generation(status.get("conditions") or (), old_status.get("conditions") or ())
-
-    def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        return validate_dns1123_subdomain(name, prefix=prefix)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_pod(obj)

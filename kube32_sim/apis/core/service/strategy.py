@@ -21,6 +21,8 @@ from kube32_sim.apis.ip_validation import is_ipv6, parse_ip
 
 
 class ServiceStrategy(SpecStrategy):
+    """Write strategy for Service objects."""
+
     create_on_update = True
     returns_deleted = True
 
@@ -178,6 +180,4 @@ def _drop_if_unchanged(field: str, spec: JsonObject, old_spec: JsonObject) -> No
         spec.pop(field, None)
 
 
-STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("", "Service"): ServiceStrategy(),
-}
+STRATEGIES: dict[tuple[str, str], Strategy] = {("", "Service"): ServiceStrategy()}

@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG, validate_labels
 from kube32_sim.apis.ip_validation import is_ipv6, parse_ip, validate_cidr, validate_ip, validate_non_special_ip
-from kube32_sim.apis.validation import PROTOCOLS, validate_one_of
+from kube32_sim.apis.validation import PROTOCOLS, validate_format, validate_one_of, validate_required
 
 CLUSTER_IP_NONE = "None"
 FAMILIES = ("IPv4", "IPv6")
@@ -209,32 +209,26 @@ def _validate_external_name(spec: JsonObject) -> list[FieldError]:
         if spec.get(field)
     ]
     name = spec.get("externalName", "").removesuffix(".")
-    if not name:
-        return [*errors, required("spec.externalName")]
-    return errors + [
-        invalid_value("spec.externalName", name, reason) for reason in names.validate_dns1123_subdomain(name)
-    ]
+    return errors + validate_required(name, names.validate_dns1123_subdomain, "spec.externalName")
 
 
 def _validate_port(port: JsonObject, require_name: bool, seen: set[str], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     name, number, target = port.get("name", ""), port.get("port", 0), port.get("targetPort", 0)
     if name:
-        errors += [invalid_value(f"{path}.name", name, reason) for reason in names.validate_dns1123_label(name)]
+        errors += validate_format(name, names.validate_dns1123_label, f"{path}.name")
         if name in seen:
             errors.append(duplicate(f"{path}.name", name))
         seen.add(name)
     elif require_name:
         errors.append(required(f"{path}.name"))
-    errors += [invalid_value(f"{path}.port", number, reason) for reason in names.validate_port_number(number)]
+    errors += validate_format(number, names.validate_port_number, f"{path}.port")
     errors += validate_one_of(port, path, "protocol", PROTOCOLS)
     reasons = names.validate_port_name(target) if isinstance(target, str) else names.validate_port_number(target)
     errors += [invalid_value(f"{path}.targetPort", target, reason) for reason in reasons]
     protocol = port.get("appProtocol")
     if protocol is not None:
-        errors += [
-            invalid_value(f"{path}.appProtocol", protocol, reason) for reason in names.validate_qualified_name(protocol)
-        ]
+        errors += validate_format(protocol, names.validate_qualified_name, f"{path}.appProtocol")
     return errors
 
 
@@ -318,7 +312,7 @@ def _validate_balancer_class(spec: JsonObject) -> list[FieldError]:
         return []
     if spec.get("type") != "LoadBalancer":
         return [forbidden_field(path, _ONLY_LOAD_BALANCER_MSG)]
-    return [invalid_value(path, balancer, reason) for reason in names.validate_qualified_name(balancer)]
+    return validate_format(balancer, names.validate_qualified_name, path)
 
 
 def _validate_source_ranges(annotations: Mapping[str, str], ranges: list[str] | None, kind: str) -> list[FieldError]:
@@ -346,7 +340,7 @@ def _validate_traffic(spec: JsonObject, kind: str) -> list[FieldError]:
         errors.append(invalid_value("spec.externalTrafficPolicy", external, reason))
     health, path = spec.get("healthCheckNodePort", 0), "spec.healthCheckNodePort"
     if health and needs_health_check(spec):
-        errors += [invalid_value(path, health, reason) for reason in names.validate_port_number(health)]
+        errors += validate_format(health, names.validate_port_number, path)
     elif health:
         reason = "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'"
         errors.append(invalid_value(path, health, reason))
@@ -398,7 +392,7 @@ def validate_service_status(service: JsonObject) -> list[FieldError]:
 def validate_balancer_host(host: str, path: str) -> list[FieldError]:
     if not host:
         return []
-    errors = [invalid_value(path, host, reason) for reason in names.validate_dns1123_subdomain(host)]
+    errors = validate_format(host, names.validate_dns1123_subdomain, path)
     if parse_ip(host) is not None:
         errors.append(invalid_value(path, host, "must be a DNS name, not an IP address"))
     return errors

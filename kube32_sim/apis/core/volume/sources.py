@@ -15,6 +15,7 @@ from kube32_sim.apis.core.pod.validation.volume_sources import (
     validate_iscsi_target,
     validate_portal_length,
 )
+from kube32_sim.apis.validation import validate_format
 
 _CSI_SECRETS = (
     "controllerPublishSecretRef",
@@ -76,9 +77,8 @@ def _validate_local(source: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_csi(source: JsonObject, path: str) -> list[FieldError]:
-    errors = validate_driver_name(source.get("driver", ""), f"{path}.driver") + require_fields("volumeHandle")(
-        source, path
-    )
+    errors = validate_driver_name(source.get("driver", ""), f"{path}.driver")
+    errors += require_fields("volumeHandle")(source, path)
     for field in _CSI_SECRETS:
         if source.get(field) is not None:
             errors += _validate_secret(source[field], f"{path}.{field}")
@@ -89,7 +89,7 @@ def _validate_secret(reference: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for field, check in (("name", names.validate_dns1123_subdomain), ("namespace", names.validate_dns1123_label)):
         value, subpath = reference.get(field, ""), f"{path}.{field}"
-        errors += [invalid_value(subpath, value, reason) for reason in check(value)] if value else [required(subpath)]
+        errors += validate_format(value, check, subpath) if value else [required(subpath)]
     return errors
 
 

@@ -11,6 +11,8 @@ from kube32_sim.apis.core.volume import validation
 
 
 class PersistentVolumeStrategy(SpecStrategy):
+    """Write strategy for PersistentVolume objects."""
+
     returns_deleted = True
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
@@ -49,6 +51,8 @@ def _with_default_phase(status: JsonObject) -> JsonObject:
 
 
 class PersistentVolumeClaimStrategy(SpecStrategy):
+    """Write strategy for PersistentVolumeClaim objects."""
+
     returns_deleted = True
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
@@ -82,11 +86,9 @@ class PersistentVolumeClaimStrategy(SpecStrategy):
         return validation.validate_claim_status(obj.get("status") or {})
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        return (
-            []
-            if context.subresource
-            else validation.deprecated_class_warnings(obj) + validation.claim_warnings(obj["spec"])
-        )
+        if context.subresource:
+            return []
+        return validation.deprecated_class_warnings(obj) + validation.claim_warnings(obj["spec"])
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

@@ -15,7 +15,7 @@ from kube32_sim.apis.core.pod.validation.scheduling import validate_node_selecto
 from kube32_sim.apis.core.quota_validation import to_nanos
 from kube32_sim.apis.core.volume.sources import SOURCES, get_sources, validate_sources
 from kube32_sim.apis.default_classes import BETA_STORAGE_CLASS_ANNOTATION
-from kube32_sim.apis.validation import validate_immutable, validate_label_selector
+from kube32_sim.apis.validation import validate_format, validate_immutable, validate_label_selector
 
 ACCESS_MODES = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
 VOLUME_MODES = ("Block", "Filesystem")
@@ -37,7 +37,7 @@ def validate_positive(value: Any, path: str) -> list[FieldError]:
 
 
 def validate_class_name(name: Any, path: str) -> list[FieldError]:
-    return [invalid_value(path, name, reason) for reason in names.validate_dns1123_subdomain(name)] if name else []
+    return validate_format(name, names.validate_dns1123_subdomain, path) if name else []
 
 
 _SNAPSHOT_GROUP = "snapshot.storage.k8s.io"
@@ -155,23 +155,16 @@ def _validate_class_annotation(
 ) -> list[FieldError]:
     """Validate the legacy class annotation, and remove `storageClassName` from `spec` if it may be newly set."""
     name, previous = _get_class_annotation(new), _get_class_annotation(old)
-    if "storageClassName" in old_spec or "storageClassName" not in spec:
-        return _validate_annotation_update(name, previous)
-    if previous is None:
-        spec.pop("storageClassName")
-        return _validate_annotation_update(name, previous)
-    if spec["storageClassName"] == previous:
-        spec.pop("storageClassName")
-        return [] if name is None else _validate_annotation_update(name, previous)
-    return _validate_annotation_update(name, previous)
+    is_newly_set = "storageClassName" in spec and "storageClassName" not in old_spec
+    if is_newly_set and previous in (None, spec["storageClassName"]):
+        del spec["storageClassName"]
+        if name is None:
+            return []
+    return validate_immutable(name or "", previous or "", f"metadata.annotations.{BETA_STORAGE_CLASS_ANNOTATION}")
 
 
 def _get_class_annotation(claim: JsonObject) -> str | None:
     return (claim["metadata"].get("annotations") or {}).get(BETA_STORAGE_CLASS_ANNOTATION)
-
-
-def _validate_annotation_update(name: str | None, previous: str | None) -> list[FieldError]:
-    return validate_immutable(name or "", previous or "", f"metadata.annotations.{BETA_STORAGE_CLASS_ANNOTATION}")
 
 
 def _with_old_size(spec: JsonObject, old_spec: JsonObject) -> JsonObject:
@@ -187,11 +180,9 @@ def _validate_shrink(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Allow a storage request to shrink only to a size that exceeds the current capacity."""
     requested, previous = _nanos(_requested_size(new["spec"])), _nanos(_requested_size(old["spec"]))
     capacity = _nanos(((old.get("status") or {}).get("capacity") or {}).get("storage"))
-    return (
-        [forbidden_field(_SIZE_PATH, "field can not be less than status.capacity")]
-        if requested < previous and requested <= capacity
-        else []
-    )
+    if requested < previous and requested <= capacity:
+        return [forbidden_field(_SIZE_PATH, "field can not be less than status.capacity")]
+    return []
 
 
 def _nanos(size: Any) -> int:

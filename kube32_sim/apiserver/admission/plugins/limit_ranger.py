@@ -70,10 +70,8 @@ def _check_pod(limit_range: JsonObject, spec: JsonObject) -> list[str]:
         for field in ("containers", "initContainers"):
             for container in spec.get(field) or ():
                 resources = container.get("resources") or {}
-                requests, limits = (
-                    parse_resource_list(resources.get("requests")),
-                    parse_resource_list(resources.get("limits")),
-                )
+                requests = parse_resource_list(resources.get("requests"))
+                limits = parse_resource_list(resources.get("limits"))
                 violations += _check_constraints("Container", limit, requests, limits)
     return violations
 
@@ -86,14 +84,10 @@ def _check_claim(limit_range: JsonObject, spec: JsonObject) -> list[str]:
 
 def _check_constraints(kind: str, limit: JsonObject, requests: Amounts, limits: Amounts) -> list[str]:
     violations: list[str] = []
-    for name, enforced in parse_resource_list(limit.get("min")).items():
-        violations += _check_min(
-            f"minimum {name} usage per {kind} is {enforced.text}", enforced, requests.get(name), limits.get(name)
-        )
-    for name, enforced in parse_resource_list(limit.get("max")).items():
-        violations += _check_max(
-            f"maximum {name} usage per {kind} is {enforced.text}", enforced, requests.get(name), limits.get(name)
-        )
+    for field, word, check in (("min", "minimum", _check_min), ("max", "maximum", _check_max)):
+        for name, enforced in parse_resource_list(limit.get(field)).items():
+            prefix = f"{word} {name} usage per {kind} is {enforced.text}"
+            violations += check(prefix, enforced, requests.get(name), limits.get(name))
     for name, enforced in parse_resource_list(limit.get("maxLimitRequestRatio")).items():
         prefix = f"{name} max limit to request ratio per {kind} is {enforced.text}, but"
         violations += _check_ratio(prefix, enforced, requests.get(name), limits.get(name))

@@ -135,11 +135,7 @@ def _check_host_path_volumes(spec: JsonObject) -> str:
 
 
 def _check_host_ports(spec: JsonObject) -> str:
-    violators = [
-        container
-        for container in _iter_containers(spec)
-        if any(port.get("hostPort") for port in container.get("ports") or ())
-    ]
+    violators = [c for c in _iter_containers(spec) if any(port.get("hostPort") for port in c.get("ports") or ())]
     if not violators:
         return ""
     ports = sorted(
@@ -297,9 +293,7 @@ def _select_checks(level: str, version: str) -> tuple[Check, ...]:
 
     If a restricted check is a stricter form of a baseline check, it replaces the baseline check.
     """
-    minor = (
-        _LATEST_MINOR_VERSION if version == "latest" else min(int(version.removeprefix("v1.")), _LATEST_MINOR_VERSION)
-    )
+    minor = _LATEST_MINOR if version == "latest" else min(int(version.removeprefix("v1.")), _LATEST_MINOR)
     sysctls = frozenset[str]().union(*(names for since, names in _SAFE_SYSCTLS.items() if since <= minor))
     types = (*_SE_LINUX_TYPES, "container_engine_t") if minor >= 31 else _SE_LINUX_TYPES
     restricted = level == "restricted"
@@ -333,7 +327,7 @@ def _never_skip(check: Check) -> Check:
     return check
 
 
-_LATEST_MINOR_VERSION = 36
+_LATEST_MINOR = 36
 
 
 PODS = ("", "pods")
@@ -398,12 +392,8 @@ def is_significant_update(new: JsonObject, old: JsonObject) -> bool:
 
 
 def _get_security_labels(namespace: JsonObject | None) -> JsonObject:
-    labels: JsonObject = {
-        key: value
-        for key, value in (((namespace or {}).get("metadata") or {}).get("labels") or {}).items()
-        if key.startswith(_LABEL_PREFIX)
-    }
-    return labels
+    labels = ((namespace or {}).get("metadata") or {}).get("labels") or {}
+    return {key: value for key, value in labels.items() if key.startswith(_LABEL_PREFIX)}
 
 
 def _validate_labels(labels: JsonObject) -> list[FieldError]:

@@ -35,18 +35,14 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
     if resolved is not None and not class_name:
         spec["priorityClassName"] = resolved["metadata"]["name"]
     value = resolved.get("value", 0) if resolved is not None else 0
-    policy = (
-        resolved.get("preemptionPolicy", _PREEMPT_LOWER_PRIORITY) if resolved is not None else _PREEMPT_LOWER_PRIORITY
-    )
-    _set_or_reject(spec, "priority", value, f"the integer value of priority ({spec.get('priority')})", obj, context)
+    policy = (resolved or {}).get("preemptionPolicy", _PREEMPT_LOWER_PRIORITY)
+    _set_or_reject("priority", value, f"the integer value of priority ({spec.get('priority')})", obj, context)
     subject = f"the string value of PreemptionPolicy ({spec.get('preemptionPolicy')})"
-    _set_or_reject(spec, "preemptionPolicy", policy, subject, obj, context)
+    _set_or_reject("preemptionPolicy", policy, subject, obj, context)
 
 
-def _set_or_reject(
-    spec: JsonObject, field: str, value: Any, subject: str, obj: JsonObject, context: WriteContext
-) -> None:
-    if spec.setdefault(field, value) != value:
+def _set_or_reject(field: str, value: Any, subject: str, obj: JsonObject, context: WriteContext) -> None:
+    if obj["spec"].setdefault(field, value) != value:
         raise forbidden_error(context, obj, f"{subject} {_MISMATCH_MESSAGE} {value} from the given PriorityClass name")
 
 

@@ -61,11 +61,8 @@ def _compute_usage_delta(
     quota: JsonObject, requested: ResourceList, old: JsonObject | None, context: WriteContext
 ) -> ResourceList:
     """Return the increase in usage over the old object, omitting resources that did not grow."""
-    old_usage = (
-        {}
-        if old is None
-        else scoped_usage(quota.get("spec") or {}, requested, context.resource_type.group_resource, old)
-    )
+    group_resource = context.resource_type.group_resource
+    old_usage = {} if old is None else scoped_usage(quota.get("spec") or {}, requested, group_resource, old)
     delta = {name: sub(amount, old_usage.get(name, ZERO)) for name, amount in requested.items()}
     return {name: amount for name, amount in delta.items() if amount.nanos > 0}
 

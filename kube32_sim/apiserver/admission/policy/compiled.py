@@ -54,14 +54,8 @@ def find_params(
     params = _select_params(resource_type, reference, param_namespace, cluster)
     if not params and reference.get("parameterNotFoundAction") == "Deny":
         raise PolicyConfigurationError("no params found for policy binding with `Deny` parameterNotFoundAction")
-    return [
-        {
-            "apiVersion": resource_type.api_version,
-            "kind": resource_type.kind,
-            **conversion.from_storage_version(resource_type, obj),
-        }
-        for obj in params
-    ]
+    type_meta = {"apiVersion": resource_type.api_version, "kind": resource_type.kind}
+    return [{**type_meta, **conversion.from_storage_version(resource_type, obj)} for obj in params]
 
 
 def _resolve_namespace(resource_type: ResourceType, reference: JsonObject, namespace: str) -> str:
@@ -114,14 +108,14 @@ class CommonPolicyFields(NamedTuple):
     """Constructor arguments for a `Policy`, and the compiler for its remaining expressions."""
 
     fields: JsonObject
-    scope: ExpressionCompiler
+    compiler: ExpressionCompiler
 
 
 def compile_common_fields(obj: JsonObject) -> CommonPolicyFields:
     """Compile the fields that validating and mutating policies share."""
     spec = obj["spec"]
     params, fail_open = spec.get("paramKind"), spec.get("failurePolicy") == "Ignore"
-    scope = ExpressionCompiler(params=params is not None, composed=True)
+    compiler = ExpressionCompiler(params=params is not None, composed=True)
     fields = {
         "name": obj["metadata"]["name"],
         "matcher": build_policy_matcher(spec["matchConstraints"]),
@@ -131,10 +125,10 @@ def compile_common_fields(obj: JsonObject) -> CommonPolicyFields:
             spec.get("matchConditions") or (), params=params is not None, fail_open=fail_open
         ),
         "variables": {
-            item["name"]: scope.add(item["name"], item["expression"]) for item in spec.get("variables") or ()
+            item["name"]: compiler.add(item["name"], item["expression"]) for item in spec.get("variables") or ()
         },
     }
-    return CommonPolicyFields(fields, scope)
+    return CommonPolicyFields(fields, compiler)
 
 
 def compile_binding(obj: JsonObject) -> Binding:
@@ -182,15 +176,11 @@ def find_invocations(
     for policy, bindings in policies:
         try:
             resource_type = policy.matcher.match_type(request, equivalents, request.cluster)
-            param_type = (
-                None
-                if policy.param_kind is None or resource_type is None
-                else resolve_param_kind(policy.param_kind, request.table)
-            )
+            if resource_type is None:
+                continue
+            param_type = None if policy.param_kind is None else resolve_param_kind(policy.param_kind, request.table)
         except (ApiError, PolicyConfigurationError) as error:
             yield PolicyFailure(policy, None, f"failed to configure policy: {_error_message(error)}")
-            continue
-        if resource_type is None:
             continue
         for binding in bindings:
             try:

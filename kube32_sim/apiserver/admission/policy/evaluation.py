@@ -158,15 +158,8 @@ class Evaluation:
         request = self._request
         self._authorizer_value = AuthorizerValue(request.user, self._authorizer)
         resource_type, namespace = request.resource_type, namespace_name(request)
-        attributes = Attributes(
-            "",
-            resource_type.group,
-            resource_type.version,
-            resource_type.plural,
-            request.subresource,
-            namespace,
-            request.name,
-        )
+        gvr = resource_type.group, resource_type.version, resource_type.plural
+        attributes = Attributes("", *gvr, request.subresource, namespace, request.name)
         self._values["authorizer"] = self._authorizer_value.as_opaque()
         self._values["authorizer.requestResource"] = self._authorizer_value.request_resource(attributes)
         self._activation = None
@@ -197,10 +190,10 @@ class MatchConditions:
     """
 
     def __init__(self, conditions: Sequence[JsonObject], *, params: bool = False, fail_open: bool = False) -> None:
-        scope = ExpressionCompiler(params=params)
+        compiler = ExpressionCompiler(params=params)
         self._fail_open = fail_open
         self._expressions: list[Expression] = [
-            scope.compile(condition["expression"], returns=(BOOL,)) for condition in conditions
+            compiler.compile(condition["expression"], returns=(BOOL,)) for condition in conditions
         ]
 
     def match(self, evaluation: Evaluation) -> bool:

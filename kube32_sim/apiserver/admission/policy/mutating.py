@@ -67,17 +67,10 @@ def _find_atomic_paths(shape: Shape, value: Any, path: str) -> list[str]:
     if effective_kind(shape, value) == LEAF:
         return [path]
     if isinstance(value, dict):
-        return [
-            atomic
-            for name, item in value.items()
-            for atomic in _find_atomic_paths(child_shape(shape, name), item, f"{path}.{name}")
-        ]
-    item_shape = shape.item or FREE_SHAPE
-    return [
-        atomic
-        for index, item in enumerate(value)
-        for atomic in _find_atomic_paths(item_shape, item, f"{path}[{index}]")
-    ]
+        children = [(child_shape(shape, name), item, f"{path}.{name}") for name, item in value.items()]
+    else:
+        children = [(shape.item or FREE_SHAPE, item, f"{path}[{index}]") for index, item in enumerate(value)]
+    return [atomic for child in children for atomic in _find_atomic_paths(*child)]
 
 
 def apply_operations(resource_type: ResourceType, obj: JsonObject, value: Any) -> JsonObject:
@@ -156,13 +149,13 @@ class MutatingPolicy(Policy):
 
 def compile_mutating(obj: JsonObject) -> MutatingPolicy:
     """Compile a stored MutatingAdmissionPolicy."""
-    fields, scope = compile_common_fields(obj)
+    fields, compiler = compile_common_fields(obj)
     spec = obj["spec"]
     mutations = []
     for mutation in spec.get("mutations") or ():
         kind = mutation["patchType"]
         source = mutation[PATCH_FIELDS[kind]]["expression"]
-        mutations.append(Mutation(kind, scope.compile(source, returns=(RETURN_TYPES[kind],), patch=True)))
+        mutations.append(Mutation(kind, compiler.compile(source, returns=(RETURN_TYPES[kind],), patch=True)))
     return MutatingPolicy(**fields, mutations=mutations, reinvoke=spec.get("reinvocationPolicy") == "IfNeeded")
 
 
@@ -237,10 +230,8 @@ def _apply_mutations(invocation: Invocation, request: AdmissionRequest, authoriz
 
 def _apply(mutation: Mutation, invocation: Invocation, request: AdmissionRequest, authorizer: Authorizer) -> None:
     """Apply one mutation. Raise ExpressionError if it fails, or ApiError if the result cannot be decoded."""
-    resource_type, obj = (
-        request.object_type(invocation.resource_type),
-        request.versioned_object(invocation.resource_type),
-    )
+    resource_type = request.object_type(invocation.resource_type)
+    obj = request.versioned_object(invocation.resource_type)
     if obj is None:
         return
     value = _create_evaluation(invocation, request, authorizer).value(mutation.expression)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from functools import cache
+from itertools import product
 from typing import Any
 
 from kube32_sim.apimachinery import schema
@@ -41,10 +42,10 @@ def type_warnings(policy: JsonObject, table: ResourceTable) -> list[JsonObject]:
     """Return the ExpressionWarnings for a policy's validations."""
     spec = policy["spec"]
     params = _params_cel_type(spec.get("paramKind"), table)
-    scopes = [
+    compilers = [
         (
             f"{resource_type.group}/{resource_type.version}, Kind={resource_type.kind}",
-            _build_scope(resource_type, params, spec),
+            _build_compiler(resource_type, params, spec),
         )
         for resource_type in _find_types_to_check(spec, table)
     ]
@@ -52,20 +53,20 @@ def type_warnings(policy: JsonObject, table: ResourceTable) -> list[JsonObject]:
     for index, validation in enumerate(spec.get("validations") or ()):
         for field in ("expression", "messageExpression"):
             source = validation.get(field)
-            errors = [(name, scope.compile(source).compile_error) for name, scope in scopes] if source else []
+            errors = [(name, compiler.compile(source).compile_error) for name, compiler in compilers] if source else []
             messages = [f"{name}: {error.removeprefix('compilation failed: ')}\n" for name, error in errors if error]
             if messages:
                 warnings.append({"fieldRef": f"spec.validations[{index}].{field}", "warning": "\n".join(messages)})
     return warnings
 
 
-def _build_scope(resource_type: ResourceType, params: CelType | None, spec: JsonObject) -> ExpressionCompiler:
+def _build_compiler(resource_type: ResourceType, params: CelType | None, spec: JsonObject) -> ExpressionCompiler:
     kind = _resource_cel_type(resource_type)
     types = {"object": kind, "oldObject": kind, **({"params": params} if params is not None else {})}
-    scope = ExpressionCompiler(params=params is not None, composed=True, types=types)
+    compiler = ExpressionCompiler(params=params is not None, composed=True, types=types)
     for variable in spec.get("variables") or ():
-        scope.add(variable["name"], variable["expression"])
-    return scope
+        compiler.add(variable["name"], variable["expression"])
+    return compiler
 
 
 def _find_types_to_check(spec: JsonObject, table: ResourceTable) -> list[ResourceType]:
@@ -88,10 +89,7 @@ def _expand_rule(rule: JsonObject) -> Iterator[tuple[str, str, str]]:
     if any("*" in name for name in (*groups, *versions)):
         return
     plurals = [name for name in rule.get("resources") or () if "*" not in name and "/" not in name]
-    for group in sorted(groups):
-        for version in sorted(versions):
-            for plural in sorted(plurals):
-                yield group, version, plural
+    yield from product(sorted(groups), sorted(versions), sorted(plurals))
 
 
 def _params_cel_type(kind: JsonObject | None, table: ResourceTable) -> CelType | None:

@@ -59,22 +59,17 @@ class Denial(NamedTuple):
 
 def compile_validating(obj: JsonObject) -> ValidatingPolicy:
     """Compile a stored ValidatingAdmissionPolicy."""
-    fields, scope = compile_common_fields(obj)
+    fields, compiler = compile_common_fields(obj)
     spec = obj["spec"]
     validations = []
     for item in spec.get("validations") or ():
         source, message_source = item["expression"], item.get("messageExpression")
         fallback = item.get("message", "").strip() or f"failed expression: {source.strip()}"
-        validations.append(
-            Validation(
-                scope.compile(source, returns=(BOOL,)),
-                scope.compile(message_source, returns=(STRING,), authorizer=False) if message_source else None,
-                fallback,
-                item.get("reason") or "Invalid",
-            )
-        )
+        expression = compiler.compile(source, returns=(BOOL,))
+        message = compiler.compile(message_source, returns=(STRING,), authorizer=False) if message_source else None
+        validations.append(Validation(expression, message, fallback, item.get("reason") or "Invalid"))
     annotations = [
-        scope.compile(item["valueExpression"], returns=(STRING, NULL)) for item in spec.get("auditAnnotations") or ()
+        compiler.compile(item["valueExpression"], returns=(STRING, NULL)) for item in spec.get("auditAnnotations") or ()
     ]
     return ValidatingPolicy(**fields, validations=validations, annotations=annotations)
 

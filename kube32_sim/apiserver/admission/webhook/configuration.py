@@ -97,7 +97,7 @@ class WebhookConfigurations:
         self._table = table
         self._configurations = {stored.name: compile_webhooks(stored.object()) for stored in store.list(group_resource)}
         self._cache: dict[tuple[ResourceType, str, str], Sequence[Webhook]] = {}
-        self._table_version = table.changed
+        self._table_version = table.generation
         self.equivalents = EquivalentResourceMapper(table)
         self._sort()
         self.stop = store.subscribe(self._on_event, [group_resource])
@@ -118,22 +118,13 @@ class WebhookConfigurations:
 
     def find(self, resource_type: ResourceType, subresource: str, operation: str) -> Sequence[Webhook]:
         """Return the webhooks whose rules could match. Selectors and conditions are checked per request."""
-        if self._table_version != self._table.changed:
-            self._table_version = self._table.changed
+        if self._table_version != self._table.generation:
+            self._table_version = self._table.generation
             self._cache.clear()
-        hooks = self._cache.get((resource_type, subresource, operation))
+        key = (resource_type, subresource, operation)
+        hooks = self._cache.get(key)
         if hooks is None:
-            hooks = self._cache[resource_type, subresource, operation] = self._filter_by_rules(
-                resource_type, subresource, operation
-            )
+            eligible = () if resource_type.group_resource in EXEMPT_RESOURCES else self._all
+            hooks = tuple(hook for hook in eligible if hook.matcher.could_match(*key, self.equivalents))
+            self._cache[key] = hooks
         return hooks
-
-    def _filter_by_rules(self, resource_type: ResourceType, subresource: str, operation: str) -> Sequence[Webhook]:
-        if resource_type.group_resource in EXEMPT_RESOURCES:
-            return ()
-        candidates = (
-            hook
-            for hook in self._all
-            if hook.matcher.could_match(resource_type, subresource, operation, self.equivalents)
-        )
-        return tuple(candidates)

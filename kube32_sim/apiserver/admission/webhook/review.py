@@ -100,7 +100,7 @@ def _decode_review(data: bytes) -> JsonObject:
     except jsontext.JsonError as error:
         raise _call_error(f"couldn't get version/kind; json parse error: {error}") from None
     if not isinstance(review, dict):
-        raise _call_error("couldn't get version/kind; json parse error: json: the response is not an object")
+        raise _call_error("couldn't get version/kind; json parse error: json: cannot unmarshal a non-object")
     for name, go_name in (("kind", "Kind"), ("apiVersion", "apiVersion")):
         if not isinstance(review.get(name), str) or not review[name]:
             raise _call_error(

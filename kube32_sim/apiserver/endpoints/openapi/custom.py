@@ -79,16 +79,8 @@ def get_published_versions(crd: JsonObject) -> dict[GroupVersionKind, PublishedV
 
 def from_resource_type(resource_type: ResourceType) -> PublishedVersion:
     """Return a schemaless PublishedVersion for a custom resource type that has no stored CRD."""
-    return PublishedVersion(
-        resource_type.group,
-        resource_type.version,
-        resource_type.kind,
-        resource_type.list_kind,
-        resource_type.plural,
-        None,
-        False,
-        "",
-    )
+    gvk = resource_type.group, resource_type.version, resource_type.kind
+    return PublishedVersion(*gvk, resource_type.list_kind, resource_type.plural, None, False, "")
 
 
 def _is_rejected(crd: JsonObject) -> bool:
@@ -138,11 +130,7 @@ def _build_object_schema(published: PublishedVersion, openapi_version: OpenAPIVe
         return bare
     if openapi_version == 2:
         result = _to_v2(result)
-    result["properties"] = {
-        **result.get("properties", {}),
-        **_build_type_meta(),
-        "metadata": _build_metadata_schema(OBJECT_META, openapi_version),
-    }
+    _add_object_fields(result, openapi_version)
     _add_embedded(result, openapi_version)
     return {**result, **gvk_extension}
 
@@ -178,6 +166,11 @@ def _descriptions() -> Mapping[str, str]:
         OBJECT_META: pod["metadata"]["description"],
         LIST_META: listing["metadata"]["description"],
     }
+
+
+def _add_object_fields(schema: JsonObject, openapi_version: OpenAPIVersion) -> None:
+    metadata = _build_metadata_schema(OBJECT_META, openapi_version)
+    schema["properties"] = {**schema.get("properties", {}), **_build_type_meta(), "metadata": metadata}
 
 
 def _build_type_meta() -> JsonObject:
@@ -261,9 +254,5 @@ def _add_embedded(schema: JsonObject, openapi_version: OpenAPIVersion) -> None:
             _add_embedded(schema[name], openapi_version)
     if not schema.get(_EMBEDDED) or (openapi_version == 2 and schema.get(_PRESERVE_UNKNOWN_FIELDS)):
         return
-    schema["properties"] = {
-        **schema.get("properties", {}),
-        **_build_type_meta(),
-        "metadata": _build_metadata_schema(OBJECT_META, openapi_version),
-    }
+    _add_object_fields(schema, openapi_version)
     schema["required"] = list(dict.fromkeys((*schema.get("required", ()), "kind", "apiVersion")))

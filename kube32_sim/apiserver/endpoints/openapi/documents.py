@@ -65,6 +65,8 @@ class CRDSource(Protocol):
 
 
 class EmptyCRDSource:
+    """A `CRDSource` that has no CRDs."""
+
     def all(self) -> Mapping[Hashable, Callable[[], JsonObject]]:
         return {}
 
@@ -87,9 +89,9 @@ class DocumentCache:
     def refresh(self) -> None:
         """Invalidate outdated documents. Call this before reading from the cache."""
         stored = self._crds.all()
-        if self._table_version == self._table.changed and self._revisions.keys() == stored.keys():
+        if self._table_version == self._table.generation and self._revisions.keys() == stored.keys():
             return
-        self._table_version = self._table.changed
+        self._table_version = self._table.generation
         previous = self._revisions
         self._revisions = {
             key: previous[key] if key in previous else get_published_versions(load()) for key, load in stored.items()
@@ -142,20 +144,9 @@ class DocumentCache:
                 yield f"apis/{group}", group.encode()
         for group, version in self._group_versions():
             resource_types = self._table.resource_types(group, version)
-            source = [
-                (
-                    resource_type.schema,
-                    resource_type.plural,
-                    resource_type.kind,
-                    resource_type.namespaced,
-                    resource_type.verbs,
-                )
-                for resource_type in resource_types
-            ]
+            source = [(item.schema, item.plural, item.kind, item.namespaced, item.verbs) for item in resource_types]
             subs = [
-                (resource_type.plural, sub.name, sub.verbs, sub.kind)
-                for resource_type in resource_types
-                for sub in resource_type.subresources
+                (item.plural, sub.name, sub.verbs, sub.kind) for item in resource_types for sub in item.subresources
             ]
             custom = [published.hash for published in self._published(group, version)]
             name = f"apis/{group}/{version}" if group else f"api/{version}"
@@ -164,11 +155,8 @@ class DocumentCache:
     def _group_versions(self) -> list[tuple[str, str]]:
         """Return every group version that is served or has a published CRD schema."""
         served = [(group, version) for group, versions in groups_in_order(self._table).items() for version in versions]
-        return list(
-            dict.fromkeys(
-                [*served, *sorted((published.group, published.version) for published in self._custom.values())]
-            )
-        )
+        custom = sorted((published.group, published.version) for published in self._custom.values())
+        return list(dict.fromkeys(served + custom))
 
     def _published(self, group: str, version: str) -> list[PublishedVersion]:
         versions = {kind: published for kind, published in self._custom.items() if kind[:2] == (group, version)}
@@ -210,9 +198,7 @@ class DocumentCache:
             path, entry = _build_discovery_path(2, name, name.partition("/")[2])
             paths[path] = entry
         for group, version in dict.fromkeys(
-            (resource_type.group, resource_type.version)
-            for resource_type in resource_types
-            if has_definition(resource_type)
+            (item.group, item.version) for item in resource_types if has_definition(item)
         ):
             path = f"/apis/{group}/{version}/" if group else f"/api/{version}/"
             paths[path] = _build_resource_list_path(2, group, version)
@@ -244,13 +230,8 @@ def _build_discovery_path(openapi_version: OpenAPIVersion, name: str, group: str
     elif name == "apis":
         args = ("getAPIVersions", name, "get available API versions", _GROUPS, RESPONSE_MEDIA_TYPES)
     else:
-        args = (
-            f"get{camel_case_group(group)}APIGroup",
-            format_tag(group),
-            "get information of a group",
-            _GROUP,
-            RESPONSE_MEDIA_TYPES,
-        )
+        operation = f"get{camel_case_group(group)}APIGroup"
+        args = (operation, format_tag(group), "get information of a group", _GROUP, RESPONSE_MEDIA_TYPES)
     return f"/{name}/", operations.build_get_path(*args)
 
 

@@ -63,22 +63,15 @@ def describe(resource_type: ResourceType, verb: str, sub: Subresource | None, *,
     }[verb]
 
 
-def operation_id(
-    resource_type: ResourceType,
-    verb: str,
-    sub: Subresource | None = None,
-    *,
-    all_namespaces: bool = False,
-    connect: str = "",
-    has_subpath: bool = False,
-) -> str:
-    """Return a globally unique operationId. `connect` is the HTTP method of a connect operation."""
+def _operation_id(op: _Route) -> str:
+    """Return a globally unique operationId."""
+    resource_type, verb, sub, all_namespaces = op.resource_type, op.verb, op.sub, op.all_namespaces
     group = f"{camel_case_group(resource_type.group)}{upper_first(resource_type.version)}"
     scope = "Namespaced" if resource_type.namespaced and not all_namespaces else ""
     suffix = upper_first(sub.name) if sub else ""
-    if connect:
-        suffix += "WithPath" if has_subpath else ""
-        return f"connect{group}{upper_first(connect)}{scope}{resource_type.kind}{suffix}"
+    if op.connect:
+        suffix += "WithPath" if op.has_subpath else ""
+        return f"connect{group}{upper_first(op.method)}{scope}{resource_type.kind}{suffix}"
     if verb == "watchlist":
         return f"watch{group}{scope}{resource_type.kind}List{'ForAllNamespaces' if all_namespaces else ''}"
     if all_namespaces:
@@ -209,19 +202,14 @@ _STRATEGIC = "application/strategic-merge-patch+json"
 _APPLY = "application/apply-patch+yaml"
 _CONNECT_SUBRESOURCES = frozenset(("exec", "attach", "portforward", "proxy"))
 _PROXY_METHODS = ("delete", "get", "head", "options", "patch", "post", "put")
-_CODES = {
-    "create": ("200", "201", "202"),
-    "update": ("200", "201"),
-    "patch": ("200", "201"),
-    "delete": ("200", "202"),
-}
+_CODES = {"create": ("200", "201", "202"), "update": ("200", "201"), "patch": ("200", "201"), "delete": ("200", "202")}
 _STATUS_DESCRIPTIONS = {"200": "OK", "201": "Created", "202": "Accepted", "401": "Unauthorized"}
 _FINALIZED_KINDS = ("CustomResourceDefinition", "Namespace")
 _ACTIONS = {"create": "post", "update": "put"}
 
 
 @dataclass(frozen=True, slots=True)
-class _Op:
+class _Route:
     """An HTTP method on a resource path. `connect` marks exec, attach, portforward and proxy."""
 
     method: str
@@ -267,7 +255,7 @@ class OperationBuilder:
             result |= {"consumes": list(media_types), "produces": list(media_types), "schemes": ["https"]}
         return {"get": result}
 
-    def _build_path_item(self, path_parameters: tuple[Parameter, ...], operations: Sequence[_Op]) -> JsonObject:
+    def _build_path_item(self, path_parameters: tuple[Parameter, ...], operations: Sequence[_Route]) -> JsonObject:
         shared = find_common_parameters([op.query for op in operations])
         entry: JsonObject = {op.method: self._operation(op, shared) for op in operations}
         parameters = sorted((*path_parameters, *shared), key=lambda param: param.name)
@@ -283,20 +271,13 @@ class OperationBuilder:
         kind: JsonObject = {"type": parameter.kind, "uniqueItems": True}
         return {**fields, "schema": kind} if self.openapi_version == 3 else {**fields, **kind}
 
-    def _operation(self, op: _Op, shared: Sequence[Parameter]) -> JsonObject:
+    def _operation(self, op: _Route, shared: Sequence[Parameter]) -> JsonObject:
         method = op.method if op.connect else ""
         response_schema = self._response_schema(op)
         query = sorted((param for param in op.query if param not in shared), key=lambda param: param.name)
         operation: JsonObject = {
             "description": describe(op.resource_type, op.verb, op.sub, connect=method),
-            "operationId": operation_id(
-                op.resource_type,
-                op.verb,
-                op.sub,
-                all_namespaces=op.all_namespaces,
-                connect=method,
-                has_subpath=op.has_subpath,
-            ),
+            "operationId": _operation_id(op),
             "parameters": [self._parameter(param) for param in query],
             "responses": self._responses(_CODES.get(op.verb, ("200",)), response_schema, _response_media_types(op)),
             "tags": [format_tag(op.resource_type.group, op.resource_type.version)],
@@ -306,7 +287,7 @@ class OperationBuilder:
         self._add_body(operation, op)
         return operation
 
-    def _add_body(self, operation: JsonObject, op: _Op) -> None:
+    def _add_body(self, operation: JsonObject, op: _Route) -> None:
         """Add the request body to an operation, and for v2 also its media types."""
         request_schema = self._request_schema(op)
         consumes = _patch_types(op.resource_type) if op.verb == "patch" and not op.connect else ("*/*",)
@@ -321,7 +302,7 @@ class OperationBuilder:
             body = {"name": "body", "in": "body", "schema": request_schema}
             operation["parameters"].insert(0, {**body, "required": True} if required else body)
 
-    def _request_schema(self, op: _Op) -> JsonObject | None:
+    def _request_schema(self, op: _Route) -> JsonObject | None:
         if op.connect or op.is_watch:
             return None
         if op.verb in ("create", "update"):
@@ -329,7 +310,7 @@ class OperationBuilder:
         key = {"patch": PATCH, "delete": DELETE_OPTIONS, "deletecollection": DELETE_OPTIONS}.get(op.verb)
         return None if key is None else self._ref(key)
 
-    def _response_schema(self, op: _Op) -> JsonObject:
+    def _response_schema(self, op: _Route) -> JsonObject:
         if op.connect or (op.sub is not None and op.sub.name == "log"):
             return {"type": "string"}
         if op.is_watch:
@@ -352,76 +333,66 @@ class OperationBuilder:
         return {"$ref": REF_PREFIX[self.openapi_version] + key}
 
 
-_Path = tuple[str, tuple[str, ...], list[_Op]]  # path, path parameter names, operations
+_Path = tuple[str, tuple[str, ...], list[_Route]]  # path, path parameter names, operations
 
 
 def _iter_paths(resource_type: ResourceType) -> Iterable[_Path]:
+    verbs = resource_type.verbs
     scope = ("namespace",) if resource_type.namespaced else ()
     namespace = "{namespace}" if resource_type.namespaced else ""
     item, item_params = build_path(resource_type, namespace, "{name}"), ("name", *scope)
     lists = (("list", "get"), ("create", "post"), ("deletecollection", "delete"))
-    yield (
-        build_path(resource_type, namespace),
-        scope,
-        [_Op(method, verb, resource_type) for verb, method in lists if verb in resource_type.verbs],
-    )
+    operations = [_Route(method, verb, resource_type) for verb, method in lists if verb in verbs]
+    yield build_path(resource_type, namespace), scope, operations
     objects = ("get", "update", "patch", "delete")
-    yield (
-        item,
-        item_params,
-        [_Op(METHODS[verb], verb, resource_type) for verb in objects if verb in resource_type.verbs],
-    )
-    if resource_type.namespaced and "list" in resource_type.verbs:
-        yield build_path(resource_type), (), [_Op("get", "list", resource_type, all_namespaces=True)]
-    if "watch" in resource_type.verbs and not _is_custom(resource_type):
+    yield (item, item_params, [_Route(METHODS[verb], verb, resource_type) for verb in objects if verb in verbs])
+    if resource_type.namespaced and "list" in verbs:
+        yield build_path(resource_type), (), [_Route("get", "list", resource_type, all_namespaces=True)]
+    if "watch" in verbs and not _is_custom(resource_type):
         yield from _iter_watch_paths(resource_type, item, item_params)
     for sub in resource_type.subresources:
         yield f"{item}/{sub.name}", item_params, _subresource_operations(resource_type, sub)
         if sub.name == "proxy":
-            yield (
-                f"{item}/proxy/{{path}}",
-                (*item_params, "path"),
-                _subresource_operations(resource_type, sub, has_subpath=True),
-            )
+            operations = _subresource_operations(resource_type, sub, has_subpath=True)
+            yield f"{item}/proxy/{{path}}", (*item_params, "path"), operations
 
 
 def _iter_watch_paths(resource_type: ResourceType, item: str, item_params: tuple[str, ...]) -> Iterable[_Path]:
     """Yield the deprecated `/watch/` paths, which only built-in resources have."""
     base = build_path(resource_type).removesuffix(f"/{resource_type.plural}")
-    yield item.replace(base, f"{base}/watch", 1), item_params, [_Op("get", "watch", resource_type)]
-    yield (
-        f"{base}/watch/{resource_type.plural}",
-        (),
-        [_Op("get", "watchlist", resource_type, all_namespaces=resource_type.namespaced)],
-    )
+    yield item.replace(base, f"{base}/watch", 1), item_params, [_Route("get", "watch", resource_type)]
+    watch_all = _Route("get", "watchlist", resource_type, all_namespaces=resource_type.namespaced)
+    yield f"{base}/watch/{resource_type.plural}", (), [watch_all]
     if resource_type.namespaced:
         path = f"{base}/watch/namespaces/{{namespace}}/{resource_type.plural}"
-        yield path, ("namespace",), [_Op("get", "watchlist", resource_type)]
+        yield path, ("namespace",), [_Route("get", "watchlist", resource_type)]
 
 
-def _subresource_operations(resource_type: ResourceType, sub: Subresource, *, has_subpath: bool = False) -> list[_Op]:
+def _subresource_operations(
+    resource_type: ResourceType, sub: Subresource, *, has_subpath: bool = False
+) -> list[_Route]:
     connect = sub.name in _CONNECT_SUBRESOURCES
     if sub.name == "proxy":
         return [
-            _Op(method, "get", resource_type, sub, connect=True, has_subpath=has_subpath) for method in _PROXY_METHODS
+            _Route(method, "get", resource_type, sub, connect=True, has_subpath=has_subpath)
+            for method in _PROXY_METHODS
         ]
-    return [_Op(METHODS[verb], "get" if connect else verb, resource_type, sub, connect=connect) for verb in sub.verbs]
+    return [
+        _Route(METHODS[verb], "get" if connect else verb, resource_type, sub, connect=connect) for verb in sub.verbs
+    ]
 
 
 def _is_custom(resource_type: ResourceType) -> bool:
-    return resource_type.names_in_list
+    return resource_type.unstructured
 
 
 def _returns_deleted(resource_type: ResourceType) -> bool:
     """Return whether upstream's OpenAPI declares that a delete returns the object rather than a Status."""
-    return (
-        resource_type.strategy is not None
-        and resource_type.strategy.returns_deleted
-        and resource_type.kind not in _FINALIZED_KINDS
-    )
+    strategy = resource_type.strategy
+    return strategy is not None and strategy.returns_deleted and resource_type.kind not in _FINALIZED_KINDS
 
 
-def _response_media_types(op: _Op) -> tuple[str, ...]:
+def _response_media_types(op: _Route) -> tuple[str, ...]:
     if op.connect:
         return ("*/*",)
     if op.sub is not None and op.sub.name == "log":

@@ -112,14 +112,13 @@ def _encode_schema(schema: JsonObject) -> bytes:
     if "items" in schema:
         parts.append(put_bytes(_ITEMS, put_bytes(1, _encode_schema(schema["items"]))))
     if "properties" in schema:
-        properties: Mapping[str, JsonObject] = schema["properties"]
-        parts.append(
-            put_bytes(
-                _PROPERTIES, _encode_named_entries((name, _encode_schema(value)) for name, value in properties.items())
-            )
-        )
+        parts.append(put_bytes(_PROPERTIES, _encode_schemas(schema["properties"])))
     parts.append(_encode_extensions(_EXTENSION, schema))
     return b"".join(parts)
+
+
+def _encode_schemas(schemas: Mapping[str, JsonObject]) -> bytes:
+    return _encode_named_entries((name, _encode_schema(schema)) for name, schema in schemas.items())
 
 
 def _encode_parameter(parameter: JsonObject) -> bytes:
@@ -189,19 +188,13 @@ def _encode_security(document: JsonObject) -> bytes:
 def encode(document: JsonObject) -> bytes:
     """Encode an OpenAPI v2 document as a Document message."""
     info = document["info"]
-    definitions: Mapping[str, JsonObject] = document["definitions"]
-    paths: Mapping[str, JsonObject] = document["paths"]
+    paths = ((name, _encode_path(item)) for name, item in document["paths"].items())
     return b"".join(
         (
             put_bytes(_SWAGGER, document["swagger"]),
             put_bytes(_INFO, put_bytes(_TITLE, info["title"]) + put_bytes(_VERSION, info["version"])),
-            put_bytes(
-                _PATHS, _encode_named_entries(((name, _encode_path(item)) for name, item in paths.items()), _PATH)
-            ),
-            put_bytes(
-                _DEFINITIONS,
-                _encode_named_entries((name, _encode_schema(value)) for name, value in definitions.items()),
-            ),
+            put_bytes(_PATHS, _encode_named_entries(paths, _PATH)),
+            put_bytes(_DEFINITIONS, _encode_schemas(document["definitions"])),
             _encode_security(document),
         )
     )

@@ -171,11 +171,6 @@ def field_enum(group: str, kind: str, name: str) -> list[str] | None:
     return FIELD_ENUMS.get((kind, name)) or FIELD_ENUMS.get((f"{group}.{kind}", name))
 
 
-def get_item_enum(kind: str, name: str) -> list[str] | None:
-    """Return the enum values of a list field's items, or None."""
-    return ITEM_ENUMS.get((kind, name))
-
-
 OpenAPIVersion = Literal[2, 3]
 
 REF_PREFIX: dict[OpenAPIVersion, str] = {2: "#/definitions/", 3: "#/components/schemas/"}
@@ -280,7 +275,7 @@ def _add_enum(converted: JsonObject, struct: GoStruct, name: str) -> None:
     if values is not None:
         converted["enum"] = values
     else:
-        values = get_item_enum(struct.name, name)
+        values = ITEM_ENUMS.get((struct.name, name))
         if values is None:
             return
         converted["items"]["enum"] = values

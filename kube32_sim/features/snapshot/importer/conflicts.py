@@ -50,12 +50,8 @@ _BOOTSTRAP_NAMES: Mapping[GroupResource, str] = {
 }
 """Created in every namespace."""
 _RBAC_BOOTSTRAP_LABEL = ("rbac.authorization.k8s.io", "kubernetes.io/bootstrapping", "rbac-defaults")
-_ADDRESSES, _EVENTS, _NODES, _LEASES = (
-    ("networking.k8s.io", "ipaddresses"),
-    ("", "events"),
-    ("", "nodes"),
-    ("coordination.k8s.io", "leases"),
-)
+_EVENTS, _NODES = ("", "events"), ("", "nodes")
+_ADDRESSES, _LEASES = ("networking.k8s.io", "ipaddresses"), ("coordination.k8s.io", "leases")
 _LEASE_NAMESPACE = "kube-node-lease"
 
 

@@ -11,8 +11,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 import orjson
-from kube32_controllers.daemonset import HASH_LABEL as DAEMON_HASH
-from kube32_controllers.deployment.controller import HASH_LABEL as DEPLOYMENT_HASH
+from kube32_controllers.daemonset import HASH_LABEL as DAEMON_HASH_LABEL
+from kube32_controllers.deployment.controller import HASH_LABEL as DEPLOYMENT_HASH_LABEL
 from kube32_controllers.util.pod_control import get_controller_ref, template_hash
 
 from kube32_sim.apimachinery.resources import ResourceType
@@ -65,7 +65,7 @@ class WorkloadConverter:
         elif resource_type.group_resource == REVISIONS:
             controller = get_controller_ref(obj)
             if controller is not None:
-                label = (metadata.get("labels") or {}).get(DAEMON_HASH, "")
+                label = (metadata.get("labels") or {}).get(DAEMON_HASH_LABEL, "")
                 latest = self._latest_revisions.get(controller["uid"], (-1, ""))
                 self._latest_revisions[controller["uid"]] = max(latest, (int(obj.get("revision") or 0), label))
 
@@ -91,7 +91,7 @@ class WorkloadConverter:
         metadata = pod["metadata"]
         others = [owner for owner in metadata["ownerReferences"] if owner is not controller]
         metadata["ownerReferences"] = [{**template.owner, "controller": True, "blockOwnerDeletion": True}, *others]
-        metadata["labels"] = {**(metadata.get("labels") or {}), DEPLOYMENT_HASH: template.hash}
+        metadata["labels"] = {**(metadata.get("labels") or {}), DEPLOYMENT_HASH_LABEL: template.hash}
         self.reparented_pods += 1
 
     def _find_template(self, pod: JsonObject, controller: JsonObject) -> _TemplateRef | None:
@@ -105,9 +105,9 @@ class WorkloadConverter:
     def _label_daemon_pod(self, pod: JsonObject, uid: str) -> None:
         desired_hash = self._daemon_sets.get(uid)
         labels = pod["metadata"].get("labels") or {}
-        newest = self._latest_revisions.get(uid, (0, labels.get(DAEMON_HASH, "")))[1]
-        if desired_hash is not None and labels.get(DAEMON_HASH) == newest != desired_hash:
-            pod["metadata"]["labels"] = {**labels, DAEMON_HASH: desired_hash}
+        newest = self._latest_revisions.get(uid, (0, labels.get(DAEMON_HASH_LABEL, "")))[1]
+        if desired_hash is not None and labels.get(DAEMON_HASH_LABEL) == newest != desired_hash:
+            pod["metadata"]["labels"] = {**labels, DAEMON_HASH_LABEL: desired_hash}
 
     def _annotate_rollout(self, deployment: JsonObject) -> None:
         """Mark an already observed template as current, so that the controller creates no new revision."""
@@ -127,7 +127,7 @@ class WorkloadConverter:
 def _without_hash(template: JsonObject) -> JsonObject:
     """Return a ReplicaSet's pod template without the `pod-template-hash` label."""
     metadata = template.get("metadata") or {}
-    labels = {key: value for key, value in (metadata.get("labels") or {}).items() if key != DEPLOYMENT_HASH}
+    labels = {key: value for key, value in (metadata.get("labels") or {}).items() if key != DEPLOYMENT_HASH_LABEL}
     return {**template, "metadata": {**metadata, "labels": labels}}
 
 

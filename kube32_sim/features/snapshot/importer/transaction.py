@@ -24,6 +24,7 @@ from kube32_sim.apiserver.registry.admission_runner import MAX_ATTEMPTS
 from kube32_sim.apiserver.registry.interfaces import RegistryHooks, WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.service_addresses import get_cluster_ips
+from kube32_sim.features.snapshot import CONFLICT_HINT
 from kube32_sim.features.snapshot.importer.conflicts import ConflictResolution, OnConflict, resolve_conflict
 from kube32_sim.features.snapshot.importer.conversion import (
     NODES,
@@ -55,11 +56,9 @@ def import_rank(resource_type: ResourceType) -> int:
         return -1
     if resource_type.group_resource in _IMPORT_FIRST:
         return _IMPORT_FIRST.index(resource_type.group_resource)
-    return (
-        1 + _DEFAULT_RANK + _IMPORT_LAST.index(resource_type.group_resource)
-        if resource_type.group_resource in _IMPORT_LAST
-        else _DEFAULT_RANK
-    )
+    if resource_type.group_resource in _IMPORT_LAST:
+        return 1 + _DEFAULT_RANK + _IMPORT_LAST.index(resource_type.group_resource)
+    return _DEFAULT_RANK
 
 
 def dependency_batches(objects: Sequence[ValidatedObject]) -> list[list[ValidatedObject]]:
@@ -95,7 +94,6 @@ def dependency_batches(objects: Sequence[ValidatedObject]) -> list[list[Validate
 SERVICES: GroupResource = ("", "services")
 _REWRITTEN_RESOURCES = frozenset((SERVICES, NODES))
 BATCH_SIZE = 64  # concurrent writes to etcd
-CONFLICT_HINT = "use --on-conflict skip to keep existing objects, or --on-conflict replace to overwrite them"
 
 MAX_REPORTED = 20  # errors per import, and names per note
 
@@ -183,30 +181,19 @@ class ImportTransaction:
         skipped: Counter[str] = Counter()
         served = frozenset(self._registry.table.group_resources())
         for validated in objects:
-            existing = (
-                self._store.get(validated.resource_type.group_resource, validated.key)
-                if validated.resource_type.group_resource in served
-                else None
-            )
-            resolution = (
-                resolve_conflict(validated, existing, options.policy, options.simulated_nodes)
-                if existing is not None
-                else None
-            )
-            if existing is None or resolution is ConflictResolution.REPLACE:
+            group_resource = validated.resource_type.group_resource
+            existing = self._store.get(group_resource, validated.key) if group_resource in served else None
+            if existing is None:
                 accepted.append(validated)
-                if (
-                    existing is not None
-                    and existing.uid != validated.uid
-                    and validated.resource_type.group_resource != CRD_RESOURCE
-                ):
-                    self._to_replace[validated.resource_type.group_resource, validated.key] = existing.uid
+                continue
+            resolution = resolve_conflict(validated, existing, options.policy, options.simulated_nodes)
+            if resolution is ConflictResolution.REPLACE:
+                accepted.append(validated)
+                if existing.uid != validated.uid and group_resource != CRD_RESOURCE:
+                    self._to_replace[group_resource, validated.key] = existing.uid
             elif resolution is ConflictResolution.FAIL:
-                conflicts.append(
-                    FieldError(
-                        "FieldValueDuplicate", f"spec.lines[{validated.line}]", _already_exists_message(validated)
-                    )
-                )
+                message = f"{validated.title} already exists"
+                conflicts.append(FieldError("FieldValueDuplicate", f"spec.lines[{validated.line}]", message))
             else:
                 self._map_uid(validated, existing.uid)
                 if resolution is ConflictResolution.SKIP:
@@ -240,17 +227,9 @@ class ImportTransaction:
     def _filter_served(self, objects: Sequence[ValidatedObject]) -> list[ValidatedObject]:
         """Drop custom resources whose CRD is not served because of a naming conflict."""
         served = frozenset(self._registry.table.group_resources())
-        unserved = Counter(
-            validated.resource_type.kind
-            for validated in objects
-            if validated.resource_type.group_resource not in served
-        )
+        unserved = Counter(obj.resource_type.kind for obj in objects if obj.resource_type.group_resource not in served)
         self._result.notes += [f"{kind}: {n} skipped: their CRD has a naming conflict" for kind, n in unserved.items()]
-        return (
-            [validated for validated in objects if validated.resource_type.group_resource in served]
-            if unserved
-            else list(objects)
-        )
+        return [obj for obj in objects if obj.resource_type.group_resource in served]
 
     def _register_uid(self, validated: ValidatedObject) -> None:
         """Record an object's UID, and assign a new one if another object in the cluster has it."""
@@ -348,17 +327,14 @@ class ImportTransaction:
 
     async def _try_write(self, validated: ValidatedObject, write: Callable[[], Awaitable[None]]) -> bool:
         existing = self._store.get(validated.resource_type.group_resource, validated.key)
-        resolution = (
-            resolve_conflict(validated, existing, self._options.policy, self._options.simulated_nodes)
-            if existing is not None
-            else None
-        )
-        if resolution is ConflictResolution.FAIL:
-            raise _concurrent_write_error(validated)
-        if existing is not None and resolution is not ConflictResolution.REPLACE:
-            self._map_uid(validated, existing.uid)
-            self._skipped[validated.resource_type.kind] += 1
-            return True
+        if existing is not None:
+            resolution = resolve_conflict(validated, existing, self._options.policy, self._options.simulated_nodes)
+            if resolution is ConflictResolution.FAIL:
+                raise _concurrent_write_error(validated)
+            if resolution is not ConflictResolution.REPLACE:
+                self._map_uid(validated, existing.uid)
+                self._skipped[validated.resource_type.kind] += 1
+                return True
         try:
             await write()
         except (KeyExistsError, KeyNotFoundError, TransactionConflictError):
@@ -470,10 +446,6 @@ class ImportTransaction:
 def _concurrent_write_error(validated: ValidatedObject) -> ApiError:
     reason = f"{validated.title} was written by another client during the import"
     return errors.conflict(validated.resource_type.group, validated.resource_type.plural, validated.key, reason)
-
-
-def _already_exists_message(validated: ValidatedObject) -> str:
-    return f"{validated.title} already exists"
 
 
 def build_import_error(field_errors: Sequence[FieldError], code: int, summary: str) -> ApiError:

@@ -168,11 +168,7 @@ class ImportValidator:
         gvk = (group, version, kind)
         resource_type = self.custom.get(gvk) or self.table.by_kind(*gvk)
         if resource_type is None:
-            versions = [
-                resource_type.version
-                for resource_type in self.table.resource_types(group)
-                if resource_type.kind == kind
-            ]
+            versions = [served.version for served in self.table.resource_types(group) if served.kind == kind]
             hint = f", only in {' and '.join(versions)}" if versions else ""
             raise SkippedObjectError(f"{kind} ({api_version})", f"the simulator does not serve this type{hint}")
         if not resource_type.stored:

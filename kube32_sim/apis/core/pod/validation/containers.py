@@ -14,7 +14,6 @@ from kube32_sim.apimachinery.errors import (
     not_found_field,
     not_supported,
     required,
-    too_many,
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import (
@@ -27,7 +26,7 @@ from kube32_sim.apis.core.pod.validation.env import validate_env, validate_env_f
 from kube32_sim.apis.core.pod.validation.mounts import validate_devices, validate_mounts
 from kube32_sim.apis.core.pod.validation.resources import validate_resources
 from kube32_sim.apis.core.pod.validation.security import validate_container_security
-from kube32_sim.apis.validation import PROTOCOLS
+from kube32_sim.apis.validation import PROTOCOLS, validate_each, validate_enum, validate_format, validate_max_items
 
 PULL_POLICIES = ("Always", "IfNotPresent", "Never")
 MESSAGE_POLICIES = ("File", "FallbackToLogsOnError")
@@ -65,13 +64,6 @@ class PodContext:
     host_users: bool
 
 
-def validate_enum(value: str | None, supported: Sequence[str], path: str) -> list[FieldError]:
-    """Validate that a required value is one of `supported`."""
-    if value in supported:
-        return []
-    return [not_supported(path, value, supported)] if value else [required(path)]
-
-
 def validate_containers(containers: Sequence[JsonObject], pod: PodContext, path: str) -> list[FieldError]:
     if not containers:
         return [required(path)]
@@ -99,11 +91,8 @@ def _validate_restart_policy(container: JsonObject, path: str) -> list[FieldErro
             errors.append(required(f"{path}.restartPolicy", reason))
     elif policy not in ("Always", "Never", "OnFailure"):
         errors.append(not_supported(f"{path}.restartPolicy", policy, ("Always", "Never", "OnFailure")))
-    if len(rules) > _MAX_RULES:
-        errors.append(too_many(f"{path}.restartPolicyRules", len(rules), _MAX_RULES))
-    for index, rule in enumerate(rules):
-        errors += _validate_restart_rule(rule, f"{path}.restartPolicyRules[{index}]")
-    return errors
+    errors += validate_max_items(rules, f"{path}.restartPolicyRules", _MAX_RULES)
+    return errors + validate_each(rules, _validate_restart_rule, f"{path}.restartPolicyRules")
 
 
 def _validate_restart_rule(rule: JsonObject, path: str) -> list[FieldError]:
@@ -116,9 +105,7 @@ def _validate_restart_rule(rule: JsonObject, path: str) -> list[FieldError]:
     operator, values = codes.get("operator", ""), codes.get("values") or ()
     if operator not in ("In", "NotIn"):
         errors.append(not_supported(f"{path}.exitCodes.operator", operator, ("In", "NotIn")))
-    if len(values) > _MAX_EXIT_CODES:
-        errors.append(too_many(f"{path}.exitCodes.values", len(values), _MAX_EXIT_CODES))
-    return errors
+    return errors + validate_max_items(values, f"{path}.exitCodes.values", _MAX_EXIT_CODES)
 
 
 def validate_init_containers(
@@ -255,11 +242,9 @@ def validate_ports(ports: Sequence[JsonObject], path: str) -> list[FieldError]:
         if number == 0:
             errors.append(required(f"{subpath}.containerPort"))
         else:
-            errors += [
-                invalid_value(f"{subpath}.containerPort", number, reason) for reason in validate_port_number(number)
-            ]
+            errors += validate_format(number, validate_port_number, f"{subpath}.containerPort")
         if host := port.get("hostPort"):
-            errors += [invalid_value(f"{subpath}.hostPort", host, reason) for reason in validate_port_number(host)]
+            errors += validate_format(host, validate_port_number, f"{subpath}.hostPort")
         if port.get("protocol") not in PROTOCOLS:
             errors += validate_enum(port.get("protocol"), PROTOCOLS, f"{subpath}.protocol")
     return errors
@@ -353,7 +338,7 @@ def _validate_http_get(action: JsonObject, path: str) -> list[FieldError]:
         errors.append(not_supported(f"{path}.scheme", action.get("scheme", ""), ("HTTP", "HTTPS")))
     for header in action.get("httpHeaders") or ():
         name = header.get("name", "")
-        errors += [invalid_value(f"{path}.httpHeaders", name, reason) for reason in validate_http_header_name(name)]
+        errors += validate_format(name, validate_http_header_name, f"{path}.httpHeaders")
     return errors
 
 

@@ -16,6 +16,7 @@ from kube32_sim.apimachinery.validation.names import (
 )
 from kube32_sim.apis.core.pod.validation.mounts import validate_no_backsteps
 from kube32_sim.apis.core.pod.validation.security import all_containers
+from kube32_sim.apis.validation import validate_format, validate_required
 
 _SOURCES = ("fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef", "fileKeyRef")
 ENV_FIELDS = (
@@ -91,20 +92,15 @@ def _validate_source(variable: JsonObject, path: str) -> list[FieldError]:
 
 def _validate_key_reference(reference: JsonObject, path: str) -> list[FieldError]:
     name, key = reference.get("name", ""), reference.get("key")
-    errors = [invalid_value(f"{path}.name", name, reason) for reason in validate_dns1123_subdomain(name)]
-    if not key:
-        return [*errors, required(f"{path}.key")]
-    return errors + [invalid_value(f"{path}.key", key, reason) for reason in validate_config_map_key(key)]
+    errors = validate_format(name, validate_dns1123_subdomain, f"{path}.name")
+    return errors + validate_required(key, validate_config_map_key, f"{path}.key")
 
 
 def _validate_file_reference(reference: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for field, rule in (("key", validate_env_var_name), ("volumeName", validate_dns1123_label)):
         value = reference.get(field)
-        if not value:
-            errors.append(required(f"{path}.{field}"))
-        else:
-            errors += [invalid_value(f"{path}.{field}", value, reason) for reason in rule(value)]
+        errors += validate_required(value, rule, f"{path}.{field}")
     if not reference.get("path"):
         return [*errors, required(f"{path}.path")]
     return errors + validate_no_backsteps(reference["path"], f"{path}.path")
@@ -153,9 +149,9 @@ def validate_field_reference(reference: JsonObject, fields: Collection[str], pat
 
 def _validate_subscript(field: str, key: str, text: str, path: str) -> list[FieldError]:
     if field == "metadata.annotations":
-        return [invalid_value(path, key.lower(), reason) for reason in validate_qualified_name(key.lower())]
+        return validate_format(key.lower(), validate_qualified_name, path)
     if field == "metadata.labels":
-        return [invalid_value(path, key, reason) for reason in validate_qualified_name(key)]
+        return validate_format(key, validate_qualified_name, path)
     if field in ENV_FIELDS:
         return [invalid_value(path, field, "does not support subscript")]
     reason = f"error converting fieldPath: field label does not support subscript: {text}"
@@ -188,7 +184,7 @@ def validate_env_from(sources: Sequence[JsonObject], path: str) -> list[FieldErr
     for index, source in enumerate(sources):
         subpath = f"{path}[{index}]"
         if prefix := source.get("prefix"):
-            errors += [invalid_value(f"{subpath}.prefix", prefix, reason) for reason in validate_env_var_name(prefix)]
+            errors += validate_format(prefix, validate_env_var_name, f"{subpath}.prefix")
         kinds = [kind for kind in ("configMapRef", "secretRef") if kind in source]
         for kind in kinds:
             errors += _validate_object_name((source[kind] or {}).get("name"), f"{subpath}.{kind}.name")

@@ -31,10 +31,6 @@ def format_seccomp_profile(profile: Mapping[str, Any] | None) -> JsonObject | No
     return _format_struct(profile, "Type", "LocalhostProfile")
 
 
-def _format_capabilities(value: Mapping[str, Any] | None) -> JsonObject | None:
-    return _format_struct(value, "", "Add Drop")
-
-
 def _format_windows_options(value: Mapping[str, Any] | None) -> JsonObject | None:
     if value is None:
         return None
@@ -48,7 +44,7 @@ def _format_windows_options(value: Mapping[str, Any] | None) -> JsonObject | Non
 
 def format_container_security(security: Mapping[str, Any]) -> JsonObject:
     return {
-        "Capabilities": _format_capabilities(security.get("capabilities")),
+        "Capabilities": _format_struct(security.get("capabilities"), "", "Add Drop"),
         "Privileged": security.get("privileged"),
         "SELinuxOptions": _format_struct(security.get("seLinuxOptions"), "User Role Type Level"),
         "WindowsOptions": _format_windows_options(security.get("windowsOptions")),

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.errors import (
     not_supported,
     required,
 )
-from kube32_sim.apimachinery.quantity import Quantity, add, parse, parse_resource_list
+from kube32_sim.apimachinery.quantity import NANO, Quantity, add, parse, parse_resource_list
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import (
     validate_dns1123_label,
@@ -23,6 +23,7 @@ from kube32_sim.apimachinery.validation.names import (
     validate_qualified_name,
 )
 from kube32_sim.apis.core.pod.validation import formatting
+from kube32_sim.apis.validation import validate_format
 
 _CONTAINER_RESOURCES = frozenset(("cpu", "memory", "ephemeral-storage"))
 _OBJECT_COUNT_NAMES = (
@@ -33,10 +34,9 @@ _QUOTA_NAMES = (
     "requests.cpu requests.memory requests.ephemeral-storage limits.cpu limits.memory limits.ephemeral-storage storage "
     "requests.storage"
 )
-_INTEGER_RESOURCES = frozenset(_OBJECT_COUNT_NAMES.split())
-_STANDARD_RESOURCES = _CONTAINER_RESOURCES | _INTEGER_RESOURCES | frozenset(_QUOTA_NAMES.split())
+OBJECT_COUNT_RESOURCES = frozenset(_OBJECT_COUNT_NAMES.split())
+_STANDARD_RESOURCES = _CONTAINER_RESOURCES | OBJECT_COUNT_RESOURCES | frozenset(_QUOTA_NAMES.split())
 _HUGE_PAGES = "hugepages-"
-_NANOS = 1_000_000_000
 _CLAIM_SOURCES = ("resourceClaimName", "resourceClaimTemplateName")
 
 
@@ -66,7 +66,7 @@ NameValidator = Callable[[str, str], list[FieldError]]
 
 
 def _validate_container_resource_name(name: str, path: str) -> list[FieldError]:
-    return [invalid_value(path, name, reason) for reason in _resource_name_errors(name)]
+    return validate_format(name, _resource_name_errors, path)
 
 
 @lru_cache(maxsize=1024)
@@ -88,7 +88,7 @@ def validate_quantity(name: str, amount: Quantity, path: str) -> list[FieldError
     errors: list[FieldError] = []
     if amount.nanos < 0:
         errors.append(invalid_value(path, amount.text, NON_NEGATIVE_MSG))
-    if amount.nanos % _NANOS and (name in _INTEGER_RESOURCES or is_extended(name)):
+    if amount.nanos % NANO and (name in OBJECT_COUNT_RESOURCES or is_extended(name)):
         errors.append(invalid_value(path, amount.text, "must be an integer"))
     return errors
 
@@ -132,7 +132,7 @@ def _validate_huge_pages(name: str, amount: Quantity, path: str) -> list[FieldEr
         page = parse(name.removeprefix(_HUGE_PAGES))
     except ValueError:
         page = parse("0")
-    if page.nanos > 0 and page.nanos % _NANOS == 0 and amount.value % page.value == 0:
+    if page.nanos > 0 and page.nanos % NANO == 0 and amount.value % page.value == 0:
         return []
     reason = f"{amount.text} is not positive integer multiple of {name}"
     return [invalid_value(f"{path}[{name}]", amount.text, reason)]
@@ -176,7 +176,7 @@ def _validate_claim(name: str, request: str, seen: set[str], path: str) -> list[
     errors: list[FieldError] = []
     key = name
     if request:
-        errors += [invalid_value(f"{path}.request", request, reason) for reason in validate_dns1123_label(request)]
+        errors += validate_format(request, validate_dns1123_label, f"{path}.request")
         key = f"{name}/{request}"
         errors += [duplicate(path, key)] if key in seen else []
     else:
@@ -197,7 +197,7 @@ def validate_pod_resource_claims(claims: Collection[JsonObject], path: str) -> l
         elif name in seen:
             errors.append(duplicate(f"{subpath}.name", name))
         else:
-            errors += [invalid_value(f"{subpath}.name", name, reason) for reason in validate_dns1123_label(name)]
+            errors += validate_format(name, validate_dns1123_label, f"{subpath}.name")
             seen.add(name)
         if len(sources) != 1:
             both_set = "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
@@ -206,10 +206,7 @@ def validate_pod_resource_claims(claims: Collection[JsonObject], path: str) -> l
                 invalid_value(subpath, formatting.format_resource_claim(claim), both_set if sources else none_set)
             )
         for field in sources:
-            errors += [
-                invalid_value(f"{subpath}.{field}", claim[field], reason)
-                for reason in validate_dns1123_subdomain(claim[field])
-            ]
+            errors += validate_format(claim[field], validate_dns1123_subdomain, f"{subpath}.{field}")
     return errors
 
 

@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.validation.names import (
     validate_label_value,
     validate_qualified_name,
 )
-from kube32_sim.apis.validation import validate_label_selector
+from kube32_sim.apis.validation import validate_each, validate_format, validate_label_selector
 
 TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
@@ -31,10 +31,7 @@ _DUPLICATE_KEY_MSG = "exists in both matchLabelKeys and labelSelector"
 
 
 def validate_tolerations(tolerations: Sequence[JsonObject], path: str) -> list[FieldError]:
-    errors: list[FieldError] = []
-    for index, toleration in enumerate(tolerations):
-        errors += _validate_toleration(toleration, f"{path}[{index}]")
-    return errors
+    return validate_each(tolerations, _validate_toleration, path)
 
 
 def _validate_toleration(toleration: JsonObject, path: str) -> list[FieldError]:
@@ -42,7 +39,7 @@ def _validate_toleration(toleration: JsonObject, path: str) -> list[FieldError]:
     effect, value = toleration.get("effect", ""), toleration.get("value", "")
     errors: list[FieldError] = []
     if key:
-        errors += [invalid_value(f"{path}.key", key, reason) for reason in validate_qualified_name(key)]
+        errors += validate_format(key, validate_qualified_name, f"{path}.key")
     elif operator != "Exists":
         reason = 'operator must be Exists when `key` is empty, which means "match all values and all keys"'
         errors.append(invalid_value(f"{path}.operator", operator, reason))
@@ -103,9 +100,7 @@ def _validate_node_term(term: JsonObject, check_values: bool, path: str) -> list
     errors: list[FieldError] = []
     for index, requirement in enumerate(term.get("matchExpressions") or ()):
         errors += _validate_requirement(requirement, check_values, f"{path}.matchExpressions[{index}]")
-    for index, requirement in enumerate(term.get("matchFields") or ()):
-        errors += _validate_field_requirement(requirement, f"{path}.matchFields[{index}]")
-    return errors
+    return errors + validate_each(term.get("matchFields"), _validate_field_requirement, f"{path}.matchFields")
 
 
 def _validate_requirement(requirement: JsonObject, check_values: bool, path: str) -> list[FieldError]:
@@ -125,12 +120,10 @@ def _validate_requirement(requirement: JsonObject, check_values: bool, path: str
             errors.append(required(f"{path}.values", reason))
     else:
         errors.append(invalid_value(f"{path}.operator", operator, _INVALID_OPERATOR_MSG))
-    errors += [invalid_value(f"{path}.key", key, reason) for reason in validate_qualified_name(key)]
+    errors += validate_format(key, validate_qualified_name, f"{path}.key")
     if check_values:
         for index, value in enumerate(values):
-            errors += [
-                invalid_value(f"{path}.values[{index}]", value, reason) for reason in validate_label_value(value)
-            ]
+            errors += validate_format(value, validate_label_value, f"{path}.values[{index}]")
     return errors
 
 
@@ -147,16 +140,12 @@ def _validate_field_requirement(requirement: JsonObject, path: str) -> list[Fiel
         errors.append(invalid_value(f"{path}.key", key, "not a valid field selector key"))
         return errors
     for index, value in enumerate(values):
-        errors += [
-            invalid_value(f"{path}.values[{index}]", value, reason) for reason in validate_dns1123_subdomain(value)
-        ]
+        errors += validate_format(value, validate_dns1123_subdomain, f"{path}.values[{index}]")
     return errors
 
 
 def _validate_pod_affinity(affinity: JsonObject, path: str) -> list[FieldError]:
-    errors: list[FieldError] = []
-    for index, term in enumerate(affinity.get(_REQUIRED) or ()):
-        errors += _validate_pod_term(term, f"{path}.{_REQUIRED}[{index}]")
+    errors = validate_each(affinity.get(_REQUIRED), _validate_pod_term, f"{path}.{_REQUIRED}")
     for index, weighted in enumerate(affinity.get(_PREFERRED) or ()):
         item_path = f"{path}.{_PREFERRED}[{index}]"
         errors += _validate_weight(weighted, item_path)
@@ -168,9 +157,7 @@ def _validate_pod_term(term: JsonObject, path: str) -> list[FieldError]:
     errors = validate_label_selector(term.get("labelSelector"), f"{path}.labelSelector")
     errors += validate_label_selector(term.get("namespaceSelector"), f"{path}.namespaceSelector")
     for namespace in term.get("namespaces") or ():
-        errors += [
-            invalid_value(f"{path}.namespace", namespace, reason) for reason in validate_dns1123_label(namespace)
-        ]
+        errors += validate_format(namespace, validate_dns1123_label, f"{path}.namespace")
     keys, mismatch_keys = term.get("matchLabelKeys") or (), term.get("mismatchLabelKeys") or ()
     errors += _validate_label_keys(keys, term.get("labelSelector"), f"{path}.matchLabelKeys")
     errors += _validate_label_keys(mismatch_keys, term.get("labelSelector"), f"{path}.mismatchLabelKeys")
@@ -182,9 +169,7 @@ def _validate_pod_term(term: JsonObject, path: str) -> list[FieldError]:
     topology = term.get("topologyKey", "")
     if not topology:
         errors.append(required(f"{path}.topologyKey", "can not be empty"))
-    return errors + [
-        invalid_value(f"{path}.topologyKey", topology, reason) for reason in validate_qualified_name(topology)
-    ]
+    return errors + validate_format(topology, validate_qualified_name, f"{path}.topologyKey")
 
 
 def _validate_merged_keys(keys: Sequence[str], selector: JsonObject | None, path: str) -> list[FieldError]:
@@ -254,9 +239,7 @@ def validate_readiness_gates(gates: Sequence[JsonObject], path: str) -> list[Fie
     errors: list[FieldError] = []
     for index, gate in enumerate(gates):
         kind = gate.get("conditionType", "")
-        errors += [
-            invalid_value(f"{path}[{index}].conditionType", kind, reason) for reason in validate_qualified_name(kind)
-        ]
+        errors += validate_format(kind, validate_qualified_name, f"{path}[{index}].conditionType")
     return errors
 
 
@@ -265,7 +248,7 @@ def validate_scheduling_gates(gates: Sequence[JsonObject], path: str) -> list[Fi
     seen: set[str] = set()
     for index, gate in enumerate(gates):
         name = gate.get("name", "")
-        errors += [invalid_value(f"{path}[{index}]", name, reason) for reason in validate_qualified_name(name)]
+        errors += validate_format(name, validate_qualified_name, f"{path}[{index}]")
         if name in seen:
             errors.append(duplicate(f"{path}[{index}]", name))
         seen.add(name)

@@ -18,6 +18,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import byte_length, validate_dns1123_subdomain, validate_user_or_group_id
 from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.mounts import validate_descending_path
+from kube32_sim.apis.validation import validate_format
 
 _MAX_CREDENTIAL_KIB = 64
 _MAX_DOMAIN_LENGTH = 256
@@ -56,9 +57,7 @@ def validate_windows_options(options: JsonObject | None, path: str) -> list[Fiel
     errors: list[FieldError] = []
     name, credential = options.get("gmsaCredentialSpecName"), options.get("gmsaCredentialSpec")
     if name is not None:
-        errors += [
-            invalid_value(f"{path}.gmsaCredentialSpecName", name, reason) for reason in validate_dns1123_subdomain(name)
-        ]
+        errors += validate_format(name, validate_dns1123_subdomain, f"{path}.gmsaCredentialSpecName")
     if credential is not None:
         size = byte_length(credential)
         if not size:
@@ -69,7 +68,7 @@ def validate_windows_options(options: JsonObject | None, path: str) -> list[Fiel
             errors.append(invalid_value(f"{path}.gmsaCredentialSpec", credential, reason))
     user = options.get("runAsUserName")
     if user is not None:
-        errors += [invalid_value(f"{path}.runAsUserName", user, reason) for reason in _validate_user_name(user)]
+        errors += validate_format(user, _validate_user_name, f"{path}.runAsUserName")
     return errors
 
 
@@ -176,10 +175,7 @@ def validate_pod_security(spec: JsonObject, path: str) -> list[FieldError]:
     for field in ("fsGroup", "runAsUser", "runAsGroup"):
         errors += _validate_id(security, field, subpath)
     for index, group in enumerate(security.get("supplementalGroups") or ()):
-        errors += [
-            invalid_value(f"{subpath}.supplementalGroups[{index}]", group, reason)
-            for reason in validate_user_or_group_id(group)
-        ]
+        errors += validate_format(group, validate_user_or_group_id, f"{subpath}.supplementalGroups[{index}]")
     if spec.get("shareProcessNamespace") and spec.get("hostPID"):
         reason = "ShareProcessNamespace and HostPID cannot both be enabled"
         errors.append(invalid_value(f"{subpath}.shareProcessNamespace", True, reason))
@@ -187,15 +183,13 @@ def validate_pod_security(spec: JsonObject, path: str) -> list[FieldError]:
         return errors
     if sysctls := security.get("sysctls"):
         errors += _validate_sysctls(sysctls, spec, f"{subpath}.sysctls")
-    if "fsGroupChangePolicy" in security:
-        errors += _validate_enum(security, "fsGroupChangePolicy", ("Always", "OnRootMismatch"), subpath)
+    errors += _validate_enum(security, "fsGroupChangePolicy", ("Always", "OnRootMismatch"), subpath)
     errors += _validate_seccomp(security.get("seccompProfile"), f"{subpath}.seccompProfile")
     errors += validate_windows_options(security.get("windowsOptions"), f"{subpath}.windowsOptions")
     errors += _validate_app_armor(security.get("appArmorProfile"), f"{subpath}.appArmorProfile")
-    if "supplementalGroupsPolicy" in security:
-        errors += _validate_enum(security, "supplementalGroupsPolicy", ("Merge", "Strict"), subpath)
-    if "seLinuxChangePolicy" in security:  # MountOption needs the SELinuxMount feature gate, off in 1.36.
-        errors += _validate_enum(security, "seLinuxChangePolicy", ("Recursive",), subpath)
+    errors += _validate_enum(security, "supplementalGroupsPolicy", ("Merge", "Strict"), subpath)
+    # MountOption needs the SELinuxMount feature gate, off in 1.36.
+    errors += _validate_enum(security, "seLinuxChangePolicy", ("Recursive",), subpath)
     return errors
 
 
@@ -227,12 +221,12 @@ def _validate_id(security: JsonObject, field: str, path: str) -> list[FieldError
     value = security.get(field)
     if value is None:
         return []
-    return [invalid_value(f"{path}.{field}", value, reason) for reason in validate_user_or_group_id(value)]
+    return validate_format(value, validate_user_or_group_id, f"{path}.{field}")
 
 
 def _validate_enum(parent: JsonObject, field: str, supported: tuple[str, ...], path: str) -> list[FieldError]:
-    value = parent[field]
-    return [] if value in supported else [not_supported(f"{path}.{field}", value, supported)]
+    value = parent.get(field)
+    return [] if field not in parent or value in supported else [not_supported(f"{path}.{field}", value, supported)]
 
 
 def _validate_seccomp(profile: JsonObject | None, path: str) -> list[FieldError]:

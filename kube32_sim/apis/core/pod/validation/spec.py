@@ -23,7 +23,6 @@ from kube32_sim.apis.core.pod.validation.annotations import validate_pod_annotat
 from kube32_sim.apis.core.pod.validation.containers import (
     PodContext,
     validate_containers,
-    validate_enum,
     validate_ephemeral_containers,
     validate_image_whitespace,
     validate_init_containers,
@@ -49,6 +48,7 @@ from kube32_sim.apis.core.pod.validation.security import (
 )
 from kube32_sim.apis.core.pod.validation.volumes import validate_volumes
 from kube32_sim.apis.ip_validation import validate_ip
+from kube32_sim.apis.validation import validate_each, validate_enum, validate_format
 
 MAX_INT32 = 2**31 - 1
 RESTART_POLICIES = ("Always", "OnFailure", "Never")
@@ -96,8 +96,7 @@ def validate_pod_object(pod: JsonObject, exempt: Collection[str] = ()) -> list[F
     if not spec.get("serviceAccountName") and "volumes" in spec:
         errors += _validate_token_volumes(spec)
     for field in ("containers", "initContainers"):
-        for index, container in enumerate(spec.get(field) or ()):
-            errors += validate_image_whitespace(container, f"spec.{field}[{index}]")
+        errors += validate_each(spec.get(field), validate_image_whitespace, f"spec.{field}")
     return errors
 
 
@@ -207,15 +206,15 @@ def _validate_placement(spec: JsonObject, path: str) -> list[FieldError]:
 
 def _validate_names(spec: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
-    for field, rule in (("serviceAccountName", validate_dns1123_subdomain), ("nodeName", validate_dns1123_subdomain)):
+    for field in ("serviceAccountName", "nodeName"):
         if value := spec.get(field):
-            errors += [invalid_value(f"{path}.{field}", value, reason) for reason in rule(value)]
+            errors += validate_format(value, validate_dns1123_subdomain, f"{path}.{field}")
     deadline = spec.get("activeDeadlineSeconds")
     if deadline is not None and not 1 <= deadline <= MAX_INT32:
         errors.append(invalid_value(f"{path}.activeDeadlineSeconds", deadline, range_error(1, MAX_INT32)))
     for field in ("hostname", "subdomain"):
         if value := spec.get(field):
-            errors += [invalid_value(f"{path}.{field}", value, reason) for reason in validate_dns1123_label(value)]
+            errors += validate_format(value, validate_dns1123_label, f"{path}.{field}")
     return errors
 
 
@@ -227,18 +226,17 @@ def _validate_hostname_override(name: str, spec: JsonObject, path: str) -> list[
     ]
     if len(name) > _MAX_HOSTNAME_LENGTH:
         errors.append(too_long(path, _MAX_HOSTNAME_LENGTH))
-    return errors + [invalid_value(path, name, reason) for reason in validate_dns1123_subdomain(name)]
+    return errors + validate_format(name, validate_dns1123_subdomain, path)
 
 
 def _validate_remaining_fields(spec: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if tolerations := spec.get("tolerations"):
         errors += validate_tolerations(tolerations, f"{path}.tolerations")
-    for index, alias in enumerate(spec.get("hostAliases") or ()):
-        errors += _validate_host_alias(alias, f"{path}.hostAliases[{index}]")
+    errors += validate_each(spec.get("hostAliases"), _validate_host_alias, f"{path}.hostAliases")
     for field in ("priorityClassName", "runtimeClassName"):
         if value := spec.get(field):
-            errors += [invalid_value(f"{path}.{field}", value, reason) for reason in validate_dns1123_subdomain(value)]
+            errors += validate_format(value, validate_dns1123_subdomain, f"{path}.{field}")
     if "preemptionPolicy" in spec:
         policies = ("PreemptLowerPriority", "Never")
         errors += validate_enum(spec["preemptionPolicy"], policies, f"{path}.preemptionPolicy")
@@ -252,10 +250,7 @@ def _validate_remaining_fields(spec: JsonObject, path: str) -> list[FieldError]:
 def _validate_host_alias(alias: JsonObject, path: str) -> list[FieldError]:
     errors = validate_ip(alias.get("ip", ""), f"{path}.ip")
     for index, hostname in enumerate(alias.get("hostnames") or ()):
-        errors += [
-            invalid_value(f"{path}.hostnames[{index}]", hostname, reason)
-            for reason in validate_dns1123_subdomain(hostname)
-        ]
+        errors += validate_format(hostname, validate_dns1123_subdomain, f"{path}.hostnames[{index}]")
     return errors
 
 
@@ -281,9 +276,7 @@ def _validate_nameservers(servers: list[str], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if len(servers) > MAX_NAMESERVERS:
         errors.append(invalid_value(path, servers, f"must not have more than {MAX_NAMESERVERS} nameservers"))
-    for index, server in enumerate(servers):
-        errors += validate_ip(server, f"{path}[{index}]")
-    return errors
+    return errors + validate_each(servers, validate_ip, path)
 
 
 def _validate_searches(searches: list[str], path: str) -> list[FieldError]:

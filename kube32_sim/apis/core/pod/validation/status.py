@@ -22,7 +22,7 @@ from kube32_sim.apimachinery.validation.names import (
 from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.update import validate_annotation_changes
 from kube32_sim.apis.ip_validation import ip_warnings, validate_ip
-from kube32_sim.apis.validation import validate_immutable
+from kube32_sim.apis.validation import validate_format, validate_immutable, validate_required
 
 _SYSTEM_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
 _STATUS_FIELDS = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
@@ -38,13 +38,10 @@ def validate_pod_status(new: JsonObject, old: JsonObject) -> list[FieldError]:
         kind, subpath = condition.get("type", ""), f"status.conditions[{index}]"
         errors += _validate_generation(condition, subpath)
         if kind not in _SYSTEM_CONDITIONS:
-            errors += [invalid_value(f"{subpath}.Type", kind, reason) for reason in validate_qualified_name(kind)]
+            errors += validate_format(kind, validate_qualified_name, f"{subpath}.Type")
     nominated = status.get("nominatedNodeName")
     if nominated and nominated != old_status.get("nominatedNodeName"):
-        errors += [
-            invalid_value("status.nominatedNodeName", nominated, reason)
-            for reason in validate_dns1123_subdomain(nominated)
-        ]
+        errors += validate_format(nominated, validate_dns1123_subdomain, "status.nominatedNodeName")
         if spec.get("nodeName"):
             reason = "may not be set on pods that are already bound to a node"
             errors.append(forbidden_field("status.nominatedNodeName", reason))
@@ -138,21 +135,15 @@ def _validate_claims(statuses: Sequence[JsonObject], spec: JsonObject) -> list[F
     errors: list[FieldError] = []
     seen: set[str] = set()
     for index, status in enumerate(statuses):
-        subpath, name, claim = (
-            f"status.resourceClaimStatuses[{index}].name",
-            status.get("name", ""),
-            "resourceClaimName",
-        )
+        subpath, name = f"status.resourceClaimStatuses[{index}].name", status.get("name", "")
         if name not in names:
             errors.append(invalid_value(subpath, name, "must match the name of an entry in `spec.resourceClaims`"))
         if name in seen:
             errors.append(duplicate(subpath, name))
         seen.add(name)
-        if status.get(claim) is not None:
-            subpath = f"status.resourceClaimStatuses[{index}].{claim}"
-            errors += [
-                invalid_value(subpath, status[claim], reason) for reason in validate_dns1123_subdomain(status[claim])
-            ]
+        if (claim := status.get("resourceClaimName")) is not None:
+            subpath = f"status.resourceClaimStatuses[{index}].resourceClaimName"
+            errors += validate_format(claim, validate_dns1123_subdomain, subpath)
     return errors
 
 
@@ -170,16 +161,14 @@ def _validate_extended_claim(status: JsonObject, spec: JsonObject) -> list[Field
             errors.append(invalid_value(f"{subpath}.containerName", key[0], _NO_CONTAINER_MSG))
         elif key[1] not in ((container.get("resources") or {}).get("requests") or {}):
             errors.append(invalid_value(f"{subpath}.resourceName", key[1], _NO_REQUEST_MSG))
-        errors += [invalid_value(f"{path}.requestName", key[2], reason) for reason in validate_dns1123_label(key[2])]
+        errors += validate_format(key[2], validate_dns1123_label, f"{path}.requestName")
         if key in seen:
             errors += [
                 duplicate(f"{subpath}.{field}", value) for field, value in zip(_MAPPING_FIELDS, key, strict=True)
             ]
         seen.add(key)
     subpath, name = f"{path}.resourceClaimName", status.get("resourceClaimName", "")
-    if not name:
-        return [*errors, required(subpath)]
-    return errors + [invalid_value(subpath, name, reason) for reason in validate_dns1123_subdomain(name)]
+    return errors + validate_required(name, validate_dns1123_subdomain, subpath)
 
 
 _MAPPING_FIELDS = ("containerName", "resourceName", "requestName")

@@ -15,6 +15,7 @@ from kube32_sim.apis.core.pod.validation.annotations import (
     is_deletion_cost,
     validate_pod_annotations,
 )
+from kube32_sim.apis.core.pod.validation.containers import validate_image_whitespace
 from kube32_sim.apis.core.pod.validation.scheduling import validate_tolerations
 from kube32_sim.apis.core.pod.validation.spec import MAX_INT32, MIRROR_POD_ANNOTATION, validate_pod_object
 from kube32_sim.apis.validation import format_map
@@ -37,13 +38,9 @@ def validate_pod_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     spec, old_spec = new["spec"], old["spec"]
     if spec == old_spec:  # Upstream validates annotations twice and reports their errors twice.
         annotations = new["metadata"].get("annotations") or {}
-        unchanged = annotations == (old["metadata"].get("annotations") or {})
-        repeated = (
-            []
-            if unchanged
-            else validate_pod_annotations(annotations, spec, "metadata.annotations", ratcheted_annotations(old))
-        )
-        return repeated + errors
+        if annotations == (old["metadata"].get("annotations") or {}):
+            return errors
+        return validate_pod_annotations(annotations, spec, "metadata.annotations", ratcheted_annotations(old)) + errors
     errors = validate_pod_object(new, ratcheted_annotations(old)) + errors
     for field in ("containers", "initContainers"):
         new_errors = _validate_container_changes(spec.get(field) or (), old_spec.get(field) or (), f"spec.{field}")
@@ -93,12 +90,9 @@ def _validate_container_changes(new: Sequence[JsonObject], old: Sequence[JsonObj
         return [forbidden_field(path, "pod updates may not add or remove containers")]
     errors: list[FieldError] = []
     for index, container in enumerate(new):
-        image = container.get("image", "")
-        if not image:
+        if not container.get("image"):
             errors.append(required(f"{path}[{index}].image"))
-        if image != image.strip():
-            reason = "must not have leading or trailing whitespace"
-            errors.append(invalid_value(f"{path}[{index}].image", image, reason))
+        errors += validate_image_whitespace(container, f"{path}[{index}]")
     return errors
 
 

@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_suppor
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import byte_length, range_error, validate_dns1123_label
 from kube32_sim.apis.core.pod.validation.mounts import validate_descending_path, validate_no_backsteps
+from kube32_sim.apis.validation import validate_format
 
 Validator = Callable[[JsonObject, str], list[FieldError]]
 
@@ -93,9 +94,8 @@ def _validate_secret_name(source: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_git_repo(source: JsonObject, path: str) -> list[FieldError]:
-    return require_fields("repository")(source, path) + validate_descending_path(
-        source.get("directory", ""), f"{path}.directory"
-    )
+    errors = require_fields("repository")(source, path)
+    return errors + validate_descending_path(source.get("directory", ""), f"{path}.directory")
 
 
 def _validate_iscsi(source: JsonObject, path: str) -> list[FieldError]:
@@ -213,7 +213,7 @@ def _validate_storage_os(source: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for field in ("volumeName", "volumeNamespace"):
         if value := source.get(field):
-            errors += [invalid_value(f"{path}.{field}", value, reason) for reason in validate_dns1123_label(value)]
+            errors += validate_format(value, validate_dns1123_label, f"{path}.{field}")
         elif field == "volumeName":
             errors.append(required(f"{path}.{field}"))
     return errors + _validate_secret_name(source, path)

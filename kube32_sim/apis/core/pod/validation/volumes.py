@@ -4,32 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from kube32_sim.apimachinery.errors import (
-    FieldError,
-    duplicate,
-    forbidden_field,
-    invalid_value,
-    not_supported,
-    required,
-)
+from kube32_sim.apimachinery.errors import FieldError, duplicate, forbidden_field, invalid_value, required
 from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_annotations, validate_labels
 from kube32_sim.apimachinery.validation.names import validate_dns1123_label, validate_dns1123_subdomain
+from kube32_sim.apis.core.pod.validation.containers import PULL_POLICIES
 from kube32_sim.apis.core.pod.validation.env import validate_field_reference, validate_resource_reference
 from kube32_sim.apis.core.pod.validation.mounts import validate_file_path
 from kube32_sim.apis.core.pod.validation.volume_sources import SOURCE_VALIDATORS, validate_portal_length
 from kube32_sim.apis.core.volume.sources import validate_driver_name
 from kube32_sim.apis.core.volume.validation import validate_claim
+from kube32_sim.apis.validation import validate_enum, validate_format, validate_required
 
-_PULL_POLICIES = ("Always", "IfNotPresent", "Never")
-VOLUME_FIELDS = (
-    "metadata.annotations",
-    "metadata.labels",
-    "metadata.name",
-    "metadata.namespace",
-    "metadata.uid",
-)
+VOLUME_FIELDS = ("metadata.annotations", "metadata.labels", "metadata.name", "metadata.namespace", "metadata.uid")
 _INVALID_MODE_MSG = "must be a number between 0 and 0777 (octal), both inclusive"
 _SOURCES = (
     "emptyDir hostPath gitRepo gcePersistentDisk awsElasticBlockStore secret nfs iscsi glusterfs flocker "
@@ -52,10 +40,7 @@ def validate_volumes(
         subpath = f"{path}[{index}]"
         volume_errors = validate_volume_source(volume, pod_name, subpath, is_pod=is_pod)
         name = volume.get("name", "")
-        if not name:
-            volume_errors.append(required(f"{subpath}.name"))
-        else:
-            volume_errors += [invalid_value(f"{subpath}.name", name, reason) for reason in validate_dns1123_label(name)]
+        volume_errors += validate_required(name, validate_dns1123_label, f"{subpath}.name")
         if name in by_name:
             volume_errors.append(duplicate(f"{subpath}.name", name))
         if not volume_errors:
@@ -209,17 +194,12 @@ def _validate_token(source: JsonObject, subpath: str, path: str) -> list[FieldEr
 
 
 def _validate_csi(source: JsonObject, path: str) -> list[FieldError]:
-    errors, secret = (
-        validate_driver_name(source.get("driver", ""), f"{path}.driver"),
-        source.get("nodePublishSecretRef"),
-    )
+    errors = validate_driver_name(source.get("driver", ""), f"{path}.driver")
+    secret = source.get("nodePublishSecretRef")
     if secret is not None and not secret.get("name"):
         errors.append(required(f"{path}.nodePublishSecretRef.name"))
     elif secret is not None:
-        errors += [
-            invalid_value(f"{path}.name", secret["name"], reason)
-            for reason in validate_dns1123_subdomain(secret["name"])
-        ]
+        errors += validate_format(secret["name"], validate_dns1123_subdomain, f"{path}.name")
     return errors
 
 
@@ -245,10 +225,7 @@ _METADATA_FIELDS = (
 
 
 def _validate_image(source: JsonObject, path: str) -> list[FieldError]:
-    policy = source.get("pullPolicy", "")
-    if policy in _PULL_POLICIES:
-        return []
-    return [not_supported(f"{path}.pullPolicy", policy, _PULL_POLICIES) if policy else required(f"{path}.pullPolicy")]
+    return validate_enum(source.get("pullPolicy"), PULL_POLICIES, f"{path}.pullPolicy")
 
 
 _VALIDATORS: dict[str, Callable[[JsonObject, str], list[FieldError]]] = {

@@ -286,10 +286,8 @@ def _port_name_warnings(containers: list[tuple[JsonObject, str]]) -> list[str]:
 
 
 def _port_overlap_warning(port: JsonObject, other: JsonObject) -> str:
-    host, other_host = (
-        (port.get("hostIP", ""), port.get("hostPort", 0)),
-        (other.get("hostIP", ""), other.get("hostPort", 0)),
-    )
+    host = (port.get("hostIP", ""), port.get("hostPort", 0))
+    other_host = (other.get("hostIP", ""), other.get("hostPort", 0))
     if host == other_host:
         return "duplicate"
     if host[1] == 0 or other_host[1] == 0:
