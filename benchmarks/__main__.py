@@ -11,13 +11,13 @@ from pathlib import Path
 import uvloop
 
 from benchmarks import (
-    at_rest,
     boards,
     clock,
-    customs,
+    custom_resources,
     durability,
     etcd,
     fixtures,
+    footprint,
     forks,
     lists,
     metrics,
@@ -32,14 +32,14 @@ from benchmarks import (
     watches,
 )
 from benchmarks.kestrel import KESTREL
-from benchmarks.measuring import Bench, Figure
+from benchmarks.measurement import Bench, Measurement
 from benchmarks.table import format_value, table, to_json
 
-Benchmark = Callable[[Bench], Awaitable[list[Figure]]]
+Benchmark = Callable[[Bench], Awaitable[list[Measurement]]]
 BENCHMARKS: dict[str, Benchmark] = {
-    "start": at_rest.start,
-    "memory": at_rest.memory,
-    "pod-memory": at_rest.pod_memory,
+    "start": footprint.start,
+    "memory": footprint.memory,
+    "pod-memory": footprint.pod_memory,
     "get": requests.get,
     "create-configmap": requests.create_configmap,
     "create-pod": requests.create_pod,
@@ -48,9 +48,9 @@ BENCHMARKS: dict[str, Benchmark] = {
     "apply": requests.apply,
     "lease": requests.lease_put,
     "delete": requests.delete,
-    "custom-served": customs.first_object,
-    "create-custom": customs.create_custom,
-    "definitions": customs.many_definitions,
+    "custom-served": custom_resources.first_object,
+    "create-custom": custom_resources.create_custom,
+    "definitions": custom_resources.many_definitions,
     "watch-all": watches.watch_all,
     "watch-node": watches.watch_node,
     "schedule-100": scheduling.schedule(100),
@@ -90,7 +90,7 @@ def build_parser() -> argparse.ArgumentParser:
     return result
 
 
-async def run(names: Sequence[str], quick: bool) -> tuple[list[Figure], list[str]]:
+async def run(names: Sequence[str], quick: bool) -> tuple[list[Measurement], list[str]]:
     """Run the named benchmarks and return their measurements and error messages."""
     bench = Bench(quick)
     results, failed = [], []
@@ -104,7 +104,7 @@ async def run(names: Sequence[str], quick: bool) -> tuple[list[Figure], list[str
                 continue
             for result in measured:
                 print(
-                    f"{result.what}: {format_value(result.value, result.unit)}  {result.note}",
+                    f"{result.title}: {format_value(result.value, result.unit)}  {result.note}",
                     file=sys.stderr,
                     flush=True,
                 )

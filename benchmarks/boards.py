@@ -7,12 +7,12 @@ import time
 
 from benchmarks.bodies import NODES
 from benchmarks.load import request, send_request
-from benchmarks.measuring import Bench, Figure
+from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
 from benchmarks.scheduling import boards_ready
 
 
-async def boards(bench: Bench) -> list[Figure]:
+async def boards(bench: Bench) -> list[Measurement]:
     count = bench.amount(1000)
     async with bench.server("--nodes", "0") as server:
         start = time.perf_counter()
@@ -26,7 +26,7 @@ async def boards(bench: Bench) -> list[Figure]:
     p99 = 1000 * latencies[int(0.99 * len(latencies))]
     note = f"all registered after {registered:.1f} s; concurrent GET: p99 {p99:.1f} ms; resident {memory:.0f} MB"
     title = f"{count:,} idle boards: CPU use of one core"
-    return [Figure("boards", title, cpu_percent, "%", 40, real="66 %", note=note)]
+    return [Measurement("boards", title, cpu_percent, "%", 40, reference="66 %", note=note)]
 
 
 async def sample_load(server: Process, seconds: float) -> tuple[float, list[float]]:

@@ -7,7 +7,7 @@ import time
 
 from benchmarks.bodies import create
 from benchmarks.load import request, send_request
-from benchmarks.measuring import Bench, Figure
+from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
 
 ADVANCE = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
@@ -40,7 +40,7 @@ async def advance(server: Process, seconds: int) -> float:
     return time.perf_counter() - start
 
 
-async def day(bench: Bench) -> list[Figure]:
+async def day(bench: Bench) -> list[Measurement]:
     """Measure a simulated day with 100 idle boards and 500 running pods."""
     seconds = bench.amount(DAY)
     async with bench.server("--clock", "virtual", "--nodes", "100") as server:
@@ -51,10 +51,10 @@ async def day(bench: Bench) -> list[Figure]:
         writes = seconds * 100 * (1 / 5 + 1 / 10)
         note = f"{1e6 * (server.cpu() - before) / writes:.1f} µs CPU/heartbeat; resident {server.memory()[0]:.0f} MB"
     title = "a simulated day of 100 boards and 500 pods"
-    return [Figure("day", title, elapsed, "s", 60 * seconds / DAY, real="24 h", note=note)]
+    return [Measurement("day", title, elapsed, "s", 60 * seconds / DAY, reference="24 h", note=note)]
 
 
-async def failure(bench: Bench) -> list[Figure]:
+async def failure(bench: Bench) -> list[Measurement]:
     """Measure the time to simulate a node partition until its pods are evicted (10 boards, 50 pods)."""
     times = []
     patch = json.dumps({"metadata": {"annotations": {"sim.kube32.io/fault": "partitioned"}}}).encode()
@@ -72,4 +72,4 @@ async def failure(bench: Bench) -> list[Figure]:
             times.append(elapsed)
     title = "node failure to pod eviction, 10 boards"
     note = f"median of {len(times)}: {sorted(times)[len(times) // 2]:.2f} s"
-    return [Figure("failure", title, min(times), "s", 1.0, real="330 s", note=note)]
+    return [Measurement("failure", title, min(times), "s", 1.0, reference="330 s", note=note)]

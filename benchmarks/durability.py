@@ -14,7 +14,7 @@ from pathlib import Path
 
 from benchmarks.bodies import CONFIG_MAPS, MERGE, PODS, config_map, create, create_nodes, pod, status_patch
 from benchmarks.load import Load, connect, drive, request, send_request
-from benchmarks.measuring import BARE, Bench, Cost, Figure, cost
+from benchmarks.measurement import BARE, Bench, Cost, Measurement, cost
 from benchmarks.processes import Process
 from benchmarks.requests import renewals
 
@@ -33,7 +33,7 @@ async def _run_alternating(bench: Bench, servers: dict[str, Process], work: Work
     return by_store
 
 
-def _compare(name: str, title: str, by_store: dict[str, list[Cost]]) -> list[Figure]:
+def _compare(name: str, title: str, by_store: dict[str, list[Cost]]) -> list[Measurement]:
     """Return SQLite's throughput and CPU cost relative to the in-memory store."""
     rates = {store: max(costs, key=lambda run: run.load.rate) for store, costs in by_store.items()}
     min_cpu = {store: min(run.cpu_per_op for run in costs) for store, costs in by_store.items()}
@@ -42,12 +42,12 @@ def _compare(name: str, title: str, by_store: dict[str, list[Cost]]) -> list[Fig
     cpu = f"sqlite {min_cpu['sqlite']:.3f} ms, memory {min_cpu['memory']:.3f} ms"
     rate = sqlite.load.rate / memory.load.rate
     return [
-        Figure(f"durable-{name}", f"{title}: rate with sqlite / in memory", rate, "x", 0.5, True, note=note),
-        Figure(f"durable-{name}-cpu", "the same: CPU", min_cpu["sqlite"] / min_cpu["memory"], "x", 1.5, note=cpu),
+        Measurement(f"durable-{name}", f"{title}: rate with sqlite / in memory", rate, "x", 0.5, True, note=note),
+        Measurement(f"durable-{name}-cpu", "the same: CPU", min_cpu["sqlite"] / min_cpu["memory"], "x", 1.5, note=cpu),
     ]
 
 
-async def durable(bench: Bench) -> list[Figure]:
+async def durable(bench: Bench) -> list[Measurement]:
     """Measure ConfigMap creates, pod status patches and Lease renewals on both stores."""
     with tempfile.TemporaryDirectory(prefix="benchmarks-") as folder:
         async with bench.server() as memory, bench.server(*BARE, "--store", f"sqlite:{folder}/state") as sqlite:
@@ -57,7 +57,7 @@ async def durable(bench: Bench) -> list[Figure]:
             return results + await _measure_renewals(bench, servers)
 
 
-async def _measure_creates(bench: Bench, servers: dict[str, Process]) -> list[Figure]:
+async def _measure_creates(bench: Bench, servers: dict[str, Process]) -> list[Measurement]:
     def create_workload(connections: int, count: int) -> Work:
         async def work(store: str, port: int, run: int) -> Load:
             names = (f"map-{connections}-{run}-{number}" for number in range(count))
@@ -70,11 +70,11 @@ async def _measure_creates(bench: Bench, servers: dict[str, Process]) -> list[Fi
     best = {store: min(costs, key=lambda cost: cost.load.quantile(0.5)) for store, costs in serial.items()}
     p50 = 1000 * best["sqlite"].load.quantile(0.5)
     note = f"{best['sqlite'].note}; memory {best['memory'].note}"
-    latency = Figure("durable-create-1", "create ConfigMap with sqlite, 1 connection, p50", p50, "ms", note=note)
+    latency = Measurement("durable-create-1", "create ConfigMap with sqlite, 1 connection, p50", p50, "ms", note=note)
     return [*_compare("create", "create ConfigMap, 32 connections", concurrent), latency]
 
 
-async def _measure_patches(bench: Bench, servers: dict[str, Process]) -> list[Figure]:
+async def _measure_patches(bench: Bench, servers: dict[str, Process]) -> list[Measurement]:
     pods, count = 500, bench.amount(3000)
     for server in servers.values():
         await drive(server.port, create_nodes(10), 8)
@@ -93,7 +93,7 @@ async def _measure_patches(bench: Bench, servers: dict[str, Process]) -> list[Fi
     )
 
 
-async def _measure_renewals(bench: Bench, servers: dict[str, Process]) -> list[Figure]:
+async def _measure_renewals(bench: Bench, servers: dict[str, Process]) -> list[Measurement]:
     names = [f"node-{number}" for number in range(bench.amount(960))]
     versions: dict[str, dict[str, str]] = {store: {} for store in servers}
 
@@ -110,7 +110,7 @@ async def _measure_renewals(bench: Bench, servers: dict[str, Process]) -> list[F
     return _compare("lease", "renew a Lease, 32 connections", await _run_alternating(bench, servers, work))
 
 
-async def durable_start(bench: Bench) -> list[Figure]:
+async def durable_start(bench: Bench) -> list[Measurement]:
     """Measure startup with 100,000 ConfigMaps in the file, and the cost of reads afterward."""
     count = OBJECTS // 20 if bench.quick else OBJECTS
     with tempfile.TemporaryDirectory(prefix="benchmarks-") as folder:
@@ -127,7 +127,7 @@ async def durable_start(bench: Bench) -> list[Figure]:
                 elapsed = time.perf_counter() - started
                 note = f"file of {size / 1e6:.0f} MB, CPU {restarted.cpu():.1f} s, {restarted.memory()[0]:.0f} MB RSS"
                 title = f"start with {count:,} objects in the file, to the first list response"
-                results = [Figure("durable-start", title, elapsed, "s", 5.0, note=note)]
+                results = [Measurement("durable-start", title, elapsed, "s", 5.0, note=note)]
                 return results + await _measure_reads(bench, dict(zip(STORES, (memory, restarted), strict=True)), count)
 
 
@@ -135,7 +135,7 @@ def _size(folder: str) -> int:
     return sum(file.stat().st_size for file in Path(folder).iterdir())
 
 
-async def _measure_reads(bench: Bench, servers: dict[str, Process], count: int) -> list[Figure]:
+async def _measure_reads(bench: Bench, servers: dict[str, Process], count: int) -> list[Measurement]:
     results = []
     for name, title, paths, times in (
         ("get", "GET one object", [f"{CONFIG_MAPS}/map-{n:06}" for n in range(0, count, 97)], bench.amount(4000)),
@@ -148,5 +148,5 @@ async def _measure_reads(bench: Bench, servers: dict[str, Process], count: int) 
 
         by_store = await _run_alternating(bench, servers, work)
         cpu = _compare(name, title, by_store)[1]
-        results.append(replace(cpu, what=f"{title} after the start: CPU with sqlite / in memory"))
+        results.append(replace(cpu, title=f"{title} after the start: CPU with sqlite / in memory"))
     return results

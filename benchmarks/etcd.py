@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from benchmarks.bodies import CONFIG_MAPS, config_map, create
 from benchmarks.load import drive, request, send_request
-from benchmarks.measuring import BARE, Bench, Figure
+from benchmarks.measurement import BARE, Bench, Measurement
 
 if TYPE_CHECKING:
     from kube32_sim.storage.etcd.store import EtcdStore
@@ -64,7 +64,7 @@ async def _rate(count: int, write: Callable[[str], Awaitable[object]]) -> float:
     return count / (time.perf_counter() - start)
 
 
-async def writes(bench: Bench) -> list[Figure]:
+async def writes(bench: Bench) -> list[Measurement]:
     """Measure store creates relative to plain aetcd puts, and the POST rate of a server on etcd."""
     import aetcd
 
@@ -96,12 +96,14 @@ async def writes(bench: Bench) -> list[Figure]:
     )
     percentiles = f"p50 {1000 * served.quantile(0.5):.1f} ms, p99 {1000 * served.quantile(0.99):.1f} ms"
     return [
-        Figure("etcd-writes", f"etcd: creates, {CONCURRENCY} at once", share, "% of puts", 60, True, note=note),
-        Figure("etcd-served", f"etcd: POST ConfigMap, {CONCURRENCY} connections", served.rate, "/s", note=percentiles),
+        Measurement("etcd-writes", f"etcd: creates, {CONCURRENCY} at once", share, "% of puts", 60, True, note=note),
+        Measurement(
+            "etcd-served", f"etcd: POST ConfigMap, {CONCURRENCY} connections", served.rate, "/s", note=percentiles
+        ),
     ]
 
 
-async def lag(bench: Bench) -> list[Figure]:
+async def lag(bench: Bench) -> list[Measurement]:
     """Measure the delay until a second store sees an acknowledged write, at a steady write rate."""
     count = bench.amount(3 * RATE)
     written, lags = {}, []
@@ -131,10 +133,12 @@ async def lag(bench: Bench) -> list[Figure]:
         await replica.close()
     at = {part: 1000 * lags[min(count - 1, int(part * count))] for part in (0.5, 0.99)}
     title = f"etcd: replica lag at {RATE} writes/s, p99"
-    return [Figure("etcd-lag", title, at[0.99], "ms", 50, note=f"p50 {at[0.5]:.2f} ms, max {1000 * lags[-1]:.1f} ms")]
+    return [
+        Measurement("etcd-lag", title, at[0.99], "ms", 50, note=f"p50 {at[0.5]:.2f} ms, max {1000 * lags[-1]:.1f} ms")
+    ]
 
 
-async def reads(bench: Bench) -> list[Figure]:
+async def reads(bench: Bench) -> list[Measurement]:
     """Compare the GET throughput of three replicas with that of one."""
     count, get_request = bench.amount(6000), request("GET", f"{CONFIG_MAPS}/one")
     options = ("--controllers", "none", *BARE)
@@ -161,7 +165,9 @@ async def reads(bench: Bench) -> list[Figure]:
     goal = 2.4 if cores >= MIN_CORES else None
     note = f"{combined:,.0f}/s vs. {baseline:,.0f}/s; {cores} cores for servers, load and etcd"
     return [
-        Figure("etcd-reads", f"etcd: reads of {REPLICAS} replicas", combined / baseline, "x one", goal, True, note=note)
+        Measurement(
+            "etcd-reads", f"etcd: reads of {REPLICAS} replicas", combined / baseline, "x one", goal, True, note=note
+        )
     ]
 
 

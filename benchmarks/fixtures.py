@@ -9,7 +9,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from benchmarks.measuring import Bench, Figure
+from benchmarks.measurement import Bench, Measurement
 
 ROOT = Path(__file__).resolve().parent.parent
 SUITE = """
@@ -57,11 +57,11 @@ async def _run_suite(count: int) -> list[tuple[float, float]]:
     return [(float(wall), float(cpu)) for wall, cpu in lines[1:]]
 
 
-async def fixtures(bench: Bench) -> list[Figure]:
+async def fixtures(bench: Bench) -> list[Measurement]:
     """Measure the median duration of an empty test that uses the fixture."""
     runs = [await _run_suite(bench.amount(200)) for _ in range(bench.runs)]
     walls = [statistics.median(wall for wall, _ in run) for run in runs]
     cpus = [statistics.median(cpu for _, cpu in run) for run in runs]
     note = f"median of {len(runs[0])}, the best of {len(runs)}; {1000 * min(cpus):.1f} ms CPU"
     title = "empty test with the kube32 fixture, two boards"
-    return [Figure("fixture", title, 1000 * min(walls), "ms", 30, note=note)]
+    return [Measurement("fixture", title, 1000 * min(walls), "ms", 30, note=note)]

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 from benchmarks.bodies import CONFIG_MAPS, config_map, create
 from benchmarks.clock import DEPLOYMENTS, advance, deployment
 from benchmarks.load import drive, request, send_request
-from benchmarks.measuring import Bench, Figure
+from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
 
 FORKS = "/apis/sim.kube32.io/v1alpha1/forks"
@@ -39,7 +39,7 @@ async def _fork(server: Process, name: str) -> tuple[float, int]:
     return elapsed, urlsplit(json.loads(response)["status"]["server"]).port or 0
 
 
-async def _measure(bench: Bench, size: int) -> list[Figure]:
+async def _measure(bench: Bench, size: int) -> list[Measurement]:
     async with bench.server("--clock", "virtual", "--nodes", str(BOARDS)) as server:
         objects = await _fill(server, bench.amount(size))
         await _fork(server, "first")  # warm up lazy imports
@@ -61,10 +61,10 @@ async def _measure(bench: Bench, size: int) -> list[Figure]:
     title, elapsed = f"a fork of {objects:,} objects and {BOARDS} boards", min(latency for latency, _ in created)
     note = f"{cpu:.1f} ms CPU; first read {first:.0f} ms, first write {write_ms:.0f} ms and {grown:.0f} MB more"
     return [
-        Figure(f"fork-{size}", f"{title}: creation time", elapsed, "ms", GOAL_MILLISECONDS, note=note),
-        Figure(f"fork-{size}-memory", f"{title}: memory until it diverges", memory_per_fork, "MB", GOAL_MEGABYTES),
+        Measurement(f"fork-{size}", f"{title}: creation time", elapsed, "ms", GOAL_MILLISECONDS, note=note),
+        Measurement(f"fork-{size}-memory", f"{title}: memory until it diverges", memory_per_fork, "MB", GOAL_MEGABYTES),
     ]
 
 
-async def forks(bench: Bench) -> list[Figure]:
+async def forks(bench: Bench) -> list[Measurement]:
     return [result for size in SIZES for result in await _measure(bench, size)]

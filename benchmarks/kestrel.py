@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
-from benchmarks.measuring import Bench, Figure
+from benchmarks.measurement import Bench, Measurement
 from kube32_sim.kestrel import run
 from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.scheduler import kube32
@@ -22,7 +22,7 @@ from kube32_sim.scheduler.framework import Framework
 from kube32_sim.scheduler.kube32 import pod_request
 
 Operations = list[Any]
-Measure = Callable[[Bench], Awaitable[list[Figure]]]
+Measure = Callable[[Bench], Awaitable[list[Measurement]]]
 
 GOLDEN = Path(__file__).parent.parent / "tests" / "unit" / "kestrel" / "golden" / "bulk"
 REPLAY = "replay-100n-1500p"
@@ -52,7 +52,7 @@ def cluster(nodes: int, pods: int, *, cpu: int, mem: int, groups: int = 48) -> O
     ]
 
 
-async def golden(bench: Bench) -> list[Figure]:
+async def golden(bench: Bench) -> list[Measurement]:
     """Measure the golden bulk cases, and compare one with the reference implementation."""
     from tests.unit.kestrel.reference import run as reference
 
@@ -62,8 +62,10 @@ async def golden(bench: Bench) -> list[Figure]:
     note = f"reference: {slow:.1f} s; here {1000 * cpu_time[REPLAY]:.0f} ms"
     pods = "100 nodes, 1,500 pods"
     return [
-        Figure("golden", "replays with known results, all six", sum(cpu_time.values()), "s", 3, note="10,900 pods"),
-        Figure(
+        Measurement(
+            "golden", "replays with known results, all six", sum(cpu_time.values()), "s", 3, note="10,900 pods"
+        ),
+        Measurement(
             "replay",
             f"replay of {pods}: speedup over the reference",
             slow / cpu_time[REPLAY],
@@ -76,19 +78,19 @@ async def golden(bench: Bench) -> list[Figure]:
 
 
 def large(name: str, title: str, nodes: int, pods: int, size: int) -> Measure:
-    async def measure(bench: Bench) -> list[Figure]:
+    async def measure(bench: Bench) -> list[Measurement]:
         count = bench.amount(pods)
         results: list[Any] = []
         operations = cluster(nodes, count, cpu=size, mem=2 * size)
         cpu_time = best_cpu_time(lambda: results.extend(run(operations)), 1)
         summary = results[1]
         note = f"{1e6 * cpu_time / count:.0f} µs/pod; {summary['bound']:,} bound, {summary['evictions']:,} evicted"
-        return [Figure(name, title, cpu_time, "s", 15, note=note)]
+        return [Measurement(name, title, cpu_time, "s", 15, note=note)]
 
     return measure
 
 
-async def growth(bench: Bench) -> list[Figure]:
+async def growth(bench: Bench) -> list[Measurement]:
     """Measure the marginal cost of a pod on clusters of 100 to 5,000 nodes with two pods per node."""
     from tests.unit.kestrel.reference import run as reference
 
@@ -97,7 +99,7 @@ async def growth(bench: Bench) -> list[Figure]:
     note = ", ".join(f"{nodes:,}: {1e6 * t:.0f} µs" for nodes, t in cost.items())
     note += "; reference: " + ", ".join(f"{nodes:,}: {1e3 * t:.0f} ms" for nodes, t in slow.items())
     ratio = cost[GROWTH[-1]] / cost[GROWTH[0]]
-    return [Figure("growth", "cost per pod, 5,000 vs. 100 nodes", ratio, "x", 5, note=note)]
+    return [Measurement("growth", "cost per pod, 5,000 vs. 100 nodes", ratio, "x", 5, note=note)]
 
 
 def _marginal_cost(implementation: Callable[[Operations], object], nodes: int, count: int, runs: int) -> float:
@@ -113,7 +115,7 @@ def equal_pods(nodes: int) -> Operations:
     return [["bulk_nodes", bulk], *(["submit", f"p-{number}", spec] for number in range(1500))]
 
 
-async def equal(bench: Bench) -> list[Figure]:
+async def equal(bench: Bench) -> list[Measurement]:
     """Measure 1,500 identical pods through the library and through the CLI."""
     results = []
     for nodes, peer in CLUSTER_CAPACITY_RATES.items():
@@ -125,9 +127,11 @@ async def equal(bench: Bench) -> list[Figure]:
             wall_time = best_wall_time("preview", "--operations", file.name, runs=2 * bench.runs)
         title = f"1,500 equal pods, {nodes:,} nodes"
         note = f"the command, start included: {1500 / wall_time:,.0f} pods/s ({1500 / wall_time / peer:.0f} x)"
-        real = f"{peer:,.0f} pods/s"
+        reference = f"{peer:,.0f} pods/s"
         results.append(
-            Figure(f"equal-{nodes}", title, 1500 / cpu_time, "pods/s", 20 * peer, True, real=real, note=note)
+            Measurement(
+                f"equal-{nodes}", title, 1500 / cpu_time, "pods/s", 20 * peer, True, reference=reference, note=note
+            )
         )
     return results
 
@@ -142,14 +146,14 @@ def best_wall_time(*arguments: str, runs: int) -> float:
     return min(times)
 
 
-async def choose(bench: Bench) -> list[Figure]:
+async def choose(bench: Bench) -> list[Measurement]:
     """Measure node selection and reservation for pods with distinct requests."""
     results = []
     for nodes, goal in ((1000, 0.2), (5000, 0.6)):
         count = bench.amount(2000)
         cpu_time = 1000 * (_cost_of_choices(nodes, WARM_UP + count) - _cost_of_choices(nodes, WARM_UP)) / count
         title = f"choose one of {nodes:,} nodes in the simulator, pods all different"
-        results.append(Figure(f"choose-{nodes}", title, cpu_time, "ms", goal))
+        results.append(Measurement(f"choose-{nodes}", title, cpu_time, "ms", goal))
     return results
 
 
@@ -177,7 +181,7 @@ def _spec(number: int) -> dict[str, Any]:
     return {"containers": [{"name": "app", "resources": {"requests": {"memory": str(20_000 + number)}}}]}
 
 
-async def command(bench: Bench) -> list[Figure]:
+async def command(bench: Bench) -> list[Measurement]:
     """Measure `preview -f` for ten pods against a running server, and the import time of Kestrel."""
     manifest = {
         "apiVersion": "apps/v1",
@@ -194,8 +198,8 @@ async def command(bench: Bench) -> list[Figure]:
     bare = min(_time_python("pass") for _ in range(2 * bench.runs))
     imported = min(_time_python("from kube32_sim.kestrel import run") for _ in range(2 * bench.runs)) - bare
     return [
-        Figure("preview", "preview of a manifest of 10 pods, start to end", wall_time, "s", 0.5),
-        Figure("import", "import of kube32_sim.kestrel", imported, "s", 0.15, note=f"Python itself: {bare:.3f} s"),
+        Measurement("preview", "preview of a manifest of 10 pods, start to end", wall_time, "s", 0.5),
+        Measurement("import", "import of kube32_sim.kestrel", imported, "s", 0.15, note=f"Python itself: {bare:.3f} s"),
     ]
 
 

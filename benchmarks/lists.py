@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from benchmarks.at_rest import calibrate_padding
 from benchmarks.bodies import PODS, TABLE, create, create_nodes, pod
+from benchmarks.footprint import calibrate_padding
 from benchmarks.load import drive, request, send_request
-from benchmarks.measuring import Bench, Figure
+from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
 
 NODES = 500
@@ -21,7 +21,7 @@ class Listing:
     title: str
     query: str
     goal: float
-    real: str
+    reference: str
     count: int
     accept: str = ""
 
@@ -46,28 +46,28 @@ async def fill(bench: Bench, server: Process) -> None:
     await bench.settle(1.0)
 
 
-async def lists(bench: Bench) -> list[Figure]:
+async def lists(bench: Bench) -> list[Measurement]:
     async with bench.server() as server:
         await fill(bench, server)
         return [await measure_listing(bench, server, listing) for listing in LISTINGS]
 
 
-async def measure_listing(bench: Bench, server: Process, listing: Listing) -> Figure:
+async def measure_listing(bench: Bench, server: Process, listing: Listing) -> Measurement:
     list_request = request("GET", PODS + listing.query, accept=listing.accept)
     await send_request(server.port, list_request)
     count = max(2, listing.count // 4) if bench.quick else listing.count
     best = await bench.repeated(server, lambda run: [list_request] * count, 1)
     size = best.load.bytes // best.load.count
-    baseline = await bench.bound_get(size, count=count, connections=1)
+    baseline = await bench.baseline_get(size, count=count, connections=1)
     size_text = f"{size / 1e6:.1f} MB" if size > 1e6 else f"{size / 1e3:.0f} KB"
     title = f"{listing.title} ({size_text})"
-    return Figure(
+    return Measurement(
         listing.name,
         title,
         best.cpu_per_op,
         "ms",
         listing.goal,
-        bound=baseline,
-        real=listing.real + " CPU",
+        baseline=baseline,
+        reference=listing.reference + " CPU",
         note=best.note,
     )

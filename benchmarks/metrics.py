@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from benchmarks.bodies import CONFIG_MAPS, NODES, PODS, create, pod
 from benchmarks.load import drive, request, send_request
-from benchmarks.measuring import Bench, Figure
+from benchmarks.measurement import Bench, Measurement
 
 KINDS = {
     "/api/v1": ("services", "secrets", "events", "replicationcontrollers", "limitranges", "resourcequotas"),
@@ -17,7 +17,7 @@ KINDS = {
 SAMPLES = 40
 
 
-async def metrics(bench: Bench) -> list[Figure]:
+async def metrics(bench: Bench) -> list[Measurement]:
     async with bench.server() as server:
         await drive(server.port, (create(PODS, pod(f"pod-{n}")) for n in range(bench.amount(200))), 8)
         for prefix, plurals in KINDS.items():
@@ -30,4 +30,4 @@ async def metrics(bench: Bench) -> list[Figure]:
         scrape = request("GET", "/metrics")
         best = await bench.repeated(server, lambda run: [scrape] * SAMPLES, 1)
         size = best.load.bytes // best.load.count
-        return [Figure("metrics", f"GET /metrics ({size / 1e3:.0f} KB)", best.cpu_per_op, "ms", 5, note=best.note)]
+        return [Measurement("metrics", f"GET /metrics ({size / 1e3:.0f} KB)", best.cpu_per_op, "ms", 5, note=best.note)]

@@ -13,7 +13,7 @@ from itertools import count
 
 from benchmarks.bodies import CONFIG_MAPS, config_map, create
 from benchmarks.load import Load, Source, connect, request
-from benchmarks.measuring import Bench, Figure
+from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import ROOT, Process
 from benchmarks.watchers import WatcherGroup
 
@@ -53,7 +53,7 @@ async def _open_stalled_connections(port: int) -> list[asyncio.StreamWriter]:
     return writers
 
 
-async def overload(bench: Bench) -> list[Figure]:
+async def overload(bench: Bench) -> list[Measurement]:
     seconds = 1.0 if bench.quick else 5.0
     baselines, overloads, loads = [], [], []
     async with bench.server() as server:
@@ -74,4 +74,4 @@ async def overload(bench: Bench) -> list[Figure]:
     note = f"{peak[1]:.1f} ms (p50 {peak[0]:.1f}); baseline {base[1]:.1f} ms (p50 {base[0]:.1f}); {memory:.0f} MB"
     rate = max(load.rate for load in loads)
     title = f"p99 of another client's GET, {MANY_WRITERS} vs. {FEW_WRITERS} writers"
-    return [Figure("overload", title, peak[1] / base[1], "x", 5.0, note=f"{note}; {rate:,.0f} writes/s")]
+    return [Measurement("overload", title, peak[1] / base[1], "x", 5.0, note=f"{note}; {rate:,.0f} writes/s")]

@@ -8,7 +8,7 @@ import orjson
 
 from benchmarks.bodies import NODES, PODS, create, pod
 from benchmarks.load import drive, request, send_request
-from benchmarks.measuring import Bench, Figure
+from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
 
 PREVIEWS = "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"
@@ -58,7 +58,7 @@ async def measure_preview(bench: Bench, server: Process, profile: str, memory: s
     return (await bench.repeated(server, build_requests, 1)).cpu_per_op
 
 
-async def previews(bench: Bench) -> list[Figure]:
+async def previews(bench: Bench) -> list[Measurement]:
     async with bench.server() as server:
         await drive(server.port, node_requests(), 8)
         await drive(server.port, pod_requests(), 8)
@@ -68,4 +68,4 @@ async def previews(bench: Bench) -> list[Figure]:
         kestrel = await measure_preview(bench, server, "kestrel", "20Ki", 100)
     title = f"preview of one pod, {BOARDS:,} nodes in varied states"
     note = f"unschedulable {unschedulable:.1f} ms; kestrel profile {kestrel:.1f} ms"
-    return [Figure("preview-api", title, fits, "ms", GOAL, note=note)]
+    return [Measurement("preview-api", title, fits, "ms", GOAL, note=note)]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 
-from benchmarks.measuring import Bench, Figure
+from benchmarks.measurement import Bench, Measurement
 from kube32_sim.apimachinery.authorization import Attributes, UnionAuthorizer
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
@@ -47,7 +47,7 @@ def measure_decision(
     return 1e6 * min(used) / count
 
 
-async def decisions(bench: Bench) -> list[Figure]:
+async def decisions(bench: Bench) -> list[Measurement]:
     authorizer = UnionAuthorizer([build_authorizer()])
     groups = ("system:authenticated",)
     one, many = [User("ann", "", groups)], [User(f"user-{number}", "", groups) for number in range(BINDINGS)]
@@ -58,4 +58,4 @@ async def decisions(bench: Bench) -> list[Figure]:
     denied = measure_decision(authorizer, one, deletes, bench.runs, count)
     others = measure_decision(authorizer, many, reads, bench.runs, count)
     note = f"denied {denied:.1f} µs; {BINDINGS} users, one binding each: {others:.1f} µs"
-    return [Figure("rbac", f"RBAC decision, {BINDINGS} bindings of one user", allowed, "µs", 20, note=note)]
+    return [Measurement("rbac", f"RBAC decision, {BINDINGS} bindings of one user", allowed, "µs", 20, note=note)]

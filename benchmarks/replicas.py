@@ -21,7 +21,7 @@ import orjson
 
 from benchmarks.bodies import CONFIG_MAPS, config_map, create
 from benchmarks.load import LENGTH, drive, request, send_request
-from benchmarks.measuring import Bench, Figure, cost
+from benchmarks.measurement import Bench, Measurement, cost
 from benchmarks.processes import Process
 
 COUNT = 3
@@ -72,7 +72,7 @@ async def _start_replicas(bench: Bench, count: int, *options: str) -> AsyncItera
         yield group
 
 
-async def reads(bench: Bench) -> list[Figure]:
+async def reads(bench: Bench) -> list[Measurement]:
     """Measure the CPU cost of a GET on one replica, and on all three at once."""
     count, raw_request = bench.amount(6000), request("GET", f"{CONFIG_MAPS}/one")
     async with _start_replicas(bench, COUNT) as group:
@@ -86,7 +86,7 @@ async def reads(bench: Bench) -> list[Figure]:
     rate = COUNT * count / max(item.load.seconds for item in costs)
     title = f"GET one ConfigMap, {COUNT} replicas at once: CPU of a read"
     note = f"single: {alone.cpu_per_op:.3f} ms, {alone.load.rate:,.0f}/s; {rate:,.0f}/s on {_cores()} shared cores"
-    return [Figure("replicas-read", title, together, "ms", note=note)]
+    return [Measurement("replicas-read", title, together, "ms", note=note)]
 
 
 def _cores() -> int:
@@ -135,7 +135,7 @@ class _Watch(asyncio.Protocol):
             self.received_at.setdefault(name, now)
 
 
-async def lag(bench: Bench) -> list[Figure]:
+async def lag(bench: Bench) -> list[Measurement]:
     """Measure the delay between a write's response on one replica and its watch event on another."""
     count, writers = bench.amount(3 * RATE), 32
     async with _start_replicas(bench, 2) as group:
@@ -161,10 +161,10 @@ async def lag(bench: Bench) -> list[Figure]:
     lags = sorted(max(0.0, watch.received_at[name] - written_at) for name, written_at in written.items())
     p99 = 1000 * lags[int(0.99 * count)]
     note = f"at {rate:,.0f} writes/s; p50 {1000 * lags[count // 2]:.2f} ms, max {1000 * lags[-1]:.1f} ms"
-    return [Figure("replicas-lag", "watch lag on another replica after a write, p99", p99, "ms", 50, note=note)]
+    return [Measurement("replicas-lag", "watch lag on another replica after a write, p99", p99, "ms", 50, note=note)]
 
 
-async def boards(bench: Bench) -> list[Figure]:
+async def boards(bench: Bench) -> list[Measurement]:
     """Measure each process's CPU usage with 1,000 idle kubelets connected to the two followers."""
     count = bench.amount(BOARDS)
     async with _start_replicas(bench, COUNT) as group:
@@ -186,7 +186,7 @@ async def boards(bench: Bench) -> list[Figure]:
     details = ", ".join(f"{name} {share:.0f} %" for name, share in zip(names, rest, strict=True))
     note = f"etcd {etcd_usage:.0f} %, {details}; all registered after {registered:.1f} s"
     return [
-        Figure(
+        Measurement(
             "replicas-boards",
             f"{count:,} boards in two processes: the leader's share of a core",
             leader_usage,
@@ -211,9 +211,9 @@ async def _measure_cpu_usage(bench: Bench, group: ReplicaGroup, processes: Seque
     return [100 * (late - early) / seconds for early, late in zip(before, after, strict=True)]
 
 
-async def takeover(bench: Bench) -> list[Figure]:
+async def takeover(bench: Bench) -> list[Measurement]:
     """Measure the time until another replica leads after the leader receives SIGTERM or SIGKILL."""
-    figures = []
+    measurements = []
     for name, number, goal in (("stopped", signal.SIGTERM, 1.0), ("killed", signal.SIGKILL, LEASE + 1)):
         if bench.quick and number == signal.SIGKILL:
             continue
@@ -223,5 +223,7 @@ async def takeover(bench: Bench) -> list[Figure]:
             leader.send(number)
             await _wait_until(lambda log=other.log: "became leader" in log())  # type: ignore[misc]
             seconds = time.perf_counter() - started
-            figures.append(Figure(f"takeover-{name}", f"failover after the leader is {name}", seconds, "s", goal))
-    return figures
+            measurements.append(
+                Measurement(f"takeover-{name}", f"failover after the leader is {name}", seconds, "s", goal)
+            )
+    return measurements

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 
 from benchmarks.bodies import PODS, create, create_nodes, pod
 from benchmarks.load import drive, request, send_request
-from benchmarks.measuring import BARE, Bench, Cost, Figure, cheapest, cost
+from benchmarks.measurement import BARE, Bench, Cost, Measurement, cost, lowest_cost
 from benchmarks.processes import Process
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
@@ -17,10 +17,10 @@ REPLICAS = 200
 REAL = {100: "272/s", 1000: "242/s", 5000: "170/s"}
 
 
-def schedule(nodes: int, profile: str = "") -> Callable[[Bench], Awaitable[list[Figure]]]:
+def schedule(nodes: int, profile: str = "") -> Callable[[Bench], Awaitable[list[Measurement]]]:
     """Return a benchmark that schedules 1,000 pods on `nodes` nodes, optionally with another profile."""
 
-    async def measure_all(bench: Bench) -> list[Figure]:
+    async def measure_all(bench: Bench) -> list[Measurement]:
         count = bench.amount(1000)
         options = (*BARE, "--scheduler-profile", profile) if profile else ()
         async with bench.server(*options) as server:
@@ -31,7 +31,7 @@ def schedule(nodes: int, profile: str = "") -> Callable[[Bench], Awaitable[list[
                 creates = [create(PODS, pod(f"pod-{run}-{number}")) for number in range(count)]
                 return await cost(server, drive(server.port, creates, 32))
 
-            best = await cheapest(bench.runs, measure)
+            best = await lowest_cost(bench.runs, measure)
             response = await send_request(server.port, request("GET", f"{PODS}/pod-0-{count - 1}"))
             if b'"nodeName":"node-' not in response:
                 raise RuntimeError(f"the pod was not scheduled: {response.decode()}")
@@ -39,8 +39,8 @@ def schedule(nodes: int, profile: str = "") -> Callable[[Bench], Awaitable[list[
         suffix = f", profile {profile}" if profile else ""
         title = f"{count:,} pods created and scheduled, {nodes:,} nodes{suffix}"
         note = f"{best.cpu_per_op:.2f} ms CPU per pod; {best.note}"
-        name, real = (f"schedule-{profile}", "") if profile else (f"schedule-{nodes}", REAL[nodes])
-        return [Figure(name, title, best.load.rate, "pods/s", goal, True, real=real, note=note)]
+        name, reference = (f"schedule-{profile}", "") if profile else (f"schedule-{nodes}", REAL[nodes])
+        return [Measurement(name, title, best.load.rate, "pods/s", goal, True, reference=reference, note=note)]
 
     return measure_all
 
@@ -68,7 +68,7 @@ def deployment_body(name: str) -> bytes:
     )
 
 
-async def deployment(bench: Bench) -> list[Figure]:
+async def deployment(bench: Bench) -> list[Measurement]:
     """Measure a 200-replica Deployment on 40 external kubelets, from creation until it is available."""
     all_available = b'"availableReplicas":%d' % REPLICAS
     used, times = [], []
@@ -84,7 +84,15 @@ async def deployment(bench: Bench) -> list[Figure]:
             times.append(time.perf_counter() - start)
         await bench.processes.stop(boards)
     note = f"available after {min(times):.1f} s"
-    real = "2.2 s with limits lifted"
+    reference = "2.2 s with limits lifted"
     return [
-        Figure("deployment", "Deployment of 200 to available, CPU per pod", min(used), "ms", 1.5, real=real, note=note)
+        Measurement(
+            "deployment",
+            "Deployment of 200 to available, CPU per pod",
+            min(used),
+            "ms",
+            1.5,
+            reference=reference,
+            note=note,
+        )
     ]

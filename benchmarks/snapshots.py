@@ -12,7 +12,7 @@ from pathlib import Path
 
 import orjson
 
-from benchmarks.measuring import Bench, Figure
+from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import ROOT, Process
 from kube32_sim.apimachinery.types import JsonObject
 
@@ -80,7 +80,7 @@ def _event(number: int) -> JsonObject:
     )
 
 
-async def snapshots(bench: Bench) -> list[Figure]:
+async def snapshots(bench: Bench) -> list[Measurement]:
     """Measure both commands end to end, including interpreter startup and file I/O."""
     count = max(2 * NAMESPACES, bench.amount(OBJECTS))
     loads, saves = list[tuple[float, float]](), list[tuple[float, float]]()
@@ -99,8 +99,10 @@ async def snapshots(bench: Bench) -> list[Figure]:
     goal = GOAL * count / OBJECTS
     note = f"{count:,} objects, {size:.0f} MB; {min(loads)[1]:.1f} s server CPU; resident {resident:.0f} MB"
     return [
-        Figure("snapshot", "loading a snapshot", min(loads)[0], "s", goal, note=note),
-        Figure("snapshot", "saving a snapshot", min(saves)[0], "s", goal, note=f"{min(saves)[1]:.1f} s server CPU"),
+        Measurement("snapshot", "loading a snapshot", min(loads)[0], "s", goal, note=note),
+        Measurement(
+            "snapshot", "saving a snapshot", min(saves)[0], "s", goal, note=f"{min(saves)[1]:.1f} s server CPU"
+        ),
     ]
 
 

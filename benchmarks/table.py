@@ -7,9 +7,9 @@ from dataclasses import asdict
 
 import orjson
 
-from benchmarks.measuring import Figure
+from benchmarks.measurement import Measurement
 
-HEADERS = ("what", "measured", "goal", "", "bound", "ratio", "real", "seen")
+HEADERS = ("benchmark", "measured", "goal", "", "baseline", "ratio", "reference", "notes")
 MARKS = {True: "met", False: "MISSED", None: ""}
 
 
@@ -27,18 +27,18 @@ def format_value(value: float | None, unit: str) -> str:
     return f"{value:,.{digits}f}{gap}{unit}"
 
 
-def format_cells(figure: Figure) -> tuple[str, ...]:
-    sign = "" if figure.goal is None else ("≥ " if figure.more_is_better else "≤ ")
-    ratio = "" if figure.ratio is None else f"{figure.ratio:.1f}"
+def format_cells(measurement: Measurement) -> tuple[str, ...]:
+    sign = "" if measurement.goal is None else ("≥ " if measurement.higher_is_better else "≤ ")
+    ratio = "" if measurement.ratio is None else f"{measurement.ratio:.1f}"
     return (
-        figure.what,
-        format_value(figure.value, figure.unit),
-        sign + format_value(figure.goal, figure.unit),
-        MARKS[figure.met],
-        format_value(figure.bound, figure.unit),
+        measurement.title,
+        format_value(measurement.value, measurement.unit),
+        sign + format_value(measurement.goal, measurement.unit),
+        MARKS[measurement.goal_met],
+        format_value(measurement.baseline, measurement.unit),
         ratio,
-        figure.real,
-        figure.note,
+        measurement.reference,
+        measurement.note,
     )
 
 
@@ -51,13 +51,16 @@ def format_row(texts: Sequence[str], widths: Sequence[int]) -> str:
     return "| " + " | ".join(text.ljust(width) for text, width in zip(texts, widths, strict=True)) + " |"
 
 
-def table(figures: Sequence[Figure]) -> str:
+def table(measurements: Sequence[Measurement]) -> str:
     """Format the results as a Markdown table."""
-    rows = [format_cells(figure) for figure in figures]
+    rows = [format_cells(measurement) for measurement in measurements]
     widths = [max(map(len, column)) for column in zip(HEADERS, *rows, strict=True)]
     return "\n".join([format_header(widths), *(format_row(texts, widths) for texts in rows)])
 
 
-def to_json(figures: Sequence[Figure]) -> bytes:
-    records = [{**asdict(figure), "met": figure.met, "ratio": figure.ratio} for figure in figures]
+def to_json(measurements: Sequence[Measurement]) -> bytes:
+    records = [
+        {**asdict(measurement), "goal_met": measurement.goal_met, "ratio": measurement.ratio}
+        for measurement in measurements
+    ]
     return orjson.dumps(records, option=orjson.OPT_INDENT_2)

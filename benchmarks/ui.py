@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from benchmarks.load import request, send_request
-from benchmarks.measuring import Bench, Figure
+from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
 
 if TYPE_CHECKING:
@@ -102,7 +102,7 @@ async def measure_idle_cpu(bench: Bench, server: Process, kinds: dict[int, str])
     return (server.cpu() - server_cpu) / seconds, usage
 
 
-async def page(bench: Bench) -> list[Figure]:
+async def page(bench: Bench) -> list[Measurement]:
     """Run all web UI measurements."""
     from tests.support.browser import start_browser
 
@@ -123,7 +123,7 @@ async def page(bench: Bench) -> list[Figure]:
     title = f"page of {count} boards"
     spread = f"median of {len(latencies)}; max {max(latencies):.0f} ms"
     return [
-        Figure("ui-open", f"{title}, load time", min(load_times), "s"),
-        Figure("ui-change", f"{title}, update latency", statistics.median(latencies), "ms", 200.0, note=spread),
-        Figure("ui-rest", f"{title}, idle", server_cpu + sum(browser_cpu.values()), "cores", 0.1, note=note),
+        Measurement("ui-open", f"{title}, load time", min(load_times), "s"),
+        Measurement("ui-change", f"{title}, update latency", statistics.median(latencies), "ms", 200.0, note=spread),
+        Measurement("ui-rest", f"{title}, idle", server_cpu + sum(browser_cpu.values()), "cores", 0.1, note=note),
     ]

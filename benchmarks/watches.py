@@ -9,7 +9,7 @@ from itertools import count
 
 from benchmarks.bodies import CONFIG_MAPS, MERGE, PODS, config_map, create, create_nodes, pod
 from benchmarks.load import drive, request, send_request
-from benchmarks.measuring import Bench, Figure, cost
+from benchmarks.measurement import Bench, Measurement, cost
 from benchmarks.processes import Process
 from benchmarks.watchers import WatcherGroup
 
@@ -62,7 +62,7 @@ async def fan_out(
     return FanOutResult(1e6 * (min(watched) - min(alone)) / deliveries, deliveries / min(seconds))
 
 
-async def watch_all(bench: Bench) -> list[Figure]:
+async def watch_all(bench: Bench) -> list[Measurement]:
     """Measure 500 watchers of all ConfigMaps, with 32 concurrent writers and with one."""
     events = bench.amount(400)
     numbers = count()
@@ -73,50 +73,50 @@ async def watch_all(bench: Bench) -> list[Figure]:
     async with bench.server() as server:
         probe = await send_request(server.port, bodies()[0])
         watch = request("GET", f"{CONFIG_MAPS}?watch=true&sendInitialEvents=false&resourceVersionMatch=NotOlderThan")
-        bound_process = await bench.bound()
+        baseline_process = await bench.baseline()
         emit, stream = request("POST", "/emit", probe), request("GET", "/stream")
         results = []
         for writers in (32, 1):
-            bound = await fan_out(bound_process, lambda: [emit] * events, stream, writers, bench.runs)
-            results.append((await fan_out(server, bodies, watch, writers, bench.runs), bound))
-    (many, many_bound), (one, one_bound) = results
+            baseline = await fan_out(baseline_process, lambda: [emit] * events, stream, writers, bench.runs)
+            results.append((await fan_out(server, bodies, watch, writers, bench.runs), baseline))
+    (many, many_baseline), (one, one_baseline) = results
     size = f"{len(probe) / 1000:.1f} KB per event"
     note = f"{size}; {many.rate:,.0f} deliveries/s, none dropped"
     title = "one delivery with 500 unfiltered watchers"
     return [
-        Figure(
+        Measurement(
             "watch-all",
             f"{title}, 32 writers",
             many.cpu_per_op,
             "µs",
             3,
-            bound=many_bound.cpu_per_op,
-            real="15 µs",
+            baseline=many_baseline.cpu_per_op,
+            reference="15 µs",
             note=note,
         ),
-        Figure(
+        Measurement(
             "watch-all-1",
             f"{title}, 1 writer",
             one.cpu_per_op,
             "µs",
             3,
-            bound=one_bound.cpu_per_op,
+            baseline=one_baseline.cpu_per_op,
             note=f"{size}; {one.rate:,.0f} deliveries/s, none dropped",
         ),
-        Figure(
+        Measurement(
             "watch-rate",
             "deliveries to 500 unfiltered watchers",
             many.rate,
             "/s",
             200_000,
             True,
-            bound=many_bound.rate,
-            real="89,000/s, cut",
+            baseline=many_baseline.rate,
+            reference="89,000/s, cut",
         ),
     ]
 
 
-async def watch_node(bench: Bench) -> list[Figure]:
+async def watch_node(bench: Bench) -> list[Measurement]:
     """Measure the cost of a write that matches one of 500 per-node pod watches."""
     writes = bench.amount(3000)
     numbers = count()
@@ -140,11 +140,13 @@ async def watch_node(bench: Bench) -> list[Figure]:
             await group.open(server.port, [request("GET", f"{path}{number:04}") for number in range(WATCHERS)])
             watched.append((await deliver(server, group, bodies(), 1))[0])
             group.close()
-    value, bound = 1000 * min(watched) / writes, 1000 * min(alone) / writes
+    value, baseline = 1000 * min(watched) / writes, 1000 * min(alone) / writes
     title = "one write with 500 per-node pod watchers"
-    note = "bound: the same write without watchers"
-    goal = bound + DELIVERY_BUDGET
-    return [Figure("watch-node", title, value, "ms", goal, bound=bound, real="found by index", note=note)]
+    note = "baseline: the same write without watchers"
+    goal = baseline + DELIVERY_BUDGET
+    return [
+        Measurement("watch-node", title, value, "ms", goal, baseline=baseline, reference="found by index", note=note)
+    ]
 
 
 def parse_resource_version(body: bytes) -> str:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.measuring import Figure
+from benchmarks.measurement import Measurement
 from benchmarks.table import table
 from tests.support.waiting import WORKLOAD_TIMEOUT
 
@@ -19,7 +19,7 @@ ROOT = Path(__file__).resolve().parents[2]
 @pytest.mark.skipif(sys.platform != "linux", reason="reading another process's CPU clock requires Linux")
 @pytest.mark.slow
 def test_quick_benchmarks_print_a_table(tmp_path: Path) -> None:
-    output = tmp_path / "figures.json"
+    output = tmp_path / "measurements.json"
     command = [
         sys.executable,
         "-m",
@@ -40,7 +40,7 @@ def test_quick_benchmarks_print_a_table(tmp_path: Path) -> None:
         *("get", "lease", "watch-all", "watch-all-1", "watch-rate"),
         *("choose-1000", "choose-5000"),
     ]
-    assert all(results[name]["value"] > 0 and results[name]["bound"] > 0 for name in ("get", "lease", "watch-rate"))
+    assert all(results[name]["value"] > 0 and results[name]["baseline"] > 0 for name in ("get", "lease", "watch-rate"))
     head, rule, *rows = process.stdout.splitlines()
     assert "measured" in head
     assert "ratio" in head
@@ -49,10 +49,10 @@ def test_quick_benchmarks_print_a_table(tmp_path: Path) -> None:
 
 
 def test_table_marks_met_and_missed_goals() -> None:
-    missed = Figure("a", "slow", 2.0, "ms", 1.0, bound=0.5)
-    met = Figure("b", "many", 2.0, "/s", 1.0, more_is_better=True, bound=4.0)
-    plain = Figure("c", "no goal", 2.0, "ms")
-    assert (missed.met, met.met, plain.met) == (False, True, None)
+    missed = Measurement("a", "slow", 2.0, "ms", 1.0, baseline=0.5)
+    met = Measurement("b", "many", 2.0, "/s", 1.0, higher_is_better=True, baseline=4.0)
+    plain = Measurement("c", "no goal", 2.0, "ms")
+    assert (missed.goal_met, met.goal_met, plain.goal_met) == (False, True, None)
     assert (missed.ratio, met.ratio, plain.ratio) == (4.0, 2.0, None)
     marks = [line.split("|")[4].strip() for line in table([missed, met, plain]).splitlines()[2:]]
     assert marks == ["MISSED", "met", ""]

@@ -99,7 +99,7 @@ class RandomClients:
         ]
 
 
-async def settle_down(cluster: Cluster) -> None:
+async def unblock_and_converge(cluster: Cluster) -> None:
     """Uncordon the nodes, remove pod finalizers and let the controllers converge."""
     assert isinstance(cluster.clock, VirtualClock)
     for node in (await cluster.client.list(NODES)).items:
@@ -120,7 +120,7 @@ async def test_cluster_converges_after_random_concurrent_writes(seed: int, caplo
         for _ in range(12):
             await asyncio.gather(*(clients.run(6) for _ in range(5)), cluster.clock.advance(1.5))
             cluster.store.check()
-        await settle_down(cluster)
+        await unblock_and_converge(cluster)
         cluster.store.check()
         pods = (await cluster.client.list(PODS)).items
         check_owners(cluster, pods)

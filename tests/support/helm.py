@@ -38,7 +38,7 @@ class Helm:
         )
         return result.stdout
 
-    def quietly(self, *arguments: str) -> str:
+    def run_without_warnings(self, *arguments: str) -> str:
         """Run helm, require success without warnings and return stdout."""
         result = self.run(*arguments)
         warnings = filter_stderr(result.stderr)
@@ -52,7 +52,7 @@ class Helm:
         return result.stderr
 
     def json(self, *arguments: str) -> Any:
-        return json.loads(self.quietly(*arguments, "-o", "json"))
+        return json.loads(self.run_without_warnings(*arguments, "-o", "json"))
 
     def run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         environment = {

@@ -36,7 +36,7 @@ class Kubectl:
         )
         return result.stdout
 
-    def quietly(self, *arguments: str, stdin: str | None = None, **environment: str) -> str:
+    def run_without_warnings(self, *arguments: str, stdin: str | None = None, **environment: str) -> str:
         """Run a command that must succeed with empty stderr, and return its stdout."""
         result = self.run(*arguments, stdin=stdin, **environment)
         assert (result.returncode, result.stderr) == (0, ""), (

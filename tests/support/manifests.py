@@ -45,5 +45,5 @@ POD = {
 
 
 def start_pod(kubectl: Kubectl) -> None:
-    kubectl.quietly("create", "-f", "-", stdin=json.dumps(POD))
-    kubectl.quietly("wait", "--for=condition=Ready", "pod/blinky")
+    kubectl.run_without_warnings("create", "-f", "-", stdin=json.dumps(POD))
+    kubectl.run_without_warnings("wait", "--for=condition=Ready", "pod/blinky")

@@ -112,7 +112,7 @@ def test_fork_does_not_overwrite_parent_or_foreign_kubeconfig(
     before = virtual_server.kubeconfig.read_text()
     code, _, err = fork("one", "--kubeconfig", str(virtual_server.kubeconfig))
     assert code == 1
-    assert "use another file" in err
+    assert "specify another file" in err
     assert virtual_server.kubeconfig.read_text() == before
     foreign = tmp_path / "foreign"
     foreign.write_text("clusters: [{name: theirs, cluster: {server: https://x}}]")

@@ -40,9 +40,9 @@ def revision_statuses(helm: Helm) -> list[str]:
 
 
 def test_install_upgrade_rollback_and_uninstall_release(helm, kubectl):
-    assert helm.quietly("version", "--template={{.Version}}").startswith(f"v{helm.major}.")
+    assert helm.run_without_warnings("version", "--template={{.Version}}").startswith(f"v{helm.major}.")
     wait_flags = WAIT_FLAGS if helm.major >= 4 else ()
-    output = helm.quietly("install", "lamp", CHART, *wait_flags)
+    output = helm.run_without_warnings("install", "lamp", CHART, *wait_flags)
     kubectl("rollout", "status", "deploy/lamp")
     assert "STATUS: deployed" in output
     assert "lamp blinks on 2 boards." in output
@@ -55,21 +55,21 @@ def test_install_upgrade_rollback_and_uninstall_release(helm, kubectl):
     (listed,) = helm.json("list")
     assert (listed["name"], listed["status"], listed["chart"]) == ("lamp", "deployed", "lamp-1.0.0")
     assert helm.json("status", "lamp")["info"]["status"] == "deployed"
-    manifest = helm.quietly("get", "manifest", "lamp")
+    manifest = helm.run_without_warnings("get", "manifest", "lamp")
     assert "kind: PodDisruptionBudget" in manifest
     assert kubectl("apply", "--dry-run=server", "-f", "-", stdin=manifest)
     assert helm.json("get", "values", "lamp", "--all")["greeting"] == "hello"
-    assert "Phase:          Succeeded" in helm.quietly("test", "lamp", "--logs")
-    assert "it blinks" in helm.quietly("test", "lamp", "--logs")
+    assert "Phase:          Succeeded" in helm.run_without_warnings("test", "lamp", "--logs")
+    assert "it blinks" in helm.run_without_warnings("test", "lamp", "--logs")
 
-    helm.quietly("upgrade", "lamp", CHART, *wait_flags, "--set=greeting=bye,replicas=3")
+    helm.run_without_warnings("upgrade", "lamp", CHART, *wait_flags, "--set=greeting=bye,replicas=3")
     kubectl("rollout", "status", "deploy/lamp")
     assert kubectl.json("get", "configmap/lamp")["data"]["greeting"] == "bye"
     assert kubectl("get", "deploy/lamp", "-o", "jsonpath={.status.readyReplicas}") == "3"
-    helm.quietly("rollback", "lamp", "1", *wait_flags)
+    helm.run_without_warnings("rollback", "lamp", "1", *wait_flags)
     assert kubectl.json("get", "configmap/lamp")["data"]["greeting"] == "hello"
     assert revision_statuses(helm) == ["superseded", "superseded", "deployed"]
-    assert 'release "lamp" uninstalled' in helm.quietly("uninstall", "lamp", *WAIT_FLAGS)
+    assert 'release "lamp" uninstalled' in helm.run_without_warnings("uninstall", "lamp", *WAIT_FLAGS)
     remaining = kubectl("get", "deploy,ds,svc,cm,secret,role,rolebinding,pdb,sa", "-o", "name").split()
     assert remaining == ["serviceaccount/default"]
     assert helm.json("list", "--all" if helm.major < 4 else "--uninstalled") == []
@@ -84,15 +84,17 @@ def test_unreconciled_kinds_install_with_warnings(helm, kubectl):
     assert all("kube32-sim stores " in line for line in warnings), warnings
     kinds = "ingress,networkpolicy,hpa,pvc,statefulset,cronjob"
     assert len(kubectl("get", kinds, "-o", "name").split()) == 6
-    assert helm.quietly("upgrade", "--install", "lamp", CHART, "--set=storedOnly=true")
-    helm.quietly("upgrade", "--install", "lamp", CHART, *wait_options(helm, *WAIT_FLAGS), "--set=storedOnly=false")
+    assert helm.run_without_warnings("upgrade", "--install", "lamp", CHART, "--set=storedOnly=true")
+    helm.run_without_warnings(
+        "upgrade", "--install", "lamp", CHART, *wait_options(helm, *WAIT_FLAGS), "--set=storedOnly=false"
+    )
     assert kubectl("get", kinds, "-o", "name") == ""
-    helm.quietly("uninstall", "lamp", *WAIT_FLAGS)
+    helm.run_without_warnings("uninstall", "lamp", *WAIT_FLAGS)
 
 
 @pytest.mark.slow
 def test_failed_upgrade_is_recorded_and_can_roll_back(helm, kubectl):
-    helm.quietly("install", "lamp", CHART, *wait_options(helm, *WAIT_FLAGS))
+    helm.run_without_warnings("install", "lamp", CHART, *wait_options(helm, *WAIT_FLAGS))
     short_wait = wait_options(helm, "--wait", "--timeout=2s")
     assert "UPGRADE FAILED" in helm.fails("upgrade", "lamp", CHART, *short_wait, TOO_LARGE)
     assert revision_statuses(helm) == ["deployed", "failed"]
@@ -109,12 +111,12 @@ def test_failed_upgrade_is_recorded_and_can_roll_back(helm, kubectl):
     assert kubectl("get", "ds/lamp-agent", "-o", memory) == "32Ki"
     error = helm.fails("upgrade", "lamp", CHART, "--set=replicas=-1")
     assert "spec.replicas: Invalid value: -1: must be greater than or equal to 0" in error
-    helm.quietly("uninstall", "lamp", *WAIT_FLAGS, "--keep-history")
+    helm.run_without_warnings("uninstall", "lamp", *WAIT_FLAGS, "--keep-history")
     assert revision_statuses(helm)[-1] == "uninstalled"
 
 
 def test_helm_test_reports_failed_pod(helm):
-    helm.quietly("install", "lamp", CHART, "--set=testExitCode=1")
+    helm.run_without_warnings("install", "lamp", CHART, "--set=testExitCode=1")
     assert "lamp-blinks" in helm.fails("test", "lamp")
     assert "Phase:          Failed" in helm.run("test", "lamp").stdout
 
@@ -127,22 +129,22 @@ def test_failed_atomic_install_leaves_no_objects(helm, kubectl):
 
 
 def test_server_dry_run_creates_nothing(helm, kubectl):
-    output = helm.quietly("install", "lamp", CHART, "--dry-run=server")
+    output = helm.run_without_warnings("install", "lamp", CHART, "--dry-run=server")
     assert 'nodes: "2"' in output
     assert kubectl("get", "deploy,cm,secret", "-o", "name") == ""
 
 
 def test_only_helm_4_uses_server_side_apply(helm, kubectl):
-    helm.quietly("install", "lamp", CHART)
+    helm.run_without_warnings("install", "lamp", CHART)
     config_map = json.loads(kubectl("get", "configmap/lamp", "-o", "json", "--show-managed-fields"))
     managers = {(entry["manager"], entry["operation"]) for entry in config_map["metadata"]["managedFields"]}
     assert managers == {("helm", "Apply" if helm.major >= 4 else "Update")}
     kubectl("patch", "configmap/lamp", "--type=merge", "-p", '{"data":{"greeting":"mine","more":"too"}}')
     if helm.major >= 4:
         assert 'conflict with "kubectl-patch" using v1: .data.greeting' in helm.fails("upgrade", "lamp", CHART)
-        helm.quietly("upgrade", "lamp", CHART, "--force-conflicts")
+        helm.run_without_warnings("upgrade", "lamp", CHART, "--force-conflicts")
     else:
-        helm.quietly("upgrade", "lamp", CHART, "--set=greeting=hello again")
+        helm.run_without_warnings("upgrade", "lamp", CHART, "--set=greeting=hello again")
     data = kubectl.json("get", "configmap/lamp")["data"]
     assert (data["greeting"] != "mine", data["more"]) == (True, "too")
 

@@ -29,58 +29,63 @@ def test_create_generators_produce_valid_objects(kubectl, namespace):
         "poddisruptionbudget one --selector=app=web --min-available=1",
     ):
         kind, *_ = command.split()
-        assert re.search(r"/\S+ created\n$", kubectl.quietly("create", *command.split())), command
-        assert kind != "deployment" or kubectl.quietly("get", "deploy/web", "-o", "jsonpath={.spec.replicas}") == "2"
+        assert re.search(r"/\S+ created\n$", kubectl.run_without_warnings("create", *command.split())), command
+        assert (
+            kind != "deployment"
+            or kubectl.run_without_warnings("get", "deploy/web", "-o", "jsonpath={.spec.replicas}") == "2"
+        )
     for command in ("cronjob often --image=a:1 --schedule=@hourly", "ingress door --rule=web.example/*=inside:80"):
         assert kubectl.stderr_of("create", *command.split()).startswith("Warning: kube32-sim stores ")
     warning = kubectl.stderr_of("create", "job", "once", "--image=once:1", "--", "sleep", "1")
     assert warning.startswith("Warning: spec.template.metadata.annotations: sim.kube32.io/run-seconds is not set: ")
-    kubectl.quietly("create", "job", "--from=cronjob/often", "now")
-    assert kubectl.quietly("create", "token", "keeper").count(".") == 2
+    kubectl.run_without_warnings("create", "job", "--from=cronjob/often", "now")
+    assert kubectl.run_without_warnings("create", "token", "keeper").count(".") == 2
     for command in (f"namespace {namespace}-2", f"clusterrole {namespace} --verb=get --resource=nodes",
                  f"clusterrolebinding {namespace} --clusterrole={namespace} --group=g",
                  f"priorityclass {namespace} --value=5"):  # fmt: skip
-        kubectl.quietly("create", *command.split())
+        kubectl.run_without_warnings("create", *command.split())
     kubectl("delete", "namespace", f"{namespace}-2", "--wait=false")
     kubectl("delete", "clusterrole,clusterrolebinding,priorityclass", namespace)
-    dry = kubectl.quietly("create", "deployment", "x", "--image=x", "--dry-run=client", "-o", "yaml")
+    dry = kubectl.run_without_warnings("create", "deployment", "x", "--image=x", "--dry-run=client", "-o", "yaml")
     assert "image: x" in dry
     other = SETTINGS.replace("name: settings", "name: other")
-    assert "uid: " in kubectl.quietly("create", "-f", "-", "--dry-run=server", "-o", "yaml", stdin=other)
-    assert kubectl.quietly("get", "cm/other", "--ignore-not-found") == ""
+    assert "uid: " in kubectl.run_without_warnings("create", "-f", "-", "--dry-run=server", "-o", "yaml", stdin=other)
+    assert kubectl.run_without_warnings("get", "cm/other", "--ignore-not-found") == ""
 
 
 def test_create_and_replace_succeed_or_report_api_errors(kubectl):
-    assert kubectl.quietly("create", "-f", "-", stdin=SETTINGS) == "configmap/settings created\n"
+    assert kubectl.run_without_warnings("create", "-f", "-", stdin=SETTINGS) == "configmap/settings created\n"
     assert "(AlreadyExists)" in kubectl.fails("create", "-f", "-", stdin=SETTINGS)
     changed = SETTINGS.replace('"2"', '"3"')
-    assert kubectl.quietly("replace", "-f", "-", stdin=changed) == "configmap/settings replaced\n"
-    assert kubectl.quietly("get", "cm/settings", "-o", "jsonpath={.data.b}") == "3"
-    kubectl.quietly("replace", "--force", "--grace-period=0", "-f", "-", stdin=SETTINGS)
-    assert kubectl.quietly("get", "cm/settings", "-o", "jsonpath={.data.b}") == "2"
+    assert kubectl.run_without_warnings("replace", "-f", "-", stdin=changed) == "configmap/settings replaced\n"
+    assert kubectl.run_without_warnings("get", "cm/settings", "-o", "jsonpath={.data.b}") == "3"
+    kubectl.run_without_warnings("replace", "--force", "--grace-period=0", "-f", "-", stdin=SETTINGS)
+    assert kubectl.run_without_warnings("get", "cm/settings", "-o", "jsonpath={.data.b}") == "2"
     assert "(NotFound)" in kubectl.fails("replace", "-f", "-", stdin=SETTINGS.replace("name: settings", "name: none"))
-    current = json.loads(kubectl.quietly("get", "cm/settings", "-o", "json"))
+    current = json.loads(kubectl.run_without_warnings("get", "cm/settings", "-o", "json"))
     current["metadata"]["resourceVersion"] = "1"
     assert "(Conflict)" in kubectl.fails("replace", "-f", "-", stdin=json.dumps(current))
 
 
 def test_apply_creates_updates_and_prunes(kubectl):
-    assert kubectl.quietly("apply", "-f", "-", stdin=WEB) == "deployment.apps/web created\n"
-    assert kubectl.quietly("apply", "-f", "-", stdin=WEB) == "deployment.apps/web unchanged\n"
-    kubectl.quietly("scale", "deploy/web", "--replicas=2")
+    assert kubectl.run_without_warnings("apply", "-f", "-", stdin=WEB) == "deployment.apps/web created\n"
+    assert kubectl.run_without_warnings("apply", "-f", "-", stdin=WEB) == "deployment.apps/web unchanged\n"
+    kubectl.run_without_warnings("scale", "deploy/web", "--replicas=2")
     without_b = WEB.replace(', {name: B, value: "2"}', "").replace("  replicas: 1\n", "")
-    assert kubectl.quietly("apply", "--dry-run=server", "-f", "-", stdin=without_b).endswith("(server dry run)\n")
-    assert kubectl.quietly("apply", "--dry-run=client", "-f", "-", stdin=without_b).endswith("(dry run)\n")
-    assert kubectl.quietly("apply", "-f", "-", stdin=without_b) == "deployment.apps/web configured\n"
-    spec = json.loads(kubectl.quietly("get", "deploy/web", "-o", "json"))["spec"]
+    assert kubectl.run_without_warnings("apply", "--dry-run=server", "-f", "-", stdin=without_b).endswith(
+        "(server dry run)\n"
+    )
+    assert kubectl.run_without_warnings("apply", "--dry-run=client", "-f", "-", stdin=without_b).endswith("(dry run)\n")
+    assert kubectl.run_without_warnings("apply", "-f", "-", stdin=without_b) == "deployment.apps/web configured\n"
+    spec = json.loads(kubectl.run_without_warnings("get", "deploy/web", "-o", "json"))["spec"]
     assert spec["template"]["spec"]["containers"][0]["env"] == [{"name": "A", "value": "1"}]
     assert spec["replicas"] == 1
     without_side = without_b.replace('      - {name: side, image: "side:1"}\n', "")
-    kubectl.quietly("apply", "-f", "-", stdin=without_side)
-    names = kubectl.quietly("get", "deploy/web", "-o", "jsonpath={.spec.template.spec.containers[*].name}")
+    kubectl.run_without_warnings("apply", "-f", "-", stdin=without_side)
+    names = kubectl.run_without_warnings("get", "deploy/web", "-o", "jsonpath={.spec.template.spec.containers[*].name}")
     assert names == "web"
-    assert "image: web:1" in kubectl.quietly("apply", "view-last-applied", "deploy/web")
-    kubectl.quietly("apply", "-f", "-", stdin=SETTINGS)
+    assert "image: web:1" in kubectl.run_without_warnings("apply", "view-last-applied", "deploy/web")
+    kubectl.run_without_warnings("apply", "-f", "-", stdin=SETTINGS)
     pruned = kubectl.run("apply", "--prune", "-l", "set=one", "--prune-allowlist=core/v1/ConfigMap",
                          "--prune-allowlist=apps/v1/Deployment", "-f", "-", stdin=SETTINGS)  # fmt: skip
     if kubectl.minor < 26:  # The flag was renamed in 1.26.
@@ -91,9 +96,11 @@ def test_apply_creates_updates_and_prunes(kubectl):
 
 
 def test_diff_shows_changed_and_new_objects(kubectl):
-    kubectl.quietly("apply", "-f", "-", stdin=WEB)
-    kubectl.quietly("rollout", "status", "deploy/web")  # kubectl diff retries while the object is changing.
-    assert kubectl.quietly("diff", "-f", "-", stdin=WEB) == ""
+    kubectl.run_without_warnings("apply", "-f", "-", stdin=WEB)
+    kubectl.run_without_warnings(
+        "rollout", "status", "deploy/web"
+    )  # kubectl diff retries while the object is changing.
+    assert kubectl.run_without_warnings("diff", "-f", "-", stdin=WEB) == ""
     result = kubectl.run("diff", "-f", "-", stdin=WEB.replace("web:1", "web:2"))
     assert (result.returncode, result.stderr) == (1, ""), result
     assert [line[1:].strip(" -") for line in result.stdout.splitlines() if "image: web" in line] == [
@@ -112,7 +119,7 @@ def test_validate_flag_controls_unknown_field_handling(kubectl):
         assert (by_server in error) or (kubectl.minor < 27 and by_kubectl in error), error
     warned = kubectl.stderr_of("apply", "--validate=warn", "-f", "-", stdin=POD_WITH_UNKNOWN_FIELD)
     assert warned == 'Warning: unknown field "spec.containers[0].imag"\n'
-    kubectl.quietly(
+    kubectl.run_without_warnings(
         "replace", "--validate=ignore", "--force", "--grace-period=0", "-f", "-", stdin=POD_WITH_UNKNOWN_FIELD
     )
     error = kubectl.fails(
@@ -122,62 +129,70 @@ def test_validate_flag_controls_unknown_field_handling(kubectl):
 
 
 def test_patch_supports_all_patch_types(kubectl):
-    kubectl.quietly("create", "-f", "-", stdin=WEB)
+    kubectl.run_without_warnings("create", "-f", "-", stdin=WEB)
     strategic = '{"spec":{"template":{"spec":{"containers":[{"name":"web","image":"web:2"}]}}}}'
-    assert kubectl.quietly("patch", "deploy/web", "-p", strategic) == "deployment.apps/web patched\n"
+    assert kubectl.run_without_warnings("patch", "deploy/web", "-p", strategic) == "deployment.apps/web patched\n"
     images = "jsonpath={.spec.template.spec.containers[*].image}"
-    assert kubectl.quietly("get", "deploy/web", "-o", images) == "web:2 side:1"
-    kubectl.quietly("patch", "deploy/web", "--type=merge", "-p", '{"metadata":{"labels":{"set":null,"x":"y"}}}')
-    assert json.loads(kubectl.quietly("get", "deploy/web", "-o", "jsonpath={.metadata.labels}")) == {"x": "y"}
+    assert kubectl.run_without_warnings("get", "deploy/web", "-o", images) == "web:2 side:1"
+    kubectl.run_without_warnings(
+        "patch", "deploy/web", "--type=merge", "-p", '{"metadata":{"labels":{"set":null,"x":"y"}}}'
+    )
+    assert json.loads(kubectl.run_without_warnings("get", "deploy/web", "-o", "jsonpath={.metadata.labels}")) == {
+        "x": "y"
+    }
     steps = '[{"op":"test","path":"/spec/replicas","value":1},{"op":"replace","path":"/spec/replicas","value":2}]'
-    kubectl.quietly("patch", "deploy/web", "--type=json", "-p", steps)
+    kubectl.run_without_warnings("patch", "deploy/web", "--type=json", "-p", steps)
     assert kubectl.fails("patch", "deploy/web", "--type=json", "-p", steps).startswith("The request is invalid")
-    kubectl.quietly("patch", "deploy/web", "--subresource=scale", "--type=merge", "-p", '{"spec":{"replicas":1}}')
-    assert kubectl.quietly("get", "deploy/web", "-o", "jsonpath={.spec.replicas}") == "1"
+    kubectl.run_without_warnings(
+        "patch", "deploy/web", "--subresource=scale", "--type=merge", "-p", '{"spec":{"replicas":1}}'
+    )
+    assert kubectl.run_without_warnings("get", "deploy/web", "-o", "jsonpath={.spec.replicas}") == "1"
     error = kubectl.fails("patch", "deploy/web", "-p", '{"spec":{"replicas":-1}}')
     assert 'The Deployment "web" is invalid: spec.replicas: Invalid value' in error
 
 
 def test_edit_saves_changes_from_editor(kubectl, tmp_path):
-    kubectl.quietly("create", "-f", "-", stdin=SETTINGS)
+    kubectl.run_without_warnings("create", "-f", "-", stdin=SETTINGS)
     editor = tmp_path / "editor"
     editor.write_text('#!/bin/sh\nsed -i \'s/b: "2"/b: "3"/\' "$1"\n')
     editor.chmod(0o755)
-    assert kubectl.quietly("edit", "cm/settings", KUBE_EDITOR=str(editor)) == "configmap/settings edited\n"
-    assert kubectl.quietly("get", "cm/settings", "-o", "jsonpath={.data.b}") == "3"
+    assert kubectl.run_without_warnings("edit", "cm/settings", KUBE_EDITOR=str(editor)) == "configmap/settings edited\n"
+    assert kubectl.run_without_warnings("get", "cm/settings", "-o", "jsonpath={.data.b}") == "3"
     assert "no changes made" in kubectl.run("edit", "cm/settings", KUBE_EDITOR="true").stderr
 
 
 def test_label_and_annotate_update_metadata(kubectl):
-    kubectl.quietly("create", "-f", "-", stdin=SETTINGS)
-    assert kubectl.quietly("patch", "cm/settings", "-p", '{"data":{"a":"1"}}').endswith(" patched (no change)\n")
-    assert kubectl.quietly("label", "cm/settings", "x=y") == "configmap/settings labeled\n"
+    kubectl.run_without_warnings("create", "-f", "-", stdin=SETTINGS)
+    assert kubectl.run_without_warnings("patch", "cm/settings", "-p", '{"data":{"a":"1"}}').endswith(
+        " patched (no change)\n"
+    )
+    assert kubectl.run_without_warnings("label", "cm/settings", "x=y") == "configmap/settings labeled\n"
     assert "--overwrite is false" in kubectl.fails("label", "cm/settings", "x=z")
-    kubectl.quietly("label", "cm", "--all", "x=z", "set-", "--overwrite")
-    kubectl.quietly("annotate", "cm", "-l", "x=z", "told=this")
-    metadata = json.loads(kubectl.quietly("get", "cm/settings", "-o", "json"))["metadata"]
+    kubectl.run_without_warnings("label", "cm", "--all", "x=z", "set-", "--overwrite")
+    kubectl.run_without_warnings("annotate", "cm", "-l", "x=z", "told=this")
+    metadata = json.loads(kubectl.run_without_warnings("get", "cm/settings", "-o", "json"))["metadata"]
     assert metadata["labels"] == {"x": "z"}
     assert metadata["annotations"] == {"told": "this"}
     assert "a valid label must be" in kubectl.fails("label", "cm/settings", "x=!")
 
 
 def test_delete_supports_dry_run_cascade_and_force(kubectl, namespace):
-    kubectl.quietly("create", "-f", "-", stdin=SETTINGS)
-    kubectl.quietly("create", "-f", "-", stdin=WEB)
-    kubectl.quietly("rollout", "status", "deploy/web")
+    kubectl.run_without_warnings("create", "-f", "-", stdin=SETTINGS)
+    kubectl.run_without_warnings("create", "-f", "-", stdin=WEB)
+    kubectl.run_without_warnings("rollout", "status", "deploy/web")
     for mode, suffix in (("client", "(dry run)"), ("server", "(server dry run)")):
-        assert kubectl.quietly("delete", "cm/settings", f"--dry-run={mode}").strip().endswith(suffix)
-    assert kubectl.quietly("delete", "-f", "-", stdin=SETTINGS).startswith('configmap "settings" deleted')
+        assert kubectl.run_without_warnings("delete", "cm/settings", f"--dry-run={mode}").strip().endswith(suffix)
+    assert kubectl.run_without_warnings("delete", "-f", "-", stdin=SETTINGS).startswith('configmap "settings" deleted')
     assert "(NotFound)" in kubectl.fails("delete", "-f", "-", stdin=SETTINGS)
-    assert kubectl.quietly("delete", "cm/settings", "--ignore-not-found") == ""
-    kubectl.quietly("delete", "deploy/web", "--cascade=orphan")
-    pods = kubectl.quietly("get", "pods", "-l", "app=web", "-o", "name").split()
+    assert kubectl.run_without_warnings("delete", "cm/settings", "--ignore-not-found") == ""
+    kubectl.run_without_warnings("delete", "deploy/web", "--cascade=orphan")
+    pods = kubectl.run_without_warnings("get", "pods", "-l", "app=web", "-o", "name").split()
     assert len(pods) == 1
     forced = kubectl.stderr_of("delete", pods[0], "--grace-period=0", "--force")
     assert "mmediate deletion does not wait" in forced
-    kubectl.quietly("create", "-f", "-", stdin=WEB)
-    kubectl.quietly("delete", "deployments", "--all", "--cascade=foreground")
-    kubectl.quietly("delete", "all,cm,secret", "-l", "app=web")
+    kubectl.run_without_warnings("create", "-f", "-", stdin=WEB)
+    kubectl.run_without_warnings("delete", "deployments", "--all", "--cascade=foreground")
+    kubectl.run_without_warnings("delete", "all,cm,secret", "-l", "app=web")
     assert kubectl.stderr_of("get", "pods") == f"No resources found in {namespace} namespace.\n"
 
 
@@ -186,8 +201,8 @@ def test_kustomization_can_be_applied_and_deleted(kubectl, tmp_path):
     (tmp_path / "kustomization.yaml").write_text(
         "resources: [settings.yaml]\nnamePrefix: my-\nconfigMapGenerator: [{name: made, literals: [a=b]}]\n"
     )
-    output = kubectl.quietly("apply", "-k", str(tmp_path))
+    output = kubectl.run_without_warnings("apply", "-k", str(tmp_path))
     assert "configmap/my-settings created" in output
     assert re.search(r"configmap/my-made-\w+ created", output)
-    assert kubectl.quietly("apply", "-k", str(tmp_path)).count(" unchanged\n") == 2
-    kubectl.quietly("delete", "-k", str(tmp_path))
+    assert kubectl.run_without_warnings("apply", "-k", str(tmp_path)).count(" unchanged\n") == 2
+    kubectl.run_without_warnings("delete", "-k", str(tmp_path))

@@ -19,7 +19,7 @@ KINDS = sorted((row.plural, row.api_version, row.kind) for row in builtin_table(
 def test_explain_recursive_works_for_every_kind(kubectl: Kubectl) -> None:
     def explain(kind: tuple[str, str, str]) -> str:
         plural, version, _ = kind
-        return kubectl.quietly("explain", plural, f"--api-version={version}", "--recursive")
+        return kubectl.run_without_warnings("explain", plural, f"--api-version={version}", "--recursive")
 
     with ThreadPoolExecutor(2) as pool:
         for (_, version, kind), text in zip(KINDS, pool.map(explain, KINDS), strict=True):
@@ -34,7 +34,7 @@ def test_explain_with_openapi_v2_works_for_every_group(kubectl: Kubectl) -> None
     table = builtin_table()
     for group, versions in groups_in_order(table).items():
         resource = table.resource_types(group, versions[0])[-1]
-        text = kubectl.quietly(
+        text = kubectl.run_without_warnings(
             "explain", resource.plural, f"--api-version={resource.api_version}", "--recursive", *OPENAPI_V2
         )
         assert text.startswith(f"KIND:     {resource.kind}\nVERSION:  {resource.api_version}\n"), resource

@@ -118,10 +118,8 @@ def test_scale_changes_pod_count(kubectl, web):
     assert len(rows(kubectl("get", "pods", "-l", "app=web"))) == 3
     kubectl("scale", web, "--replicas=1", "--current-replicas=3")
     kubectl("wait", web, "--for=jsonpath={.status.replicas}=1")
-    assert (
-        "Expected replicas to be 3, was 1" in kubectl.fails("scale", web, "--replicas=2", "--current-replicas=3")
-        or kubectl("get", web, "-o", "jsonpath={.spec.replicas}") == "1"
-    )
+    assert "Expected replicas to be 3, was 1" in kubectl.fails("scale", web, "--replicas=2", "--current-replicas=3")
+    assert kubectl("get", web, "-o", "jsonpath={.spec.replicas}") == "1"
 
 
 def test_label_adds_overwrites_and_removes_labels(kubectl, web):

@@ -48,7 +48,7 @@ def test_standalone_webhooks_mutate_deny_and_warn(admin: Kubectl, guarded: Kubec
             "specify a version for blinky\n"
         )
         assert guarded.stderr_of("run", "early", "--image=blinky:2-dev") == "Warning: blinky:2-dev is not a release\n"
-        admin.quietly("run", "elsewhere", "--image=blinky", "--dry-run=server")
+        admin.run_without_warnings("run", "elsewhere", "--image=blinky", "--dry-run=server")
 
         operator.kill()
         error = guarded.fails("run", "late", "--image=blinky:1.4")
@@ -72,7 +72,7 @@ def test_kopf_webhooks_mutate_deny_and_unregister(admin: Kubectl, kubeconfig: Pa
         assert "is invalid" in admin.fails("create", "-f", "-", stdin=blinky("more", boards=101)), "the schema's limit"
         assert operator.stop() == 0
     assert registered_handlers(admin) == [], "kopf must remove its webhooks on exit"
-    admin.quietly("create", "-f", "-", stdin=blinky("many", boards=11))
+    admin.run_without_warnings("create", "-f", "-", stdin=blinky("many", boards=11))
     admin("delete", "blinkies", "--all")
 
 

@@ -31,7 +31,7 @@ def test_policy_defaults_run_seconds_on_jobs(admin: Kubectl) -> None:
     }
     bodies = "\n---\n".join(job(name, **metadata) for name, metadata in templates.items())
     output_flag = "-o=jsonpath={.spec.template.metadata.annotations}{'\\n'}"
-    output = admin.quietly("create", "-f", "-", "--dry-run=server", output_flag, stdin=bodies)
+    output = admin.run_without_warnings("create", "-f", "-", "--dry-run=server", output_flag, stdin=bodies)
     admin("delete", "-f", POLICY)
     assert [json.loads(line) for line in output.splitlines()] == [
         {RUN_SECONDS: "2"},

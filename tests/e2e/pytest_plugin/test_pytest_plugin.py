@@ -113,7 +113,7 @@ async def scenario(kube32):
     await kube32.aio.wait_for("pod/led", "condition=Ready")
     await kube32.aio.assert_object("pod/led", {"status": {"phase": "Running"}})
     await kube32.aio.advance("10m")
-    with pytest.raises(TimeoutError, match="condition=Blue is not met"):
+    with pytest.raises(TimeoutError, match="condition=Blue was not met"):
         await kube32.aio.wait_for("pod/led", "condition=Blue")
     beating.cancel()
     assert beats > 5

@@ -18,7 +18,7 @@ from kube32_sim.apiserver import ui
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler import kube32
 from kube32_sim.scheduler.cache import SchedulerCache
-from kube32_sim.scheduler.kube32 import amount, pod_request
+from kube32_sim.scheduler.kube32 import parse_amount, pod_request
 from tests.support import programs
 
 pytestmark = pytest.mark.slow
@@ -69,7 +69,7 @@ quantities = st.builds(str.__add__, numbers, suffixes)
 @example(text="100.1Ki")
 @example(text="94000.1Gi")
 def test_quantity_parsing_matches_scheduler(modules: Modules, text: str) -> None:
-    assert modules("quantities.js", "parseQuantity", text) == amount(text)
+    assert modules("quantities.js", "parseQuantity", text) == parse_amount(text)
 
 
 resources = st.dictionaries(

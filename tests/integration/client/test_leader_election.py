@@ -270,7 +270,7 @@ async def test_deleted_lease_is_recreated(election: Election) -> None:
 async def test_failed_term_start_is_retried(election: Election, stage: str) -> None:
     attempts: list[str] = []
 
-    class Failing(RecordingCallbacks):
+    class FailingCallbacks(RecordingCallbacks):
         async def start(self) -> None:
             if stage == "start" and len(attempts) < 3:
                 raise OSError("no")
@@ -280,7 +280,7 @@ async def test_failed_term_start_is_retried(election: Election, stage: str) -> N
         attempts.append(CURRENT_TERM.get())
         if stage == "make" and len(attempts) < 3:
             raise ApiError(503, "ServiceUnavailable", "etcd does not answer")
-        return Failing(election.terms, "it")
+        return FailingCallbacks(election.terms, "it")
 
     elector = LeaderElector(
         election.cluster.client, election.cluster.clock, IdGenerator(0), CONFIG, "it", make_callbacks
@@ -334,7 +334,7 @@ async def test_repeatedly_failing_leader_retries_without_other_candidates(electi
 async def test_term_stops_all_components_even_if_one_fails(
     election: Election, caplog: pytest.LogCaptureFixture
 ) -> None:
-    class Part:
+    class FakeComponent:
         def __init__(self, name: str, *, fails: bool = False) -> None:
             self.name, self.fails = name, fails
 
@@ -352,7 +352,11 @@ async def test_term_stops_all_components_even_if_one_fails(
         return
 
     stopped: list[str] = []
-    controllers, kubelets, recorder = Part("loops"), Part("boards", fails=True), Part("recorder")
+    controllers, kubelets, recorder = (
+        FakeComponent("loops"),
+        FakeComponent("boards", fails=True),
+        FakeComponent("recorder"),
+    )
     args: Any = (noop, noop, election.cluster.clock)
 
     async def make_callbacks() -> LeaderCallbacks:
@@ -482,6 +486,6 @@ async def test_renewal_failure_is_logged_once_per_outage(election: Election, cap
         election.clients["first"].failing = True
         await election.cluster.advance(CONFIG.renew_deadline * 5)
         logged = [message for message in caplog.messages if message.endswith("etcd does not answer")]
-        assert logged == ["the lease kube32-sim: etcd does not answer"] * outage
+        assert logged == ["failed to update the lease kube32-sim: etcd does not answer"] * outage
         election.clients["first"].failing = False
         await election.cluster.advance(CONFIG.renew_deadline * 5)

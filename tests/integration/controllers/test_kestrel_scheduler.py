@@ -327,7 +327,7 @@ async def test_duplicate_hostname_labels_block_hostname_affinity(harness: Schedu
     await harness.node("n2")
     await harness.client.patch(NODES, "", "n2", {"metadata": {"labels": {HOSTNAME: "n1"}}})
     assert scheduling_message(await harness.pod("p", **affinity_spec(HOSTNAME, app="x"))).startswith(
-        f"one {HOSTNAME}=n1 on nodes n1, n2"
+        "nodes n1, n2 share kubernetes.io/hostname=n1"
     )
 
 

@@ -1,7 +1,13 @@
 """Binding during pod creation, the Unschedulable condition and scheduling retries."""
 
 import pytest
-from kube32_controllers.scheduler import Scheduler, bind_actions, retry_period, unschedulable, unschedulable_actions
+from kube32_controllers.scheduler import (
+    Scheduler,
+    bind_actions,
+    build_unschedulable_condition,
+    retry_period,
+    unschedulable_actions,
+)
 from kube32_controllers.util.pod_conditions import with_condition
 
 from kube32_sim.client import EVENTS, NODES, PODS
@@ -75,22 +81,22 @@ def test_bound_gated_and_foreign_pods_skip_scheduling(spec):
 
 
 def test_condition_keeps_its_transition_time_until_it_flips():
-    old = with_condition({}, unschedulable("one", "2026-01-01T00:00:00Z"))
-    assert with_condition(old, unschedulable("two", NOW))["conditions"] == [
-        unschedulable("two", "2026-01-01T00:00:00Z")
+    old = with_condition({}, build_unschedulable_condition("one", "2026-01-01T00:00:00Z"))
+    assert with_condition(old, build_unschedulable_condition("two", NOW))["conditions"] == [
+        build_unschedulable_condition("two", "2026-01-01T00:00:00Z")
     ]
     flipped = {"type": "PodScheduled", "status": "True", "lastTransitionTime": NOW}
     assert with_condition(old, flipped)["conditions"] == [flipped]
 
 
 def test_unschedulable_condition_is_written_only_when_changed():
-    obj = pod("p", status={"conditions": [unschedulable("old", "2026-01-01T00:00:00Z")]})
+    obj = pod("p", status={"conditions": [build_unschedulable_condition("old", "2026-01-01T00:00:00Z")]})
     update, event = unschedulable_actions(obj, "new", NOW)
     assert isinstance(update, Update)
     assert update.subresource == "status"
-    assert condition(update.obj) == unschedulable("new", "2026-01-01T00:00:00Z", 1)
+    assert condition(update.obj) == build_unschedulable_condition("new", "2026-01-01T00:00:00Z", 1)
     assert obj["status"]["conditions"][0]["message"] == "old"
-    obj["status"]["conditions"] = [unschedulable("old", "2026-01-01T00:00:00Z", 1)]
+    obj["status"]["conditions"] = [build_unschedulable_condition("old", "2026-01-01T00:00:00Z", 1)]
     assert unschedulable_actions(obj, "old", NOW) == (
         Emit(event.about, "Warning", "FailedScheduling", "old", "default-scheduler"),
     )
@@ -127,10 +133,10 @@ def test_sweep_returns_pods_with_changed_outcome_in_creation_order():
     scheduler = scheduler_with(node("a", allocatable=NODE_RESOURCES))
     pods = [pod("z", {"memory": "1Mi"}, created="2026-01-01T00:00:00Z"), pod("a", {"memory": "1Mi"}, created=NOW)]
     for revision, obj in enumerate(reversed(pods), 10):
-        obj["status"]["conditions"] = [unschedulable(TOO_BIG, NOW)]
+        obj["status"]["conditions"] = [build_unschedulable_condition(TOO_BIG, NOW)]
         scheduler.cache.put_pod(obj, revision)
     assert sweep_keys(scheduler) == ["default/z", "default/a"]
-    scheduler._tries = {("uid-z", 1): 1, ("uid-a", 1): 1}
+    scheduler._attempt_counts = {("uid-z", 1): 1, ("uid-a", 1): 1}
     assert sweep_keys(scheduler) == []
     scheduler.cache.put_node(node("a", allocatable={**NODE_RESOURCES, "memory": "90Ki"}), 20)
     assert sweep_keys(scheduler) == []
@@ -157,9 +163,9 @@ def test_sweep_limits_failures_per_pass_and_resumes(monkeypatch):
         reported += keys
         for key in keys:
             name = key.partition("/")[2]
-            obj = pod(name, {"memory": "1Mi"}, status={"conditions": [unschedulable(TOO_BIG, NOW)]})
+            obj = pod(name, {"memory": "1Mi"}, status={"conditions": [build_unschedulable_condition(TOO_BIG, NOW)]})
             scheduler.cache.put_pod(obj, 100 + len(reported))
-            scheduler._tries[f"uid-{name}", 1] = 1
+            scheduler._attempt_counts[f"uid-{name}", 1] = 1
     assert reported == [f"default/p{number}" for number in range(10)]
     assert sweep_keys(scheduler) == []
 

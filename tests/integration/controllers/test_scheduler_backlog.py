@@ -5,7 +5,7 @@ from collections import Counter
 
 import pytest
 from kube32_controllers import scheduler
-from kube32_controllers.scheduler import BATCH_SIZE, MAX_FAILURES_PER_PASS, unschedulable
+from kube32_controllers.scheduler import BATCH_SIZE, MAX_FAILURES_PER_PASS, build_unschedulable_condition
 
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client import EVENTS, NODES, PODS
@@ -47,7 +47,7 @@ class WorkCounter:
 
 async def create_pending_pods(plane, count, *, distinct=False, message=""):
     """Create pending pods, optionally with distinct requests or an existing Unschedulable message."""
-    status = {"conditions": [unschedulable(message, "2026-01-01T00:00:00Z", 1)]} if message else {}
+    status = {"conditions": [build_unschedulable_condition(message, "2026-01-01T00:00:00Z", 1)]} if message else {}
     for number in range(count):
         base = container({"memory": f"{1000 + (number if distinct else 0)}Ki"})
         obj = pod(f"p{number}", containers=[{**base, "image": "i"}], status=status)

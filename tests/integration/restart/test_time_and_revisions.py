@@ -148,5 +148,5 @@ async def test_continue_token_stays_valid_after_restart(tmp_path: Path) -> None:
 
 async def page(server: RestartableCluster, query: str) -> JsonObject:
     async with HttpClient(server.cluster.access) as client:
-        response: JsonObject = await client._call("GET", f"/api/v1/namespaces/default/configmaps?{query}")
+        response: JsonObject = await client.request("GET", f"/api/v1/namespaces/default/configmaps?{query}")
         return response

@@ -1,6 +1,6 @@
 """Fixtures that provide the cluster environment for the rule tests.
 
-Use `world`, or `make_world` for custom options. Tests marked `everywhere` run twice: on a virtual clock and against
+Use `env`, or `make_env` for custom options. Tests marked `all_environments` run twice: on a virtual clock and against
 real processes.
 """
 
@@ -14,15 +14,13 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.cluster.cluster import Cluster
-from tests.integration.rules.processes import Servers, process_world
-from tests.integration.rules.world import MakeWorld, Timings, VirtualWorld, World
+from tests.integration.rules.environment import ClusterEnv, MakeEnv, Timings, VirtualEnv
+from tests.integration.rules.processes import Servers, process_env
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    if "make_world" in metafunc.fixturenames and metafunc.definition.get_closest_marker("everywhere"):
-        metafunc.parametrize(
-            "make_world", ["virtual", pytest.param("processes", marks=pytest.mark.slow)], indirect=True
-        )
+    if "make_env" in metafunc.fixturenames and metafunc.definition.get_closest_marker("all_environments"):
+        metafunc.parametrize("make_env", ["virtual", pytest.param("processes", marks=pytest.mark.slow)], indirect=True)
 
 
 @pytest.fixture(scope="session")
@@ -33,21 +31,21 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Servers]:
 
 
 @pytest_asyncio.fixture
-async def make_world(request: pytest.FixtureRequest) -> AsyncIterator[MakeWorld]:
+async def make_env(request: pytest.FixtureRequest) -> AsyncIterator[MakeEnv]:
     """Yield a factory that creates an environment from `ServeOptions` fields."""
     in_processes = getattr(request, "param", "virtual") == "processes"
     servers: Servers | None = request.getfixturevalue("servers") if in_processes else None
     async with AsyncExitStack() as stack:
 
-        async def make(**options: Any) -> World:
+        async def make(**options: Any) -> ClusterEnv:
             if servers is not None:
-                return await stack.enter_async_context(process_world(servers, options))
-            return await _virtual_world(stack, options)
+                return await stack.enter_async_context(process_env(servers, options))
+            return await _virtual_env(stack, options)
 
         yield make
 
 
-async def _virtual_world(stack: AsyncExitStack, options: dict[str, Any]) -> VirtualWorld:
+async def _virtual_env(stack: AsyncExitStack, options: dict[str, Any]) -> VirtualEnv:
     cluster = await stack.enter_async_context(Cluster(clock="virtual", **options))
     effective = cluster.options
     timings = Timings(
@@ -57,10 +55,10 @@ async def _virtual_world(stack: AsyncExitStack, options: dict[str, Any]) -> Virt
         reconcile=effective.reconcile_interval,
         lease_check=effective.lease_check_interval,
     )
-    return VirtualWorld(cluster, timings)
+    return VirtualEnv(cluster, timings)
 
 
 @pytest_asyncio.fixture
-async def world(make_world: MakeWorld) -> World:
+async def env(make_env: MakeEnv) -> ClusterEnv:
     """Create an environment with two nodes and all controllers."""
-    return await make_world()
+    return await make_env()

@@ -7,7 +7,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, PODS
-from tests.integration.rules.world import World, is_ready, pods_of
+from tests.integration.rules.environment import ClusterEnv, is_ready, pods_of
 from tests.support import objects
 
 READY_AFTER = "sim.kube32.io/ready-after-seconds"
@@ -46,45 +46,45 @@ def new_image(image: str, annotations: Mapping[str, str | None] | None = None) -
     return {"spec": {"template": {**metadata, "spec": {"containers": [{"name": "c", "image": image}]}}}}
 
 
-async def create(world: World, obj: JsonObject) -> JsonObject:
-    return await world.client.create(DEPLOYMENTS, world.namespace, obj)
+async def create(env: ClusterEnv, obj: JsonObject) -> JsonObject:
+    return await env.client.create(DEPLOYMENTS, env.namespace, obj)
 
 
-async def get(world: World, name: str = "web") -> JsonObject:
-    return await world.client.get(DEPLOYMENTS, world.namespace, name)
+async def get(env: ClusterEnv, name: str = "web") -> JsonObject:
+    return await env.client.get(DEPLOYMENTS, env.namespace, name)
 
 
-async def patch(world: World, change: JsonObject, name: str = "web") -> JsonObject:
-    return await world.client.patch(DEPLOYMENTS, world.namespace, name, change)
+async def patch(env: ClusterEnv, change: JsonObject, name: str = "web") -> JsonObject:
+    return await env.client.patch(DEPLOYMENTS, env.namespace, name, change)
 
 
-async def delete_pod(world: World, name: str) -> None:
-    await world.client.delete(PODS, world.namespace, name, options={"gracePeriodSeconds": 0})
+async def delete_pod(env: ClusterEnv, name: str) -> None:
+    await env.client.delete(PODS, env.namespace, name, options={"gracePeriodSeconds": 0})
 
 
-async def rolled_out(world: World, name: str = "web") -> JsonObject:
+async def rolled_out(env: ClusterEnv, name: str = "web") -> JsonObject:
     """Wait until all pods are updated and available and no old pod remains, and return the Deployment."""
 
     async def check() -> JsonObject | None:
-        current = await get(world, name)
+        current = await get(env, name)
         status, desired = current["status"], current["spec"]["replicas"]
         seen = status.get("observedGeneration") == current["metadata"]["generation"]
         counts = {status.get(count, 0) for count in ("replicas", "updatedReplicas", "availableReplicas")}
         return current if seen and counts == {desired} and not status.get("terminatingReplicas") else None
 
-    current = await world.until(check, f"Deployment {name} is rolled out", 100 * world.timings.reconcile)
+    current = await env.until(check, f"Deployment {name} is rolled out", 100 * env.timings.reconcile)
     assert current is not None
     return current
 
 
-async def live(world: World, name: str = "web") -> list[JsonObject]:
+async def live(env: ClusterEnv, name: str = "web") -> list[JsonObject]:
     """Return the pods labeled `app=<name>` that are not terminating."""
-    pods = [pod for pod in await pods_of(world) if pod["metadata"].get("labels", {}).get("app") == name]
+    pods = [pod for pod in await pods_of(env) if pod["metadata"].get("labels", {}).get("app") == name]
     return [pod for pod in pods if "deletionTimestamp" not in pod["metadata"]]
 
 
-async def names(world: World, name: str = "web") -> list[str]:
-    return [pod["metadata"]["name"] for pod in await live(world, name)]
+async def names(env: ClusterEnv, name: str = "web") -> list[str]:
+    return [pod["metadata"]["name"] for pod in await live(env, name)]
 
 
 def image_of(pod: JsonObject) -> str:
@@ -92,6 +92,6 @@ def image_of(pod: JsonObject) -> str:
     return image
 
 
-async def images(world: World, *, ready: bool = False) -> list[str]:
+async def images(env: ClusterEnv, *, ready: bool = False) -> list[str]:
     """Return the sorted images of the non-terminating pods, optionally only of ready ones."""
-    return sorted(image_of(pod) for pod in await live(world) if is_ready(pod) or not ready)
+    return sorted(image_of(pod) for pod in await live(env) if is_ready(pod) or not ready)

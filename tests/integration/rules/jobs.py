@@ -6,30 +6,30 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import JOBS
+from tests.integration.rules.environment import ClusterEnv, condition
 from tests.integration.rules.workloads import get_job, job, owned_pods
-from tests.integration.rules.world import World, condition
 
 REACHED = ("CompletionsReached", "Reached expected number of succeeded pods")
 BACKOFF = ("BackoffLimitExceeded", "Job has reached the specified backoff limit")
 
 
-async def create(world: World, **fields: Any) -> JsonObject:
-    return await world.client.create(JOBS, world.namespace, job(**fields))
+async def create(env: ClusterEnv, **fields: Any) -> JsonObject:
+    return await env.client.create(JOBS, env.namespace, job(**fields))
 
 
-async def wait_until_finished(world: World, within: float, name: str = "sum") -> JsonObject:
+async def wait_until_finished(env: ClusterEnv, within: float, name: str = "sum") -> JsonObject:
     """Wait until the Job is Complete or Failed, and return it."""
 
     async def finished() -> JsonObject | None:
-        current = await get_job(world, name)
+        current = await get_job(env, name)
         states = (condition(current, kind).get("status") for kind in ("Complete", "Failed"))
         return current if "True" in states else None
 
-    return await world.until(finished, f"{name} finishes", within)
+    return await env.until(finished, f"{name} finishes", within)
 
 
-async def active(world: World, owner: JsonObject) -> list[JsonObject]:
-    pods = await owned_pods(world, owner)
+async def active(env: ClusterEnv, owner: JsonObject) -> list[JsonObject]:
+    pods = await owned_pods(env, owner)
     return [pod for pod in pods if pod["status"]["phase"] in ("Pending", "Running")]
 
 

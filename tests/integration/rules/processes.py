@@ -21,7 +21,7 @@ from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.client import LEASES, NAMESPACES, NODES, PODS, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
-from tests.integration.rules.world import T, Timings, is_ready
+from tests.integration.rules.environment import T, Timings, is_ready
 from tests.support.servers import Server, clean_up_process, running_server, start_command
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually, observe_for
 
@@ -98,7 +98,7 @@ class BoardProcess:
 Boards = dict[str, BoardProcess]  # by node name
 
 
-class ProcessWorld:
+class ProcessEnv:
     """A test environment of subprocesses. If `touched` is set, its kubelets are not reused."""
 
     timings = TIMINGS
@@ -219,7 +219,7 @@ def start_boards(url: str, directory: Path, names: Iterable[str], *options: str)
 
 
 @asynccontextmanager
-async def process_world(servers: Servers, options: Mapping[str, Any]) -> AsyncIterator[ProcessWorld]:
+async def process_env(servers: Servers, options: Mapping[str, Any]) -> AsyncIterator[ProcessEnv]:
     """Create an environment from `ServeOptions` fields. Timing options are fixed to `TIMINGS`."""
     server_options = dict(options)
     count, profile = server_options.pop("nodes", 2), server_options.pop("board", "esp32-s3")
@@ -232,17 +232,17 @@ async def process_world(servers: Servers, options: Mapping[str, Any]) -> AsyncIt
             await _remove_spare(servers)
             names = [f"{name}-{number}" for number in range(count)]
             boards = start_boards(server.url, servers.directory, names, "--board", profile, *BOARD_OPTIONS)
-        world = ProcessWorld(client, name, boards)
+        env = ProcessEnv(client, name, boards)
         initial = None
         try:
             await client.create(NAMESPACES, "", {"metadata": {"name": name}})
-            await world.ready()
-            initial = await _snapshot_nodes(world)
-            yield world
+            await env.ready()
+            initial = await _snapshot_nodes(env)
+            yield env
         finally:
             servers.keep(server, profile, boards)
-            await _clean(world)
-            if not await _can_reuse_kubelets(world, initial):
+            await _clean(env)
+            if not await _can_reuse_kubelets(env, initial):
                 await _remove_spare(servers)
     _check_log(server)
 
@@ -255,13 +255,13 @@ def _check_log(server: Server) -> None:
 def _to_cli_args(options: Mapping[str, Any]) -> tuple[str, ...]:
     """Convert `ServeOptions` fields to command-line arguments."""
     times = [name for name in options if name.endswith(("_interval", "_timeout", "_seconds"))]
-    assert times == [], "tests marked `everywhere` must use world.timings"
+    assert times == [], "tests marked `all_environments` must use env.timings"
     return tuple(word for name, value in options.items() for word in (f"--{name.replace('_', '-')}", str(value)))
 
 
-async def _clean(world: ProcessWorld) -> None:
+async def _clean(env: ProcessEnv) -> None:
     """Delete the test's namespace and wait until it is removed."""
-    client, namespace = world.client, world.namespace
+    client, namespace = env.client, env.namespace
     await _delete(client, NAMESPACES, "", namespace)
 
     async def deleted() -> bool:
@@ -269,28 +269,28 @@ async def _clean(world: ProcessWorld) -> None:
             await _delete(client, PODS, namespace, pod["metadata"]["name"], gracePeriodSeconds=0)
         return namespace not in {item["metadata"]["name"] for item in (await client.list(NAMESPACES)).items}
 
-    await world.until(deleted, f"namespace {namespace} is deleted", 0)
+    await env.until(deleted, f"namespace {namespace} is deleted", 0)
     remaining = [pod["metadata"]["name"] for pod in (await client.list(PODS)).items]
-    assert remaining == [], "tests marked `everywhere` must use world.namespace"
+    assert remaining == [], "tests marked `all_environments` must use env.namespace"
 
 
-async def _snapshot_nodes(world: ProcessWorld) -> list[JsonObject]:
+async def _snapshot_nodes(env: ProcessEnv) -> list[JsonObject]:
     """Return the nodes without their volatile fields."""
-    nodes = (await world.client.list(NODES)).items
+    nodes = (await env.client.list(NODES)).items
     for node in nodes:
         node["metadata"] = {key: node["metadata"].get(key) for key in ("uid", "labels", "annotations")}
         node["status"] = {"allocatable": node["status"].get("allocatable"), "ready": is_ready(node)}
     return nodes
 
 
-async def _can_reuse_kubelets(world: ProcessWorld, initial: list[JsonObject] | None) -> bool:
+async def _can_reuse_kubelets(env: ProcessEnv, initial: list[JsonObject] | None) -> bool:
     """Return whether the kubelets were undisturbed and their nodes soon return to the initial state."""
-    if world.touched or initial is None:
+    if env.touched or initial is None:
         return False
     for _ in range(20):
-        if await _snapshot_nodes(world) == initial:
+        if await _snapshot_nodes(env) == initial:
             return True
-        await world.wait(POLL_EVERY)
+        await env.wait(POLL_EVERY)
     return False
 
 

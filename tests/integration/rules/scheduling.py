@@ -7,7 +7,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
-from tests.integration.rules.world import World, condition
+from tests.integration.rules.environment import ClusterEnv, condition
 from tests.support.objects import node, pod
 
 NODE_RESOURCES = {"memory": "100Ki", "esp32.io/gpio": "10"}
@@ -27,7 +27,7 @@ def pod_requesting(name: str, requests: Mapping[str, str] | None = None, **spec:
 
 
 async def add_node(
-    world: World,
+    env: ClusterEnv,
     name: str,
     allocatable: Mapping[str, str] | None = NODE_RESOURCES,
     *,
@@ -46,45 +46,44 @@ async def add_node(
     body = node(name, **reported)
     body["status"] = {key: value for key, value in body["status"].items() if value is not None}
     body["metadata"]["labels"] = dict(labels or {})
-    return await world.client.create(NODES, "", {**body, "spec": dict(spec or {})})
+    return await env.client.create(NODES, "", {**body, "spec": dict(spec or {})})
 
 
-async def report(world: World, name: str, **status: Any) -> None:
+async def report(env: ClusterEnv, name: str, **status: Any) -> None:
     """Patch a node's status, as its kubelet would."""
-    await world.client.patch(NODES, "", name, {"status": status}, subresource="status")
+    await env.client.patch(NODES, "", name, {"status": status}, subresource="status")
 
 
-async def place(world: World, body: JsonObject) -> str:
+async def place(env: ClusterEnv, body: JsonObject) -> str:
     """Create a pod and return its node, or the scheduler's message if it is unschedulable."""
-    created = await world.client.create(PODS, world.namespace, body)
+    created = await env.client.create(PODS, env.namespace, body)
     return created["spec"].get("nodeName") or condition(created, "PodScheduled")["message"]
 
 
-async def get_pod(world: World, name: str) -> JsonObject:
-    return await world.client.get(PODS, world.namespace, name)
+async def get_pod(env: ClusterEnv, name: str) -> JsonObject:
+    return await env.client.get(PODS, env.namespace, name)
 
 
-async def node_of(world: World, name: str) -> str:
-    node_name: str = (await get_pod(world, name))["spec"].get("nodeName", "")
+async def node_of(env: ClusterEnv, name: str) -> str:
+    node_name: str = (await get_pod(env, name))["spec"].get("nodeName", "")
     return node_name
 
 
-async def patch_pod_status(world: World, name: str, **status: Any) -> None:
+async def patch_pod_status(env: ClusterEnv, name: str, **status: Any) -> None:
     """Patch a pod's status, as its kubelet would."""
-    await world.client.patch(PODS, world.namespace, name, {"status": status}, subresource="status")
+    await env.client.patch(PODS, env.namespace, name, {"status": status}, subresource="status")
 
 
-async def try_schedule(world: World, body: JsonObject) -> str:
+async def try_schedule(env: ClusterEnv, body: JsonObject) -> str:
     """Create and delete a pod in a one-node cluster. Return the node name or the reason for rejection."""
-    result = await place(world, body)
-    await world.client.delete(PODS, world.namespace, body["metadata"]["name"], options={"gracePeriodSeconds": 0})
+    result = await place(env, body)
+    await env.client.delete(PODS, env.namespace, body["metadata"]["name"], options={"gracePeriodSeconds": 0})
     return result.removeprefix("0/1 nodes are available: 1 ").removesuffix(".")
 
 
-async def assert_free(world: World, resource: str, amount: int, unit: str = "") -> None:
+async def assert_free(env: ClusterEnv, resource: str, amount: int, unit: str = "") -> None:
     """Assert that exactly `amount` of a resource is free on the only node."""
-    assert await try_schedule(world, pod_requesting("fits", {resource: f"{amount}{unit}"})) == "n"
+    assert await try_schedule(env, pod_requesting("fits", {resource: f"{amount}{unit}"})) == "n"
     assert (
-        await try_schedule(world, pod_requesting("more", {resource: f"{amount + 1}{unit}"}))
-        == f"Insufficient {resource}"
+        await try_schedule(env, pod_requesting("more", {resource: f"{amount + 1}{unit}"})) == f"Insufficient {resource}"
     )

@@ -23,59 +23,59 @@ from tests.integration.rules.deployments import (
     rolled_out,
     rolling,
 )
-from tests.integration.rules.world import World, events_of, pods_of
+from tests.integration.rules.environment import ClusterEnv, events_of, pods_of
 from tests.support.objects import REPLICASETS
 
 
 @pytest.mark.rule("D1", "D2")
-@pytest.mark.everywhere
-async def test_d1_deleted_pod_is_replaced_within_one_interval(world: World) -> None:
-    await create(world, deployment(2))
-    await rolled_out(world)
-    first, second = await names(world)
-    await delete_pod(world, first)
+@pytest.mark.all_environments
+async def test_d1_deleted_pod_is_replaced_within_one_interval(env: ClusterEnv) -> None:
+    await create(env, deployment(2))
+    await rolled_out(env)
+    first, second = await names(env)
+    await delete_pod(env, first)
 
     async def replaced() -> list[str] | None:
-        current = await names(world)
+        current = await names(env)
         return current if len(current) == 2 else None
 
-    remaining = await world.until(replaced, "there are two pods again", world.timings.reconcile)
+    remaining = await env.until(replaced, "there are two pods again", env.timings.reconcile)
     assert second in remaining
     assert first not in remaining
-    await rolled_out(world)
+    await rolled_out(env)
 
 
 @pytest.mark.rule("D1")
-async def test_d1_deployment_is_reconciled_every_second(world: World) -> None:
-    await world.wait(0.25)
-    await create(world, deployment(1))
-    await world.wait(0.5)
-    assert await names(world) == []
-    await world.wait(0.25)
-    (name,) = await names(world)
-    await delete_pod(world, name)
-    await world.wait(0.75)
-    assert await names(world) == []
-    await world.wait(0.25)
-    assert len(await names(world)) == 1
+async def test_d1_deployment_is_reconciled_every_second(env: ClusterEnv) -> None:
+    await env.wait(0.25)
+    await create(env, deployment(1))
+    await env.wait(0.5)
+    assert await names(env) == []
+    await env.wait(0.25)
+    (name,) = await names(env)
+    await delete_pod(env, name)
+    await env.wait(0.75)
+    assert await names(env) == []
+    await env.wait(0.25)
+    assert len(await names(env)) == 1
 
 
 @pytest.mark.rule("D1")
-async def test_d1_reconcile_interval_is_configurable(make_world) -> None:
-    world = await make_world(reconcile_interval=5)
-    await world.wait(1)
-    await create(world, deployment(1))
-    await world.wait(3.5)
-    assert await names(world) == []
-    await world.wait(0.5)
-    assert len(await names(world)) == 1
+async def test_d1_reconcile_interval_is_configurable(make_env) -> None:
+    env = await make_env(reconcile_interval=5)
+    await env.wait(1)
+    await create(env, deployment(1))
+    await env.wait(3.5)
+    assert await names(env) == []
+    await env.wait(0.5)
+    assert len(await names(env)) == 1
 
 
 @pytest.mark.rule("D2", "N13")
-async def test_d2_pods_get_template_metadata_hash_label_and_owner(world: World) -> None:
-    created = await create(world, deployment(3, annotations={"team": "blue"}))
-    await rolled_out(world)
-    pods = await live(world)
+async def test_d2_pods_get_template_metadata_hash_label_and_owner(env: ClusterEnv) -> None:
+    created = await create(env, deployment(3, annotations={"team": "blue"}))
+    await rolled_out(env)
+    pods = await live(env)
     (value,) = {pod["metadata"]["labels"][HASH] for pod in pods}
     assert re.fullmatch("[bcdfghjklmnpqrstvwxz2456789]{1,10}", value)
     for pod in pods:
@@ -100,199 +100,199 @@ async def test_d2_pods_get_template_metadata_hash_label_and_owner(world: World) 
 
 
 @pytest.mark.rule("N13", "N14")
-async def test_n13_pods_get_default_tolerations_missing_from_template(world) -> None:
+async def test_n13_pods_get_default_tolerations_missing_from_template(env) -> None:
     own = {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 7}
     obj = deployment(1)
     obj["spec"]["template"]["spec"]["tolerations"] = [own]
-    await create(world, obj)
-    await world.wait(1)
-    (pod,) = await live(world)
+    await create(env, obj)
+    await env.wait(1)
+    (pod,) = await live(env)
     added = own | {"key": "node.kubernetes.io/not-ready", "tolerationSeconds": 300}
     assert pod["spec"]["tolerations"] == [own, added]
-    assert (await get(world))["spec"]["template"]["spec"]["tolerations"] == [own]
+    assert (await get(env))["spec"]["template"]["spec"]["tolerations"] == [own]
 
 
 @pytest.mark.rule("D2")
-async def test_d2_hash_depends_only_on_template(world: World) -> None:
+async def test_d2_hash_depends_only_on_template(env: ClusterEnv) -> None:
     async def hashes() -> set[str]:
-        await world.wait(20)
-        return {pod["metadata"]["labels"][HASH] for pod in await live(world)}
+        await env.wait(20)
+        return {pod["metadata"]["labels"][HASH] for pod in await live(env)}
 
-    await create(world, deployment(2))
+    await create(env, deployment(2))
     first = await hashes()
-    await patch(world, {"spec": {"replicas": 3}, "metadata": {"labels": {"a": "b"}, "annotations": {"a": "b"}}})
+    await patch(env, {"spec": {"replicas": 3}, "metadata": {"labels": {"a": "b"}, "annotations": {"a": "b"}}})
     assert await hashes() == first
-    await patch(world, new_image("i:2"))
+    await patch(env, new_image("i:2"))
     second = await hashes()
     assert second != first
-    await patch(world, new_image("i:1"))
+    await patch(env, new_image("i:1"))
     assert await hashes() == first
-    await world.client.delete(DEPLOYMENTS, "default", "web")
-    await create(world, deployment(1))
+    await env.client.delete(DEPLOYMENTS, "default", "web")
+    await create(env, deployment(1))
     assert await hashes() == first
 
 
 @pytest.mark.rule("D2")
-async def test_d2_long_name_is_truncated_in_pod_names(world: World) -> None:
+async def test_d2_long_name_is_truncated_in_pod_names(env: ClusterEnv) -> None:
     name = "w" * 63
-    await create(world, deployment(2, name=name))
-    await rolled_out(world, name)
-    first, second = await names(world, name)
+    await create(env, deployment(2, name=name))
+    await rolled_out(env, name)
+    first, second = await names(env, name)
     assert first[:58] == second[:58] == "w" * 58
     assert len(first) == 63
     assert first != second
 
 
 @pytest.mark.rule("D2")
-async def test_d2_terminating_deployment_creates_no_pods(world: World) -> None:
+async def test_d2_terminating_deployment_creates_no_pods(env: ClusterEnv) -> None:
     obj = deployment(2)
     obj["metadata"]["finalizers"] = ["example.com/wait"]
-    await create(world, obj)
-    await rolled_out(world)
-    await world.client.delete(DEPLOYMENTS, "default", "web")
-    before = await names(world)
-    await delete_pod(world, before[0])
-    await world.wait(5)
-    assert await names(world) == before[1:]
-    status = (await get(world))["status"]
+    await create(env, obj)
+    await rolled_out(env)
+    await env.client.delete(DEPLOYMENTS, "default", "web")
+    before = await names(env)
+    await delete_pod(env, before[0])
+    await env.wait(5)
+    assert await names(env) == before[1:]
+    status = (await get(env))["status"]
     assert (status["replicas"], status["observedGeneration"]) == (1, 2)
-    await patch(world, {"metadata": {"finalizers": None}})
-    await world.wait(5)
-    assert await names(world) == []
+    await patch(env, {"metadata": {"finalizers": None}})
+    await env.wait(5)
+    assert await names(env) == []
 
 
 @pytest.mark.rule("D3")
-async def test_d3_scale_down_deletes_unready_updated_pod_before_stale_pods(world: World) -> None:
-    await create(world, deployment(3))
-    await rolled_out(world)
-    await patch(world, new_image("i:2", NEVER))
+async def test_d3_scale_down_deletes_unready_updated_pod_before_stale_pods(env: ClusterEnv) -> None:
+    await create(env, deployment(3))
+    await rolled_out(env)
+    await patch(env, new_image("i:2", NEVER))
 
     async def rollout_started() -> bool:
-        return await images(world) == ["i:1", "i:1", "i:2"]
+        return await images(env) == ["i:1", "i:1", "i:2"]
 
-    await world.until(rollout_started, "one pod is replaced", 5 * world.timings.reconcile)
-    await patch(world, {"spec": {"paused": True, "replicas": 2}})
+    await env.until(rollout_started, "one pod is replaced", 5 * env.timings.reconcile)
+    await patch(env, {"spec": {"paused": True, "replicas": 2}})
 
     async def scaled() -> list[str] | None:
-        remaining = await images(world)
+        remaining = await images(env)
         return remaining if len(remaining) < 3 else None
 
-    remaining = await world.until(scaled, "one pod is deleted", 5 * world.timings.reconcile)
+    remaining = await env.until(scaled, "one pod is deleted", 5 * env.timings.reconcile)
     assert remaining == ["i:1", "i:1"]
 
 
 @pytest.mark.rule("D3")
-async def test_d3_scale_down_deletes_stale_then_newest_pods(world: World) -> None:
-    await create(world, deployment(2, strategy=rolling(1)))
-    await rolled_out(world)
-    await patch(world, {"spec": {"paused": True, "replicas": 4}})
-    await world.wait(20)
-    await patch(world, {"spec": {"paused": False, **new_image("i:2")["spec"]}})
+async def test_d3_scale_down_deletes_stale_then_newest_pods(env: ClusterEnv) -> None:
+    await create(env, deployment(2, strategy=rolling(1)))
+    await rolled_out(env)
+    await patch(env, {"spec": {"paused": True, "replicas": 4}})
+    await env.wait(20)
+    await patch(env, {"spec": {"paused": False, **new_image("i:2")["spec"]}})
 
     async def half() -> bool:
-        return await images(world, ready=True) == ["i:1", "i:1", "i:2", "i:2"]
+        return await images(env, ready=True) == ["i:1", "i:1", "i:2", "i:2"]
 
-    await world.until(half, "half of the pods are new", 100)
-    await patch(world, {"spec": {"paused": True, "replicas": 3}})
-    await world.wait(1)
-    assert await images(world) == ["i:1", "i:2", "i:2"]
-    await patch(world, {"spec": {"replicas": 2}})
-    await world.wait(1)
-    remaining = await live(world)
-    assert await images(world) == ["i:2", "i:2"]
+    await env.until(half, "half of the pods are new", 100)
+    await patch(env, {"spec": {"paused": True, "replicas": 3}})
+    await env.wait(1)
+    assert await images(env) == ["i:1", "i:2", "i:2"]
+    await patch(env, {"spec": {"replicas": 2}})
+    await env.wait(1)
+    remaining = await live(env)
+    assert await images(env) == ["i:2", "i:2"]
     oldest = min(remaining, key=lambda pod: pod["metadata"]["creationTimestamp"])
-    await patch(world, {"spec": {"replicas": 1}})
-    await world.wait(1)
-    assert await names(world) == [oldest["metadata"]["name"]]
+    await patch(env, {"spec": {"replicas": 1}})
+    await env.wait(1)
+    assert await names(env) == [oldest["metadata"]["name"]]
 
 
 @pytest.mark.rule("D3")
-async def test_d3_scale_down_prefers_stale_among_unready_pods(world: World) -> None:
-    await create(world, deployment(3, annotations=NEVER))
-    await world.wait(20)
-    await patch(world, new_image("i:2"))
-    await world.wait(1)
-    await patch(world, {"spec": {"paused": True, "replicas": 2}})
-    assert await images(world) == ["i:1", "i:1", "i:2"]
-    await world.wait(1)
-    assert await images(world) == ["i:1", "i:2"]
-    await patch(world, {"spec": {"replicas": 1}})
-    await world.wait(1)
-    assert await images(world) == ["i:2"]
+async def test_d3_scale_down_prefers_stale_among_unready_pods(env: ClusterEnv) -> None:
+    await create(env, deployment(3, annotations=NEVER))
+    await env.wait(20)
+    await patch(env, new_image("i:2"))
+    await env.wait(1)
+    await patch(env, {"spec": {"paused": True, "replicas": 2}})
+    assert await images(env) == ["i:1", "i:1", "i:2"]
+    await env.wait(1)
+    assert await images(env) == ["i:1", "i:2"]
+    await patch(env, {"spec": {"replicas": 1}})
+    await env.wait(1)
+    assert await images(env) == ["i:2"]
 
 
 @pytest.mark.rule("D3")
-async def test_d3_terminating_and_finished_pods_are_replaced_but_not_scaled_down(world: World) -> None:
-    await create(world, deployment(2, resources=TOO_LARGE))
-    await world.wait(1)
-    terminating, failed = await names(world)
-    await world.client.patch(PODS, "default", terminating, {"metadata": {"finalizers": ["example.com/wait"]}})
-    await world.client.delete(PODS, "default", terminating)
-    await world.client.patch(PODS, "default", failed, {"status": {"phase": "Failed"}}, subresource="status")
-    await world.wait(5)
-    assert len(await pods_of(world)) == 4
-    current = (await get(world))["status"]
+async def test_d3_terminating_and_finished_pods_are_replaced_but_not_scaled_down(env: ClusterEnv) -> None:
+    await create(env, deployment(2, resources=TOO_LARGE))
+    await env.wait(1)
+    terminating, failed = await names(env)
+    await env.client.patch(PODS, "default", terminating, {"metadata": {"finalizers": ["example.com/wait"]}})
+    await env.client.delete(PODS, "default", terminating)
+    await env.client.patch(PODS, "default", failed, {"status": {"phase": "Failed"}}, subresource="status")
+    await env.wait(5)
+    assert len(await pods_of(env)) == 4
+    current = (await get(env))["status"]
     assert (current["replicas"], current["terminatingReplicas"]) == (2, 1)
-    await patch(world, {"spec": {"replicas": 0}})
-    await world.wait(5)
-    assert sorted(pod["metadata"]["name"] for pod in await pods_of(world)) == sorted([terminating, failed])
+    await patch(env, {"spec": {"replicas": 0}})
+    await env.wait(5)
+    assert sorted(pod["metadata"]["name"] for pod in await pods_of(env)) == sorted([terminating, failed])
 
 
 @pytest.mark.rule("D3", "N20")
-async def test_d3_evicted_pods_are_not_replaced(world: World) -> None:
-    await create(world, deployment(4))
-    await rolled_out(world)
-    before = {pod["metadata"]["name"]: pod["metadata"]["uid"] for pod in await live(world)}
-    lost, other = world.nodes
-    await world.client.patch(NODES, "", other, {"spec": {"unschedulable": True}})
-    await world.unplug(lost)
-    await world.wait(340)
-    pods = await live(world)
+async def test_d3_evicted_pods_are_not_replaced(env: ClusterEnv) -> None:
+    await create(env, deployment(4))
+    await rolled_out(env)
+    before = {pod["metadata"]["name"]: pod["metadata"]["uid"] for pod in await live(env)}
+    lost, other = env.nodes
+    await env.client.patch(NODES, "", other, {"spec": {"unschedulable": True}})
+    await env.unplug(lost)
+    await env.wait(340)
+    pods = await live(env)
     assert {pod["metadata"]["name"]: pod["metadata"]["uid"] for pod in pods} == before
     evicted = [pod for pod in pods if pod["status"].get("reason") == "Evicted"]
     assert 0 < len(evicted) < 4
-    status = (await get(world))["status"]
+    status = (await get(env))["status"]
     assert (status["replicas"], status["readyReplicas"]) == (4, 4 - len(evicted))
-    await patch(world, {"spec": {"replicas": 4 - len(evicted)}})
-    await world.wait(1)
-    assert [pod for pod in await live(world) if not pod["spec"].get("nodeName")] == [], "evicted pods are deleted first"
+    await patch(env, {"spec": {"replicas": 4 - len(evicted)}})
+    await env.wait(1)
+    assert [pod for pod in await live(env) if not pod["spec"].get("nodeName")] == [], "evicted pods are deleted first"
 
 
 @pytest.mark.rule("D1")
-async def test_d1_rejected_pods_are_replaced_with_backoff_and_ten_are_retained(world: World) -> None:
-    await create(world, deployment(1, resources={"limits": {"esp32.io/gpio-99": "1"}}))
-    await world.wait(10)
-    assert len(await pods_of(world)) == 5
-    await world.wait(600)
-    pods = await pods_of(world)
+async def test_d1_rejected_pods_are_replaced_with_backoff_and_ten_are_retained(env: ClusterEnv) -> None:
+    await create(env, deployment(1, resources={"limits": {"esp32.io/gpio-99": "1"}}))
+    await env.wait(10)
+    assert len(await pods_of(env)) == 5
+    await env.wait(600)
+    pods = await pods_of(env)
     assert len(pods) == 10
     assert {pod["status"]["phase"] for pod in pods} == {"Failed"}
-    events = await events_of(world, "web", "SuccessfulCreate")
+    events = await events_of(env, "web", "SuccessfulCreate")
     assert sum(event["count"] for event in events) < 15
-    await patch(world, new_image("i:2"))
-    await world.wait(1)
-    assert await images(world) == ["i:2"], "a new template resets the backoff and removes the failed pods"
+    await patch(env, new_image("i:2"))
+    await env.wait(1)
+    assert await images(env) == ["i:2"], "a new template resets the backoff and removes the failed pods"
 
 
 @pytest.mark.rule("D9")
-async def test_d9_rollout_creates_no_replica_sets(world: World) -> None:
-    await create(world, deployment(1))
-    await rolled_out(world)
-    await patch(world, new_image("i:2"))
-    await rolled_out(world)
-    assert (await world.client.list(REPLICASETS, world.namespace)).items == []
-    pods = await live(world)
+async def test_d9_rollout_creates_no_replica_sets(env: ClusterEnv) -> None:
+    await create(env, deployment(1))
+    await rolled_out(env)
+    await patch(env, new_image("i:2"))
+    await rolled_out(env)
+    assert (await env.client.list(REPLICASETS, env.namespace)).items == []
+    pods = await live(env)
     assert [pod["metadata"]["ownerReferences"][0]["kind"] for pod in pods] == ["Deployment"]
 
 
 @pytest.mark.rule("D1")
 @pytest.mark.slow
-async def test_d1_huge_replica_count_is_created_in_bursts_and_scales_down(world: World) -> None:
-    await create(world, deployment(2_147_483_647, resources=TOO_LARGE))
-    await world.wait(1)
-    assert len(await live(world)) == 500
-    await world.wait(1)
-    assert (await get(world))["status"]["unavailableReplicas"] == 2_147_483_647
-    await patch(world, {"spec": {"replicas": 3}})
-    await world.wait(3)
-    assert len(await pods_of(world)) == 3
+async def test_d1_huge_replica_count_is_created_in_bursts_and_scales_down(env: ClusterEnv) -> None:
+    await create(env, deployment(2_147_483_647, resources=TOO_LARGE))
+    await env.wait(1)
+    assert len(await live(env)) == 500
+    await env.wait(1)
+    assert (await get(env))["status"]["unavailableReplicas"] == 2_147_483_647
+    await patch(env, {"spec": {"replicas": 3}})
+    await env.wait(3)
+    assert len(await pods_of(env)) == 3

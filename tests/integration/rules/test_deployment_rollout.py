@@ -22,45 +22,45 @@ from tests.integration.rules.deployments import (
     rolled_out,
     rolling,
 )
-from tests.integration.rules.world import World, count_available, events_of, is_ready, pods_of, record
+from tests.integration.rules.environment import ClusterEnv, count_available, events_of, is_ready, pods_of, record
 
 RECREATE = {"type": "Recreate", "rollingUpdate": None}
 
 
-async def sample_images(world: World, seconds: int) -> list[list[str]]:
+async def sample_images(env: ClusterEnv, seconds: int) -> list[list[str]]:
     current = []
     for _ in range(seconds):
-        await world.wait(1)
-        current.append(await images(world))
+        await env.wait(1)
+        current.append(await images(env))
     return current
 
 
 @pytest.mark.rule("D5")
-@pytest.mark.everywhere
-async def test_d5_rollout_replaces_all_pods_within_max_unavailable(world: World) -> None:
-    await create(world, deployment(4, annotations={READY_AFTER: "0.5"}))
-    await rolled_out(world)
-    old = await names(world)
-    history = await record(world, PODS)
-    await patch(world, new_image("i:2"))
+@pytest.mark.all_environments
+async def test_d5_rollout_replaces_all_pods_within_max_unavailable(env: ClusterEnv) -> None:
+    await create(env, deployment(4, annotations={READY_AFTER: "0.5"}))
+    await rolled_out(env)
+    old = await names(env)
+    history = await record(env, PODS)
+    await patch(env, new_image("i:2"))
 
     async def done() -> bool:
-        ready = await images(world, ready=True)
-        assert len(await live(world)) <= 4, "there is no surge"
+        ready = await images(env, ready=True)
+        assert len(await live(env)) <= 4, "there is no surge"
         return ready == ["i:2"] * 4
 
-    await world.until(done, "all pods are new", 100 * world.timings.reconcile)
+    await env.until(done, "all pods are new", 100 * env.timings.reconcile)
     assert min(map(count_available, await history())) == 3
-    assert set(old).isdisjoint(await names(world))
-    await rolled_out(world)
+    assert set(old).isdisjoint(await names(env))
+    await rolled_out(env)
 
 
 @pytest.mark.rule("D5")
-async def test_d5_each_pass_replaces_one_stale_pod(world: World) -> None:
-    await create(world, deployment(4, strategy=rolling("100%")))
-    await rolled_out(world)
-    await patch(world, new_image("i:2"))
-    assert await sample_images(world, 4) == [
+async def test_d5_each_pass_replaces_one_stale_pod(env: ClusterEnv) -> None:
+    await create(env, deployment(4, strategy=rolling("100%")))
+    await rolled_out(env)
+    await patch(env, new_image("i:2"))
+    assert await sample_images(env, 4) == [
         ["i:1", "i:1", "i:1", "i:2"],
         ["i:1", "i:1", "i:2", "i:2"],
         ["i:1", "i:2", "i:2", "i:2"],
@@ -69,25 +69,25 @@ async def test_d5_each_pass_replaces_one_stale_pod(world: World) -> None:
 
 
 @pytest.mark.rule("D5")
-async def test_d5_unready_stale_pods_are_replaced_regardless_of_budget(world: World) -> None:
-    await create(world, deployment(3, resources=TOO_LARGE, strategy=rolling(1)))
-    await world.wait(5)
-    await patch(world, new_image("i:2"))
-    current = await sample_images(world, 3)
+async def test_d5_unready_stale_pods_are_replaced_regardless_of_budget(env: ClusterEnv) -> None:
+    await create(env, deployment(3, resources=TOO_LARGE, strategy=rolling(1)))
+    await env.wait(5)
+    await patch(env, new_image("i:2"))
+    current = await sample_images(env, 3)
     assert current == [["i:1", "i:1", "i:2"], ["i:1", "i:2", "i:2"], ["i:2"] * 3]
 
 
 @pytest.mark.rule("D5")
-async def test_d5_unready_stale_pod_is_replaced_first(world: World) -> None:
-    await create(world, deployment(3, strategy=rolling(1)))
-    await rolled_out(world)
-    await patch(world, new_image("i:2", NEVER))
-    await world.wait(30)
-    assert await images(world) == ["i:1", "i:1", "i:2"], "at most 1 of 3 may be unavailable"
-    await patch(world, new_image("i:3", {READY_AFTER: None}))
-    await world.wait(1)
-    assert await images(world) == ["i:1", "i:1", "i:3"]
-    await rolled_out(world)
+async def test_d5_unready_stale_pod_is_replaced_first(env: ClusterEnv) -> None:
+    await create(env, deployment(3, strategy=rolling(1)))
+    await rolled_out(env)
+    await patch(env, new_image("i:2", NEVER))
+    await env.wait(30)
+    assert await images(env) == ["i:1", "i:1", "i:2"], "at most 1 of 3 may be unavailable"
+    await patch(env, new_image("i:3", {READY_AFTER: None}))
+    await env.wait(1)
+    assert await images(env) == ["i:1", "i:1", "i:3"]
+    await rolled_out(env)
 
 
 @pytest.mark.rule("D5", "D7")
@@ -105,187 +105,187 @@ async def test_d5_unready_stale_pod_is_replaced_first(world: World) -> None:
         (2, 5, 2),
     ],
 )
-async def test_d7_max_unavailable_limits_stalled_rollout(world, replicas, unavailable, stuck_at) -> None:
+async def test_d7_max_unavailable_limits_stalled_rollout(env, replicas, unavailable, stuck_at) -> None:
     extra = {} if unavailable is None else {"strategy": rolling(unavailable)}
-    await create(world, deployment(replicas, **extra))
-    await rolled_out(world)
-    await patch(world, new_image("i:2", NEVER))
-    await world.wait(30)
-    current = await images(world)
+    await create(env, deployment(replicas, **extra))
+    await rolled_out(env)
+    await patch(env, new_image("i:2", NEVER))
+    await env.wait(30)
+    current = await images(env)
     assert (current.count("i:2"), len(current)) == (stuck_at, replicas)
 
 
 @pytest.mark.rule("D5")
-async def test_d5_max_surge_is_ignored(world: World) -> None:
+async def test_d5_max_surge_is_ignored(env: ClusterEnv) -> None:
     strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": 3}}
-    await create(world, deployment(2, strategy=strategy))
-    await rolled_out(world)
-    await patch(world, new_image("i:2"))
-    assert {len(current) for current in await sample_images(world, 20)} == {2}
-    await rolled_out(world)
+    await create(env, deployment(2, strategy=strategy))
+    await rolled_out(env)
+    await patch(env, new_image("i:2"))
+    assert {len(current) for current in await sample_images(env, 20)} == {2}
+    await rolled_out(env)
 
 
 @pytest.mark.rule("D5")
-async def test_d5_rollout_honors_min_ready_seconds(world: World) -> None:
-    await create(world, deployment(2, minReadySeconds=60))
-    await world.wait(20)
-    status = (await get(world))["status"]
+async def test_d5_rollout_honors_min_ready_seconds(env: ClusterEnv) -> None:
+    await create(env, deployment(2, minReadySeconds=60))
+    await env.wait(20)
+    status = (await get(env))["status"]
     assert (status["readyReplicas"], status.get("availableReplicas")) == (2, None)
-    await world.wait(60)
-    assert (await get(world))["status"]["availableReplicas"] == 2
-    await patch(world, new_image("i:2"))
-    await world.wait(59)
-    assert await images(world) == ["i:1", "i:2"]
-    await world.wait(10)
-    assert await images(world) == ["i:2", "i:2"]
+    await env.wait(60)
+    assert (await get(env))["status"]["availableReplicas"] == 2
+    await patch(env, new_image("i:2"))
+    await env.wait(59)
+    assert await images(env) == ["i:1", "i:2"]
+    await env.wait(10)
+    assert await images(env) == ["i:2", "i:2"]
 
 
 @pytest.mark.rule("D5")
-async def test_d5_recreate_waits_until_old_pods_are_deleted(world: World) -> None:
-    await create(world, deployment(3, strategy=RECREATE))
-    await rolled_out(world)
-    held, *_ = await names(world)
-    await world.client.patch(PODS, "default", held, {"metadata": {"finalizers": ["example.com/wait"]}})
-    await patch(world, new_image("i:2"))
-    await world.wait(1)
-    assert await live(world) == []
-    await world.wait(30)
-    assert [pod["metadata"]["name"] for pod in await pods_of(world)] == [held]
-    await world.client.patch(PODS, "default", held, {"metadata": {"finalizers": None}})
-    await world.wait(1)
-    assert await images(world) == ["i:2"] * 3
-    await rolled_out(world)
+async def test_d5_recreate_waits_until_old_pods_are_deleted(env: ClusterEnv) -> None:
+    await create(env, deployment(3, strategy=RECREATE))
+    await rolled_out(env)
+    held, *_ = await names(env)
+    await env.client.patch(PODS, "default", held, {"metadata": {"finalizers": ["example.com/wait"]}})
+    await patch(env, new_image("i:2"))
+    await env.wait(1)
+    assert await live(env) == []
+    await env.wait(30)
+    assert [pod["metadata"]["name"] for pod in await pods_of(env)] == [held]
+    await env.client.patch(PODS, "default", held, {"metadata": {"finalizers": None}})
+    await env.wait(1)
+    assert await images(env) == ["i:2"] * 3
+    await rolled_out(env)
 
 
 @pytest.mark.rule("D5")
-async def test_d5_rollback_reuses_pods_of_original_template(world: World) -> None:
-    await create(world, deployment(4))
-    await rolled_out(world)
-    old = await names(world)
-    await patch(world, new_image("i:2", NEVER))
-    await world.wait(5)
-    await patch(world, new_image("i:1", {READY_AFTER: None}))
-    current = await rolled_out(world)
-    assert len(set(old) & set(await names(world))) == 3
-    assert await images(world) == ["i:1"] * 4
+async def test_d5_rollback_reuses_pods_of_original_template(env: ClusterEnv) -> None:
+    await create(env, deployment(4))
+    await rolled_out(env)
+    old = await names(env)
+    await patch(env, new_image("i:2", NEVER))
+    await env.wait(5)
+    await patch(env, new_image("i:1", {READY_AFTER: None}))
+    current = await rolled_out(env)
+    assert len(set(old) & set(await names(env))) == 3
+    assert await images(env) == ["i:1"] * 4
     assert current["metadata"]["annotations"][REVISION] == "3"
 
 
 @pytest.mark.rule("D5")
-async def test_d5_pod_without_hash_label_is_replaced(world: World) -> None:
-    await create(world, deployment(2))
-    await rolled_out(world)
-    first, second = await names(world)
-    await world.client.patch(PODS, "default", first, {"metadata": {"labels": {"pod-template-hash": None}}})
-    await world.wait(20)
-    remaining = await names(world)
+async def test_d5_pod_without_hash_label_is_replaced(env: ClusterEnv) -> None:
+    await create(env, deployment(2))
+    await rolled_out(env)
+    first, second = await names(env)
+    await env.client.patch(PODS, "default", first, {"metadata": {"labels": {"pod-template-hash": None}}})
+    await env.wait(20)
+    remaining = await names(env)
     assert len(remaining) == 2
     assert first not in remaining
     assert second in remaining
 
 
 @pytest.mark.rule("D5")
-@pytest.mark.everywhere
-async def test_d5_paused_deployment_defers_rollout_until_resumed(world: World) -> None:
-    await create(world, deployment(2))
-    await rolled_out(world)
-    await patch(world, {"spec": {"paused": True, **new_image("i:2")["spec"]}})
+@pytest.mark.all_environments
+async def test_d5_paused_deployment_defers_rollout_until_resumed(env: ClusterEnv) -> None:
+    await create(env, deployment(2))
+    await rolled_out(env)
+    await patch(env, {"spec": {"paused": True, **new_image("i:2")["spec"]}})
 
     async def seen() -> bool:
-        current = await get(world)
+        current = await get(env)
         return bool(current["status"]["observedGeneration"] == current["metadata"]["generation"])
 
-    await world.until(seen, "the pause is seen", 5 * world.timings.reconcile)
-    await world.wait(3 * world.timings.reconcile)
-    assert await images(world) == ["i:1", "i:1"]
-    assert (await get(world))["metadata"]["annotations"][REVISION] == "1"
-    await patch(world, {"spec": {"replicas": 3}})
+    await env.until(seen, "the pause is seen", 5 * env.timings.reconcile)
+    await env.wait(3 * env.timings.reconcile)
+    assert await images(env) == ["i:1", "i:1"]
+    assert (await get(env))["metadata"]["annotations"][REVISION] == "1"
+    await patch(env, {"spec": {"replicas": 3}})
 
     async def grown() -> bool:
-        return await images(world, ready=True) == ["i:1"] * 3
+        return await images(env, ready=True) == ["i:1"] * 3
 
-    await world.until(grown, "a third pod of the old template", 60)
-    await patch(world, {"spec": {"paused": False}})
+    await env.until(grown, "a third pod of the old template", 60)
+    await patch(env, {"spec": {"paused": False}})
 
     async def rolled() -> bool:
-        return await images(world, ready=True) == ["i:2"] * 3
+        return await images(env, ready=True) == ["i:2"] * 3
 
-    await world.until(rolled, "all pods are new", 100 * world.timings.reconcile)
-    assert (await get(world))["metadata"]["annotations"][REVISION] == "2"
-
-
-@pytest.mark.rule("D5")
-async def test_d5_pause_during_rollout_creates_missing_pods_from_new_template(world: World) -> None:
-    await create(world, deployment(4))
-    await rolled_out(world)
-    await patch(world, new_image("i:2", NEVER))
-    await world.wait(5)
-    await patch(world, {"spec": {"paused": True, "replicas": 5}})
-    await world.wait(5)
-    assert await images(world) == ["i:1"] * 3 + ["i:2"] * 2
-    stale = next(pod for pod in await live(world) if is_ready(pod))
-    await delete_pod(world, stale["metadata"]["name"])
-    await world.wait(5)
-    assert await images(world) == ["i:1"] * 2 + ["i:2"] * 3
+    await env.until(rolled, "all pods are new", 100 * env.timings.reconcile)
+    assert (await get(env))["metadata"]["annotations"][REVISION] == "2"
 
 
 @pytest.mark.rule("D5")
-async def test_d5_deployment_created_paused_has_no_pods_until_resumed(world: World) -> None:
-    await create(world, deployment(2, paused=True))
-    await world.wait(10)
-    assert await pods_of(world) == []
-    assert REVISION not in (await get(world))["metadata"].get("annotations", {})
-    await patch(world, {"spec": {"paused": False}})
-    await rolled_out(world)
+async def test_d5_pause_during_rollout_creates_missing_pods_from_new_template(env: ClusterEnv) -> None:
+    await create(env, deployment(4))
+    await rolled_out(env)
+    await patch(env, new_image("i:2", NEVER))
+    await env.wait(5)
+    await patch(env, {"spec": {"paused": True, "replicas": 5}})
+    await env.wait(5)
+    assert await images(env) == ["i:1"] * 3 + ["i:2"] * 2
+    stale = next(pod for pod in await live(env) if is_ready(pod))
+    await delete_pod(env, stale["metadata"]["name"])
+    await env.wait(5)
+    assert await images(env) == ["i:1"] * 2 + ["i:2"] * 3
 
 
 @pytest.mark.rule("D5")
-async def test_d5_paused_deployment_cannot_scale_up_without_pod_of_old_template(world: World) -> None:
-    await create(world, deployment(2))
-    await rolled_out(world)
-    await patch(world, {"spec": {"paused": True, "replicas": 0, **new_image("i:2")["spec"]}})
-    await world.wait(20)
-    await patch(world, {"spec": {"replicas": 2}})
-    await world.wait(20)
-    assert await pods_of(world) == []
-    await patch(world, {"spec": {"paused": False}})
-    await rolled_out(world)
-    assert await images(world) == ["i:2", "i:2"]
+async def test_d5_deployment_created_paused_has_no_pods_until_resumed(env: ClusterEnv) -> None:
+    await create(env, deployment(2, paused=True))
+    await env.wait(10)
+    assert await pods_of(env) == []
+    assert REVISION not in (await get(env))["metadata"].get("annotations", {})
+    await patch(env, {"spec": {"paused": False}})
+    await rolled_out(env)
 
 
 @pytest.mark.rule("D5")
-async def test_d5_revision_increments_only_on_template_change(world: World) -> None:
+async def test_d5_paused_deployment_cannot_scale_up_without_pod_of_old_template(env: ClusterEnv) -> None:
+    await create(env, deployment(2))
+    await rolled_out(env)
+    await patch(env, {"spec": {"paused": True, "replicas": 0, **new_image("i:2")["spec"]}})
+    await env.wait(20)
+    await patch(env, {"spec": {"replicas": 2}})
+    await env.wait(20)
+    assert await pods_of(env) == []
+    await patch(env, {"spec": {"paused": False}})
+    await rolled_out(env)
+    assert await images(env) == ["i:2", "i:2"]
+
+
+@pytest.mark.rule("D5")
+async def test_d5_revision_increments_only_on_template_change(env: ClusterEnv) -> None:
     async def revision() -> str:
-        await rolled_out(world)
-        current: str = (await get(world))["metadata"]["annotations"][REVISION]
+        await rolled_out(env)
+        current: str = (await get(env))["metadata"]["annotations"][REVISION]
         return current
 
-    await create(world, deployment(1))
+    await create(env, deployment(1))
     assert await revision() == "1"
-    await patch(world, {"spec": {"replicas": 2, "minReadySeconds": 1}})
+    await patch(env, {"spec": {"replicas": 2, "minReadySeconds": 1}})
     assert await revision() == "1"
-    await patch(world, new_image("i:2"))
+    await patch(env, new_image("i:2"))
     assert await revision() == "2"
     for image, expected in (("i:3", "3"), ("i:4", "4"), ("i:4", "4")):  # like `kubectl replace`
         manifest = deployment(2, image=image)
-        await world.client.update(DEPLOYMENTS, world.namespace, manifest)
+        await env.client.update(DEPLOYMENTS, env.namespace, manifest)
         assert await revision() == expected
-    copy = await get(world)
+    copy = await get(env)
     copied = {"metadata": {"name": "copy", "annotations": copy["metadata"]["annotations"]}, "spec": copy["spec"]}
-    await create(world, copied)
-    await world.wait(1)
-    assert (await get(world, "copy"))["metadata"]["annotations"][REVISION] == "1"
+    await create(env, copied)
+    await env.wait(1)
+    assert (await get(env, "copy"))["metadata"]["annotations"][REVISION] == "1"
 
 
 @pytest.mark.rule("D5")
-async def test_d5_rollout_emits_scaling_event_per_step(world: World) -> None:
-    await create(world, deployment(2))
-    await rolled_out(world)
-    await patch(world, new_image("i:2"))
-    await rolled_out(world)
-    await patch(world, {"spec": {"replicas": 0}})
-    await world.wait(1)
-    events = await events_of(world, "web")
+async def test_d5_rollout_emits_scaling_event_per_step(env: ClusterEnv) -> None:
+    await create(env, deployment(2))
+    await rolled_out(env)
+    await patch(env, new_image("i:2"))
+    await rolled_out(env)
+    await patch(env, {"spec": {"replicas": 0}})
+    await env.wait(1)
+    events = await events_of(env, "web")
     assert [(event["type"], event["reason"], event["message"]) for event in events] == [
         ("Normal", "ScalingReplicaSet", f"Scaled {step}")
         for step in (
@@ -300,9 +300,9 @@ async def test_d5_rollout_emits_scaling_event_per_step(world: World) -> None:
 
 
 @pytest.mark.rule("D2")
-async def test_d2_deployment_replaced_while_paused_scales_old_template(world: World) -> None:
-    await create(world, deployment(1))
-    await rolled_out(world)
-    await world.client.update(DEPLOYMENTS, world.namespace, deployment(3, image="i:2", paused=True))
-    await world.wait(5)
-    assert await images(world, ready=True) == ["i:1"] * 3
+async def test_d2_deployment_replaced_while_paused_scales_old_template(env: ClusterEnv) -> None:
+    await create(env, deployment(1))
+    await rolled_out(env)
+    await env.client.update(DEPLOYMENTS, env.namespace, deployment(3, image="i:2", paused=True))
+    await env.wait(5)
+    assert await images(env, ready=True) == ["i:1"] * 3

@@ -10,74 +10,74 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS
 from tests.integration.rules.deployments import create, deployment, get, live, names, patch, rolled_out
-from tests.integration.rules.world import World
+from tests.integration.rules.environment import ClusterEnv
 
 UNAVAILABLE = "spec.strategy.rollingUpdate.maxUnavailable"
 IMMUTABLE = "field is immutable"
 MISMATCH = "`selector` does not match template `labels`"
 
 
-async def scale(world: World, change: JsonObject) -> JsonObject:
-    return await world.client.patch(DEPLOYMENTS, world.namespace, "web", change, subresource="scale")
+async def scale(env: ClusterEnv, change: JsonObject) -> JsonObject:
+    return await env.client.patch(DEPLOYMENTS, env.namespace, "web", change, subresource="scale")
 
 
 @pytest.mark.rule("D8")
-@pytest.mark.everywhere
-async def test_d8_scale_gets_and_sets_replicas(world: World) -> None:
-    await create(world, deployment(2))
-    created = await rolled_out(world)
-    result = await scale(world, {})
+@pytest.mark.all_environments
+async def test_d8_scale_gets_and_sets_replicas(env: ClusterEnv) -> None:
+    await create(env, deployment(2))
+    created = await rolled_out(env)
+    result = await scale(env, {})
     assert (result["kind"], result["apiVersion"]) == ("Scale", "autoscaling/v1")
     copied = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
     assert result["metadata"] == {key: created["metadata"][key] for key in copied}
     assert result["spec"] == {"replicas": 2}
     assert result["status"] == {"replicas": 2, "selector": "app=web"}
     for number in (3, 0, 1):
-        result = await scale(world, {"spec": {"replicas": number}})
+        result = await scale(env, {"spec": {"replicas": number}})
         assert result["spec"].get("replicas", 0) == number
-        current = await rolled_out(world)
+        current = await rolled_out(env)
         assert current["spec"]["replicas"] == number
-        assert len(await live(world)) == number
+        assert len(await live(env)) == number
 
 
 @pytest.mark.rule("D8")
-async def test_d8_scale_rejects_stale_version_and_invalid_replicas(world: World) -> None:
-    await create(world, deployment(2))
-    await rolled_out(world)
-    old = await scale(world, {})
-    await scale(world, {"spec": {"replicas": 3}})
+async def test_d8_scale_rejects_stale_version_and_invalid_replicas(env: ClusterEnv) -> None:
+    await create(env, deployment(2))
+    await rolled_out(env)
+    old = await scale(env, {})
+    await scale(env, {"spec": {"replicas": 3}})
     for version in (old["metadata"]["resourceVersion"], "1"):
         stale = old | {"metadata": {"name": "web", "namespace": "default", "resourceVersion": version}}
         with pytest.raises(ApiError) as raised:
-            await world.client.update(DEPLOYMENTS, "default", stale, subresource="scale")
+            await env.client.update(DEPLOYMENTS, "default", stale, subresource="scale")
         assert (raised.value.code, raised.value.reason) == (409, "Conflict")
     with pytest.raises(ApiError) as raised:
-        await scale(world, {"spec": {"replicas": -1}})
+        await scale(env, {"spec": {"replicas": -1}})
     assert (raised.value.code, raised.value.message) == (
         422,
         'Scale.autoscaling "web" is invalid: spec.replicas: Invalid value: -1: must be greater than or equal to 0',
     )
     for invalid in ("three", 2**31, 1.5):
         with pytest.raises(ApiError) as raised:
-            await scale(world, {"spec": {"replicas": invalid}})
+            await scale(env, {"spec": {"replicas": invalid}})
         assert raised.value.code in (400, 422)
-    assert (await get(world))["spec"]["replicas"] == 3
+    assert (await get(env))["spec"]["replicas"] == 3
 
 
 @pytest.mark.rule("D8")
-async def test_d8_scaling_does_not_start_rollout(world: World) -> None:
-    await create(world, deployment(2))
-    await rolled_out(world)
-    before = await names(world)
-    await scale(world, {"spec": {"replicas": 4}})
-    current = await rolled_out(world)
-    assert set(before) < set(await names(world))
+async def test_d8_scaling_does_not_start_rollout(env: ClusterEnv) -> None:
+    await create(env, deployment(2))
+    await rolled_out(env)
+    before = await names(env)
+    await scale(env, {"spec": {"replicas": 4}})
+    current = await rolled_out(env)
+    assert set(before) < set(await names(env))
     assert current["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == "1"
 
 
-async def create_invalid(world: World, obj: JsonObject) -> tuple[int, list[tuple[str, str]]]:
+async def create_invalid(env: ClusterEnv, obj: JsonObject) -> tuple[int, list[tuple[str, str]]]:
     with pytest.raises(ApiError) as raised:
-        await create(world, obj)
+        await create(env, obj)
     return raised.value.code, causes(raised.value)
 
 
@@ -86,22 +86,22 @@ def causes(error: ApiError) -> list[tuple[str, str]]:
 
 
 @pytest.mark.rule("D2")
-async def test_selector_must_match_template_and_is_immutable(world: World) -> None:
+async def test_selector_must_match_template_and_is_immutable(env: ClusterEnv) -> None:
     invalid = deployment(1)
     invalid["spec"]["selector"] = {"matchLabels": {"app": "other"}}
-    code, errors = await create_invalid(world, invalid)
+    code, errors = await create_invalid(env, invalid)
     assert (code, errors) == (
         422,
         [("spec.template.metadata.labels", f'Invalid value: {{"app":"web"}}: {MISMATCH}')],
     )
-    await create(world, deployment(1))
+    await create(env, deployment(1))
     with pytest.raises(ApiError) as raised:
-        await patch(world, {"spec": {"template": {"metadata": {"labels": {"app": "other"}}}}})
+        await patch(env, {"spec": {"template": {"metadata": {"labels": {"app": "other"}}}}})
     assert [field for field, _ in causes(raised.value)] == ["spec.template.metadata.labels"]
     labels = {"app": "other"}
     change = {"spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}}}}
     with pytest.raises(ApiError) as raised:
-        await patch(world, change)
+        await patch(env, change)
     assert raised.value.code == 422
     ((field, message),) = causes(raised.value)
     assert (field, message.endswith(IMMUTABLE)) == ("spec.selector", True)
@@ -158,7 +158,7 @@ def with_pod_spec(**spec: Any) -> JsonObject:
         (with_pod_spec(containers=[]), ["spec.template.spec.containers"]),
     ],
 )
-async def test_invalid_deployment_is_rejected_with_field_paths(world, obj, fields) -> None:
-    code, errors = await create_invalid(world, obj)
+async def test_invalid_deployment_is_rejected_with_field_paths(env, obj, fields) -> None:
+    code, errors = await create_invalid(env, obj)
     assert code == 422
     assert [field for field, _ in errors] == fields

@@ -13,8 +13,8 @@ import pytest_asyncio
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NAMESPACES, PODS, SERVICES, WatchEvent
+from tests.integration.rules.environment import ClusterEnv, MakeEnv, VirtualEnv
 from tests.integration.rules.scheduling import container, patch_pod_status
-from tests.integration.rules.world import MakeWorld, VirtualWorld, World
 from tests.support.objects import ENDPOINTS, SLICES, pod, service
 from tests.support.wire import WAIT_TIMEOUT, connected
 
@@ -23,28 +23,28 @@ WEB_SELECTOR = "kubernetes.io/service-name=web"
 
 
 @pytest_asyncio.fixture
-async def bare(make_world: MakeWorld) -> World:
+async def bare(make_env: MakeEnv) -> ClusterEnv:
     """Return a cluster with no nodes and only the endpoints controller, so that tests control pod status."""
-    return await make_world(nodes=0, controllers="endpoints")
+    return await make_env(nodes=0, controllers="endpoints")
 
 
-async def create_service(world: World, name: str = "web", **spec: Any) -> JsonObject:
-    return await world.client.create(SERVICES, world.namespace, service(name, LABELS, **spec))
+async def create_service(env: ClusterEnv, name: str = "web", **spec: Any) -> JsonObject:
+    return await env.client.create(SERVICES, env.namespace, service(name, LABELS, **spec))
 
 
 async def start_pod(
-    world: World, name: str, address: str = "", *, ready: str = "True", phase: str = "Running", **spec: Any
+    env: ClusterEnv, name: str, address: str = "", *, ready: str = "True", phase: str = "Running", **spec: Any
 ) -> None:
     """Create a bound pod and, if `address` is given, set its status."""
     obj = pod(name, labels=LABELS, spec={"nodeName": "n", **spec})
-    await world.client.create(PODS, world.namespace, obj)
+    await env.client.create(PODS, env.namespace, obj)
     if address:
         conditions = [{"type": "Ready", "status": ready}]
-        await patch_pod_status(world, name, phase=phase, podIP=address, podIPs=[{"ip": address}], conditions=conditions)
+        await patch_pod_status(env, name, phase=phase, podIP=address, podIPs=[{"ip": address}], conditions=conditions)
 
 
-async def stop_pod(world: World, name: str) -> None:
-    await world.client.delete(PODS, world.namespace, name, options={"gracePeriodSeconds": 0})
+async def stop_pod(env: ClusterEnv, name: str) -> None:
+    await env.client.delete(PODS, env.namespace, name, options={"gracePeriodSeconds": 0})
 
 
 def with_ports(*ports: tuple[str, int] | tuple[str, int, str]) -> JsonObject:
@@ -53,9 +53,9 @@ def with_ports(*ports: tuple[str, int] | tuple[str, int, str]) -> JsonObject:
     return container(ports=named)
 
 
-async def addresses(world: World, name: str = "web") -> tuple[list[str], list[str]]:
+async def addresses(env: ClusterEnv, name: str = "web") -> tuple[list[str], list[str]]:
     """Return the ready and unready addresses of the Endpoints."""
-    subsets = (await world.client.get(ENDPOINTS, world.namespace, name)).get("subsets") or ()
+    subsets = (await env.client.get(ENDPOINTS, env.namespace, name)).get("subsets") or ()
     ready, unready = (
         [item["ip"] for subset in subsets for item in subset.get(kind) or ()]
         for kind in ("addresses", "notReadyAddresses")
@@ -63,10 +63,10 @@ async def addresses(world: World, name: str = "web") -> tuple[list[str], list[st
     return ready, unready
 
 
-async def verified_addresses(world: World) -> tuple[list[str], list[str]]:
+async def verified_addresses(env: ClusterEnv) -> tuple[list[str], list[str]]:
     """Return the ready and unready addresses, asserting that the EndpointSlices agree."""
-    reported = await addresses(world)
-    endpoints = [endpoint for item in await slices(world) for endpoint in item["endpoints"]]
+    reported = await addresses(env)
+    endpoints = [endpoint for item in await slices(env) for endpoint in item["endpoints"]]
     assert sorted((endpoint["addresses"][0], endpoint["conditions"]["ready"]) for endpoint in endpoints) == sorted(
         (address, ready) for ready, group in zip((True, False), reported, strict=True) for address in group
     )
@@ -76,21 +76,21 @@ async def verified_addresses(world: World) -> tuple[list[str], list[str]]:
     return reported
 
 
-async def slices(world: World, name: str = "web") -> list[JsonObject]:
+async def slices(env: ClusterEnv, name: str = "web") -> list[JsonObject]:
     selector = f"kubernetes.io/service-name={name}"
-    return (await world.client.list(SLICES, world.namespace, label_selector=selector)).items
+    return (await env.client.list(SLICES, env.namespace, label_selector=selector)).items
 
 
-async def by_ports(world: World, name: str = "web") -> dict[tuple[int, ...], list[str]]:
+async def by_ports(env: ClusterEnv, name: str = "web") -> dict[tuple[int, ...], list[str]]:
     """Return the addresses by port numbers, asserting that Endpoints and EndpointSlices agree."""
-    subsets = (await world.client.get(ENDPOINTS, world.namespace, name)).get("subsets") or ()
+    subsets = (await env.client.get(ENDPOINTS, env.namespace, name)).get("subsets") or ()
     from_subsets = {
         tuple(port["port"] for port in subset["ports"]): [item["ip"] for item in subset["addresses"]]
         for subset in subsets
     }
     from_slices = {
         tuple(port["port"] for port in item["ports"]): [endpoint["addresses"][0] for endpoint in item["endpoints"]]
-        for item in await slices(world, name)
+        for item in await slices(env, name)
     }
     assert {ports: ips for ports, ips in from_slices.items() if ports} == from_subsets
     return from_subsets
@@ -102,7 +102,7 @@ async def next_event(events: AsyncIterator[WatchEvent]) -> WatchEvent:
 
 
 @pytest.mark.rule("E1")
-async def test_e1_endpoints_are_created_and_deleted_with_service(bare: World) -> None:
+async def test_e1_endpoints_are_created_and_deleted_with_service(bare: ClusterEnv) -> None:
     obj = await create_service(bare)
     endpoints = await bare.client.get(ENDPOINTS, "default", "web")
     assert "subsets" not in endpoints
@@ -123,7 +123,7 @@ async def test_e1_endpoints_are_created_and_deleted_with_service(bare: World) ->
 @pytest.mark.rule("E1")
 @pytest.mark.parametrize("path", ["/api/v1", "/apis/discovery.k8s.io/v1"])
 @pytest.mark.parametrize("name", ["existing", "another"])
-async def test_e1_writes_return_405(bare: VirtualWorld, path: str, name: str) -> None:
+async def test_e1_writes_return_405(bare: VirtualEnv, path: str, name: str) -> None:
     await create_service(bare)
     await start_pod(bare, "p", "10.0.0.1")
     (only,) = await slices(bare)
@@ -149,31 +149,31 @@ async def test_e1_writes_return_405(bare: VirtualWorld, path: str, name: str) ->
 
 
 @pytest.mark.rule("E1")
-async def test_e1_endpoints_are_writable_when_controller_is_disabled(make_world: MakeWorld) -> None:
-    world = await make_world(nodes=0, controllers="*,-endpoints")
-    await create_service(world)
-    await start_pod(world, "p", "10.0.0.1")
-    assert await slices(world) == []
+async def test_e1_endpoints_are_writable_when_controller_is_disabled(make_env: MakeEnv) -> None:
+    env = await make_env(nodes=0, controllers="*,-endpoints")
+    await create_service(env)
+    await start_pod(env, "p", "10.0.0.1")
+    assert await slices(env) == []
     written = {"metadata": {"name": "web"}, "subsets": [{"addresses": [{"ip": "10.9.9.9"}], "ports": [{"port": 1}]}]}
-    await world.client.create(ENDPOINTS, "default", written)
-    await world.wait(60)
-    current = await world.client.get(ENDPOINTS, "default", "web")
+    await env.client.create(ENDPOINTS, "default", written)
+    await env.wait(60)
+    current = await env.client.get(ENDPOINTS, "default", "web")
     assert current["subsets"][0]["addresses"] == [{"ip": "10.9.9.9"}]
-    await world.client.delete(ENDPOINTS, "default", "web")
+    await env.client.delete(ENDPOINTS, "default", "web")
 
 
-@pytest.mark.everywhere
+@pytest.mark.all_environments
 @pytest.mark.rule("E1", "E5")
-async def test_e1_watch_matches_get(world: World) -> None:
-    await create_service(world)
-    async with world.client.watch(ENDPOINTS, world.namespace, field_selector="metadata.name=web") as events:
+async def test_e1_watch_matches_get(env: ClusterEnv) -> None:
+    await create_service(env)
+    async with env.client.watch(ENDPOINTS, env.namespace, field_selector="metadata.name=web") as events:
         assert (await next_event(events)).type == "ADDED"
-        await world.client.create(PODS, world.namespace, pod("p", labels=LABELS))
+        await env.client.create(PODS, env.namespace, pod("p", labels=LABELS))
 
         async def ready() -> list[str]:
-            return (await addresses(world))[0]
+            return (await addresses(env))[0]
 
-        reported = await world.until(ready, "the pod's address is listed", world.timings.reconcile)
+        reported = await env.until(ready, "the pod's address is listed", env.timings.reconcile)
         seen: list[str] = []
         while not seen:
             event = await next_event(events)
@@ -184,7 +184,7 @@ async def test_e1_watch_matches_get(world: World) -> None:
 
 
 @pytest.mark.rule("E1")
-async def test_e1_irrelevant_pod_changes_emit_no_watch_events(bare: World) -> None:
+async def test_e1_irrelevant_pod_changes_emit_no_watch_events(bare: ClusterEnv) -> None:
     await create_service(bare)
     async with bare.client.watch(SLICES, "default", label_selector=WEB_SELECTOR) as events:
         assert (await next_event(events)).type == "ADDED"
@@ -201,7 +201,7 @@ async def test_e1_irrelevant_pod_changes_emit_no_watch_events(bare: World) -> No
 
 
 @pytest.mark.rule("E2")
-async def test_e2_only_matching_pods_with_ip_in_same_namespace_are_included(bare: World) -> None:
+async def test_e2_only_matching_pods_with_ip_in_same_namespace_are_included(bare: ClusterEnv) -> None:
     await bare.client.create(NAMESPACES, "", {"metadata": {"name": "other"}})
     await create_service(bare)
     await bare.client.create(SERVICES, "other", service("web", LABELS))
@@ -218,7 +218,7 @@ async def test_e2_only_matching_pods_with_ip_in_same_namespace_are_included(bare
 @pytest.mark.rule("E2")
 @pytest.mark.parametrize("spec", [{}, {"type": "ExternalName", "externalName": "a.example", "selector": LABELS}])
 async def test_e2_selectorless_and_external_name_services_have_no_endpoints(
-    bare: World, spec: Mapping[str, Any]
+    bare: ClusterEnv, spec: Mapping[str, Any]
 ) -> None:
     manifest = {"metadata": {"name": "web"}, "spec": {"ports": [{"port": 80}], **spec}}
     await bare.client.create(SERVICES, "default", manifest)
@@ -228,7 +228,7 @@ async def test_e2_selectorless_and_external_name_services_have_no_endpoints(
 
 
 @pytest.mark.rule("E2")
-async def test_e2_terminating_pod_is_removed_immediately(bare: World) -> None:
+async def test_e2_terminating_pod_is_removed_immediately(bare: ClusterEnv) -> None:
     await create_service(bare)
     for number in (1, 2):
         await start_pod(bare, f"p{number}", f"10.0.0.{number}")
@@ -237,31 +237,31 @@ async def test_e2_terminating_pod_is_removed_immediately(bare: World) -> None:
     assert await verified_addresses(bare) == (["10.0.0.2"], [])
 
 
-@pytest.mark.everywhere
+@pytest.mark.all_environments
 @pytest.mark.rule("E2", "E6")
-async def test_e2_endpoints_follow_pod_lifecycle(world: World) -> None:
-    await create_service(world)
+async def test_e2_endpoints_follow_pod_lifecycle(env: ClusterEnv) -> None:
+    await create_service(env)
     never = {"sim.kube32.io/ready-after-seconds": "36000"}
-    await world.client.create(PODS, world.namespace, pod("soon", labels=LABELS))
-    await world.client.create(PODS, world.namespace, pod("late", labels=LABELS, annotations=never))
+    await env.client.create(PODS, env.namespace, pod("soon", labels=LABELS))
+    await env.client.create(PODS, env.namespace, pod("late", labels=LABELS, annotations=never))
 
     async def one_of_each() -> tuple[str, str] | None:
-        ready, unready = await addresses(world)
+        ready, unready = await addresses(env)
         return (ready[0], unready[0]) if len(ready) == len(unready) == 1 else None
 
-    soon, late = await world.until(one_of_each, "both pods have addresses", world.timings.reconcile) or ("", "")
+    soon, late = await env.until(one_of_each, "both pods have addresses", env.timings.reconcile) or ("", "")
     for name, address in (("soon", soon), ("late", late)):
-        assert (await world.client.get(PODS, world.namespace, name))["status"]["podIP"] == address
-    await world.client.delete(PODS, world.namespace, "soon")
+        assert (await env.client.get(PODS, env.namespace, name))["status"]["podIP"] == address
+    await env.client.delete(PODS, env.namespace, "soon")
 
     async def deleted() -> bool:
-        return await addresses(world) == ([], [late])
+        return await addresses(env) == ([], [late])
 
-    await world.until(deleted, "the pod's address is removed", 0)
+    await env.until(deleted, "the pod's address is removed", 0)
 
 
 @pytest.mark.rule("E3", "E4")
-async def test_e4_named_port_with_different_numbers_splits_subsets_and_slices(bare: World) -> None:
+async def test_e4_named_port_with_different_numbers_splits_subsets_and_slices(bare: ClusterEnv) -> None:
     await create_service(bare, ports=[{"name": "http", "port": 80, "targetPort": "web"}])
     for number, port in ((1, 8080), (2, 9090), (3, 8080)):
         await start_pod(bare, f"p{number}", f"10.0.0.{number}", containers=[with_ports(("web", port))])
@@ -271,7 +271,7 @@ async def test_e4_named_port_with_different_numbers_splits_subsets_and_slices(ba
 
 
 @pytest.mark.rule("E3")
-async def test_e3_named_port_resolves_by_protocol_across_containers(bare: World) -> None:
+async def test_e3_named_port_resolves_by_protocol_across_containers(bare: ClusterEnv) -> None:
     ports = [
         {"name": "a", "port": 1, "targetPort": "dns", "protocol": "TCP"},
         {"name": "b", "port": 2, "targetPort": "dns", "protocol": "UDP"},
@@ -293,7 +293,7 @@ async def test_e3_named_port_resolves_by_protocol_across_containers(bare: World)
 
 
 @pytest.mark.rule("E3")
-async def test_e3_unresolved_named_port_is_omitted(bare: World) -> None:
+async def test_e3_unresolved_named_port_is_omitted(bare: ClusterEnv) -> None:
     await create_service(bare, ports=[{"name": "http", "port": 80, "targetPort": "web"}, {"name": "b", "port": 81}])
     await create_service(bare, "only", ports=[{"port": 80, "targetPort": "web"}])
     await start_pod(bare, "p", "10.0.0.1", containers=[with_ports(("web", 80, "UDP"))])
@@ -304,7 +304,7 @@ async def test_e3_unresolved_named_port_is_omitted(bare: World) -> None:
 
 
 @pytest.mark.rule("E4")
-async def test_e4_service_port_change_updates_slice_in_place(bare: World) -> None:
+async def test_e4_service_port_change_updates_slice_in_place(bare: ClusterEnv) -> None:
     await create_service(bare)
     for number in range(3):
         await start_pod(bare, f"p{number}", f"10.0.0.{number}")
@@ -317,7 +317,7 @@ async def test_e4_service_port_change_updates_slice_in_place(bare: World) -> Non
 
 
 @pytest.mark.rule("E4")
-async def test_e4_headless_service_without_ports_has_addresses_and_label(bare: World) -> None:
+async def test_e4_headless_service_without_ports_has_addresses_and_label(bare: ClusterEnv) -> None:
     obj = {"metadata": {"name": "web"}, "spec": {"clusterIP": "None", "selector": LABELS}}
     await bare.client.create(SERVICES, "default", obj)
     await start_pod(bare, "p", "10.0.0.1", hostname="db-0", subdomain="web")
@@ -335,7 +335,7 @@ async def test_e4_headless_service_without_ports_has_addresses_and_label(bare: W
 @pytest.mark.parametrize("phase", ["Pending", "Running", "Succeeded", "Failed"])
 @pytest.mark.parametrize("publish", [False, True])
 async def test_e5_only_running_ready_pods_are_ready_addresses(
-    bare: World, phase: str, ready: str, publish: bool
+    bare: ClusterEnv, phase: str, ready: str, publish: bool
 ) -> None:
     await create_service(bare, publishNotReadyAddresses=publish)
     await start_pod(bare, "p", "10.0.0.1", phase=phase, ready=ready)
@@ -344,7 +344,7 @@ async def test_e5_only_running_ready_pods_are_ready_addresses(
 
 
 @pytest.mark.rule("E5")
-async def test_e5_address_references_pod_and_node(bare: World) -> None:
+async def test_e5_address_references_pod_and_node(bare: ClusterEnv) -> None:
     await create_service(bare)
     await start_pod(bare, "p", "10.0.0.1")
     uid = (await bare.client.get(PODS, "default", "p"))["metadata"]["uid"]
@@ -358,9 +358,9 @@ async def test_e5_address_references_pod_and_node(bare: World) -> None:
     ]
 
 
-async def layout(world: World) -> dict[str, str]:
+async def layout(env: ClusterEnv) -> dict[str, str]:
     """Return the slice name of each pod."""
-    current = await slices(world)
+    current = await slices(env)
     assert all(len(item["endpoints"]) <= 100 for item in current)
     return {
         endpoint["targetRef"]["name"]: item["metadata"]["name"] for item in current for endpoint in item["endpoints"]
@@ -369,7 +369,7 @@ async def layout(world: World) -> dict[str, str]:
 
 @pytest.mark.rule("E4")
 @pytest.mark.slow
-async def test_e4_pods_keep_their_slice_under_churn(bare: World) -> None:
+async def test_e4_pods_keep_their_slice_under_churn(bare: ClusterEnv) -> None:
     rng = random.Random(1)
     await create_service(bare)
     for number in range(1000):
@@ -394,7 +394,7 @@ async def test_e4_pods_keep_their_slice_under_churn(bare: World) -> None:
 
 @pytest.mark.rule("E1", "E4")
 @pytest.mark.slow
-async def test_e4_pod_change_updates_only_its_slice(bare: World) -> None:
+async def test_e4_pod_change_updates_only_its_slice(bare: ClusterEnv) -> None:
     await create_service(bare)
     for number in range(1000):
         await start_pod(bare, f"p{number}", f"10.0.{number // 250}.{number % 250}")

@@ -10,17 +10,17 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS
-from tests.integration.rules.nodes import UNREACHABLE, evicted, node_of, unplug_node, wait_until
-from tests.integration.rules.world import (
-    MakeWorld,
-    VirtualWorld,
-    World,
+from tests.integration.rules.environment import (
+    ClusterEnv,
+    MakeEnv,
+    VirtualEnv,
     condition,
     events_of,
     is_ready,
     pods_of,
     taints,
 )
+from tests.integration.rules.nodes import UNREACHABLE, evicted, node_of, unplug_node, wait_until
 from tests.support.objects import pod, pod_spec
 
 NOT_READY = "node.kubernetes.io/not-ready"
@@ -33,69 +33,69 @@ def no_execute_toleration(key: str, seconds: int | None = 300) -> JsonObject:
     return toleration if seconds is None else toleration | {"tolerationSeconds": seconds}
 
 
-async def create_bound_pod(world: World, name: str, *, node: str = LOST_NODE, **spec: Any) -> JsonObject:
-    return await world.client.create(PODS, world.namespace, pod(name, spec={"nodeName": node, **spec}))
+async def create_bound_pod(env: ClusterEnv, name: str, *, node: str = LOST_NODE, **spec: Any) -> JsonObject:
+    return await env.client.create(PODS, env.namespace, pod(name, spec={"nodeName": node, **spec}))
 
 
-async def get_pod(world: World, name: str) -> JsonObject:
-    return await world.client.get(PODS, world.namespace, name)
+async def get_pod(env: ClusterEnv, name: str) -> JsonObject:
+    return await env.client.get(PODS, env.namespace, name)
 
 
-async def is_deleted(world: World, name: str) -> bool:
+async def is_deleted(env: ClusterEnv, name: str) -> bool:
     try:
-        await get_pod(world, name)
+        await get_pod(env, name)
     except ApiError as error:
         return error.code == 404
     return False
 
 
-async def disconnect_until_tainted(world: World, node: str = LOST_NODE) -> float:
+async def disconnect_until_tainted(env: ClusterEnv, node: str = LOST_NODE) -> float:
     """Disconnect a node, and return the `timeAdded` of its NoExecute taint."""
 
     async def added() -> str:
-        return str(taints(await node_of(world, node)).get("NoExecute", {}).get("timeAdded", ""))
+        return str(taints(await node_of(env, node)).get("NoExecute", {}).get("timeAdded", ""))
 
     if not await added():
-        await unplug_node(world, node)
-    return parse_time(await world.until(added, "NoExecute", 40))
+        await unplug_node(env, node)
+    return parse_time(await env.until(added, "NoExecute", 40))
 
 
 @pytest.mark.rule("N13")
-async def test_n13_pods_get_two_default_tolerations(world: World) -> None:
-    created = await world.client.create(PODS, "default", pod("p"))
+async def test_n13_pods_get_two_default_tolerations(env: ClusterEnv) -> None:
+    created = await env.client.create(PODS, "default", pod("p"))
     assert created["spec"]["tolerations"] == [no_execute_toleration(NOT_READY), no_execute_toleration(UNREACHABLE)]
 
 
 @pytest.mark.rule("N13")
 @pytest.mark.parametrize("seconds", [0, 7])
-async def test_n13_default_toleration_seconds_is_configurable(make_world: MakeWorld, seconds: int) -> None:
-    world = await make_world(default_toleration_seconds=seconds)
-    created = await create_bound_pod(world, "p")
+async def test_n13_default_toleration_seconds_is_configurable(make_env: MakeEnv, seconds: int) -> None:
+    env = await make_env(default_toleration_seconds=seconds)
+    created = await create_bound_pod(env, "p")
     assert created["spec"]["tolerations"] == [
         no_execute_toleration(NOT_READY, seconds),
         no_execute_toleration(UNREACHABLE, seconds),
     ]
-    added = await disconnect_until_tainted(world)
-    assert await evicted(world, "p", LOST_NODE) is (seconds == 0)
+    added = await disconnect_until_tainted(env)
+    assert await evicted(env, "p", LOST_NODE) is (seconds == 0)
     if seconds:
-        await wait_until(world, added + seconds - 0.1)
-        assert not await evicted(world, "p", LOST_NODE)
-        await world.wait(1.1)
-        assert await evicted(world, "p", LOST_NODE)
+        await wait_until(env, added + seconds - 0.1)
+        assert not await evicted(env, "p", LOST_NODE)
+        await env.wait(1.1)
+        assert await evicted(env, "p", LOST_NODE)
 
 
 @pytest.mark.rule("N13")
-async def test_n13_controller_pods_get_default_tolerations(world: World) -> None:
+async def test_n13_controller_pods_get_default_tolerations(env: ClusterEnv) -> None:
     custom = {"key": "mine", "operator": "Exists"}
     template = {"metadata": {"labels": {"app": "w"}}, "spec": pod_spec(tolerations=[custom])}
     deployment = {"selector": {"matchLabels": {"app": "w"}}, "template": template}
-    await world.client.create(DEPLOYMENTS, "default", {"metadata": {"name": "w"}, "spec": deployment})
+    await env.client.create(DEPLOYMENTS, "default", {"metadata": {"name": "w"}, "spec": deployment})
     job = {"template": {"spec": pod_spec(restartPolicy="Never", tolerations=[custom])}}
-    await world.client.create(JOBS, "default", {"metadata": {"name": "j"}, "spec": job})
-    await world.wait(3)
-    tolerations = [item["spec"]["tolerations"] for item in await pods_of(world)]
+    await env.client.create(JOBS, "default", {"metadata": {"name": "j"}, "spec": job})
+    await env.wait(3)
+    tolerations = [item["spec"]["tolerations"] for item in await pods_of(env)]
     assert tolerations == [[custom, no_execute_toleration(NOT_READY), no_execute_toleration(UNREACHABLE)]] * 2
-    stored = await world.client.get(DEPLOYMENTS, "default", "w")
+    stored = await env.client.get(DEPLOYMENTS, "default", "w")
     assert stored["spec"]["template"]["spec"]["tolerations"] == [custom]
 
 
@@ -115,17 +115,17 @@ async def test_n13_controller_pods_get_default_tolerations(world: World) -> None
     ],
 )
 async def test_n14_default_is_skipped_if_pod_has_toleration_for_taint(
-    world: World, toleration: JsonObject, keys: list[str]
+    env: ClusterEnv, toleration: JsonObject, keys: list[str]
 ) -> None:
-    created = await world.client.create(PODS, "default", pod("p", spec={"tolerations": [toleration]}))
+    created = await env.client.create(PODS, "default", pod("p", spec={"tolerations": [toleration]}))
     assert created["spec"]["tolerations"] == [toleration, *map(no_execute_toleration, keys)]
 
 
 @pytest.mark.rule("N14")
-async def test_n14_update_preserves_tolerations(world: World) -> None:
-    created = await create_bound_pod(world, "p", tolerations=[no_execute_toleration(UNREACHABLE, 5)])
+async def test_n14_update_preserves_tolerations(env: ClusterEnv) -> None:
+    created = await create_bound_pod(env, "p", tolerations=[no_execute_toleration(UNREACHABLE, 5)])
     patch = {"metadata": {"labels": {"a": "b"}}}
-    changed = await world.client.patch(PODS, "default", "p", patch)
+    changed = await env.client.patch(PODS, "default", "p", patch)
     assert (
         changed["spec"]["tolerations"]
         == created["spec"]["tolerations"]
@@ -167,74 +167,74 @@ FOREVER = no_execute_toleration(UNREACHABLE, None)
     ],
 )
 async def test_n16_first_matching_toleration_sets_eviction_time(
-    world: World, tolerations: list[JsonObject], seconds: int | None
+    env: ClusterEnv, tolerations: list[JsonObject], seconds: int | None
 ) -> None:
     """`seconds` counts from the taint's `timeAdded`. None means that the pod is never evicted."""
-    await create_bound_pod(world, "p", tolerations=tolerations)
-    added = await disconnect_until_tainted(world)
+    await create_bound_pod(env, "p", tolerations=tolerations)
+    added = await disconnect_until_tainted(env)
     if seconds is None:
-        await world.wait(20_000)
-        current = await get_pod(world, "p")
+        await env.wait(20_000)
+        current = await get_pod(env, "p")
         assert (current["spec"]["nodeName"], current["status"]["phase"]) == (LOST_NODE, "Running")
         return
     if seconds:
-        await wait_until(world, added + seconds - 0.1)
-        assert not await evicted(world, "p", LOST_NODE)
-        await world.wait(1.1)
-    assert await evicted(world, "p", LOST_NODE)
+        await wait_until(env, added + seconds - 0.1)
+        assert not await evicted(env, "p", LOST_NODE)
+        await env.wait(1.1)
+    assert await evicted(env, "p", LOST_NODE)
 
 
 @pytest.mark.rule("N15")
-async def test_n15_pod_bound_to_already_tainted_node_is_evicted(world: World) -> None:
-    added = await disconnect_until_tainted(world)
-    await create_bound_pod(world, "intolerant", tolerations=[OTHER_VALUE])
-    await create_bound_pod(world, "tolerant")
-    await world.wait(0.5)
-    assert await evicted(world, "intolerant", LOST_NODE)
-    await wait_until(world, added + 299.9)
-    assert not await evicted(world, "tolerant", LOST_NODE)
-    await world.wait(1.1)
-    assert await evicted(world, "tolerant", LOST_NODE)
-    await create_bound_pod(world, "late")
-    await world.wait(0.5)
-    assert await evicted(world, "late", LOST_NODE)
+async def test_n15_pod_bound_to_already_tainted_node_is_evicted(env: ClusterEnv) -> None:
+    added = await disconnect_until_tainted(env)
+    await create_bound_pod(env, "intolerant", tolerations=[OTHER_VALUE])
+    await create_bound_pod(env, "tolerant")
+    await env.wait(0.5)
+    assert await evicted(env, "intolerant", LOST_NODE)
+    await wait_until(env, added + 299.9)
+    assert not await evicted(env, "tolerant", LOST_NODE)
+    await env.wait(1.1)
+    assert await evicted(env, "tolerant", LOST_NODE)
+    await create_bound_pod(env, "late")
+    await env.wait(0.5)
+    assert await evicted(env, "late", LOST_NODE)
 
 
 @pytest.mark.rule("N16")
 @pytest.mark.parametrize(("seconds", "evicted_after"), [(10, 50), (60, 60), (3600, 3600), (None, None)])
 async def test_n16_updating_toleration_changes_eviction_time(
-    world: World, seconds: int | None, evicted_after: int | None
+    env: ClusterEnv, seconds: int | None, evicted_after: int | None
 ) -> None:
-    created = await create_bound_pod(world, "p")
-    added = await disconnect_until_tainted(world)
-    await wait_until(world, added + 49.6)
+    created = await create_bound_pod(env, "p")
+    added = await disconnect_until_tainted(env)
+    await wait_until(env, added + 49.6)
     others = [item for item in created["spec"]["tolerations"] if item["key"] != UNREACHABLE]
-    await world.client.patch(
+    await env.client.patch(
         PODS, "default", "p", {"spec": {"tolerations": [*others, no_execute_toleration(UNREACHABLE, seconds)]}}
     )
     if evicted_after is None:
-        await world.wait(5000)
-        assert not await evicted(world, "p", LOST_NODE)
+        await env.wait(5000)
+        assert not await evicted(env, "p", LOST_NODE)
         return
     if evicted_after > 50:
-        await wait_until(world, added + evicted_after - 0.1)
-        assert not await evicted(world, "p", LOST_NODE)
-    await wait_until(world, added + evicted_after + 1)
-    assert await evicted(world, "p", LOST_NODE)
+        await wait_until(env, added + evicted_after - 0.1)
+        assert not await evicted(env, "p", LOST_NODE)
+    await wait_until(env, added + evicted_after + 1)
+    assert await evicted(env, "p", LOST_NODE)
 
 
 @pytest.mark.rule("N18", "N22")
-async def test_n18_daemonset_pods_are_never_evicted(world: World) -> None:
+async def test_n18_daemonset_pods_are_never_evicted(env: ClusterEnv) -> None:
     template = {
         "metadata": {"labels": {"app": "d"}},
         "spec": pod_spec(tolerations=[no_execute_toleration(UNREACHABLE, 5), {"key": "mine", "operator": "Exists"}]),
     }
     spec = {"selector": {"matchLabels": {"app": "d"}}, "template": template}
-    await world.client.create(DAEMONSETS, "default", {"metadata": {"name": "d"}, "spec": spec})
-    await world.wait(5)
-    before = {item["spec"]["nodeName"]: item["metadata"]["uid"] for item in await pods_of(world)}
-    assert sorted(before) == sorted(world.nodes)
-    for item in await pods_of(world):
+    await env.client.create(DAEMONSETS, "default", {"metadata": {"name": "d"}, "spec": spec})
+    await env.wait(5)
+    before = {item["spec"]["nodeName"]: item["metadata"]["uid"] for item in await pods_of(env)}
+    assert sorted(before) == sorted(env.nodes)
+    for item in await pods_of(env):
         tolerations = item["spec"]["tolerations"]
         assert [
             entry
@@ -244,57 +244,55 @@ async def test_n18_daemonset_pods_are_never_evicted(world: World) -> None:
             no_execute_toleration(NOT_READY, None),
             no_execute_toleration(UNREACHABLE, None),
         ]
-    await disconnect_until_tainted(world)
-    await world.wait(10_000)
-    assert {item["spec"]["nodeName"]: item["metadata"]["uid"] for item in await pods_of(world)} == before
-    await world.plug_in(LOST_NODE)
-    await world.wait(1)
-    assert all(map(is_ready, await pods_of(world)))
+    await disconnect_until_tainted(env)
+    await env.wait(10_000)
+    assert {item["spec"]["nodeName"]: item["metadata"]["uid"] for item in await pods_of(env)} == before
+    await env.plug_in(LOST_NODE)
+    await env.wait(1)
+    assert all(map(is_ready, await pods_of(env)))
 
 
 @pytest.mark.rule("N22")
 @pytest.mark.parametrize(("code", "phase"), [("0", "Succeeded"), ("1", "Failed")])
-async def test_n22_finished_pods_are_not_evicted(world: World, code: str, phase: str) -> None:
+async def test_n22_finished_pods_are_not_evicted(env: ClusterEnv, code: str, phase: str) -> None:
     annotations = {"sim.kube32.io/run-seconds": "1", "sim.kube32.io/exit-code": code}
     manifest = pod("p", spec={"nodeName": LOST_NODE, "restartPolicy": "Never"}, annotations=annotations)
-    await world.client.create(PODS, "default", manifest)
-    await world.wait(5)
-    before = await get_pod(world, "p")
+    await env.client.create(PODS, "default", manifest)
+    await env.wait(5)
+    before = await get_pod(env, "p")
     assert before["status"]["phase"] == phase
-    await disconnect_until_tainted(world)
-    await world.wait(1000)
-    assert await get_pod(world, "p") == before
+    await disconnect_until_tainted(env)
+    await env.wait(1000)
+    assert await get_pod(env, "p") == before
 
 
 @pytest.mark.rule("N15")
-async def test_n15_manual_taints_do_not_evict(world: World) -> None:
-    await create_bound_pod(world, "p", tolerations=[OTHER_VALUE])
-    await world.wait(5)
+async def test_n15_manual_taints_do_not_evict(env: ClusterEnv) -> None:
+    await create_bound_pod(env, "p", tolerations=[OTHER_VALUE])
+    await env.wait(5)
     manual_taints = [{"key": key, "effect": "NoExecute"} for key in ("mine", NOT_READY, UNREACHABLE)]
-    await world.client.patch(NODES, "", LOST_NODE, {"spec": {"taints": manual_taints}})
-    await world.wait(1000)
-    assert not await evicted(world, "p", LOST_NODE)
-    assert [taint["key"] for taint in (await node_of(world, LOST_NODE))["spec"]["taints"]] == ["mine", NOT_READY]
-    assert is_ready(await get_pod(world, "p"))
+    await env.client.patch(NODES, "", LOST_NODE, {"spec": {"taints": manual_taints}})
+    await env.wait(1000)
+    assert not await evicted(env, "p", LOST_NODE)
+    assert [taint["key"] for taint in (await node_of(env, LOST_NODE))["spec"]["taints"]] == ["mine", NOT_READY]
+    assert is_ready(await get_pod(env, "p"))
 
 
 @pytest.mark.rule("N16", "N20")
 @pytest.mark.slow
-async def test_n16_pods_with_same_deadline_are_evicted_in_name_order(make_world: MakeWorld) -> None:
-    world = await make_world(nodes=3, board="esp32-s3-psram8")
-    assert isinstance(world, VirtualWorld)
+async def test_n16_pods_with_same_deadline_are_evicted_in_name_order(make_env: MakeEnv) -> None:
+    env = await make_env(nodes=3, board="esp32-s3-psram8")
+    assert isinstance(env, VirtualEnv)
     names = [f"p{number:03}" for number in range(200)]
     memory = {"resources": {"requests": {"memory": "0"}}}
     containers = [{"name": "c", "image": "i", **memory}]
     for name in reversed(names):
-        await create_bound_pod(world, name, containers=containers)
-    await create_bound_pod(
-        world, "sooner", tolerations=[no_execute_toleration(UNREACHABLE, 299)], containers=containers
-    )
-    added = await disconnect_until_tainted(world)
-    await world.wait(1)
-    async with world.client.watch(PODS, "default", resource_version=str(world.cluster.store.revision)) as events:
-        await wait_until(world, added + 301)
+        await create_bound_pod(env, name, containers=containers)
+    await create_bound_pod(env, "sooner", tolerations=[no_execute_toleration(UNREACHABLE, 299)], containers=containers)
+    added = await disconnect_until_tainted(env)
+    await env.wait(1)
+    async with env.client.watch(PODS, "default", resource_version=str(env.cluster.store.revision)) as events:
+        await wait_until(env, added + 301)
         order: dict[str, None] = {}
         async for event in events:
             if "nodeName" not in event.object["spec"]:
@@ -302,22 +300,22 @@ async def test_n16_pods_with_same_deadline_are_evicted_in_name_order(make_world:
             if len(order) == 201:
                 break
     assert list(order) == ["sooner", *names]
-    await world.wait(5)
-    assert all(is_ready(item) and item["spec"]["nodeName"] != LOST_NODE for item in await pods_of(world))
-    assert [len(await events_of(world, name, "Evicted")) for name in names] == [1] * 200
+    await env.wait(5)
+    assert all(is_ready(item) and item["spec"]["nodeName"] != LOST_NODE for item in await pods_of(env))
+    assert [len(await events_of(env, name, "Evicted")) for name in names] == [1] * 200
 
 
 @pytest.mark.rule("N19", "N20")
-async def test_n19_evicted_pod_keeps_uid_and_becomes_unbound_and_pending(make_world: MakeWorld) -> None:
-    world = await make_world(nodes=1)
-    await create_bound_pod(world, "p")
-    await world.wait(10)
-    before = await get_pod(world, "p")
-    await disconnect_until_tainted(world)
-    await world.wait(299)
-    assert (await get_pod(world, "p"))["status"]["phase"] == "Running"
-    await world.wait(0.5 if await evicted(world, "p", LOST_NODE) else 1)
-    after = await get_pod(world, "p")
+async def test_n19_evicted_pod_keeps_uid_and_becomes_unbound_and_pending(make_env: MakeEnv) -> None:
+    env = await make_env(nodes=1)
+    await create_bound_pod(env, "p")
+    await env.wait(10)
+    before = await get_pod(env, "p")
+    await disconnect_until_tainted(env)
+    await env.wait(299)
+    assert (await get_pod(env, "p"))["status"]["phase"] == "Running"
+    await env.wait(0.5 if await evicted(env, "p", LOST_NODE) else 1)
+    after = await get_pod(env, "p")
     spec = {key: value for key, value in before["spec"].items() if key != "nodeName"}
     assert after["spec"] == spec
     assert after["metadata"]["uid"] == before["metadata"]["uid"]
@@ -338,27 +336,27 @@ async def test_n19_evicted_pod_keeps_uid_and_becomes_unbound_and_pending(make_wo
         "reason": "DeletionByTaintManager",
         "message": message,
     }
-    (event,) = await events_of(world, "p", "Evicted")
+    (event,) = await events_of(env, "p", "Evicted")
     assert (event["type"], event["message"], event["source"]["component"]) == ("Warning", message, "node-controller")
-    await world.wait(2)
-    scheduled = condition(await get_pod(world, "p"), "PodScheduled")
+    await env.wait(2)
+    scheduled = condition(await get_pod(env, "p"), "PodScheduled")
     assert (scheduled["status"], scheduled["reason"]) == ("False", "Unschedulable")
 
 
 @pytest.mark.rule("N20")
-async def test_n20_evicted_standalone_pod_runs_on_another_node(world: World) -> None:
-    created = await create_bound_pod(world, "p", node=world.nodes[0])
+async def test_n20_evicted_standalone_pod_runs_on_another_node(env: ClusterEnv) -> None:
+    created = await create_bound_pod(env, "p", node=env.nodes[0])
 
     async def ready_elsewhere(lost: str) -> JsonObject | None:
-        current = await get_pod(world, "p")
+        current = await get_pod(env, "p")
         return current if is_ready(current) and current["spec"]["nodeName"] != lost else None
 
-    first = await world.until(lambda: ready_elsewhere(""), "the pod runs", 5)
+    first = await env.until(lambda: ready_elsewhere(""), "the pod runs", 5)
     assert first is not None
-    await world.unplug(world.nodes[0])
-    timings = world.timings
+    await env.unplug(env.nodes[0])
+    timings = env.timings
     timeout = timings.lease + timings.eviction + timings.toleration + timings.reconcile + 3
-    moved = await world.until(lambda: ready_elsewhere(world.nodes[0]), "the pod runs elsewhere", timeout)
+    moved = await env.until(lambda: ready_elsewhere(env.nodes[0]), "the pod runs elsewhere", timeout)
     assert moved is not None
     assert moved["metadata"]["uid"] == created["metadata"]["uid"]
     assert "reason" not in moved["status"]
@@ -370,92 +368,92 @@ async def test_n20_evicted_standalone_pod_runs_on_another_node(world: World) -> 
     assert moved["status"]["podIP"] != first["status"]["podIP"]
     assert moved["status"]["startTime"] >= first["status"]["startTime"]
     assert moved["status"]["containerStatuses"][0]["restartCount"] == 0
-    reasons = [event["reason"] for event in await events_of(world, "p")]
+    reasons = [event["reason"] for event in await events_of(env, "p")]
     assert reasons.index("Evicted") < reasons.index("Scheduled")
 
 
 @pytest.mark.rule("N19")
-async def test_n19_second_eviction_keeps_disruption_target_transition_time(make_world: MakeWorld) -> None:
-    world = await make_world(nodes=3)
-    await create_bound_pod(world, "p")
+async def test_n19_second_eviction_keeps_disruption_target_transition_time(make_env: MakeEnv) -> None:
+    env = await make_env(nodes=3)
+    await create_bound_pod(env, "p")
     lost = LOST_NODE
     transition_times = []
     for _ in range(2):
-        await disconnect_until_tainted(world, lost)
-        await world.wait(320)
-        moved = await get_pod(world, "p")
+        await disconnect_until_tainted(env, lost)
+        await env.wait(320)
+        moved = await get_pod(env, "p")
         assert moved["spec"]["nodeName"] != lost
         target = condition(moved, "DisruptionTarget")
         transition_times.append(target["lastTransitionTime"])
         assert f"Node {lost} " in target["message"]
         lost = moved["spec"]["nodeName"]
     assert transition_times[0] == transition_times[1]
-    assert (await events_of(world, "p", "Evicted"))[-1]["count"] == 1
+    assert (await events_of(env, "p", "Evicted"))[-1]["count"] == 1
 
 
 @pytest.mark.rule("N21")
-async def test_n21_terminating_pod_is_removed_when_toleration_expires(world: World) -> None:
-    await create_bound_pod(world, "p")
-    await create_bound_pod(world, "intolerant", tolerations=[OTHER_VALUE])
-    _, renewed = await unplug_node(world)
+async def test_n21_terminating_pod_is_removed_when_toleration_expires(env: ClusterEnv) -> None:
+    await create_bound_pod(env, "p")
+    await create_bound_pod(env, "intolerant", tolerations=[OTHER_VALUE])
+    _, renewed = await unplug_node(env)
     for name in ("p", "intolerant"):
-        await world.client.delete(PODS, "default", name)
-    await wait_until(world, renewed + 29.9)
-    assert "deletionTimestamp" in (await get_pod(world, "intolerant"))["metadata"]
-    await wait_until(world, renewed + 30.5)
-    assert await is_deleted(world, "intolerant")
-    await wait_until(world, renewed + 329.9)
-    terminating = await get_pod(world, "p")
+        await env.client.delete(PODS, "default", name)
+    await wait_until(env, renewed + 29.9)
+    assert "deletionTimestamp" in (await get_pod(env, "intolerant"))["metadata"]
+    await wait_until(env, renewed + 30.5)
+    assert await is_deleted(env, "intolerant")
+    await wait_until(env, renewed + 329.9)
+    terminating = await get_pod(env, "p")
     assert (terminating["spec"]["nodeName"], terminating["status"]["phase"]) == (LOST_NODE, "Running")
-    await wait_until(world, renewed + 330.5)
-    assert await is_deleted(world, "p")
-    assert await events_of(world, "p", "Evicted") == []
+    await wait_until(env, renewed + 330.5)
+    assert await is_deleted(env, "p")
+    assert await events_of(env, "p", "Evicted") == []
 
 
 @pytest.mark.rule("N21")
-async def test_n21_finalizer_delays_removal_of_terminating_pod(world: World) -> None:
+async def test_n21_finalizer_delays_removal_of_terminating_pod(env: ClusterEnv) -> None:
     manifest = pod("p", spec={"nodeName": LOST_NODE, "tolerations": [OTHER_VALUE]}, finalizers=["example.com/hold"])
-    await world.client.create(PODS, "default", manifest)
-    await unplug_node(world)
-    await world.client.delete(PODS, "default", "p")
-    await world.wait(100)
-    held = await get_pod(world, "p")
+    await env.client.create(PODS, "default", manifest)
+    await unplug_node(env)
+    await env.client.delete(PODS, "default", "p")
+    await env.wait(100)
+    held = await get_pod(env, "p")
     assert held["metadata"]["deletionGracePeriodSeconds"] == 0
     assert held["spec"]["nodeName"] == LOST_NODE
-    await world.wait(100)
-    assert await get_pod(world, "p") == held
-    await world.client.patch(PODS, "default", "p", {"metadata": {"finalizers": None}})
-    assert await is_deleted(world, "p")
+    await env.wait(100)
+    assert await get_pod(env, "p") == held
+    await env.client.patch(PODS, "default", "p", {"metadata": {"finalizers": None}})
+    assert await is_deleted(env, "p")
 
 
 @pytest.mark.rule("N21", "N22")
-async def test_n21_finished_terminating_pod_is_removed(world: World) -> None:
-    await create_bound_pod(world, "p", tolerations=[OTHER_VALUE])
-    await unplug_node(world)
-    await world.client.delete(PODS, "default", "p")
-    await world.client.patch(PODS, "default", "p", {"status": {"phase": "Failed"}}, subresource="status")
-    await world.wait(31)
-    assert await is_deleted(world, "p")
+async def test_n21_finished_terminating_pod_is_removed(env: ClusterEnv) -> None:
+    await create_bound_pod(env, "p", tolerations=[OTHER_VALUE])
+    await unplug_node(env)
+    await env.client.delete(PODS, "default", "p")
+    await env.client.patch(PODS, "default", "p", {"status": {"phase": "Failed"}}, subresource="status")
+    await env.wait(31)
+    assert await is_deleted(env, "p")
 
 
 @pytest.mark.rule("N21")
-async def test_n21_terminating_pod_with_unlimited_toleration_waits_for_node(world: World) -> None:
-    await create_bound_pod(world, "p", tolerations=[FOREVER])
-    await unplug_node(world)
-    await world.client.delete(PODS, "default", "p")
-    await world.wait(1000)
-    assert "deletionTimestamp" in (await get_pod(world, "p"))["metadata"]
-    await world.plug_in(LOST_NODE)
-    await world.wait(1)
-    assert await is_deleted(world, "p")
+async def test_n21_terminating_pod_with_unlimited_toleration_waits_for_node(env: ClusterEnv) -> None:
+    await create_bound_pod(env, "p", tolerations=[FOREVER])
+    await unplug_node(env)
+    await env.client.delete(PODS, "default", "p")
+    await env.wait(1000)
+    assert "deletionTimestamp" in (await get_pod(env, "p"))["metadata"]
+    await env.plug_in(LOST_NODE)
+    await env.wait(1)
+    assert await is_deleted(env, "p")
 
 
 @pytest.mark.rule("N20")
-async def test_n20_pod_recreated_on_healthy_node_is_not_evicted(world: World) -> None:
-    await create_bound_pod(world, "p")
-    added = await disconnect_until_tainted(world)
-    await world.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
-    await create_bound_pod(world, "p", node="esp32-1", tolerations=[OTHER_VALUE])
-    await wait_until(world, added + 400)
-    assert is_ready(await get_pod(world, "p"))
-    assert await events_of(world, "p", "Evicted") == []
+async def test_n20_pod_recreated_on_healthy_node_is_not_evicted(env: ClusterEnv) -> None:
+    await create_bound_pod(env, "p")
+    added = await disconnect_until_tainted(env)
+    await env.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
+    await create_bound_pod(env, "p", node="esp32-1", tolerations=[OTHER_VALUE])
+    await wait_until(env, added + 400)
+    assert is_ready(await get_pod(env, "p"))
+    assert await events_of(env, "p", "Evicted") == []

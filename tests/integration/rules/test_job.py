@@ -8,39 +8,39 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
 from kube32_sim.client import JOBS, PODS
+from tests.integration.rules.environment import ClusterEnv, MakeEnv, condition, events_of, pods_of, record
 from tests.integration.rules.jobs import BACKOFF, REACHED, active, conditions, create, wait_until_finished
 from tests.integration.rules.workloads import get_job, job, names, owned_pods
-from tests.integration.rules.world import MakeWorld, World, condition, events_of, pods_of, record
 
 
-async def phases(world: World, owner: JsonObject) -> list[str]:
-    return sorted(pod["status"]["phase"] for pod in await owned_pods(world, owner))
+async def phases(env: ClusterEnv, owner: JsonObject) -> list[str]:
+    return sorted(pod["status"]["phase"] for pod in await owned_pods(env, owner))
 
 
-@pytest.mark.everywhere
+@pytest.mark.all_environments
 @pytest.mark.rule("J1", "J2", "J3")
-async def test_j1_job_runs_pods_until_completions_are_reached(world: World):
-    history = await record(world, PODS)
-    owner = await create(world, seconds=1, completions=5, parallelism=2)
+async def test_j1_job_runs_pods_until_completions_are_reached(env: ClusterEnv):
+    history = await record(env, PODS)
+    owner = await create(env, seconds=1, completions=5, parallelism=2)
 
     async def complete() -> JsonObject | None:
-        current = await get_job(world)
+        current = await get_job(env)
         return current if condition(current, "Complete").get("status") == "True" else None
 
-    current = await world.until(complete, "the Job is complete", 30)
+    current = await env.until(complete, "the Job is complete", 30)
     assert max(sum(pod["status"]["phase"] != "Succeeded" for pod in pods.values()) for pods in await history()) == 2
     assert current["status"]["succeeded"] == 5
     assert conditions(current) == [("SuccessCriteriaMet", "True", *REACHED), ("Complete", "True", *REACHED)]
-    assert await phases(world, owner) == ["Succeeded"] * 5
+    assert await phases(env, owner) == ["Succeeded"] * 5
     assert "failed" not in current["status"]
 
 
 @pytest.mark.rule("J1", "J2", "J3", "W1")
-async def test_j1_default_job_runs_one_pod(world: World):
-    started = await world.now()
-    owner = await create(world, seconds=5)
+async def test_j1_default_job_runs_one_pod(env: ClusterEnv):
+    started = await env.now()
+    owner = await create(env, seconds=5)
     assert (owner["spec"]["completions"], owner["spec"]["parallelism"], owner["spec"]["backoffLimit"]) == (1, 1, 6)
-    current = await wait_until_finished(world, 20)
+    current = await wait_until_finished(env, 20)
     # The first reconcile creates the pod, and the reconcile after its exit completes the Job.
     start, end = rfc3339(started + 1), rfc3339(started + 7)
     assert current["status"] == {
@@ -62,21 +62,21 @@ async def test_j1_default_job_runs_one_pod(world: World):
             for kind in ("SuccessCriteriaMet", "Complete")
         ],
     }
-    (pod,) = await owned_pods(world, owner)
-    assert [(event["type"], event["reason"], event["message"]) for event in await events_of(world, "sum")] == [
+    (pod,) = await owned_pods(env, owner)
+    assert [(event["type"], event["reason"], event["message"]) for event in await events_of(env, "sum")] == [
         ("Normal", "SuccessfulCreate", f"Created pod: {pod['metadata']['name']}"),
         ("Normal", "Completed", "Job completed"),
     ]
-    await world.wait(600)
-    assert await get_job(world) == current
-    assert await owned_pods(world, owner) == [pod]
+    await env.wait(600)
+    assert await get_job(env) == current
+    assert await owned_pods(env, owner) == [pod]
 
 
 @pytest.mark.rule("J1", "W2")
-async def test_j1_pod_has_job_labels_owner_and_finalizer(world: World):
-    owner = await create(world, seconds=100)
-    await world.wait(2)
-    (pod,) = await owned_pods(world, owner)
+async def test_j1_pod_has_job_labels_owner_and_finalizer(env: ClusterEnv):
+    owner = await create(env, seconds=100)
+    await env.wait(2)
+    (pod,) = await owned_pods(env, owner)
     metadata, uid = pod["metadata"], owner["metadata"]["uid"]
     assert metadata["name"].startswith("sum-")
     assert len(metadata["name"]) == len("sum-") + 5
@@ -110,179 +110,179 @@ async def test_j1_pod_has_job_labels_owner_and_finalizer(world: World):
     [(3, 5, [3]), (5, 2, [2, 2, 1]), (4, 1, [1, 1, 1, 1]), (0, 3, []), (None, 3, [1])],
 )
 async def test_j2_active_pods_are_limited_by_parallelism_and_remaining_completions(
-    make_world: MakeWorld, completions, parallelism, waves
+    make_env: MakeEnv, completions, parallelism, waves
 ):
-    world = await make_world(nodes=3)
-    owner = await create(world, seconds=5, completions=completions, parallelism=parallelism)
-    await wait_until_finished(world, 60)
+    env = await make_env(nodes=3)
+    owner = await create(env, seconds=5, completions=completions, parallelism=parallelism)
+    await wait_until_finished(env, 60)
     created: dict[str, int] = {}
-    for pod in await owned_pods(world, owner):
+    for pod in await owned_pods(env, owner):
         timestamp = pod["metadata"]["creationTimestamp"]
         created[timestamp] = created.get(timestamp, 0) + 1
     assert [created[timestamp] for timestamp in sorted(created)] == waves
 
 
 @pytest.mark.rule("J2")
-async def test_j2_changing_parallelism_scales_active_pods(make_world: MakeWorld):
-    world = await make_world(nodes=3)
-    owner = await create(world, seconds=1000, completions=10, parallelism=2)
-    await world.wait(2)
-    first = names(await active(world, owner))
+async def test_j2_changing_parallelism_scales_active_pods(make_env: MakeEnv):
+    env = await make_env(nodes=3)
+    owner = await create(env, seconds=1000, completions=10, parallelism=2)
+    await env.wait(2)
+    first = names(await active(env, owner))
     for parallelism in (5, 3, 0, 1):
-        await world.client.patch(JOBS, world.namespace, "sum", {"spec": {"parallelism": parallelism}})
-        await world.wait(3)
-        running = names(await active(world, owner))
+        await env.client.patch(JOBS, env.namespace, "sum", {"spec": {"parallelism": parallelism}})
+        await env.wait(3)
+        running = names(await active(env, owner))
         assert len(running) == parallelism
         assert parallelism not in (3, 5) or set(first) <= set(running)  # the newest pods are deleted first
-        status = (await get_job(world))["status"]
+        status = (await get_job(env))["status"]
         assert (status.get("active", 0), status.get("failed", 0)) == (parallelism, 0)
 
 
 @pytest.mark.rule("J1", "J2", "J3")
-async def test_j1_job_without_completions_runs_one_pod(world: World):
-    owner = await create(world, seconds=5, completions=None, parallelism=3)
-    await world.wait(2)
-    assert len(await owned_pods(world, owner)) == 1
-    current = await wait_until_finished(world, 20)
+async def test_j1_job_without_completions_runs_one_pod(env: ClusterEnv):
+    owner = await create(env, seconds=5, completions=None, parallelism=3)
+    await env.wait(2)
+    assert len(await owned_pods(env, owner)) == 1
+    current = await wait_until_finished(env, 20)
     assert "completions" not in current["spec"]
     assert current["status"]["succeeded"] == 1
-    assert len(await owned_pods(world, owner)) == 1
+    assert len(await owned_pods(env, owner)) == 1
 
 
 @pytest.mark.rule("J4", "J5")
 @pytest.mark.parametrize(("limit", "failures"), [(None, 7), (0, 1), (1, 2), (3, 4)])
-async def test_j4_job_fails_when_backoff_limit_is_exceeded(world: World, limit, failures):
-    owner = await create(world, seconds=1, code=1, **({} if limit is None else {"backoffLimit": limit}))
-    current = await wait_until_finished(world, 60)
-    assert await phases(world, owner) == ["Failed"] * failures
+async def test_j4_job_fails_when_backoff_limit_is_exceeded(env: ClusterEnv, limit, failures):
+    owner = await create(env, seconds=1, code=1, **({} if limit is None else {"backoffLimit": limit}))
+    current = await wait_until_finished(env, 60)
+    assert await phases(env, owner) == ["Failed"] * failures
     assert current["status"]["failed"] == failures
     assert conditions(current) == [("FailureTarget", "True", *BACKOFF), ("Failed", "True", *BACKOFF)]
     assert "completionTime" not in current["status"]
-    (event,) = await events_of(world, "sum", BACKOFF[0])
+    (event,) = await events_of(env, "sum", BACKOFF[0])
     assert (event["type"], event["message"]) == ("Warning", BACKOFF[1])
-    await world.wait(600)
-    assert await get_job(world) == current
+    await env.wait(600)
+    assert await get_job(env) == current
 
 
 @pytest.mark.rule("J4")
-async def test_j4_failures_within_default_limit_are_retried_without_delay(world: World):
-    started = await world.now()
-    await create(world, seconds=1, code=1)
-    current = await wait_until_finished(world, 60)
+async def test_j4_failures_within_default_limit_are_retried_without_delay(env: ClusterEnv):
+    started = await env.now()
+    await create(env, seconds=1, code=1)
+    current = await wait_until_finished(env, 60)
     # Each attempt takes 2 s: the pod's run time plus one reconcile interval.
     assert parse_time(condition(current, "Failed")["lastTransitionTime"]) - started == 1 + 7 * 2
 
 
 @pytest.mark.rule("J4")
-async def test_j4_repeated_failures_back_off_with_high_limit(world: World):
-    owner = await create(world, seconds=1, code=1, backoffLimit=1_000_000)
-    await world.wait(3600)
-    assert 12 <= len(await owned_pods(world, owner)) <= 20
-    assert condition(await get_job(world), "Failed") == {}
+async def test_j4_repeated_failures_back_off_with_high_limit(env: ClusterEnv):
+    owner = await create(env, seconds=1, code=1, backoffLimit=1_000_000)
+    await env.wait(3600)
+    assert 12 <= len(await owned_pods(env, owner)) <= 20
+    assert condition(await get_job(env), "Failed") == {}
 
 
 @pytest.mark.rule("J5")
-async def test_j5_active_pods_are_deleted_before_job_is_marked_failed(make_world: MakeWorld):
-    world = await make_world(nodes=3)
+async def test_j5_active_pods_are_deleted_before_job_is_marked_failed(make_env: MakeEnv):
+    env = await make_env(nodes=3)
     pod = {"containers": [{"name": "c", "image": "i", "lifecycle": {"preStop": {"sleep": {"seconds": 10}}}}]}
-    owner = await create(world, seconds=1000, completions=3, parallelism=3, backoffLimit=0, pod=pod)
-    await world.wait(2)
-    bad, *others = await owned_pods(world, owner)
+    owner = await create(env, seconds=1000, completions=3, parallelism=3, backoffLimit=0, pod=pod)
+    await env.wait(2)
+    bad, *others = await owned_pods(env, owner)
     annotations = {"sim.kube32.io/run-seconds": "3", "sim.kube32.io/exit-code": "1"}
-    await world.client.patch(PODS, world.namespace, bad["metadata"]["name"], {"metadata": {"annotations": annotations}})
-    await world.wait(3)
-    current = await get_job(world)
+    await env.client.patch(PODS, env.namespace, bad["metadata"]["name"], {"metadata": {"annotations": annotations}})
+    await env.wait(3)
+    current = await get_job(env)
     assert conditions(current) == [("FailureTarget", "True", *BACKOFF)]
-    terminating = [pod for pod in await owned_pods(world, owner) if "deletionTimestamp" in pod["metadata"]]
+    terminating = [pod for pod in await owned_pods(env, owner) if "deletionTimestamp" in pod["metadata"]]
     assert names(terminating) == names(others)
-    current = await wait_until_finished(world, 20)
+    current = await wait_until_finished(env, 20)
     assert conditions(current) == [("FailureTarget", "True", *BACKOFF), ("Failed", "True", *BACKOFF)]
     first, last = (parse_time(entry["lastTransitionTime"]) for entry in current["status"]["conditions"])
     assert 10 <= last - first <= 12
     assert current["status"]["failed"] == 3
-    assert names(await owned_pods(world, owner)) == names([bad])
+    assert names(await owned_pods(env, owner)) == names([bad])
 
 
-@pytest.mark.everywhere
+@pytest.mark.all_environments
 @pytest.mark.rule("J4", "J5")
-async def test_j5_a_job_fails_when_its_pods_fail(world: World):
-    owner = await create(world, seconds=0, code=3, backoffLimit=2)
-    current = await wait_until_finished(world, 20)
+async def test_j5_a_job_fails_when_its_pods_fail(env: ClusterEnv):
+    owner = await create(env, seconds=0, code=3, backoffLimit=2)
+    current = await wait_until_finished(env, 20)
     assert conditions(current) == [("FailureTarget", "True", *BACKOFF), ("Failed", "True", *BACKOFF)]
-    assert await phases(world, owner) == ["Failed"] * 3
+    assert await phases(env, owner) == ["Failed"] * 3
 
 
 @pytest.mark.rule("J4", "S18")
-async def test_j4_kubelet_rejections_count_as_failures(make_world: MakeWorld):
-    world = await make_world(nodes=1, board="esp32-c3")
+async def test_j4_kubelet_rejections_count_as_failures(make_env: MakeEnv):
+    env = await make_env(nodes=1, board="esp32-c3")
     camera = {"resources": {"limits": {"hardware.kube32.io/camera": "1"}}}
-    owner = await create(world, pod={"containers": [{"name": "c", "image": "i", **camera}]})
-    current = await wait_until_finished(world, 30)
+    owner = await create(env, pod={"containers": [{"name": "c", "image": "i", **camera}]})
+    current = await wait_until_finished(env, 30)
     assert conditions(current)[-1] == ("Failed", "True", *BACKOFF)
-    reasons = [pod["status"]["reason"] for pod in await owned_pods(world, owner)]
+    reasons = [pod["status"]["reason"] for pod in await owned_pods(env, owner)]
     assert reasons == ["OutOfhardware.kube32.io/camera"] * 7
 
 
 @pytest.mark.rule("J6")
 @pytest.mark.parametrize("policy", ["Always", None])
-async def test_j6_restart_policy_always_is_rejected(world: World, policy):
+async def test_j6_restart_policy_always_is_rejected(env: ClusterEnv, policy):
     body = job()
     body["spec"]["template"]["spec"].pop("restartPolicy")
     if policy:
         body["spec"]["template"]["spec"]["restartPolicy"] = policy
     with pytest.raises(ApiError) as caught:
-        await world.client.create(JOBS, world.namespace, body)
+        await env.client.create(JOBS, env.namespace, body)
     assert (caught.value.code, caught.value.reason) == (422, "Invalid")
     causes = [(cause["field"], cause["message"]) for cause in (caught.value.details or {})["causes"]]
     assert causes == [
         ("spec.template.spec.restartPolicy", 'Required value: valid values: "OnFailure", "Never"'),
     ]
-    assert await pods_of(world) == []
+    assert await pods_of(env) == []
 
 
 @pytest.mark.rule("W2")
 @pytest.mark.parametrize("policy", [None, "Background", "Foreground"])
-async def test_w2_deleting_job_deletes_its_pods(world: World, policy):
-    await create(world, seconds=10, completions=4, parallelism=2)
-    await world.wait(13)  # two pods have finished and two are running
-    assert len(await pods_of(world)) == 4
+async def test_w2_deleting_job_deletes_its_pods(env: ClusterEnv, policy):
+    await create(env, seconds=10, completions=4, parallelism=2)
+    await env.wait(13)  # two pods have finished and two are running
+    assert len(await pods_of(env)) == 4
     options = {"propagationPolicy": policy} if policy else {}
-    await world.client.delete(JOBS, world.namespace, "sum", options=options)
-    await world.wait(5)
-    assert await pods_of(world) == []
-    assert (await world.client.list(JOBS, world.namespace)).items == []
+    await env.client.delete(JOBS, env.namespace, "sum", options=options)
+    await env.wait(5)
+    assert await pods_of(env) == []
+    assert (await env.client.list(JOBS, env.namespace)).items == []
 
 
 @pytest.mark.rule("W2")
-async def test_w2_orphaned_pods_lose_owner_and_finalizer(world: World):
-    owner = await create(world, seconds=100, parallelism=2, completions=2)
-    await world.wait(3)
-    before = names(await pods_of(world))
-    await world.client.delete(JOBS, world.namespace, "sum", options={"propagationPolicy": "Orphan"})
-    await world.wait(200)
-    pods = await pods_of(world)
+async def test_w2_orphaned_pods_lose_owner_and_finalizer(env: ClusterEnv):
+    owner = await create(env, seconds=100, parallelism=2, completions=2)
+    await env.wait(3)
+    before = names(await pods_of(env))
+    await env.client.delete(JOBS, env.namespace, "sum", options={"propagationPolicy": "Orphan"})
+    await env.wait(200)
+    pods = await pods_of(env)
     assert (names(pods), [pod["status"]["phase"] for pod in pods]) == (before, ["Succeeded"] * 2)
     for pod in pods:
         assert "ownerReferences" not in pod["metadata"]
         assert "finalizers" not in pod["metadata"]
-    other = await create(world, seconds=5)
+    other = await create(env, seconds=5)
     assert other["metadata"]["uid"] != owner["metadata"]["uid"]
-    current = await wait_until_finished(world, 20)
+    current = await wait_until_finished(env, 20)
     assert current["status"]["succeeded"] == 1
-    assert len(await pods_of(world)) == 3
+    assert len(await pods_of(env)) == 3
 
 
 @pytest.mark.rule("W2", "J1")
-async def test_w2_recreated_job_ignores_old_pods(world: World):
+async def test_w2_recreated_job_ignores_old_pods(env: ClusterEnv):
     slow = {"containers": [{"name": "c", "image": "i", "lifecycle": {"preStop": {"sleep": {"seconds": 25}}}}]}
-    old = await create(world, seconds=1000, pod=slow)
-    await world.wait(2)
-    await world.client.delete(JOBS, world.namespace, "sum")
-    new = await create(world, seconds=5)
-    await world.wait(2)
-    assert len(await owned_pods(world, old)) == 1
-    assert len(await owned_pods(world, new)) == 1
-    current = await wait_until_finished(world, 20)
+    old = await create(env, seconds=1000, pod=slow)
+    await env.wait(2)
+    await env.client.delete(JOBS, env.namespace, "sum")
+    new = await create(env, seconds=5)
+    await env.wait(2)
+    assert len(await owned_pods(env, old)) == 1
+    assert len(await owned_pods(env, new)) == 1
+    current = await wait_until_finished(env, 20)
     assert (current["status"]["succeeded"], current["status"].get("failed", 0)) == (1, 0)
-    await world.wait(30)
-    assert await owned_pods(world, old) == []
+    await env.wait(30)
+    assert await owned_pods(env, old) == []

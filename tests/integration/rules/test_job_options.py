@@ -10,40 +10,40 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
 from kube32_sim.client import JOBS, PODS
+from tests.integration.rules.environment import ClusterEnv, MakeEnv, condition, events_of, pods_of
 from tests.integration.rules.jobs import REACHED, active, conditions, create, wait_until_finished
 from tests.integration.rules.workloads import EXIT_CODE, RUN_SECONDS, get_job, names, owned_pods
-from tests.integration.rules.world import MakeWorld, World, condition, events_of, pods_of
 
 INDEX = "batch.kubernetes.io/job-completion-index"
 
 
-async def patch_job(world: World, **spec: Any) -> JsonObject:
-    return await world.client.patch(JOBS, world.namespace, "sum", {"spec": spec})
+async def patch_job(env: ClusterEnv, **spec: Any) -> JsonObject:
+    return await env.client.patch(JOBS, env.namespace, "sum", {"spec": spec})
 
 
-async def exit_pod(world: World, pod: JsonObject, code: int = 0) -> None:
+async def exit_pod(env: ClusterEnv, pod: JsonObject, code: int = 0) -> None:
     """Make a pod's containers exit immediately with the given code."""
     annotations = {RUN_SECONDS: "0", EXIT_CODE: str(code)}
-    await world.client.patch(PODS, world.namespace, pod["metadata"]["name"], {"metadata": {"annotations": annotations}})
+    await env.client.patch(PODS, env.namespace, pod["metadata"]["name"], {"metadata": {"annotations": annotations}})
 
 
-async def pods_by_index(world: World, owner: JsonObject) -> dict[int, JsonObject]:
+async def pods_by_index(env: ClusterEnv, owner: JsonObject) -> dict[int, JsonObject]:
     """Return a Job's active pods by completion index."""
-    pods = await active(world, owner)
+    pods = await active(env, owner)
     indexed = {int(pod["metadata"]["annotations"][INDEX]): pod for pod in pods}
     assert len(indexed) == len(pods)
     return indexed
 
 
 @pytest.mark.rule("J1", "J4")
-async def test_suspend_deletes_pods_and_resume_restarts_job(world: World):
-    started = await world.now()
-    owner = await create(world, seconds=20, completions=2, parallelism=2)
-    await world.wait(10)
-    await patch_job(world, suspend=True)
-    await world.wait(2)
-    assert await pods_of(world) == []
-    current = await get_job(world)
+async def test_suspend_deletes_pods_and_resume_restarts_job(env: ClusterEnv):
+    started = await env.now()
+    owner = await create(env, seconds=20, completions=2, parallelism=2)
+    await env.wait(10)
+    await patch_job(env, suspend=True)
+    await env.wait(2)
+    assert await pods_of(env) == []
+    current = await get_job(env)
     assert conditions(current) == [("Suspended", "True", "JobSuspended", "Job suspended")]
     assert current["status"] == {
         "ready": 0,
@@ -51,90 +51,90 @@ async def test_suspend_deletes_pods_and_resume_restarts_job(world: World):
         "uncountedTerminatedPods": {},
         "conditions": current["status"]["conditions"],
     }
-    await world.wait(600)
-    assert await pods_of(world) == []
-    await patch_job(world, suspend=False)
-    await world.wait(2)
-    assert len(await active(world, owner)) == 2
-    current = await wait_until_finished(world, 30)
+    await env.wait(600)
+    assert await pods_of(env) == []
+    await patch_job(env, suspend=False)
+    await env.wait(2)
+    assert len(await active(env, owner)) == 2
+    current = await wait_until_finished(env, 30)
     assert current["status"]["startTime"] == rfc3339(started + 10 + 2 + 600 + 1)
     assert conditions(current) == [
         ("Suspended", "False", "JobResumed", "Job resumed"),
         ("SuccessCriteriaMet", "True", *REACHED),
         ("Complete", "True", *REACHED),
     ]
-    reasons = [event["reason"] for event in await events_of(world, "sum") if "Successful" not in event["reason"]]
+    reasons = [event["reason"] for event in await events_of(env, "sum") if "Successful" not in event["reason"]]
     assert reasons == ["Suspended", "Resumed", "Completed"]
 
 
-async def test_node_selector_is_mutable_before_suspended_job_starts(world: World):
-    owner = await create(world, seconds=5, suspend=True)
-    await world.wait(5)
-    assert await pods_of(world) == []
-    current = await get_job(world)
+async def test_node_selector_is_mutable_before_suspended_job_starts(env: ClusterEnv):
+    owner = await create(env, seconds=5, suspend=True)
+    await env.wait(5)
+    assert await pods_of(env) == []
+    current = await get_job(env)
     assert conditions(current) == [("Suspended", "True", "JobSuspended", "Job suspended")]
     assert "startTime" not in current["status"]
-    selector = {"kubernetes.io/hostname": world.nodes[1]}
-    await patch_job(world, template={"spec": {"nodeSelector": selector}})
-    await patch_job(world, suspend=False)
-    await wait_until_finished(world, 20)
-    assert [pod["spec"]["nodeName"] for pod in await owned_pods(world, owner)] == [world.nodes[1]]
+    selector = {"kubernetes.io/hostname": env.nodes[1]}
+    await patch_job(env, template={"spec": {"nodeSelector": selector}})
+    await patch_job(env, suspend=False)
+    await wait_until_finished(env, 20)
+    assert [pod["spec"]["nodeName"] for pod in await owned_pods(env, owner)] == [env.nodes[1]]
     with pytest.raises(ApiError) as caught:
-        await patch_job(world, template={"spec": {"nodeSelector": {"other": "place"}}})
+        await patch_job(env, template={"spec": {"nodeSelector": {"other": "place"}}})
     assert caught.value.code == 422
     assert "spec.template" in caught.value.message
 
 
 @pytest.mark.rule("J5")
-async def test_job_fails_after_active_deadline(world: World):
-    owner = await create(world, seconds=1000, completions=2, parallelism=2, activeDeadlineSeconds=60)
-    current = await wait_until_finished(world, 80)
+async def test_job_fails_after_active_deadline(env: ClusterEnv):
+    owner = await create(env, seconds=1000, completions=2, parallelism=2, activeDeadlineSeconds=60)
+    current = await wait_until_finished(env, 80)
     exceeded = ("DeadlineExceeded", "Job was active longer than specified deadline")
     assert conditions(current) == [("FailureTarget", "True", *exceeded), ("Failed", "True", *exceeded)]
     start = parse_time(current["status"]["startTime"])
     offsets = [parse_time(entry["lastTransitionTime"]) - start for entry in current["status"]["conditions"]]
     assert offsets == [60, 61]
     assert current["status"]["failed"] == 2
-    assert await owned_pods(world, owner) == []
-    assert [event["message"] for event in await events_of(world, "sum", exceeded[0])] == [exceeded[1]]
+    assert await owned_pods(env, owner) == []
+    assert [event["message"] for event in await events_of(env, "sum", exceeded[0])] == [exceeded[1]]
 
 
-async def test_suspended_time_does_not_count_toward_deadline(world: World):
-    await create(world, seconds=50, activeDeadlineSeconds=60)
-    await world.wait(40)
-    await patch_job(world, suspend=True)
-    await world.wait(600)
-    await patch_job(world, suspend=False)
-    assert conditions(await wait_until_finished(world, 70))[-1] == ("Complete", "True", *REACHED)
+async def test_suspended_time_does_not_count_toward_deadline(env: ClusterEnv):
+    await create(env, seconds=50, activeDeadlineSeconds=60)
+    await env.wait(40)
+    await patch_job(env, suspend=True)
+    await env.wait(600)
+    await patch_job(env, suspend=False)
+    assert conditions(await wait_until_finished(env, 70))[-1] == ("Complete", "True", *REACHED)
 
 
 @pytest.mark.parametrize(("code", "kind"), [(0, "Complete"), (1, "Failed")])
-async def test_finished_job_is_deleted_after_ttl(world: World, code: int, kind: str):
-    await create(world, seconds=2, code=code, backoffLimit=0, ttlSecondsAfterFinished=100)
-    current = await wait_until_finished(world, 20)
+async def test_finished_job_is_deleted_after_ttl(env: ClusterEnv, code: int, kind: str):
+    await create(env, seconds=2, code=code, backoffLimit=0, ttlSecondsAfterFinished=100)
+    current = await wait_until_finished(env, 20)
     finished_at = parse_time(condition(current, kind)["lastTransitionTime"])
-    await world.wait(finished_at + 99.5 - await world.now())
-    assert len(await pods_of(world)) == 1
-    await world.wait(3)
-    assert await pods_of(world) == []
-    assert (await world.client.list(JOBS, world.namespace)).items == []
+    await env.wait(finished_at + 99.5 - await env.now())
+    assert len(await pods_of(env)) == 1
+    await env.wait(3)
+    assert await pods_of(env) == []
+    assert (await env.client.list(JOBS, env.namespace)).items == []
 
 
-async def test_zero_ttl_set_after_completion_deletes_job(world: World):
-    await create(world, seconds=2)
-    await wait_until_finished(world, 20)
-    await world.wait(3600)
-    await patch_job(world, ttlSecondsAfterFinished=0)
-    await world.wait(3)
-    assert (await world.client.list(JOBS, world.namespace)).items == []
+async def test_zero_ttl_set_after_completion_deletes_job(env: ClusterEnv):
+    await create(env, seconds=2)
+    await wait_until_finished(env, 20)
+    await env.wait(3600)
+    await patch_job(env, ttlSecondsAfterFinished=0)
+    await env.wait(3)
+    assert (await env.client.list(JOBS, env.namespace)).items == []
 
 
 @pytest.mark.rule("J1", "J2", "J3")
-async def test_each_index_of_an_indexed_job_succeeds_once(make_world: MakeWorld):
-    world = await make_world(nodes=3)
-    owner = await create(world, seconds=1000, completionMode="Indexed", completions=5, parallelism=3)
-    await world.wait(2)
-    pods = await pods_by_index(world, owner)
+async def test_each_index_of_an_indexed_job_succeeds_once(make_env: MakeEnv):
+    env = await make_env(nodes=3)
+    owner = await create(env, seconds=1000, completionMode="Indexed", completions=5, parallelism=3)
+    await env.wait(2)
+    pods = await pods_by_index(env, owner)
     assert pods.keys() == {0, 1, 2}
     first = pods[0]
     assert first["metadata"]["name"].startswith("sum-0-")
@@ -146,78 +146,78 @@ async def test_each_index_of_an_indexed_job_succeeds_once(make_world: MakeWorld)
             "valueFrom": {"fieldRef": {"apiVersion": "v1", "fieldPath": f"metadata.labels['{INDEX}']"}},
         }
     ]
-    await exit_pod(world, pods[1])
-    await exit_pod(world, pods[2], code=1)
-    await world.wait(3)
-    pods = await pods_by_index(world, owner)
+    await exit_pod(env, pods[1])
+    await exit_pod(env, pods[2], code=1)
+    await env.wait(3)
+    pods = await pods_by_index(env, owner)
     assert pods.keys() == {0, 2, 3}  # index 2 was replaced
-    status = (await get_job(world))["status"]
+    status = (await get_job(env))["status"]
     assert (status["completedIndexes"], status["succeeded"], status["failed"]) == ("1", 1, 1)
     for index in (0, 3, 2, 4):
-        await world.wait(3)
-        await exit_pod(world, (await pods_by_index(world, owner))[index])
-    current = await wait_until_finished(world, 10)
+        await env.wait(3)
+        await exit_pod(env, (await pods_by_index(env, owner))[index])
+    current = await wait_until_finished(env, 10)
     assert (current["status"]["completedIndexes"], current["status"]["succeeded"]) == ("0-4", 5)
     assert conditions(current)[-1] == ("Complete", "True", *REACHED)
 
 
-async def test_indexed_job_can_be_resized(make_world: MakeWorld):
-    world = await make_world(nodes=3)
-    owner = await create(world, seconds=1000, completionMode="Indexed", completions=2, parallelism=2)
-    await world.wait(2)
-    await patch_job(world, completions=4, parallelism=4)
-    await world.wait(2)
-    assert (await pods_by_index(world, owner)).keys() == {0, 1, 2, 3}
-    await patch_job(world, completions=1, parallelism=1)
-    await world.wait(2)
-    pods = await pods_by_index(world, owner)
+async def test_indexed_job_can_be_resized(make_env: MakeEnv):
+    env = await make_env(nodes=3)
+    owner = await create(env, seconds=1000, completionMode="Indexed", completions=2, parallelism=2)
+    await env.wait(2)
+    await patch_job(env, completions=4, parallelism=4)
+    await env.wait(2)
+    assert (await pods_by_index(env, owner)).keys() == {0, 1, 2, 3}
+    await patch_job(env, completions=1, parallelism=1)
+    await env.wait(2)
+    pods = await pods_by_index(env, owner)
     assert pods.keys() == {0}
-    await exit_pod(world, pods[0])
-    current = await wait_until_finished(world, 10)
+    await exit_pod(env, pods[0])
+    current = await wait_until_finished(env, 10)
     assert (current["status"]["completedIndexes"], current["status"].get("failed", 0)) == ("0", 0)
 
 
 @pytest.mark.rule("J4")
-async def test_backoff_limit_per_index_fails_only_that_index(make_world: MakeWorld):
-    world = await make_world(nodes=3)
+async def test_backoff_limit_per_index_fails_only_that_index(make_env: MakeEnv):
+    env = await make_env(nodes=3)
     indexed = {"completionMode": "Indexed", "completions": 3, "parallelism": 3, "backoffLimitPerIndex": 1}
-    owner = await create(world, seconds=1000, **indexed)
+    owner = await create(env, seconds=1000, **indexed)
     for _ in range(2):
-        await world.wait(3)
-        await exit_pod(world, (await pods_by_index(world, owner))[1], code=1)
-    await world.wait(3)
-    pods = await pods_by_index(world, owner)
+        await env.wait(3)
+        await exit_pod(env, (await pods_by_index(env, owner))[1], code=1)
+    await env.wait(3)
+    pods = await pods_by_index(env, owner)
     assert pods.keys() == {0, 2}
-    current = await get_job(world)
+    current = await get_job(env)
     assert (current["status"]["failedIndexes"], current["status"]["failed"], conditions(current)) == ("1", 2, [])
-    await exit_pod(world, pods[0])
-    await exit_pod(world, pods[2])
-    current = await wait_until_finished(world, 10)
+    await exit_pod(env, pods[0])
+    await exit_pod(env, pods[2])
+    current = await wait_until_finished(env, 10)
     failed = ("FailedIndexes", "Job has failed indexes")
     assert conditions(current) == [("FailureTarget", "True", *failed), ("Failed", "True", *failed)]
     assert (current["status"]["completedIndexes"], current["status"]["failedIndexes"]) == ("0,2", "1")
 
 
 @pytest.mark.rule("J3")
-async def test_success_policy_completes_job_without_counting_stopped_pods_as_failed(make_world: MakeWorld):
-    world = await make_world(nodes=3)
+async def test_success_policy_completes_job_without_counting_stopped_pods_as_failed(make_env: MakeEnv):
+    env = await make_env(nodes=3)
     policy = {"rules": [{"succeededIndexes": "3"}, {"succeededIndexes": "0-1", "succeededCount": 1}]}
     indexed = {"completionMode": "Indexed", "completions": 4, "parallelism": 4, "successPolicy": policy}
     slow = {"containers": [{"name": "c", "image": "i", "lifecycle": {"preStop": {"sleep": {"seconds": 10}}}}]}
-    owner = await create(world, seconds=1000, pod=slow, **indexed)
-    await world.wait(2)
-    await exit_pod(world, (await pods_by_index(world, owner))[2])
-    await world.wait(3)
-    assert conditions(await get_job(world)) == []
-    await exit_pod(world, (await pods_by_index(world, owner))[1])
-    await world.wait(2)
-    current = await get_job(world)
+    owner = await create(env, seconds=1000, pod=slow, **indexed)
+    await env.wait(2)
+    await exit_pod(env, (await pods_by_index(env, owner))[2])
+    await env.wait(3)
+    assert conditions(await get_job(env)) == []
+    await exit_pod(env, (await pods_by_index(env, owner))[1])
+    await env.wait(2)
+    current = await get_job(env)
     met = ("SuccessPolicy", "Matched rules at index 1")
     assert conditions(current) == [("SuccessCriteriaMet", "True", *met)]
-    current = await wait_until_finished(world, 20)
+    current = await wait_until_finished(env, 20)
     assert conditions(current) == [("SuccessCriteriaMet", "True", *met), ("Complete", "True", *met)]
     assert (current["status"]["succeeded"], current["status"].get("failed", 0)) == (2, 0)
-    assert sorted(pod["status"]["phase"] for pod in await owned_pods(world, owner)) == ["Succeeded", "Succeeded"]
+    assert sorted(pod["status"]["phase"] for pod in await owned_pods(env, owner)) == ["Succeeded", "Succeeded"]
 
 
 def exit_code_rule(action: str, code: int) -> JsonObject:
@@ -225,19 +225,19 @@ def exit_code_rule(action: str, code: int) -> JsonObject:
 
 
 @pytest.mark.rule("J4", "J5")
-async def test_pod_failure_policy_ignores_or_fails_by_exit_code(make_world: MakeWorld):
-    world = await make_world(nodes=3)
+async def test_pod_failure_policy_ignores_or_fails_by_exit_code(make_env: MakeEnv):
+    env = await make_env(nodes=3)
     policy = {"rules": [exit_code_rule("FailJob", 42), exit_code_rule("Ignore", 7)]}
-    owner = await create(world, seconds=1000, backoffLimit=0, podFailurePolicy=policy)
+    owner = await create(env, seconds=1000, backoffLimit=0, podFailurePolicy=policy)
     for _ in range(3):
-        await world.wait(3)
-        (pod,) = await active(world, owner)
-        await exit_pod(world, pod, code=7)
-    await world.wait(3)
-    assert (await get_job(world))["status"].get("failed", 0) == 0
-    (pod,) = await active(world, owner)
-    await exit_pod(world, pod, code=42)
-    current = await wait_until_finished(world, 10)
+        await env.wait(3)
+        (pod,) = await active(env, owner)
+        await exit_pod(env, pod, code=7)
+    await env.wait(3)
+    assert (await get_job(env))["status"].get("failed", 0) == 0
+    (pod,) = await active(env, owner)
+    await exit_pod(env, pod, code=42)
+    current = await wait_until_finished(env, 10)
     name = pod["metadata"]["name"]
     message = f"Container c for pod default/{name} failed with exit code 42 matching FailJob rule at index 0"
     assert conditions(current) == [
@@ -248,15 +248,15 @@ async def test_pod_failure_policy_ignores_or_fails_by_exit_code(make_world: Make
 
 
 @pytest.mark.rule("J4")
-async def test_ignored_failures_still_back_off(world: World):
-    owner = await create(world, seconds=0, code=7, podFailurePolicy={"rules": [exit_code_rule("Ignore", 7)]})
-    await world.wait(1800)
-    assert 10 <= len(await owned_pods(world, owner)) <= 18
-    assert conditions(await get_job(world)) == []
+async def test_ignored_failures_still_back_off(env: ClusterEnv):
+    owner = await create(env, seconds=0, code=7, podFailurePolicy={"rules": [exit_code_rule("Ignore", 7)]})
+    await env.wait(1800)
+    assert 10 <= len(await owned_pods(env, owner)) <= 18
+    assert conditions(await get_job(env)) == []
 
 
-async def test_job_managed_by_another_controller_is_not_reconciled(world: World):
-    owner = await create(world, seconds=1, managedBy="example.com/batch")
-    await world.wait(10)
-    assert names(await owned_pods(world, owner)) == []
-    assert (await get_job(world))["status"] == {}
+async def test_job_managed_by_another_controller_is_not_reconciled(env: ClusterEnv):
+    owner = await create(env, seconds=1, managedBy="example.com/batch")
+    await env.wait(10)
+    assert names(await owned_pods(env, owner)) == []
+    assert (await get_job(env))["status"] == {}

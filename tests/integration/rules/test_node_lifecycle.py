@@ -9,6 +9,16 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import EPOCH, parse_time, rfc3339
 from kube32_sim.client import DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, SERVICES
+from tests.integration.rules.environment import (
+    ClusterEnv,
+    MakeEnv,
+    condition,
+    events_of,
+    is_ready,
+    pods_of,
+    record,
+    taints,
+)
 from tests.integration.rules.nodes import (
     NO_SCHEDULE,
     UNREACHABLE,
@@ -18,27 +28,17 @@ from tests.integration.rules.nodes import (
     unplug_node,
     wait_until,
 )
-from tests.integration.rules.world import (
-    MakeWorld,
-    World,
-    condition,
-    events_of,
-    is_ready,
-    pods_of,
-    record,
-    taints,
-)
 from tests.support.objects import ENDPOINTS, pod, pod_spec, service
 
 
 @pytest.mark.rule("N1")
-async def test_n1_kubelet_renews_lease_every_5_seconds(world: World) -> None:
-    lease = await world.client.get(LEASES, "kube-node-lease", "esp32-0")
+async def test_n1_kubelet_renews_lease_every_5_seconds(env: ClusterEnv) -> None:
+    lease = await env.client.get(LEASES, "kube-node-lease", "esp32-0")
     assert (lease["spec"]["leaseDurationSeconds"], lease["spec"]["holderIdentity"]) == (15, "esp32-0")
     renewals = []
     for _ in range(20):
-        await world.wait(2.5)
-        renewals.append(await last_renewal(world, "esp32-0"))
+        await env.wait(2.5)
+        renewals.append(await last_renewal(env, "esp32-0"))
     distinct = sorted(set(renewals))
     intervals = [round(later - earlier, 3) for earlier, later in pairwise(distinct[1:])]
     assert set(intervals) == {5.0}
@@ -47,13 +47,13 @@ async def test_n1_kubelet_renews_lease_every_5_seconds(world: World) -> None:
 
 @pytest.mark.rule("N2")
 @pytest.mark.parametrize("interval", [0.5, 0.7, 4.0])
-async def test_n2_leases_are_checked_at_configured_interval(make_world: MakeWorld, interval: float) -> None:
+async def test_n2_leases_are_checked_at_configured_interval(make_env: MakeEnv, interval: float) -> None:
     """Each taint is added at the first check at or after its deadline."""
-    world = await make_world(lease_check_interval=interval)
-    node, renewed = await unplug_node(world)
+    env = await make_env(lease_check_interval=interval)
+    node, renewed = await unplug_node(env)
 
     async def stage() -> int:
-        current = await node_of(world, node)
+        current = await node_of(env, node)
         return len(taints(current)) if condition(current, "Ready")["status"] == "Unknown" else 0
 
     for number, due in ((1, renewed + 15), (2, renewed + 30)):
@@ -61,23 +61,23 @@ async def test_n2_leases_are_checked_at_configured_interval(make_world: MakeWorl
         async def reached(number: int = number) -> bool:
             return await stage() == number
 
-        await world.until(reached, f"stage {number}", 30)
-        now = await world.now()
+        await env.until(reached, f"stage {number}", 30)
+        now = await env.now()
         checks = (now - EPOCH) / interval
         assert checks == pytest.approx(round(checks))
         assert due <= now < due + interval + 0.001
 
 
 @pytest.mark.rule("N3", "N4", "N5")
-async def test_n3_node_is_unknown_15_seconds_after_last_renewal(world: World) -> None:
-    node, renewed = await unplug_node(world)
-    await wait_until(world, renewed + 14.9)
-    healthy = await node_of(world, node)
+async def test_n3_node_is_unknown_15_seconds_after_last_renewal(env: ClusterEnv) -> None:
+    node, renewed = await unplug_node(env)
+    await wait_until(env, renewed + 14.9)
+    healthy = await node_of(env, node)
     assert is_ready(healthy)
     assert taints(healthy) == {}
-    assert await events_of(world, node, "NodeNotReady") == []
-    await wait_until(world, renewed + 15.5)
-    lost = await node_of(world, node)
+    assert await events_of(env, node, "NodeNotReady") == []
+    await wait_until(env, renewed + 15.5)
+    lost = await node_of(env, node)
     assert [
         (entry["type"], entry["status"], entry["reason"], entry["message"]) for entry in lost["status"]["conditions"]
     ] == [
@@ -88,18 +88,18 @@ async def test_n3_node_is_unknown_15_seconds_after_last_renewal(world: World) ->
     assert ready["lastHeartbeatTime"] == condition(healthy, "Ready")["lastHeartbeatTime"]
     assert parse_time(ready["lastTransitionTime"]) == pytest.approx(renewed + 15, abs=1.0)
     assert lost["spec"]["taints"] == [NO_SCHEDULE]
-    (event,) = await events_of(world, node, "NodeNotReady")
+    (event,) = await events_of(env, node, "NodeNotReady")
     assert (event["type"], event["message"]) == ("Normal", f"Node {node} status is now: NodeNotReady")
     assert (event["source"]["component"], event["involvedObject"]["kind"]) == ("node-controller", "Node")
 
 
 @pytest.mark.rule("N6")
-async def test_n6_no_execute_taint_is_added_after_30_seconds(world: World) -> None:
-    node, renewed = await unplug_node(world)
-    await wait_until(world, renewed + 29.9)
-    assert (await node_of(world, node))["spec"]["taints"] == [NO_SCHEDULE]
-    await wait_until(world, renewed + 30.5)
-    no_schedule, no_execute = (await node_of(world, node))["spec"]["taints"]
+async def test_n6_no_execute_taint_is_added_after_30_seconds(env: ClusterEnv) -> None:
+    node, renewed = await unplug_node(env)
+    await wait_until(env, renewed + 29.9)
+    assert (await node_of(env, node))["spec"]["taints"] == [NO_SCHEDULE]
+    await wait_until(env, renewed + 30.5)
+    no_schedule, no_execute = (await node_of(env, node))["spec"]["taints"]
     assert no_schedule == NO_SCHEDULE
     added = parse_time(no_execute.pop("timeAdded"))
     assert no_execute == {"key": UNREACHABLE, "effect": "NoExecute"}
@@ -107,201 +107,201 @@ async def test_n6_no_execute_taint_is_added_after_30_seconds(world: World) -> No
 
 
 @pytest.mark.rule("N7")
-async def test_n7_pods_are_evicted_330_seconds_after_last_renewal(world: World) -> None:
-    await world.client.create(PODS, "default", pod("p"))
-    node, renewed = await unplug_node(world)
-    await wait_until(world, renewed + 329.9)
-    still_bound = await world.client.get(PODS, "default", "p")
+async def test_n7_pods_are_evicted_330_seconds_after_last_renewal(env: ClusterEnv) -> None:
+    await env.client.create(PODS, "default", pod("p"))
+    node, renewed = await unplug_node(env)
+    await wait_until(env, renewed + 329.9)
+    still_bound = await env.client.get(PODS, "default", "p")
     assert (still_bound["spec"]["nodeName"], still_bound["status"]["phase"]) == (node, "Running")
-    await wait_until(world, renewed + 330.5)
-    assert await evicted(world, "p", node)
+    await wait_until(env, renewed + 330.5)
+    assert await evicted(env, "p", node)
 
 
 @pytest.mark.rule("N7")
-async def test_n7_outcome_does_not_depend_on_clock_step_size(make_world: MakeWorld) -> None:
+async def test_n7_outcome_does_not_depend_on_clock_step_size(make_env: MakeEnv) -> None:
     outcomes = []
     for steps in (1, 500):
-        world = await make_world(nodes=3)
+        env = await make_env(nodes=3)
         for name in ("a", "b", "c"):
-            await world.client.create(PODS, "default", pod(name, spec={"nodeName": "esp32-0"}))
-        await world.unplug("esp32-0")
+            await env.client.create(PODS, "default", pod(name, spec={"nodeName": "esp32-0"}))
+        await env.unplug("esp32-0")
         for _ in range(steps):
-            await world.wait(400 / steps)
-        outcomes.append([(await world.client.list(kind)).items for kind in (NODES, PODS, EVENTS, LEASES)])
+            await env.wait(400 / steps)
+        outcomes.append([(await env.client.list(kind)).items for kind in (NODES, PODS, EVENTS, LEASES)])
     assert outcomes[0] == outcomes[1]
 
 
 @pytest.mark.rule("N8")
 @pytest.mark.parametrize("not_ready", [4.0, 40.0])
-async def test_n8_timeouts_are_configurable(make_world: MakeWorld, not_ready: float) -> None:
-    world = await make_world(not_ready_timeout=not_ready, eviction_timeout=3.0)
-    await world.wait(20 if not_ready > 5 else 0.0)
-    await world.unplug("esp32-0")
-    renewed = await last_renewal(world, "esp32-0")
+async def test_n8_timeouts_are_configurable(make_env: MakeEnv, not_ready: float) -> None:
+    env = await make_env(not_ready_timeout=not_ready, eviction_timeout=3.0)
+    await env.wait(20 if not_ready > 5 else 0.0)
+    await env.unplug("esp32-0")
+    renewed = await last_renewal(env, "esp32-0")
     for offset, effects in (
         (not_ready - 0.1, []),
         (not_ready + 0.5, ["NoSchedule"]),
         (not_ready + 2.9, ["NoSchedule"]),
         (not_ready + 3.5, ["NoSchedule", "NoExecute"]),
     ):
-        await wait_until(world, renewed + offset)
-        assert list(taints(await node_of(world, "esp32-0"))) == effects
+        await wait_until(env, renewed + offset)
+        assert list(taints(await node_of(env, "esp32-0"))) == effects
 
 
 @pytest.mark.rule("N8")
-async def test_n8_zero_timeouts_evict_as_soon_as_node_is_unknown(make_world: MakeWorld) -> None:
-    world = await make_world(eviction_timeout=0.0, default_toleration_seconds=0)
-    await world.client.create(PODS, "default", pod("p"))
-    node, renewed = await unplug_node(world)
-    await wait_until(world, renewed + 14.9)
-    assert not await evicted(world, "p", node)
-    await wait_until(world, renewed + 15.5)
-    assert list(taints(await node_of(world, node))) == ["NoSchedule", "NoExecute"]
-    assert await evicted(world, "p", node)
+async def test_n8_zero_timeouts_evict_as_soon_as_node_is_unknown(make_env: MakeEnv) -> None:
+    env = await make_env(eviction_timeout=0.0, default_toleration_seconds=0)
+    await env.client.create(PODS, "default", pod("p"))
+    node, renewed = await unplug_node(env)
+    await wait_until(env, renewed + 14.9)
+    assert not await evicted(env, "p", node)
+    await wait_until(env, renewed + 15.5)
+    assert list(taints(await node_of(env, node))) == ["NoSchedule", "NoExecute"]
+    assert await evicted(env, "p", node)
 
 
 @pytest.mark.rule("N9", "N10")
 @pytest.mark.parametrize("outage", [16.0, 31.0, 329.0])
-async def test_n9_node_that_recovers_before_eviction_keeps_its_pods(world: World, outage: float) -> None:
-    await world.client.create(PODS, "default", pod("p"))
-    await world.wait(20)
-    before, pod_before = await node_of(world, "esp32-0"), await world.client.get(PODS, "default", "p")
-    node, renewed = await unplug_node(world)
-    await wait_until(world, renewed + outage)
-    assert await events_of(world, node, "NodeReady") == []
-    await world.plug_in(node)
-    reconnected_at = await world.now()
-    await world.wait(0.5)
-    after = await node_of(world, node)
+async def test_n9_node_that_recovers_before_eviction_keeps_its_pods(env: ClusterEnv, outage: float) -> None:
+    await env.client.create(PODS, "default", pod("p"))
+    await env.wait(20)
+    before, pod_before = await node_of(env, "esp32-0"), await env.client.get(PODS, "default", "p")
+    node, renewed = await unplug_node(env)
+    await wait_until(env, renewed + outage)
+    assert await events_of(env, node, "NodeReady") == []
+    await env.plug_in(node)
+    reconnected_at = await env.now()
+    await env.wait(0.5)
+    after = await node_of(env, node)
     assert is_ready(after)
     assert "taints" not in after["spec"]
     assert rfc3339(reconnected_at) <= condition(after, "Ready")["lastTransitionTime"] <= rfc3339(reconnected_at + 0.5)
-    (event,) = await events_of(world, node, "NodeReady")
+    (event,) = await events_of(env, node, "NodeReady")
     assert (event["type"], event["message"]) == ("Normal", f"Node {node} status is now: NodeReady")
-    await world.wait(20)
-    steady = await node_of(world, node)
+    await env.wait(20)
+    steady = await node_of(env, node)
     changing = ("lastHeartbeatTime", "lastTransitionTime")
     stable_conditions = [
         [{key: value for key, value in entry.items() if key not in changing} for entry in item["status"]["conditions"]]
         for item in (before, steady)
     ]
     assert stable_conditions[0] == stable_conditions[1]
-    pod_after = await world.client.get(PODS, "default", "p")
+    pod_after = await env.client.get(PODS, "default", "p")
     assert pod_after["metadata"]["uid"] == pod_before["metadata"]["uid"]
     assert pod_after["spec"] == pod_before["spec"]
     assert pod_after["status"]["containerStatuses"] == pod_before["status"]["containerStatuses"]
-    assert len(await events_of(world, node, "NodeNotReady")) == len(await events_of(world, node, "NodeReady")) == 1
+    assert len(await events_of(env, node, "NodeNotReady")) == len(await events_of(env, node, "NodeReady")) == 1
 
 
 @pytest.mark.rule("N9")
-async def test_n9_recovery_cancels_pending_evictions_only(world: World) -> None:
+async def test_n9_recovery_cancels_pending_evictions_only(env: ClusterEnv) -> None:
     for name, seconds in (("short", 10), ("long", 300)):
         toleration = {"key": UNREACHABLE, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds}
         spec = {"tolerations": [toleration], "nodeName": "esp32-0"}
-        await world.client.create(PODS, "default", pod(name, spec=spec))
-    node, renewed = await unplug_node(world)
-    await wait_until(world, renewed + 60)
-    await world.plug_in(node)
-    await world.wait(400)
-    placed = {item["metadata"]["name"]: item["spec"]["nodeName"] for item in await pods_of(world)}
+        await env.client.create(PODS, "default", pod(name, spec=spec))
+    node, renewed = await unplug_node(env)
+    await wait_until(env, renewed + 60)
+    await env.plug_in(node)
+    await env.wait(400)
+    placed = {item["metadata"]["name"]: item["spec"]["nodeName"] for item in await pods_of(env)}
     assert placed == {"short": "esp32-1", "long": "esp32-0"}
-    assert all(map(is_ready, await pods_of(world)))
+    assert all(map(is_ready, await pods_of(env)))
 
 
 @pytest.mark.rule("N9")
-async def test_n9_second_failure_repeats_all_stages(world: World) -> None:
+async def test_n9_second_failure_repeats_all_stages(env: ClusterEnv) -> None:
     for times in (1, 2):
-        node, renewed = await unplug_node(world)
-        await wait_until(world, renewed + 14.9)
-        assert taints(await node_of(world, node)) == {}
-        await wait_until(world, renewed + 30.5)
-        assert list(taints(await node_of(world, node))) == ["NoSchedule", "NoExecute"]
-        await world.plug_in(node)
-        await world.wait(0.5)
-        assert taints(await node_of(world, node)) == {}
-        counts = [(await events_of(world, node, reason))[0]["count"] for reason in ("NodeNotReady", "NodeReady")]
+        node, renewed = await unplug_node(env)
+        await wait_until(env, renewed + 14.9)
+        assert taints(await node_of(env, node)) == {}
+        await wait_until(env, renewed + 30.5)
+        assert list(taints(await node_of(env, node))) == ["NoSchedule", "NoExecute"]
+        await env.plug_in(node)
+        await env.wait(0.5)
+        assert taints(await node_of(env, node)) == {}
+        counts = [(await events_of(env, node, reason))[0]["count"] for reason in ("NodeNotReady", "NodeReady")]
         assert counts == [times, times]
 
 
 @pytest.mark.rule("N10")
-async def test_n10_pods_on_lost_node_are_not_ready_until_recovery(world: World) -> None:
-    await world.client.create(PODS, "default", pod("p", labels={"app": "p"}))
-    await world.client.create(SERVICES, "default", service("s", {"app": "p"}))
-    node, renewed = await unplug_node(world)
-    before = await world.client.get(PODS, "default", "p")
-    await wait_until(world, renewed + 14.9)
-    assert await world.client.get(PODS, "default", "p") == before
-    await wait_until(world, renewed + 15.5)
-    lost = await world.client.get(PODS, "default", "p")
+async def test_n10_pods_on_lost_node_are_not_ready_until_recovery(env: ClusterEnv) -> None:
+    await env.client.create(PODS, "default", pod("p", labels={"app": "p"}))
+    await env.client.create(SERVICES, "default", service("s", {"app": "p"}))
+    node, renewed = await unplug_node(env)
+    before = await env.client.get(PODS, "default", "p")
+    await wait_until(env, renewed + 14.9)
+    assert await env.client.get(PODS, "default", "p") == before
+    await wait_until(env, renewed + 15.5)
+    lost = await env.client.get(PODS, "default", "p")
     assert (lost["status"]["phase"], lost["spec"]["nodeName"]) == ("Running", node)
     assert lost["status"]["containerStatuses"] == before["status"]["containerStatuses"]
     statuses = {entry["type"]: entry["status"] for entry in lost["status"]["conditions"]}
     assert statuses == {entry["type"]: "True" for entry in before["status"]["conditions"]} | {"Ready": "False"}
     assert parse_time(condition(lost, "Ready")["lastTransitionTime"]) == pytest.approx(renewed + 15, abs=1.0)
     assert condition(lost, "Ready").keys() == condition(before, "Ready").keys()
-    (event,) = await events_of(world, "p", "NodeNotReady")
+    (event,) = await events_of(env, "p", "NodeNotReady")
     assert (event["type"], event["message"]) == ("Warning", "Node is not ready")
-    (subset,) = (await world.client.get(ENDPOINTS, "default", "s"))["subsets"]
+    (subset,) = (await env.client.get(ENDPOINTS, "default", "s"))["subsets"]
     assert [item["ip"] for item in subset["notReadyAddresses"]] == [lost["status"]["podIP"]]
-    await world.plug_in(node)
-    await world.wait(0.5)
-    recovered = await world.client.get(PODS, "default", "p")
+    await env.plug_in(node)
+    await env.wait(0.5)
+    recovered = await env.client.get(PODS, "default", "p")
     assert [(entry["type"], entry["status"]) for entry in recovered["status"]["conditions"]] == [
         (entry["type"], "True") for entry in before["status"]["conditions"]
     ]
-    (subset,) = (await world.client.get(ENDPOINTS, "default", "s"))["subsets"]
+    (subset,) = (await env.client.get(ENDPOINTS, "default", "s"))["subsets"]
     assert [item["ip"] for item in subset["addresses"]] == [before["status"]["podIP"]]
 
 
 @pytest.mark.rule("N10")
-async def test_n10_available_replicas_track_node_failure_and_recovery(world: World) -> None:
+async def test_n10_available_replicas_track_node_failure_and_recovery(env: ClusterEnv) -> None:
     spec = {
         "replicas": 2,
         "selector": {"matchLabels": {"app": "w"}},
         "template": {"metadata": {"labels": {"app": "w"}}, "spec": pod_spec()},
     }
-    await world.client.create(DEPLOYMENTS, "default", {"metadata": {"name": "w"}, "spec": spec})
-    node, renewed = await unplug_node(world)
-    placed = [item["metadata"]["name"] for item in await pods_of(world)]
+    await env.client.create(DEPLOYMENTS, "default", {"metadata": {"name": "w"}, "spec": spec})
+    node, renewed = await unplug_node(env)
+    placed = [item["metadata"]["name"] for item in await pods_of(env)]
 
     async def available() -> int:
-        status = (await world.client.get(DEPLOYMENTS, "default", "w"))["status"]
+        status = (await env.client.get(DEPLOYMENTS, "default", "w"))["status"]
         assert status["replicas"] == 2
         return int(status.get("availableReplicas", 0))
 
     assert await available() == 2
-    await wait_until(world, renewed + 17)
+    await wait_until(env, renewed + 17)
     assert await available() == 1
-    await wait_until(world, renewed + 200)
-    await world.plug_in(node)
-    await world.wait(2)
+    await wait_until(env, renewed + 200)
+    await env.plug_in(node)
+    await env.wait(2)
     assert await available() == 2
-    assert [item["metadata"]["name"] for item in await pods_of(world)] == placed
+    assert [item["metadata"]["name"] for item in await pods_of(env)] == placed
 
 
-@pytest.mark.everywhere
+@pytest.mark.all_environments
 @pytest.mark.rule("N3", "N4", "N6", "N7", "N9", "N20")
-async def test_n3_to_n9_node_failure_eviction_and_recovery(world: World) -> None:
-    node, timings = world.nodes[0], world.timings
-    await world.client.create(PODS, world.namespace, pod("p", spec={"nodeName": node}))
+async def test_n3_to_n9_node_failure_eviction_and_recovery(env: ClusterEnv) -> None:
+    node, timings = env.nodes[0], env.timings
+    await env.client.create(PODS, env.namespace, pod("p", spec={"nodeName": node}))
 
     async def ready_on() -> str:
-        current = await world.client.get(PODS, world.namespace, "p")
+        current = await env.client.get(PODS, env.namespace, "p")
         return str(current["spec"].get("nodeName", "")) if is_ready(current) else ""
 
     async def runs_here() -> bool:
         return await ready_on() == node
 
-    await world.until(runs_here, "the pod runs", 10)
-    nodes, pods = await record(world, NODES), await record(world, PODS)
-    since = await world.now()
-    await world.unplug(node)
+    await env.until(runs_here, "the pod runs", 10)
+    nodes, pods = await record(env, NODES), await record(env, PODS)
+    since = await env.now()
+    await env.unplug(node)
 
     def node_state(current: JsonObject) -> tuple[list[str], str]:
         return list(taints(current)), condition(current, "Ready")["status"]
 
     async def has_state(effects: list[str], status: str) -> bool:
-        return node_state(await node_of(world, node)) == (effects, status)
+        return node_state(await node_of(env, node)) == (effects, status)
 
     async def was_unknown() -> bool:
         return any(node_state(state[node]) == (["NoSchedule"], "Unknown") for state in await nodes())
@@ -309,16 +309,16 @@ async def test_n3_to_n9_node_failure_eviction_and_recovery(world: World) -> None
     async def was_not_ready() -> bool:
         return any(not is_ready(state["p"]) for state in await pods())
 
-    await world.until(was_unknown, "the node is Unknown", timings.lease + 1)
-    await world.until(was_not_ready, "the pod is not Ready", 1)
-    await world.until(lambda: has_state(["NoSchedule", "NoExecute"], "Unknown"), "NoExecute", timings.eviction + 1)
+    await env.until(was_unknown, "the node is Unknown", timings.lease + 1)
+    await env.until(was_not_ready, "the pod is not Ready", 1)
+    await env.until(lambda: has_state(["NoSchedule", "NoExecute"], "Unknown"), "NoExecute", timings.eviction + 1)
 
     async def runs_elsewhere() -> bool:
         return await ready_on() not in ("", node)
 
-    await world.until(runs_elsewhere, "the pod runs elsewhere", timings.toleration + timings.reconcile + 2)
-    assert await world.now() - since >= timings.eviction + timings.toleration - 1
-    assert [event["type"] for event in await events_of(world, "p", "Evicted")] == ["Warning"]
-    await world.plug_in(node)
-    await world.until(lambda: has_state([], "True"), "the node is back", 5)
+    await env.until(runs_elsewhere, "the pod runs elsewhere", timings.toleration + timings.reconcile + 2)
+    assert await env.now() - since >= timings.eviction + timings.toleration - 1
+    assert [event["type"] for event in await events_of(env, "p", "Evicted")] == ["Warning"]
+    await env.plug_in(node)
+    await env.until(lambda: has_state([], "True"), "the node is back", 5)
     assert await ready_on() not in ("", node)

@@ -10,8 +10,8 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS
+from tests.integration.rules.environment import ClusterEnv, MakeEnv, VirtualEnv, condition, events_of, pods_of
 from tests.integration.rules.scheduling import add_node, get_pod, node_of, place, pod_requesting
-from tests.integration.rules.world import MakeWorld, VirtualWorld, World, condition, events_of, pods_of
 from tests.support.objects import pod
 from tests.support.wire import WAIT_TIMEOUT, connected
 
@@ -20,11 +20,11 @@ NO_NODES = "no nodes available to schedule pods"
 NO_MEMORY = "0/1 nodes are available: 1 Insufficient memory."
 
 
-async def scheduler_only(make_world: MakeWorld, **options: Any) -> VirtualWorld:
-    """Create a world with only the scheduler and no nodes."""
-    world = await make_world(**{"nodes": 0, "controllers": "scheduler", **options})
-    assert isinstance(world, VirtualWorld)
-    return world
+async def scheduler_only(make_env: MakeEnv, **options: Any) -> VirtualEnv:
+    """Create an environment with only the scheduler and no nodes."""
+    env = await make_env(**{"nodes": 0, "controllers": "scheduler", **options})
+    assert isinstance(env, VirtualEnv)
+    return env
 
 
 def timestamp_at(seconds: float) -> str:
@@ -34,31 +34,31 @@ def timestamp_at(seconds: float) -> str:
 # Binding during the create request
 
 
-@pytest.mark.everywhere
+@pytest.mark.all_environments
 @pytest.mark.rule("S1")
-async def test_s1_create_response_includes_node(world: World) -> None:
-    created = await world.client.create(PODS, world.namespace, pod_requesting("p", {"memory": "16Ki"}))
+async def test_s1_create_response_includes_node(env: ClusterEnv) -> None:
+    created = await env.client.create(PODS, env.namespace, pod_requesting("p", {"memory": "16Ki"}))
     assert created["spec"]["nodeName"]
     scheduled = condition(created, "PodScheduled")
     assert scheduled["status"] == "True"
-    assert created["metadata"]["creationTimestamp"] <= scheduled["lastTransitionTime"] <= rfc3339(await world.now())
+    assert created["metadata"]["creationTimestamp"] <= scheduled["lastTransitionTime"] <= rfc3339(await env.now())
 
     async def scheduled_events() -> list[JsonObject]:
-        return await events_of(world, "p", "Scheduled")
+        return await events_of(env, "p", "Scheduled")
 
-    (event,) = await world.until(scheduled_events, "a Scheduled event is recorded", world.timings.reconcile)
-    target = f"{world.namespace}/p to {created['spec']['nodeName']}"
+    (event,) = await env.until(scheduled_events, "a Scheduled event is recorded", env.timings.reconcile)
+    target = f"{env.namespace}/p to {created['spec']['nodeName']}"
     assert (event["type"], event["message"]) == ("Normal", f"Successfully assigned {target}")
     assert event["source"] == {"component": "default-scheduler"}
 
 
 @pytest.mark.rule("S1")
-async def test_s1_pods_of_a_deployment_are_bound_when_they_first_appear(world: World) -> None:
+async def test_s1_pods_of_a_deployment_are_bound_when_they_first_appear(env: ClusterEnv) -> None:
     template = {"metadata": {"labels": {"app": "x"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
     spec = {"replicas": 4, "selector": {"matchLabels": {"app": "x"}}, "template": template}
-    async with world.client.watch(PODS, world.namespace) as events:
-        await world.client.create(DEPLOYMENTS, world.namespace, {"metadata": {"name": "d"}, "spec": spec})
-        await world.wait(world.timings.reconcile)
+    async with env.client.watch(PODS, env.namespace) as events:
+        await env.client.create(DEPLOYMENTS, env.namespace, {"metadata": {"name": "d"}, "spec": spec})
+        await env.wait(env.timings.reconcile)
         async with asyncio.timeout(WAIT_TIMEOUT):
             first = [await anext(events) for _ in range(4)]
     assert [event.type for event in first] == ["ADDED"] * 4
@@ -66,45 +66,45 @@ async def test_s1_pods_of_a_deployment_are_bound_when_they_first_appear(world: W
 
 
 @pytest.mark.rule("S1")
-async def test_s1_a_pod_is_stored_once_already_bound(make_world: MakeWorld) -> None:
-    world = await scheduler_only(make_world)
-    await add_node(world, "n")
-    created = await world.client.create(PODS, "default", pod("p"))
-    assert await get_pod(world, "p") == created
+async def test_s1_a_pod_is_stored_once_already_bound(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
+    await add_node(env, "n")
+    created = await env.client.create(PODS, "default", pod("p"))
+    assert await get_pod(env, "p") == created
     assert created["status"]["conditions"] == [{"type": "PodScheduled", "status": "True", "lastTransitionTime": START}]
 
 
 @pytest.mark.rule("S1")
-async def test_s1_dry_run_returns_node_without_reserving_resources(make_world: MakeWorld) -> None:
-    world = await scheduler_only(make_world)
-    await add_node(world, "n")
-    async with connected(world.cluster.port) as wire:
+async def test_s1_dry_run_returns_node_without_reserving_resources(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
+    await add_node(env, "n")
+    async with connected(env.cluster.port) as wire:
         path = "/api/v1/namespaces/default/pods?dryRun=All"
         for _ in range(3):
             response = await wire("POST", path, pod_requesting("p", {"memory": "60Ki"}))
             assert (response.status, response.json()["spec"].get("nodeName")) == (201, "n")
-    await world.wait(5)
-    assert await pods_of(world) == []
-    assert await events_of(world, "p") == []
-    assert await place(world, pod_requesting("p", {"memory": "60Ki"})) == "n"
+    await env.wait(5)
+    assert await pods_of(env) == []
+    assert await events_of(env, "p") == []
+    assert await place(env, pod_requesting("p", {"memory": "60Ki"})) == "n"
 
 
 @pytest.mark.rule("S1")
-async def test_s1_rejected_create_reserves_no_resources(make_world: MakeWorld) -> None:
-    world = await scheduler_only(make_world)
-    await add_node(world, "n")
-    async with connected(world.cluster.port) as wire:
+async def test_s1_rejected_create_reserves_no_resources(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
+    await add_node(env, "n")
+    async with connected(env.cluster.port) as wire:
         path = "/api/v1/namespaces/default/pods"
         assert (await wire("POST", path, pod_requesting("p", {"memory": "60Ki"}))).status == 201
         assert (await wire("POST", path, pod_requesting("p", {"memory": "30Ki"}))).status == 409
-    assert await place(world, pod_requesting("q", {"memory": "40Ki"})) == "n"
+    assert await place(env, pod_requesting("q", {"memory": "40Ki"})) == "n"
 
 
 @pytest.mark.rule("S1")
-async def test_s1_consecutive_creates_do_not_overcommit_memory(make_world: MakeWorld) -> None:
-    world = await scheduler_only(make_world)
-    await add_node(world, "n")
-    placements = [await place(world, pod_requesting(f"p{number}", {"memory": "30Ki"})) for number in range(5)]
+async def test_s1_consecutive_creates_do_not_overcommit_memory(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
+    await add_node(env, "n")
+    placements = [await place(env, pod_requesting(f"p{number}", {"memory": "30Ki"})) for number in range(5)]
     assert placements == ["n", "n", "n", NO_MEMORY, NO_MEMORY]
 
 
@@ -113,46 +113,46 @@ async def test_s1_consecutive_creates_do_not_overcommit_memory(make_world: MakeW
 
 @pytest.mark.rule("S3")
 @pytest.mark.parametrize("target", ["cordoned", "unready", "full", "nowhere"])
-async def test_s3_pod_with_node_name_bypasses_scheduler(make_world: MakeWorld, target: str) -> None:
-    world = await scheduler_only(make_world)
-    await add_node(world, "free")
-    await add_node(world, "cordoned", spec={"unschedulable": True})
-    await add_node(world, "unready", ready="False")
-    await add_node(world, "full", {"memory": "0"})
-    created = await world.client.create(
+async def test_s3_pod_with_node_name_bypasses_scheduler(make_env: MakeEnv, target: str) -> None:
+    env = await scheduler_only(make_env)
+    await add_node(env, "free")
+    await add_node(env, "cordoned", spec={"unschedulable": True})
+    await add_node(env, "unready", ready="False")
+    await add_node(env, "full", {"memory": "0"})
+    created = await env.client.create(
         PODS, "default", pod_requesting("p", nodeName=target, nodeSelector={"no": "such"})
     )
-    await world.wait(10)
+    await env.wait(10)
     assert created["spec"]["nodeName"] == target
     assert created["status"] == {"phase": "Pending", "qosClass": "BestEffort"}
-    assert await get_pod(world, "p") == created
-    assert await events_of(world, "p") == []
+    assert await get_pod(env, "p") == created
+    assert await events_of(env, "p") == []
 
 
 @pytest.mark.rule("S1")
-async def test_s1_pod_for_another_scheduler_is_ignored(make_world: MakeWorld) -> None:
-    world = await scheduler_only(make_world)
-    await add_node(world, "n")
-    created = await world.client.create(PODS, "default", pod_requesting("p", schedulerName="mine"))
-    await world.wait(10)
-    assert await get_pod(world, "p") == created
+async def test_s1_pod_for_another_scheduler_is_ignored(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
+    await add_node(env, "n")
+    created = await env.client.create(PODS, "default", pod_requesting("p", schedulerName="mine"))
+    await env.wait(10)
+    assert await get_pod(env, "p") == created
     assert "nodeName" not in created["spec"]
-    assert await events_of(world, "p") == []
-    assert await place(world, pod_requesting("q", schedulerName="default-scheduler")) == "n"
+    assert await events_of(env, "p") == []
+    assert await place(env, pod_requesting("q", schedulerName="default-scheduler")) == "n"
 
 
 @pytest.mark.rule("S2")
-async def test_s2_gated_pod_is_bound_after_gates_are_removed(make_world: MakeWorld) -> None:
-    world = await scheduler_only(make_world)
-    await add_node(world, "n")
-    await world.client.create(PODS, "default", pod_requesting("p", schedulingGates=[{"name": "a"}]))
-    await world.wait(2.5)
-    gated = await get_pod(world, "p")
+async def test_s2_gated_pod_is_bound_after_gates_are_removed(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
+    await add_node(env, "n")
+    await env.client.create(PODS, "default", pod_requesting("p", schedulingGates=[{"name": "a"}]))
+    await env.wait(2.5)
+    gated = await get_pod(env, "p")
     assert condition(gated, "PodScheduled")["reason"] == "SchedulingGated"
-    assert await events_of(world, "p") == []
-    await world.client.patch(PODS, "default", "p", {"spec": {"schedulingGates": None}})
-    await world.wait(0.5)
-    bound = await get_pod(world, "p")
+    assert await events_of(env, "p") == []
+    await env.client.patch(PODS, "default", "p", {"spec": {"schedulingGates": None}})
+    await env.wait(0.5)
+    bound = await get_pod(env, "p")
     assert bound["spec"]["nodeName"] == "n"
     assert condition(bound, "PodScheduled") == {
         "type": "PodScheduled",
@@ -162,127 +162,127 @@ async def test_s2_gated_pod_is_bound_after_gates_are_removed(make_world: MakeWor
 
 
 @pytest.mark.rule("S2")
-async def test_s2_manual_binding_is_not_overridden(make_world: MakeWorld) -> None:
-    world = await scheduler_only(make_world)
-    await add_node(world, "n", {"memory": "0"})
-    assert await place(world, pod_requesting("p")) == NO_MEMORY
+async def test_s2_manual_binding_is_not_overridden(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
+    await add_node(env, "n", {"memory": "0"})
+    assert await place(env, pod_requesting("p")) == NO_MEMORY
     binding = {"metadata": {"name": "p"}, "target": {"kind": "Node", "name": "elsewhere"}}
-    await world.client.create(PODS, "default", binding, subresource="binding", name="p")
-    await add_node(world, "free")
-    await world.wait(5)
-    assert await node_of(world, "p") == "elsewhere"
+    await env.client.create(PODS, "default", binding, subresource="binding", name="p")
+    await add_node(env, "free")
+    await env.wait(5)
+    assert await node_of(env, "p") == "elsewhere"
 
 
 @pytest.mark.rule("S4")
-async def test_s4_bound_pod_stays_when_node_is_cordoned_or_deleted(make_world: MakeWorld) -> None:
-    world = await scheduler_only(make_world)
-    await add_node(world, "a")
-    assert await place(world, pod_requesting("p")) == "a"
-    await add_node(world, "b")
-    await world.client.patch(NODES, "", "a", {"spec": {"unschedulable": True}})
-    await world.wait(5)
-    assert await node_of(world, "p") == "a"
-    await world.client.delete(NODES, "", "a")
-    await world.wait(5)
-    assert await node_of(world, "p") == "a"
-    assert await place(world, pod_requesting("q")) == "b"
+async def test_s4_bound_pod_stays_when_node_is_cordoned_or_deleted(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
+    await add_node(env, "a")
+    assert await place(env, pod_requesting("p")) == "a"
+    await add_node(env, "b")
+    await env.client.patch(NODES, "", "a", {"spec": {"unschedulable": True}})
+    await env.wait(5)
+    assert await node_of(env, "p") == "a"
+    await env.client.delete(NODES, "", "a")
+    await env.wait(5)
+    assert await node_of(env, "p") == "a"
+    assert await place(env, pod_requesting("q")) == "b"
 
 
 # Retries
 
 
-@pytest.mark.everywhere
+@pytest.mark.all_environments
 @pytest.mark.rule("S2", "S6")
-async def test_s2_pending_pod_is_bound_once_a_node_fits(world: World) -> None:
-    label = world.namespace
-    await world.client.create(PODS, world.namespace, pod_requesting("p", nodeSelector={"wanted": label}))
-    await world.wait(2 * world.timings.reconcile)
-    assert await node_of(world, "p") == ""
-    await world.client.patch(NODES, "", world.nodes[1], {"metadata": {"labels": {"wanted": label}}})
+async def test_s2_pending_pod_is_bound_once_a_node_fits(env: ClusterEnv) -> None:
+    label = env.namespace
+    await env.client.create(PODS, env.namespace, pod_requesting("p", nodeSelector={"wanted": label}))
+    await env.wait(2 * env.timings.reconcile)
+    assert await node_of(env, "p") == ""
+    await env.client.patch(NODES, "", env.nodes[1], {"metadata": {"labels": {"wanted": label}}})
 
     async def bound() -> str:
-        return await node_of(world, "p")
+        return await node_of(env, "p")
 
-    assert await world.until(bound, "the pod is bound", world.timings.reconcile) == world.nodes[1]
+    assert await env.until(bound, "the pod is bound", env.timings.reconcile) == env.nodes[1]
 
 
 @pytest.mark.rule("S2")
 @pytest.mark.parametrize(("interval", "bound_after"), [(1.0, 5.0), (3.0, 6.0)])
 async def test_s2_pending_pods_are_retried_every_reconcile_interval(
-    make_world: MakeWorld, interval: float, bound_after: float
+    make_env: MakeEnv, interval: float, bound_after: float
 ) -> None:
-    world = await scheduler_only(make_world, reconcile_interval=interval)
-    await world.client.create(PODS, "default", pod("p"))
-    await world.wait(4.5)
-    await add_node(world, "n")
-    await world.wait(bound_after - 4.5 - 0.01)
-    assert await node_of(world, "p") == ""
-    await world.wait(0.01)
-    bound = await get_pod(world, "p")
+    env = await scheduler_only(make_env, reconcile_interval=interval)
+    await env.client.create(PODS, "default", pod("p"))
+    await env.wait(4.5)
+    await add_node(env, "n")
+    await env.wait(bound_after - 4.5 - 0.01)
+    assert await node_of(env, "p") == ""
+    await env.wait(0.01)
+    bound = await get_pod(env, "p")
     assert bound["spec"]["nodeName"] == "n"
     assert condition(bound, "PodScheduled")["lastTransitionTime"] == timestamp_at(bound_after)
 
 
 @pytest.mark.rule("S2", "S23")
-async def test_s2_each_retry_increments_event_count(make_world: MakeWorld) -> None:
-    world = await scheduler_only(make_world)
-    await world.client.create(PODS, "default", pod("p"))
+async def test_s2_each_retry_increments_event_count(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
+    await env.client.create(PODS, "default", pod("p"))
     for seconds in range(1, 20):
-        await world.wait(1)
-        (event,) = await events_of(world, "p", "FailedScheduling")
+        await env.wait(1)
+        (event,) = await events_of(env, "p", "FailedScheduling")
         assert event["lastTimestamp"] == timestamp_at(seconds)
         assert event["firstTimestamp"] == START
         assert event["count"] in (seconds + 1, seconds + 2)
 
 
 @pytest.mark.rule("S2")
-async def test_s2_oldest_pending_pod_is_scheduled_first(make_world: MakeWorld) -> None:
-    world = await scheduler_only(make_world)
+async def test_s2_oldest_pending_pod_is_scheduled_first(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
     for name in ("z", "y", "x"):
-        await world.client.create(PODS, "default", pod_requesting(name, {"memory": "60Ki"}))
-        await world.wait(1)
-    await add_node(world, "n")
-    await world.wait(1)
-    assert [await node_of(world, name) for name in ("x", "y", "z")] == ["", "", "n"]
-    await world.client.delete(PODS, "default", "z", options={"gracePeriodSeconds": 0})
-    await world.wait(1)
-    assert [await node_of(world, name) for name in ("x", "y")] == ["", "n"]
+        await env.client.create(PODS, "default", pod_requesting(name, {"memory": "60Ki"}))
+        await env.wait(1)
+    await add_node(env, "n")
+    await env.wait(1)
+    assert [await node_of(env, name) for name in ("x", "y", "z")] == ["", "", "n"]
+    await env.client.delete(PODS, "default", "z", options={"gracePeriodSeconds": 0})
+    await env.wait(1)
+    assert [await node_of(env, name) for name in ("x", "y")] == ["", "n"]
 
 
 @pytest.mark.rule("S2")
-async def test_s2_recreated_pod_gets_new_condition_and_event(make_world: MakeWorld) -> None:
-    world = await scheduler_only(make_world)
-    await add_node(world, "n")
-    assert await place(world, pod_requesting("p", {"memory": "200Ki"})) == NO_MEMORY
-    await world.wait(3)
-    await world.client.delete(PODS, "default", "p")
-    recreated = await world.client.create(PODS, "default", pod_requesting("p", {"memory": "300Ki"}))
-    await world.wait(3)
-    assert condition(await get_pod(world, "p"), "PodScheduled")["lastTransitionTime"] == timestamp_at(3)
-    by_uid = {event["involvedObject"]["uid"]: event["lastTimestamp"] for event in await events_of(world, "p")}
+async def test_s2_recreated_pod_gets_new_condition_and_event(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
+    await add_node(env, "n")
+    assert await place(env, pod_requesting("p", {"memory": "200Ki"})) == NO_MEMORY
+    await env.wait(3)
+    await env.client.delete(PODS, "default", "p")
+    recreated = await env.client.create(PODS, "default", pod_requesting("p", {"memory": "300Ki"}))
+    await env.wait(3)
+    assert condition(await get_pod(env, "p"), "PodScheduled")["lastTransitionTime"] == timestamp_at(3)
+    by_uid = {event["involvedObject"]["uid"]: event["lastTimestamp"] for event in await events_of(env, "p")}
     assert len(by_uid) == 2
     assert by_uid[recreated["metadata"]["uid"]] == timestamp_at(6)
 
 
 @pytest.mark.rule("S2")
-async def test_s2_bound_pods_cause_no_further_writes(make_world: MakeWorld) -> None:
-    world = await scheduler_only(make_world)
-    await add_node(world, "n")
-    await place(world, pod_requesting("p"))
-    await world.wait(2)
-    before = (await world.client.list(PODS)).resource_version
-    await world.wait(100)
-    assert (await world.client.list(PODS)).resource_version == before
+async def test_s2_bound_pods_cause_no_further_writes(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
+    await add_node(env, "n")
+    await place(env, pod_requesting("p"))
+    await env.wait(2)
+    before = (await env.client.list(PODS)).resource_version
+    await env.wait(100)
+    assert (await env.client.list(PODS)).resource_version == before
 
 
 # Unschedulable pods
 
 
 @pytest.mark.rule("S22")
-async def test_s22_a_pod_that_fits_nowhere_stays_pending_and_unschedulable(make_world: MakeWorld) -> None:
-    world = await scheduler_only(make_world)
-    await add_node(world, "n")
-    created = await world.client.create(PODS, "default", pod_requesting("p", {"memory": "200Ki"}))
+async def test_s22_a_pod_that_fits_nowhere_stays_pending_and_unschedulable(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
+    await add_node(env, "n")
+    created = await env.client.create(PODS, "default", pod_requesting("p", {"memory": "200Ki"}))
     assert "nodeName" not in created["spec"]
     assert created["status"] == {
         "phase": "Pending",
@@ -298,23 +298,23 @@ async def test_s22_a_pod_that_fits_nowhere_stays_pending_and_unschedulable(make_
             }
         ],
     }
-    await world.wait(10)
-    assert await get_pod(world, "p") == created
+    await env.wait(10)
+    assert await get_pod(env, "p") == created
 
 
 @pytest.mark.rule("S22")
-async def test_s22_transition_time_changes_only_with_status(make_world: MakeWorld) -> None:
-    world = await scheduler_only(make_world)
-    await place(world, pod("p"))
-    await world.wait(3)
-    await add_node(world, "a", ready="Unknown")
-    await world.wait(3)
-    waiting = condition(await get_pod(world, "p"), "PodScheduled")
+async def test_s22_transition_time_changes_only_with_status(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
+    await place(env, pod("p"))
+    await env.wait(3)
+    await add_node(env, "a", ready="Unknown")
+    await env.wait(3)
+    waiting = condition(await get_pod(env, "p"), "PodScheduled")
     assert waiting["message"] == "0/1 nodes are available: 1 node(s) were not ready."
     assert waiting["lastTransitionTime"] == START
-    await add_node(world, "b")
-    await world.wait(3)
-    assert condition(await get_pod(world, "p"), "PodScheduled") == {
+    await add_node(env, "b")
+    await env.wait(3)
+    assert condition(await get_pod(env, "p"), "PodScheduled") == {
         "type": "PodScheduled",
         "status": "True",
         "lastTransitionTime": timestamp_at(7),
@@ -322,19 +322,19 @@ async def test_s22_transition_time_changes_only_with_status(make_world: MakeWorl
 
 
 @pytest.mark.rule("S23")
-async def test_s23_failed_scheduling_event_matches_kube_scheduler(make_world: MakeWorld) -> None:
-    world = await scheduler_only(make_world)
+async def test_s23_failed_scheduling_event_matches_kube_scheduler(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
     psram = {"memory": "300Ki", "esp32.io/psram": "2Mi"}
-    await add_node(world, "small", psram, labels={"board": "s3"})
-    await add_node(world, "other", labels={"board": "c3"})
+    await add_node(env, "small", psram, labels={"board": "s3"})
+    await add_node(env, "other", labels={"board": "c3"})
     manifest = pod_requesting("oversized-pod", {"esp32.io/psram": "8Mi"}, nodeSelector={"board": "s3"})
     message = (
         "0/2 nodes are available: 1 Insufficient esp32.io/psram, 1 node(s) didn't match Pod's node affinity/selector."
     )
-    created = await world.client.create(PODS, "default", manifest)
+    created = await env.client.create(PODS, "default", manifest)
     assert condition(created, "PodScheduled")["message"] == message
-    await world.cluster.settle()
-    (event,) = await events_of(world, "oversized-pod")
+    await env.cluster.settle()
+    (event,) = await events_of(env, "oversized-pod")
     involved = {"kind": "Pod", "apiVersion": "v1", "namespace": "default", "name": "oversized-pod"}
     assert involved.items() <= event["involvedObject"].items()
     assert event["involvedObject"]["uid"] == created["metadata"]["uid"]
@@ -350,15 +350,15 @@ async def test_s23_failed_scheduling_event_matches_kube_scheduler(make_world: Ma
 
 
 @pytest.mark.rule("S23")
-async def test_s23_events_are_aggregated_by_message(make_world: MakeWorld) -> None:
-    world = await scheduler_only(make_world)
-    await place(world, pod("p"))
-    await world.wait(5)
-    await add_node(world, "n", {"memory": "0"})
-    await world.wait(5)
-    await world.client.delete(NODES, "", "n")
-    await world.wait(5)
-    events = {event["message"]: event for event in (await world.client.list(EVENTS)).items}
+async def test_s23_events_are_aggregated_by_message(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
+    await place(env, pod("p"))
+    await env.wait(5)
+    await add_node(env, "n", {"memory": "0"})
+    await env.wait(5)
+    await env.client.delete(NODES, "", "n")
+    await env.wait(5)
+    events = {event["message"]: event for event in (await env.client.list(EVENTS)).items}
     assert sorted(events) == [NO_MEMORY, NO_NODES]
     assert (events[NO_MEMORY]["firstTimestamp"], events[NO_MEMORY]["lastTimestamp"]) == (
         timestamp_at(6),
@@ -369,15 +369,15 @@ async def test_s23_events_are_aggregated_by_message(make_world: MakeWorld) -> No
 
 
 @pytest.mark.rule("S23")
-async def test_s23_reasons_are_sorted_with_their_counts(make_world: MakeWorld) -> None:
-    world = await scheduler_only(make_world)
+async def test_s23_reasons_are_sorted_with_their_counts(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
     for number in range(10):
-        await add_node(world, f"full-{number}", {"memory": "0"}, labels={"kind": "mine"})
+        await add_node(env, f"full-{number}", {"memory": "0"}, labels={"kind": "mine"})
     for number in range(2):
-        await add_node(world, f"cordoned-{number}", spec={"unschedulable": True})
-    await add_node(world, "unready", ready="Unknown")
-    await add_node(world, "wrong", labels={"kind": "other"})
-    assert await place(world, pod_requesting("p", nodeSelector={"kind": "mine"})) == (
+        await add_node(env, f"cordoned-{number}", spec={"unschedulable": True})
+    await add_node(env, "unready", ready="Unknown")
+    await add_node(env, "wrong", labels={"kind": "other"})
+    assert await place(env, pod_requesting("p", nodeSelector={"kind": "mine"})) == (
         "0/14 nodes are available: 1 node(s) didn't match Pod's node affinity/selector, 1 node(s) were not ready, "
         "10 Insufficient memory, 2 node(s) were unschedulable."
     )

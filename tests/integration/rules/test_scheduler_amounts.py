@@ -14,6 +14,7 @@ from kube32_sim.client import NODES, PODS
 from kube32_sim.kestrel.filters import evaluate
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler.kube32 import node_resources, pod_request
+from tests.integration.rules.environment import ClusterEnv, MakeEnv, condition, events_of, is_ready
 from tests.integration.rules.scheduling import (
     NODE_RESOURCES,
     add_node,
@@ -27,16 +28,15 @@ from tests.integration.rules.scheduling import (
     report,
     try_schedule,
 )
-from tests.integration.rules.world import MakeWorld, World, condition, events_of, is_ready
 from tests.support.objects import node
 
 MISMATCH = "node(s) didn't match Pod's node affinity/selector"
 
 
 @pytest_asyncio.fixture
-async def empty_world(make_world: MakeWorld) -> World:
-    """Provide a world with only the scheduler and no nodes."""
-    return await make_world(nodes=0, controllers="scheduler")
+async def empty_env(make_env: MakeEnv) -> ClusterEnv:
+    """Provide an environment with only the scheduler and no nodes."""
+    return await make_env(nodes=0, controllers="scheduler")
 
 
 # Quantities
@@ -60,13 +60,13 @@ async def empty_world(make_world: MakeWorld) -> World:
         ("7Ei", 7 << 60),
     ],
 )
-async def test_s13_quantities_use_kubernetes_suffixes(empty_world: World, text: str, value: int) -> None:
-    await add_node(empty_world, "n", {"memory": str(value)})
-    assert await try_schedule(empty_world, pod_requesting("p", {"memory": text})) == "n"
-    await report(empty_world, "n", allocatable={"memory": str(value - 1)})
-    assert await try_schedule(empty_world, pod_requesting("p", {"memory": text})) == "Insufficient memory"
-    await report(empty_world, "n", allocatable={"memory": text})
-    await assert_free(empty_world, "memory", value)
+async def test_s13_quantities_use_kubernetes_suffixes(empty_env: ClusterEnv, text: str, value: int) -> None:
+    await add_node(empty_env, "n", {"memory": str(value)})
+    assert await try_schedule(empty_env, pod_requesting("p", {"memory": text})) == "n"
+    await report(empty_env, "n", allocatable={"memory": str(value - 1)})
+    assert await try_schedule(empty_env, pod_requesting("p", {"memory": text})) == "Insufficient memory"
+    await report(empty_env, "n", allocatable={"memory": text})
+    await assert_free(empty_env, "memory", value)
 
 
 @pytest.mark.rule("S14")
@@ -82,111 +82,111 @@ async def test_s14_unknown_suffix_counts_as_zero() -> None:
 
 @pytest.mark.rule("S14")
 @pytest.mark.parametrize("text", ["12Foo", "12ki", "1KiB", "many"])
-async def test_s14_api_rejects_invalid_quantity(empty_world: World, text: str) -> None:
+async def test_s14_api_rejects_invalid_quantity(empty_env: ClusterEnv, text: str) -> None:
     with pytest.raises(ApiError) as caught:
-        await empty_world.client.create(PODS, "default", pod_requesting("p", {"memory": text}))
+        await empty_env.client.create(PODS, "default", pod_requesting("p", {"memory": text}))
     assert caught.value.code == 400
     assert "quantit" in caught.value.message
 
 
 @pytest.mark.rule("S15")
-async def test_s15_allocatable_defaults_to_capacity(empty_world: World) -> None:
-    await add_node(empty_world, "n", None, capacity={"memory": "100Ki", "esp32.io/gpio": "4"})
-    await assert_free(empty_world, "memory", 100, "Ki")
-    await assert_free(empty_world, "esp32.io/gpio", 4)
-    await report(empty_world, "n", allocatable={"memory": "50Ki"})
-    await assert_free(empty_world, "memory", 50, "Ki")
+async def test_s15_allocatable_defaults_to_capacity(empty_env: ClusterEnv) -> None:
+    await add_node(empty_env, "n", None, capacity={"memory": "100Ki", "esp32.io/gpio": "4"})
+    await assert_free(empty_env, "memory", 100, "Ki")
+    await assert_free(empty_env, "esp32.io/gpio", 4)
+    await report(empty_env, "n", allocatable={"memory": "50Ki"})
+    await assert_free(empty_env, "memory", 50, "Ki")
 
 
 # Pods not yet reflected in the node's status
 
 
 @pytest.mark.rule("S16")
-async def test_s16_only_unreported_pods_are_subtracted(empty_world: World) -> None:
-    await add_node(empty_world, "n")
-    assert await place(empty_world, pod_requesting("p", {"memory": "60Ki", "esp32.io/gpio": "6"})) == "n"
-    await report(empty_world, "n", allocatable={"memory": "90Ki"})
-    await assert_free(empty_world, "memory", 30, "Ki")  # a node report never includes a Pending pod
-    await patch_pod_status(empty_world, "p", phase="Running")
-    await assert_free(empty_world, "memory", 30, "Ki")  # the report predates the pod's start
-    await assert_free(empty_world, "esp32.io/gpio", 4)
-    await report(empty_world, "n", allocatable={"memory": "40Ki", "esp32.io/gpio": "4"})
-    await assert_free(empty_world, "memory", 40, "Ki")  # the report now includes the pod
-    await assert_free(empty_world, "esp32.io/gpio", 4)
-    await empty_world.client.patch(PODS, "default", "p", {"metadata": {"labels": {"a": "b"}}})
+async def test_s16_only_unreported_pods_are_subtracted(empty_env: ClusterEnv) -> None:
+    await add_node(empty_env, "n")
+    assert await place(empty_env, pod_requesting("p", {"memory": "60Ki", "esp32.io/gpio": "6"})) == "n"
+    await report(empty_env, "n", allocatable={"memory": "90Ki"})
+    await assert_free(empty_env, "memory", 30, "Ki")  # a node report never includes a Pending pod
+    await patch_pod_status(empty_env, "p", phase="Running")
+    await assert_free(empty_env, "memory", 30, "Ki")  # the report predates the pod's start
+    await assert_free(empty_env, "esp32.io/gpio", 4)
+    await report(empty_env, "n", allocatable={"memory": "40Ki", "esp32.io/gpio": "4"})
+    await assert_free(empty_env, "memory", 40, "Ki")  # the report now includes the pod
+    await assert_free(empty_env, "esp32.io/gpio", 4)
+    await empty_env.client.patch(PODS, "default", "p", {"metadata": {"labels": {"a": "b"}}})
     assert (
-        await try_schedule(empty_world, pod_requesting("q")) == "Insufficient memory"
+        await try_schedule(empty_env, pod_requesting("q")) == "Insufficient memory"
     )  # the pod is newer again: 40Ki - 60Ki
-    await report(empty_world, "n", allocatable={"memory": "41Ki"})
-    await assert_free(empty_world, "memory", 41, "Ki")
+    await report(empty_env, "n", allocatable={"memory": "41Ki"})
+    await assert_free(empty_env, "memory", 41, "Ki")
 
 
 @pytest.mark.rule("S16")
-async def test_s16_unchanged_node_report_still_counts_as_newer(empty_world: World) -> None:
-    await add_node(empty_world, "n")
-    assert await place(empty_world, pod_requesting("p", {"memory": "60Ki"})) == "n"
-    await patch_pod_status(empty_world, "p", phase="Running")
-    await assert_free(empty_world, "memory", 40, "Ki")
-    before = await empty_world.client.get(NODES, "", "n")
-    after = await empty_world.client.update(NODES, "", before, subresource="status")
+async def test_s16_unchanged_node_report_still_counts_as_newer(empty_env: ClusterEnv) -> None:
+    await add_node(empty_env, "n")
+    assert await place(empty_env, pod_requesting("p", {"memory": "60Ki"})) == "n"
+    await patch_pod_status(empty_env, "p", phase="Running")
+    await assert_free(empty_env, "memory", 40, "Ki")
+    before = await empty_env.client.get(NODES, "", "n")
+    after = await empty_env.client.update(NODES, "", before, subresource="status")
     assert int(after["metadata"]["resourceVersion"]) > int(before["metadata"]["resourceVersion"])
-    await assert_free(empty_world, "memory", 100, "Ki")
-    same = await empty_world.client.patch(NODES, "", "n", {"metadata": {"labels": {}}})
+    await assert_free(empty_env, "memory", 100, "Ki")
+    same = await empty_env.client.patch(NODES, "", "n", {"metadata": {"labels": {}}})
     assert same == after, "only status reports force a new revision"
 
 
 @pytest.mark.rule("S16")
 @pytest.mark.parametrize("kind", ["containerStatuses", "initContainerStatuses"])
-async def test_s16_crash_looping_pod_is_always_subtracted(empty_world: World, kind: str) -> None:
-    await add_node(empty_world, "n")
-    assert await place(empty_world, pod_requesting("p", {"memory": "60Ki"})) == "n"
+async def test_s16_crash_looping_pod_is_always_subtracted(empty_env: ClusterEnv, kind: str) -> None:
+    await add_node(empty_env, "n")
+    assert await place(empty_env, pod_requesting("p", {"memory": "60Ki"})) == "n"
     waiting = {"name": "c", "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "restartCount": 1}
     common = {"ready": False, "image": "i", "imageID": "i"}
-    await patch_pod_status(empty_world, "p", phase="Running", **{kind: [{**waiting, **common}]})
-    await report(empty_world, "n", allocatable={"memory": "99Ki"})
-    await assert_free(empty_world, "memory", 39, "Ki")
+    await patch_pod_status(empty_env, "p", phase="Running", **{kind: [{**waiting, **common}]})
+    await report(empty_env, "n", allocatable={"memory": "99Ki"})
+    await assert_free(empty_env, "memory", 39, "Ki")
     running = {**waiting, "state": {"running": {"startedAt": "2026-01-01T00:00:00Z"}}}
-    await patch_pod_status(empty_world, "p", **{kind: [{**running, **common}]})
-    await report(empty_world, "n", allocatable={"memory": "38Ki"})
-    await assert_free(empty_world, "memory", 38, "Ki")
+    await patch_pod_status(empty_env, "p", **{kind: [{**running, **common}]})
+    await report(empty_env, "n", allocatable={"memory": "38Ki"})
+    await assert_free(empty_env, "memory", 38, "Ki")
 
 
 @pytest.mark.rule("S16")
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
-async def test_s16_finished_pods_use_no_resources(empty_world: World, phase: str) -> None:
-    await add_node(empty_world, "n")
-    assert await place(empty_world, pod_requesting("p", {"memory": "60Ki"})) == "n"
-    await patch_pod_status(empty_world, "p", phase=phase)
-    await assert_free(empty_world, "memory", 100, "Ki")
+async def test_s16_finished_pods_use_no_resources(empty_env: ClusterEnv, phase: str) -> None:
+    await add_node(empty_env, "n")
+    assert await place(empty_env, pod_requesting("p", {"memory": "60Ki"})) == "n"
+    await patch_pod_status(empty_env, "p", phase=phase)
+    await assert_free(empty_env, "memory", 100, "Ki")
 
 
 @pytest.mark.rule("S16")
-async def test_s16_prebound_pod_counts_once_its_node_exists(empty_world: World) -> None:
-    await place(empty_world, pod_requesting("p", {"memory": "60Ki"}, nodeName="n"))
-    await add_node(empty_world, "n")
-    await assert_free(empty_world, "memory", 40, "Ki")
-    await empty_world.client.delete(NODES, "", "n")
-    await add_node(empty_world, "n")
-    await assert_free(empty_world, "memory", 40, "Ki")
-    await empty_world.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
-    await assert_free(empty_world, "memory", 100, "Ki")
+async def test_s16_prebound_pod_counts_once_its_node_exists(empty_env: ClusterEnv) -> None:
+    await place(empty_env, pod_requesting("p", {"memory": "60Ki"}, nodeName="n"))
+    await add_node(empty_env, "n")
+    await assert_free(empty_env, "memory", 40, "Ki")
+    await empty_env.client.delete(NODES, "", "n")
+    await add_node(empty_env, "n")
+    await assert_free(empty_env, "memory", 40, "Ki")
+    await empty_env.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
+    await assert_free(empty_env, "memory", 100, "Ki")
 
 
 @pytest.mark.rule("S16")
-async def test_s16_kubelet_and_scheduler_do_not_double_count_pod(world: World) -> None:
-    selector = {"kubernetes.io/hostname": world.nodes[0]}
+async def test_s16_kubelet_and_scheduler_do_not_double_count_pod(env: ClusterEnv) -> None:
+    selector = {"kubernetes.io/hostname": env.nodes[0]}
     manifest = pod_requesting("p", {"memory": "60Ki"}, nodeSelector=selector)
-    before = (await world.client.get(NODES, "", world.nodes[0]))["status"]["allocatable"]["memory"]
-    assert await place(world, manifest) == world.nodes[0]
-    await world.wait(30)
-    assert is_ready(await get_pod(world, "p"))
-    after = (await world.client.get(NODES, "", world.nodes[0]))["status"]["allocatable"]["memory"]
+    before = (await env.client.get(NODES, "", env.nodes[0]))["status"]["allocatable"]["memory"]
+    assert await place(env, manifest) == env.nodes[0]
+    await env.wait(30)
+    assert is_ready(await get_pod(env, "p"))
+    after = (await env.client.get(NODES, "", env.nodes[0]))["status"]["allocatable"]["memory"]
     left = int(before.removesuffix("Ki")) - 60
     assert after == f"{left}Ki"
-    assert await place(world, pod_requesting("more", {"memory": f"{left + 1}Ki"}, nodeSelector=selector)) == (
+    assert await place(env, pod_requesting("more", {"memory": f"{left + 1}Ki"}, nodeSelector=selector)) == (
         f"0/2 nodes are available: 1 Insufficient memory, 1 {MISMATCH}."
     )
-    assert await place(world, pod_requesting("fits", {"memory": f"{left}Ki"}, nodeSelector=selector)) == world.nodes[0]
+    assert await place(env, pod_requesting("fits", {"memory": f"{left}Ki"}, nodeSelector=selector)) == env.nodes[0]
 
 
 @pytest.mark.rule("S24")
@@ -194,16 +194,16 @@ async def test_s16_kubelet_and_scheduler_do_not_double_count_pod(world: World) -
     "change", [{"metadata": {"labels": {"a": "b"}}}, {"spec": {"taints": [{"key": "a", "effect": "NoSchedule"}]}}]
 )
 async def test_s24_node_label_or_taint_hides_started_pod_until_next_report(
-    empty_world: World, change: Mapping[str, Any]
+    empty_env: ClusterEnv, change: Mapping[str, Any]
 ) -> None:
-    await add_node(empty_world, "n")
-    assert await place(empty_world, pod_requesting("p", {"memory": "60Ki"})) == "n"
-    await patch_pod_status(empty_world, "p", phase="Running")
-    await assert_free(empty_world, "memory", 40, "Ki")
-    await empty_world.client.patch(NODES, "", "n", dict(change))
-    await assert_free(empty_world, "memory", 100, "Ki")  # the node is now newer despite no new report
-    await report(empty_world, "n", allocatable={"memory": "40Ki"})
-    await assert_free(empty_world, "memory", 40, "Ki")
+    await add_node(empty_env, "n")
+    assert await place(empty_env, pod_requesting("p", {"memory": "60Ki"})) == "n"
+    await patch_pod_status(empty_env, "p", phase="Running")
+    await assert_free(empty_env, "memory", 40, "Ki")
+    await empty_env.client.patch(NODES, "", "n", dict(change))
+    await assert_free(empty_env, "memory", 100, "Ki")  # the node is now newer despite no new report
+    await report(empty_env, "n", allocatable={"memory": "40Ki"})
+    await assert_free(empty_env, "memory", 40, "Ki")
 
 
 # Scoring
@@ -220,12 +220,12 @@ async def test_s24_node_label_or_taint_hides_started_pod_until_next_report(
     ],
 )
 async def test_s19_node_with_most_free_memory_and_gpios_wins(
-    empty_world: World, left: tuple[str, str], right: tuple[str, str], winner: str
+    empty_env: ClusterEnv, left: tuple[str, str], right: tuple[str, str], winner: str
 ) -> None:
     capacity = {"memory": "200Ki", "esp32.io/gpio": "100"}
     for name, (memory, pins) in (("a", left), ("b", right)):
-        await add_node(empty_world, name, {"memory": memory, "esp32.io/gpio": pins}, capacity=capacity)
-    assert await place(empty_world, pod_requesting("p", {"memory": "20Ki", "esp32.io/gpio": "2"})) == winner
+        await add_node(empty_env, name, {"memory": memory, "esp32.io/gpio": pins}, capacity=capacity)
+    assert await place(empty_env, pod_requesting("p", {"memory": "20Ki", "esp32.io/gpio": "2"})) == winner
 
 
 @pytest.mark.rule("S19")
@@ -254,19 +254,19 @@ async def test_s19_score_uses_integer_percentages_and_handles_zero_capacity(
 
 
 @pytest.mark.rule("S19")
-async def test_s19_score_includes_unreported_pods(empty_world: World) -> None:
+async def test_s19_score_includes_unreported_pods(empty_env: ClusterEnv) -> None:
     for name in ("a", "b"):
-        await add_node(empty_world, name)
-    placements = [await place(empty_world, pod_requesting(f"p{number}", {"memory": "10Ki"})) for number in range(6)]
+        await add_node(empty_env, name)
+    placements = [await place(empty_env, pod_requesting(f"p{number}", {"memory": "10Ki"})) for number in range(6)]
     assert placements == ["a", "b"] * 3
 
 
 @pytest.mark.rule("S21")
-async def test_s21_ties_are_broken_by_node_name(empty_world: World) -> None:
+async def test_s21_ties_are_broken_by_node_name(empty_env: ClusterEnv) -> None:
     for name in ("esp32-9", "esp32-10", "b", "a.b", "c"):
-        await add_node(empty_world, name)
-    placements = [await place(empty_world, pod_requesting(f"p{number}")) for number in range(5)]
+        await add_node(empty_env, name)
+    placements = [await place(empty_env, pod_requesting(f"p{number}")) for number in range(5)]
     assert placements == ["a.b", "b", "c", "esp32-10", "esp32-9"]
-    assert [await node_of(empty_world, f"p{number}") for number in range(5)] == placements
-    assert condition(await get_pod(empty_world, "p0"), "PodScheduled")["status"] == "True"
-    assert await events_of(empty_world, "p0", "FailedScheduling") == []
+    assert [await node_of(empty_env, f"p{number}") for number in range(5)] == placements
+    assert condition(await get_pod(empty_env, "p0"), "PodScheduled")["status"] == "True"
+    assert await events_of(empty_env, "p0", "FailedScheduling") == []

@@ -7,7 +7,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, JOBS
-from tests.integration.rules.world import World, pods_of
+from tests.integration.rules.environment import ClusterEnv, pods_of
 from tests.support import objects
 
 RUN_SECONDS, EXIT_CODE = "sim.kube32.io/run-seconds", "sim.kube32.io/exit-code"
@@ -41,27 +41,27 @@ def job(
     return objects.job(name, pod_template, **spec)
 
 
-async def get_daemonset(world: World, name: str = "agent") -> JsonObject:
-    return await world.client.get(DAEMONSETS, world.namespace, name)
+async def get_daemonset(env: ClusterEnv, name: str = "agent") -> JsonObject:
+    return await env.client.get(DAEMONSETS, env.namespace, name)
 
 
-async def get_job(world: World, name: str = "sum") -> JsonObject:
-    return await world.client.get(JOBS, world.namespace, name)
+async def get_job(env: ClusterEnv, name: str = "sum") -> JsonObject:
+    return await env.client.get(JOBS, env.namespace, name)
 
 
-async def owned_pods(world: World, owner: JsonObject) -> list[JsonObject]:
+async def owned_pods(env: ClusterEnv, owner: JsonObject) -> list[JsonObject]:
     """Return the pods that have an owner reference to `owner`."""
     uid = owner["metadata"]["uid"]
     return [
         pod
-        for pod in await pods_of(world)
+        for pod in await pods_of(env)
         if any(ref["uid"] == uid for ref in pod["metadata"].get("ownerReferences") or ())
     ]
 
 
-async def by_node(world: World, owner: JsonObject) -> dict[str, JsonObject]:
+async def by_node(env: ClusterEnv, owner: JsonObject) -> dict[str, JsonObject]:
     """Map each node to the owner's pod on it, asserting that there is at most one."""
-    pods = [pod for pod in await owned_pods(world, owner) if pod["spec"].get("nodeName")]
+    pods = [pod for pod in await owned_pods(env, owner) if pod["spec"].get("nodeName")]
     pods_by_node = {pod["spec"]["nodeName"]: pod for pod in pods}
     assert len(pods_by_node) == len(pods), [(pod["metadata"]["name"], pod["spec"]["nodeName"]) for pod in pods]
     return pods_by_node

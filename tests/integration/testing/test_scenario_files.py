@@ -226,7 +226,7 @@ def test_invalid_cluster_option_is_rejected(cluster: dict[str, Any], message: st
         ("", "no scenarios found"),
         ("[1]", "document 1: must be an object"),
         ("a: [", "document 1: "),
-        ("{apiVersion: v1, kind: Pod}", "document 1: apiVersion and kind: sim.kube32.io/v1alpha1 and Scenario"),
+        ("{apiVersion: v1, kind: Pod}", "document 1: apiVersion and kind: must be sim.kube32.io/v1alpha1 and Scenario"),
         ("{OWN, spec: 1}", "document 1: spec: must be an object"),
         (
             "{OWN, spce: 1}",

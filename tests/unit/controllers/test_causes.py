@@ -39,7 +39,7 @@ def test_cause_does_not_affect_action_equality():
 
 def test_scale_up_cause_references_deployment_revision():
     first, *others = causes(reconcile_deployment(make_deployment(3), [], NOW), Create)
-    assert (first.by, first.reason, first.about) == ("deployment-controller", "ScaledUp", WEB)
+    assert (first.controller, first.reason, first.trigger) == ("deployment-controller", "ScaledUp", WEB)
     assert first.message == "Deployment web wants 3 pods and has 0"
     assert others == [first, first]
 
@@ -73,12 +73,12 @@ def test_old_finished_pod_deletion_has_cause_cleared():
 
 
 def test_orphan_deletion_cause_references_deleted_owner():
-    class View:
+    class OwnedPodLister:
         def owned(self, resource, uid):
             return [deployment_pod(make_deployment())]
 
-    (cause,) = causes(DeploymentController().reconcile("default/web/uid-web", View(), NOW), Delete)
-    assert (cause.reason, cause.about) == ("OwnerGone", WEB._replace(revision=0))
+    (cause,) = causes(DeploymentController().reconcile("default/web/uid-web", OwnedPodLister(), NOW), Delete)
+    assert (cause.reason, cause.trigger) == ("OwnerGone", WEB._replace(revision=0))
 
 
 # DaemonSets and Jobs
@@ -92,7 +92,7 @@ def daemonset():
 
 def test_daemon_pod_creation_cause_references_node():
     (cause,) = causes(reconcile_daemonset(daemonset(), [], [make_node("n0")], NOW), Create)
-    assert (cause.reason, cause.also) == ("Missing", (ObjectRef("Node", "", "n0"),))
+    assert (cause.reason, cause.related) == ("Missing", (ObjectRef("Node", "", "n0"),))
     assert cause.message == "DaemonSet web is missing a pod on node n0"
 
 
@@ -139,7 +139,7 @@ def test_job_pod_creation_has_cause_missing():
     owner = job()
     first, second = causes(reconcile_job(owner, [], NOW), Create)
     assert first == second
-    assert (first.reason, first.about.kind) == ("Missing", "Job")
+    assert (first.reason, first.trigger.kind) == ("Missing", "Job")
     assert first.message == "Job web wants 2 pods to run and has 0 (0 succeeded, 0 failed)"
 
 
@@ -164,18 +164,18 @@ def test_lost_node_causes_report_lease_expiry_and_taint():
     update, patch, _ = reconcile_node(NodeObservation(node("n"), NOW - 1, None), 15.0, NOW).actions
     assert (update.cause.reason, patch.cause.reason) == ("LeaseExpired", "Tainted")
     assert update.cause.message == "the lease of node n expired at 2025-12-31T23:59:59Z and was not renewed"
-    assert update.cause.about.uid == "uid-n"
+    assert update.cause.trigger.uid == "uid-n"
 
 
 def test_eviction_cause_references_node():
     update, _ = evict_actions(lone_pod("p", node_name="n"), "n", NOW)
-    assert (update.cause.reason, update.cause.about) == ("Evicted", ObjectRef("Node", "", "n"))
+    assert (update.cause.reason, update.cause.trigger) == ("Evicted", ObjectRef("Node", "", "n"))
 
 
 def test_pod_gc_deletions_have_specific_causes():
     bound = lone_pod("p", node_name="n")
     (cause,) = causes(gc_orphaned([bound], NOW - 50, NOW), Delete)
-    assert (cause.reason, cause.about.name) == ("NodeGone", "n")
+    assert (cause.reason, cause.trigger.name) == ("NodeGone", "n")
     terminating = lone_pod("q")
     terminating["metadata"] |= {"deletionTimestamp": "2026-01-01T00:00:00Z", "deletionGracePeriodSeconds": 30}
     assert reasons(gc_unscheduled_terminating(terminating), Delete) == ["NeverBound"]
@@ -187,7 +187,7 @@ def test_namespace_cleanup_cause_references_namespace():
     namespace = {"metadata": metadata, "spec": {"finalizers": ["kubernetes"]}, "status": {}}
     resource_type = builtin_table().by_group_resource(("", "pods"))
     (cause,) = causes(reconcile_namespace(namespace, [RemainingObjects(resource_type, [lone_pod("p")])], NOW), Delete)
-    assert (cause.reason, cause.about) == ("NamespaceDeleted", ObjectRef("Namespace", "", "shop", "uid-shop", 9))
+    assert (cause.reason, cause.trigger) == ("NamespaceDeleted", ObjectRef("Namespace", "", "shop", "uid-shop", 9))
 
 
 # Scheduler

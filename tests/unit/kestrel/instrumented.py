@@ -27,8 +27,8 @@ class InstrumentedCluster(Cluster):
         self.seen["nodes that repel"] += repelled
         return repelled
 
-    def starts_alone(self, pod: Pod, term: Term, excluded: Iterable[Pod]) -> bool:
-        alone = super().starts_alone(pod, term, excluded)
+    def is_first_match(self, pod: Pod, term: Term, excluded: Iterable[Pod]) -> bool:
+        alone = super().is_first_match(pod, term, excluded)
         self.seen["exceptions"] += alone
         return alone
 

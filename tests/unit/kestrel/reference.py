@@ -265,7 +265,7 @@ class Cluster:
             not any(self.matched_in_domain(term, node, excluded) for term in pod.anti_terms)
             and not self.repelled(pod, node, excluded)
             and all(
-                self.matched_in_domain(term, node, excluded) or self.starts_alone(pod, term, excluded)
+                self.matched_in_domain(term, node, excluded) or self.is_first_match(pod, term, excluded)
                 for term in pod.affinity_terms
             )
         )
@@ -284,7 +284,7 @@ class Cluster:
             if other not in excluded
         )
 
-    def starts_alone(self, pod: Pod, term: Term, excluded: Iterable[Pod]) -> bool:
+    def is_first_match(self, pod: Pod, term: Term, excluded: Iterable[Pod]) -> bool:
         """Return whether the pod is the first to match its own affinity term, which exempts it from the term."""
         return selector_matches(term.match, pod.labels) and not matched_in(self.nodes.values(), term, excluded)
 

@@ -68,11 +68,11 @@ class RandomNodes:
             rng.choice((self.table.reserve, self.table.release))(node, self.amounts(3))
         else:
             taints = (Taint("hw", "gpu", "NoSchedule"),) if rng.random() < 0.3 else ()
-            barred = "node(s) were not ready" if rng.random() < 0.15 else ""
+            unschedulable = "node(s) were not ready" if rng.random() < 0.15 else ""
             labels = {"disk": rng.choice(("ssd", "hdd"))}
             scale = 2**60 if self.large and rng.random() < 0.2 else 1
             free = tuple(amount * scale for amount in self.amounts(30))
-            self.table.put(Node(name, "z", labels, taints, self.amounts(30), free, barred))
+            self.table.put(Node(name, "z", labels, taints, self.amounts(30), free, unschedulable))
 
     def request(self):
         rng = self.rng

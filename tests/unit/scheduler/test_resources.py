@@ -8,7 +8,7 @@ from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY
 from kube32_sim.kestrel import filters
 from kube32_sim.kestrel.filters import REASON_NODE_NAME, REASON_NODE_SELECTOR, format_fit_error
 from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.kube32 import NOT_READY, UNSCHEDULABLE, amount, node_resources, pod_request
+from kube32_sim.scheduler.kube32 import NOT_READY, UNSCHEDULABLE, node_resources, parse_amount, pod_request
 from tests.support.objects import AMPLE_RESOURCES
 from tests.support.scheduling_objects import container, node, pod
 
@@ -154,7 +154,7 @@ def test_limit_is_used_if_request_is_missing():
     [("16Ki", 16384), ("1k", 1000), ("1500m", 2), ("1e3", 1000), ("12Foo", 0), ("", 0), ("Ki", 0), (7, 7), (None, 0)],
 )
 def test_amount_parses_quantities_and_treats_invalid_as_zero(text, expected):
-    assert amount(text) == expected
+    assert parse_amount(text) == expected
 
 
 def test_cpu_hardware_pins_taints_and_affinity_are_ignored():

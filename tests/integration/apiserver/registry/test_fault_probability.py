@@ -70,7 +70,7 @@ def test_delays_accumulate_until_first_failing_rule() -> None:
     late, later = rule("late", {"latency": "1s"}), rule("later", {"latency": "2s", "when": "After"})
     scenario = start_scenario(late, later, rule("fails"), rule("never"))
     fault = scenario.evaluate(REQUEST._replace(verb="create"), "/p")
-    assert (fault.before, fault.delay_after, fault.rules) == (1.0, 2.0, ("late", "later", "fails"))
+    assert (fault.delay_before, fault.delay_after, fault.rules) == (1.0, 2.0, ("late", "later", "fails"))
     assert [counts["matched"] for counts in scenario.status()["rules"]] == [1, 1, 1, 0]
 
 

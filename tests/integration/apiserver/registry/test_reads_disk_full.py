@@ -74,7 +74,7 @@ async def test_read_does_not_observe_rolled_back_delete(cluster: Cluster, disk: 
     waiting = cluster.store.journal  # type: ignore[attr-defined]
 
     def waits() -> bool:
-        return sum(len(batch.waiting) for batch in (waiting._next, waiting._in_flight) if batch is not None) >= 2
+        return sum(len(batch.waiters) for batch in (waiting._next, waiting._in_flight) if batch is not None) >= 2
 
     await eventually(waits, "both wait for the disk")
     disk.full = True

@@ -271,7 +271,7 @@ async def test_webhook_echoing_secret_does_not_leak_it(
         }
         for name, responder in echoes.items():
             kind = MUTATING if name == "odd" else VALIDATING
-            settings: Any = {"answer": responder, "failurePolicy": policy}
+            settings: Any = {"handler": responder, "failurePolicy": policy}
             await hook.configure(rbac_cluster, kind, name, rule(["secrets"], ["CREATE"]), **settings)
         response = await send_request(rbac_cluster, "POST", SECRETS, secret("new", stringData={"k": MARKER}))
         assert response.status == (201 if policy == "Ignore" else 500)

@@ -20,7 +20,7 @@ from kube32_sim.features.preview.placer import create_placer, place_all
 from kube32_sim.features.preview.printer import build_document
 from kube32_sim.features.preview.state import read_cluster
 from kube32_sim.features.preview.workloads import expand_manifests
-from tests.integration.features.preview.worlds import ONLY_SCHEDULER, RandomCluster, unschedulable_message
+from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
 from tests.support import objects
 from tests.support.rbac import binding, rule
 from tests.support.seeds import seeds
@@ -69,7 +69,10 @@ def fingerprint(cluster: Cluster) -> bytes:
     """Serialize the store revision and the scheduler cache, which a preview must not change."""
     cluster.store.check()
     scheduler: Any = cluster.hooks._binder._scheduler
-    nodes = {name: (node.free, node.capacity, node.barred) for name, node in scheduler.cache.table.nodes.items()}
+    nodes = {
+        name: (node.free, node.capacity, node.unschedulable_reason)
+        for name, node in scheduler.cache.table.nodes.items()
+    }
     return orjson.dumps([cluster.store.revision, nodes])
 
 
@@ -88,10 +91,10 @@ async def cli_preview(cluster: Cluster, pods: list[JsonObject], profile: str, li
 @pytest.mark.parametrize("seed", seeds(range(25)))
 async def test_api_preview_matches_cli_and_actual_placement(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
-        world = RandomCluster(cluster, seed)
-        await world.populate()
+        generator = RandomCluster(cluster, seed)
+        await generator.populate()
         await cluster.clock.settle()
-        pods = [manifest.obj for manifest in world.manifests()]
+        pods = [manifest.obj for manifest in generator.manifests()]
         before = fingerprint(cluster)
         result = await preview(cluster, pods=pods)
         assert fingerprint(cluster) == before
@@ -107,12 +110,12 @@ async def test_api_preview_matches_cli_and_actual_placement(seed: int) -> None:
 @pytest.mark.parametrize("seed", seeds(range(25, 45)))
 async def test_replacing_existing_pods_matches_cli_and_is_rolled_back(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
-        world = RandomCluster(cluster, seed)
-        await world.populate()
+        generator = RandomCluster(cluster, seed)
+        await generator.populate()
         await cluster.clock.settle()
         existing = [item["metadata"]["name"] for item in (await cluster.client.list(PODS, namespace="default")).items]
         chosen = random.Random(seed).sample(existing, min(3, len(existing)))
-        pods = [{"metadata": {"name": name}, "spec": world.spec()} for name in chosen] + [pod("new")]
+        pods = [{"metadata": {"name": name}, "spec": generator.spec()} for name in chosen] + [pod("new")]
         before = fingerprint(cluster)
         result = await preview(cluster, pods=pods)
         assert fingerprint(cluster) == before
@@ -127,8 +130,8 @@ def warnings_of(status: JsonObject) -> JsonObject:
 @pytest.mark.parametrize("seed", seeds(range(10)))
 async def test_kestrel_profile_matches_cli(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
-        world = RandomCluster(cluster, seed)
-        await world.populate()
+        generator = RandomCluster(cluster, seed)
+        await generator.populate()
         await cluster.clock.settle()
         pods = [pod(f"new-{number}", f"{10 + number}Ki") for number in range(4)]
         before = fingerprint(cluster)
@@ -151,17 +154,17 @@ async def test_kestrel_server_previews_with_both_profiles() -> None:
 @pytest.mark.parametrize("seed", seeds(range(10, 16)))
 async def test_translation_cache_tracks_cluster_changes(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
-        world = RandomCluster(cluster, seed)
-        await world.populate()
+        generator = RandomCluster(cluster, seed)
+        await generator.populate()
         for number in range(12):
-            roll = world.rng.random()
+            roll = generator.rng.random()
             existing = (await cluster.client.list(PODS, namespace="default")).items
             if roll < 0.4:
-                await world.add_pod(f"more-{number}")
+                await generator.add_pod(f"more-{number}")
             elif roll < 0.7:
-                await world.report(f"n{world.rng.randrange(6)}")
+                await generator.report(f"n{generator.rng.randrange(6)}")
             elif existing:
-                await cluster.client.delete(PODS, "default", world.rng.choice(existing)["metadata"]["name"])
+                await cluster.client.delete(PODS, "default", generator.rng.choice(existing)["metadata"]["name"])
             await cluster.clock.settle()
             pods = [pod("x", f"{10 + number}Ki"), pod("old-0", "12Ki")]
             result = await preview(cluster, profile="kestrel", pods=pods)

@@ -11,6 +11,7 @@ from kube32_sim.features.preview.placements import CandidatePod, ClusterState
 from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.kubelet.node_object import format_amounts, node_labels
 from kube32_sim.kubelet.node_types import builtin_node_types
+from tests.support import objects
 
 S3 = builtin_node_types()["esp32-s3"]
 
@@ -35,10 +36,7 @@ def pod(name: str, node: str = "", revision: int = 1, phase: str = "Running", **
     requests = {
         key if key in ("memory", "cpu") else f"esp32.io/{key.replace('_', '-')}": text for key, text in amounts.items()
     }
-    obj: JsonObject = {
-        "metadata": {"name": name, "namespace": "default", "uid": name, "resourceVersion": str(revision)},
-        "spec": {"containers": [{"name": "c", "image": "i", "resources": {"requests": requests}}]},
-    }
+    obj = objects.pod(name, requests=requests, namespace="default", uid=name, resourceVersion=str(revision))
     if node:
         obj["spec"]["nodeName"] = node
         obj["status"] = {"phase": phase}

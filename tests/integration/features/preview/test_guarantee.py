@@ -17,7 +17,7 @@ from kube32_sim.features.preview.placements import Placement
 from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.features.preview.state import read_cluster
 from kube32_sim.features.preview.workloads import expand_manifests
-from tests.integration.features.preview.worlds import ONLY_SCHEDULER, RandomCluster, unschedulable_message
+from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
 from tests.support.seeds import seeds
 
 
@@ -30,10 +30,10 @@ async def run_preview(cluster: Cluster, manifests: list[Manifest]) -> tuple[list
 @pytest.mark.parametrize("seed", seeds(range(30)))
 async def test_pods_are_scheduled_as_previewed(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
-        world = RandomCluster(cluster, seed)
-        await world.populate()
+        generator = RandomCluster(cluster, seed)
+        await generator.populate()
         await cluster.clock.settle()
-        manifests = world.manifests()
+        manifests = generator.manifests()
         revision = cluster.store.revision
         placements, state = await run_preview(cluster, manifests)
         assert cluster.store.revision == revision, "a preview writes nothing"

@@ -9,6 +9,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement, PreviewError
 from kube32_sim.features.preview.placer import create_placer
+from tests.support import objects
 
 TOPOLOGY_KEYS = {"node": "kubernetes.io/hostname", "zone": "topology.kubernetes.io/zone"}
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
@@ -92,8 +93,9 @@ def container(requests: Any = None, limits: Any = None, **extra: Any) -> JsonObj
 
 
 def pod(*containers: JsonObject, labels: Any = None, namespace: str = "default", **spec: Any) -> JsonObject:
-    metadata = {"name": "p", "namespace": namespace, "labels": labels or {}}
-    return {"metadata": metadata, "spec": {"containers": list(containers) or [container()], **spec}}
+    return objects.pod(
+        "p", namespace=namespace, labels=labels or {}, spec={"containers": list(containers) or [container()], **spec}
+    )
 
 
 def affinity(*terms: JsonObject, kind: str = "podAntiAffinity") -> JsonObject:

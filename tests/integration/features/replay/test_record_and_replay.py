@@ -31,7 +31,7 @@ from tests.integration.features.replay.helpers import (
 )
 from tests.support.objects import config_map, pod
 
-OWN = "sim.kube32.io/v1alpha1"
+SIM_API_VERSION = "sim.kube32.io/v1alpha1"
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from kube32_sim.client import PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.why.causal_chain import build_causal_chain
 from kube32_sim.features.why.journal import CREATED
-from kube32_sim.features.why.journal import PODS as POD_STORAGE
+from kube32_sim.features.why.journal import PODS as POD_GROUP_RESOURCE
 from kube32_sim.features.why.journal_index import JournalIndex
 from tests.support.churn import ChurnRound
 
@@ -23,11 +23,13 @@ async def collect_chains(seed: int) -> list[str]:
             if node := stored.value("spec.nodeName"):
                 nodes[stored.uid] = node
 
-        cluster.store.subscribe(record_node, [POD_STORAGE])
+        cluster.store.subscribe(record_node, [POD_GROUP_RESOURCE])
         await ChurnRound(cluster, 1).run()
         existing = {pod["metadata"]["uid"] for pod in (await cluster.client.list(PODS)).items}
         index = JournalIndex(cluster.journal)
-        pods = [entry for entry in cluster.journal if entry.group_resource == POD_STORAGE and entry.action == CREATED]
+        pods = [
+            entry for entry in cluster.journal if entry.group_resource == POD_GROUP_RESOURCE and entry.action == CREATED
+        ]
         assert len(pods) > 30
         lines = []
         for entry in pods:

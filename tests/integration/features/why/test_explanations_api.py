@@ -257,7 +257,8 @@ async def test_explanation_requires_create_and_get_pod_permissions(rbac_cluster:
         assert (await explain_as_mary(wire, "p")).status == 403
         await allow(rbac_cluster, [CREATE_EXPLANATIONS])
         denied = await explain_as_mary(wire, "p")
-        message = 'cannot get resource "pods" in API group "" in the namespace "default", which an explanation shows'
+        message = 'cannot get resource "pods" in API group "" in the namespace "default"'
+        message += ", which an explanation would reveal"
         assert (denied.status, message in denied.json()["message"]) == (403, True)
         assert (await explain_as_mary(wire, "none")).status == 403
         await allow(rbac_cluster, [core_rule("get", "pods")], "default")

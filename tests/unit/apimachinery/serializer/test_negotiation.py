@@ -100,7 +100,7 @@ def test_unsupported_accept_header_returns_406(accept: str, collection: bool, wa
 
 
 def test_custom_resources_support_protobuf_only_for_metadata() -> None:
-    resource_type = replace(builtin_table().by_kind("", "v1", "Pod"), names_in_list=True)
+    resource_type = replace(builtin_table().by_kind("", "v1", "Pod"), unstructured=True)
     with pytest.raises(ApiError, match="only the following media types are accepted") as caught:
         negotiation.negotiate(PROTOBUF, resource_type)
     assert caught.value.code == 406

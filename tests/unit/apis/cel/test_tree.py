@@ -244,5 +244,5 @@ def test_reader_accepts_unpacked_varints_and_fixed32_fields() -> None:
 
 
 def test_encode_rejects_constant_of_wrong_kind() -> None:
-    with pytest.raises(ValueError, match="no constant of kind"):
+    with pytest.raises(ValueError, match="not a valid constant of kind"):
         encode(Tree(Constant(1, "string", None)))

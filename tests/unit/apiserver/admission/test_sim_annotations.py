@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim import annotations as steering
+from kube32_sim.apis.sim import annotations as sim_annotations
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
@@ -19,7 +19,7 @@ from tests.unit.apiserver.admission.helpers import FakeLookup
 PODS, NODES, DEPLOYMENTS, JOBS = ("", "pods"), ("", "nodes"), ("apps", "deployments"), ("batch", "jobs")
 WARNINGS_ENABLED = AdmissionConfig(annotation_warnings=True)
 PREFIX = "sim.kube32.io/"
-VALID_FAULTS = [*steering.FAULT_KINDS, "brownout:10s", "brownout:24h", "slow:1ms", "slow:2.5", "slow:1h"]
+VALID_FAULTS = [*sim_annotations.FAULT_KINDS, "brownout:10s", "brownout:24h", "slow:1ms", "slow:2.5", "slow:1h"]
 INVALID_FAULTS = ["broken", "Stopped", "", "stopped:5s", "slow:", "slow:0s", "slow:61m", "brownout:9s", "brownout:soon"]
 
 
@@ -50,27 +50,27 @@ def pod(**annotations: str) -> JsonObject:
         ("Pod", "ready-after-seconds", ["0", "2"], ["", "1s"], "not a valid number of seconds"),
         ("Pod", "exit-code", ["0", "255"], ["256", "-1", "²", "", "0001"], "not an exit code between 0 and 255"),
         ("Pod", "log", ["", "led on\n"], [], ""),
-        ("Node", "fault", VALID_FAULTS, INVALID_FAULTS, f"not one of {steering.FAULT_SYNTAX}"),
+        ("Node", "fault", VALID_FAULTS, INVALID_FAULTS, f"not one of {sim_annotations.FAULT_SYNTAX}"),
     ],
 )
 def test_annotation_values_are_validated(kind: str, name: str, good: list[str], bad: list[str], reason: str) -> None:
     for text in good:
-        assert steering.validate_sim_annotations(kind, {"annotations": {PREFIX + name: text}}) == []
+        assert sim_annotations.validate_sim_annotations(kind, {"annotations": {PREFIX + name: text}}) == []
     for text in bad:
-        (problem,) = steering.validate_sim_annotations(kind, {"annotations": {PREFIX + name: text}})
+        (problem,) = sim_annotations.validate_sim_annotations(kind, {"annotations": {PREFIX + name: text}})
         assert problem == f"annotation {PREFIX}{name} is {reason}: {text!r}"
 
 
 def test_unknown_or_misplaced_annotation_is_reported() -> None:
-    (problem,) = steering.validate_sim_annotations("Pod", annotated(run_secs="1", log="x") | {"labels": {}})
+    (problem,) = sim_annotations.validate_sim_annotations("Pod", annotated(run_secs="1", log="x") | {"labels": {}})
     assert (
         problem == f"annotation {PREFIX}run-secs is unknown on a Pod; supported annotations: "
-        f"{', '.join(steering.KNOWN_ANNOTATIONS['Pod'])}"
+        f"{', '.join(sim_annotations.KNOWN_ANNOTATIONS['Pod'])}"
     )
-    (problem,) = steering.validate_sim_annotations("Node", annotated(run_seconds="1"))
+    (problem,) = sim_annotations.validate_sim_annotations("Node", annotated(run_seconds="1"))
     assert problem == f"annotation {PREFIX}run-seconds belongs on a Pod, not on a Node"
     for metadata in ({}, {"annotations": None}, {"annotations": {"other/fault": "x"}}):
-        assert steering.validate_sim_annotations("Node", metadata) == []
+        assert sim_annotations.validate_sim_annotations("Node", metadata) == []
 
 
 def test_invalid_annotation_warns_only_when_new_or_changed() -> None:

@@ -17,7 +17,7 @@ from kube32_sim.apiserver.endpoints.bodies import build_body_type, decode_body, 
 CONFIG_MAP = build_body_type("", "v1", "ConfigMap")
 POD = build_body_type("", "v1", "Pod")
 DEPLOYMENT = build_body_type("apps", "v1", "Deployment")
-WIDGET = ResourceType("x.io", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", names_in_list=True)
+WIDGET = ResourceType("x.io", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", unstructured=True)
 UNRECOGNIZED = "the object provided is unrecognized (must be of type ConfigMap): couldn't get version/kind; "
 
 

@@ -40,7 +40,7 @@ def widget(version: str = "v1", group: str = "example.com") -> ResourceType:
         verbs=CUSTOM_VERBS,
         subresources=(Subresource("status", ("get", "patch", "update"), "Widget"),),
         group_resource=(group, "widgets"),
-        names_in_list=True,
+        unstructured=True,
     )
 
 

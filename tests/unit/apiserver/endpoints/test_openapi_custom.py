@@ -79,7 +79,7 @@ def widget() -> ResourceType:
             Subresource("status", ("get", "patch", "update"), "Widget"),
         ),
         group_resource=("example.com", "widgets"),
-        names_in_list=True,
+        unstructured=True,
     )
 
 

@@ -8,13 +8,13 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.patch.gomap import format_go_value
+from kube32_sim.apimachinery.managedfields.gotext import format_value
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apiserver.endpoints.bodies import build_body_type, create_patcher
 
 DEPLOYMENT = build_body_type("apps", "v1", "Deployment")
 CONFIG_MAP = build_body_type("", "v1", "ConfigMap")
-WIDGET = ResourceType("x.io", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", names_in_list=True)
+WIDGET = ResourceType("x.io", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", unstructured=True)
 OBJECT: dict[str, Any] = {
     "metadata": {"name": "d"},
     "spec": {
@@ -170,9 +170,9 @@ def test_apply_media_type_is_recognized() -> None:
     assert create_patcher(b"{}", "application/apply-patch+yaml", DEPLOYMENT).kind == "apply"
 
 
-def test_format_go_value_matches_go() -> None:
+def test_format_value_matches_go() -> None:
     value = {"b": [1, "x", None, True], "a": {"f": 1.5, "g": 1e21, "h": 2.0, "i": 1e-7}}
-    assert format_go_value(value) == "map[a:map[f:1.5 g:1e+21 h:2 i:1e-07] b:[1 x <nil> true]]"
+    assert format_value(value) == "map[a:map[f:1.5 g:1e+21 h:2 i:1e-07] b:[1 x <nil> true]]"
 
 
 def test_deeply_nested_result_is_rejected() -> None:

@@ -59,13 +59,13 @@ async def test_runner_without_interval_reconciles_immediately():
 
 
 async def test_keys_come_from_old_and_new_object_states():
-    class ByData(FakeController):
+    class DataKeyedController(FakeController):
         def keys(self, resource, obj, lister):
             return (obj["data"]["belongs"],)
 
     async with runner_environment() as env:
         await env.put("a", belongs="x")
-        controller = ByData()
+        controller = DataKeyedController()
         env.run(controller, 1.0)
         await env.clock.settle()
         await env.put("a", belongs="between")
@@ -180,7 +180,7 @@ async def test_failing_key_backs_off_exponentially_until_success():
 
 
 async def test_error_in_keys_is_logged_and_skipped(caplog):
-    class Confused(FakeController):
+    class FailingKeysController(FakeController):
         def keys(self, resource, obj, lister):
             if obj["metadata"]["name"] == "a":
                 raise ValueError("confused")
@@ -189,7 +189,7 @@ async def test_error_in_keys_is_logged_and_skipped(caplog):
     async with runner_environment() as env:
         await env.put("a")
         await env.put("b")
-        controller = Confused()
+        controller = FailingKeysController()
         env.run(controller, 1.0)
         await env.clock.settle()
         assert controller.seen == [(0.0, "d/b")]
@@ -197,13 +197,13 @@ async def test_error_in_keys_is_logged_and_skipped(caplog):
 
 
 async def test_sweep_runs_each_pass_and_sees_earlier_reconciles():
-    class Sweeping(FakeController, SweepingController):
+    class FakeSweeper(FakeController, SweepingController):
         def sweep(self, lister, now):
             for key in ("x", None, "y"):
                 yield key if key != "y" else f"after-{len(self.seen)}"
 
     async with runner_environment() as env:
-        controller = Sweeping()
+        controller = FakeSweeper()
         env.run(controller, 1.0)
         await env.clock.advance(5.0)
         assert controller.seen == [(0.0, "x"), (0.0, "after-1")]
@@ -213,14 +213,14 @@ async def test_sweep_runs_each_pass_and_sees_earlier_reconciles():
 
 
 async def test_sweep_error_is_logged_and_due_keys_still_run(caplog):
-    class Broken(FakeController, SweepingController):
+    class FailingSweeper(FakeController, SweepingController):
         def sweep(self, lister, now):
             if not self.seen:
                 yield "x"
             raise RuntimeError("swept away")
 
     async with runner_environment() as env:
-        controller = Broken(lambda key, now: ReconcileResult(requeue_at=EPOCH + 3))
+        controller = FailingSweeper(lambda key, now: ReconcileResult(requeue_at=EPOCH + 3))
         env.run(controller, 1.0)
         await env.clock.advance(3.0)
         assert [when for when, _ in controller.seen] == [0.0, 3.0]

@@ -95,7 +95,7 @@ def test_invalid_rule_is_rejected(broken: JsonObject, field: str, message: str) 
 
 
 def test_invalid_scenario_is_rejected() -> None:
-    assert spec_errors() == {"spec.rules": "Required value: at least one"}
+    assert spec_errors() == {"spec.rules": "Required value: must contain at least one rule"}
     assert spec_errors(rule("a"), rule("a")) == {"spec.rules[1].name": 'Duplicate value: "a"'}
     assert "spec.rules" in spec_errors(*(rule(f"r{number}") for number in range(101)))
     assert spec_errors(rule(), seed=-1) == {"spec.seed": "Invalid value: -1: must be at least 0"}

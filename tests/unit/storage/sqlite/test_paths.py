@@ -12,6 +12,7 @@ import pytest
 
 from kube32_sim.apimachinery.util.clock import RealClock, rfc3339
 from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.storage.sqlite.journal import RETRY_HINT
 from tests.support.objects import MAPS, config_map
 from tests.support.servers import command_environment
 from tests.support.waiting import WAIT_TIMEOUT, eventually
@@ -43,7 +44,7 @@ def test_startup_fails_on_full_disk(tmp_path: Path, size: str) -> None:
     assert "disk/store" in lines[-1]
     assert lines[-1].endswith("; free up disk space or use another file")
     assert "database or disk is full" in lines[-1]
-    assert "again" not in "".join(lines)
+    assert RETRY_HINT not in "".join(lines)
     assert not (tmp_path / "config").exists()
 
 

@@ -28,7 +28,7 @@ def test_port_overlap_check_is_linear(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_duplicate_check_is_linear() -> None:
     compared = 0
 
-    class Counted(str):
+    class CountingStr(str):
         __slots__ = ()
         __hash__ = str.__hash__
 
@@ -37,7 +37,7 @@ def test_duplicate_check_is_linear() -> None:
             compared += 1
             return str.__eq__(self, other)
 
-    secrets = [{"name": Counted(f"s{n}")} for n in range(500)]
+    secrets = [{"name": CountingStr(f"s{n}")} for n in range(500)]
     assert warnings._duplicate_warnings({"imagePullSecrets": secrets}, "spec") == []
     assert compared < 5000
 

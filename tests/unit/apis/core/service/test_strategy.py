@@ -272,19 +272,19 @@ def test_endpoint_slice_defaults_generation_and_address_validation() -> None:
 
 
 def test_allocating_all_node_ports_takes_linear_time() -> None:
-    class Probed(ServiceAllocators):
+    class CountingAllocators(ServiceAllocators):
         probes = 0
 
-    allocators = Probed(ids=IdGenerator(1))
+    allocators = CountingAllocators(ids=IdGenerator(1))
     allocated = allocators._node_ports._allocated
 
-    class Counted(type(allocated)):  # type: ignore[misc]
+    class CountingContainer(type(allocated)):  # type: ignore[misc]
         def __contains__(self, key: object) -> bool:
-            Probed.probes += 1
+            CountingAllocators.probes += 1
             return super().__contains__(key)
 
-    allocators._node_ports._allocated = Counted()
+    allocators._node_ports._allocated = CountingContainer()
     ports = [{"name": f"p{n}", "port": n + 1} for n in range(2768)]
     spec = create_service(allocators, type="NodePort", ports=ports)["spec"]
     assert len({port["nodePort"] for port in spec["ports"]}) == 2768
-    assert Probed.probes < 12 * 2768
+    assert CountingAllocators.probes < 12 * 2768

@@ -1,6 +1,6 @@
 """The test environment for the rule tests, either in-process on a virtual clock or as real processes.
 
-A test that uses only the `World` interface can be marked `everywhere` to run in both.
+A test that uses only the `ClusterEnv` interface can be marked `all_environments` to run in both.
 """
 
 from __future__ import annotations
@@ -31,10 +31,10 @@ class Timings:
     lease_check: float = 0.5
 
 
-class World(Protocol):
+class ClusterEnv(Protocol):
     """Interface to a test cluster, with an administrator's client.
 
-    Tests marked `everywhere` share a server, so they must use only the given `nodes` and `namespace`.
+    Tests marked `all_environments` share a server, so they must use only the given `nodes` and `namespace`.
     """
 
     @property
@@ -59,8 +59,8 @@ class World(Protocol):
     async def plug_in(self, node: str) -> None: ...
 
 
-class VirtualWorld:
-    """A `World` backed by an in-process cluster on a virtual clock."""
+class VirtualEnv:
+    """A `ClusterEnv` backed by an in-process cluster on a virtual clock."""
 
     namespace = "default"
 
@@ -90,16 +90,16 @@ class VirtualWorld:
         await self.cluster.settle()
 
 
-async def pods_of(world: World, namespace: str = "") -> list[JsonObject]:
-    return (await world.client.list(PODS, namespace or world.namespace)).items
+async def pods_of(env: ClusterEnv, namespace: str = "") -> list[JsonObject]:
+    return (await env.client.list(PODS, namespace or env.namespace)).items
 
 
-async def record(world: World, resource: Resource) -> Callable[[], Awaitable[list[dict[str, JsonObject]]]]:
+async def record(env: ClusterEnv, resource: Resource) -> Callable[[], Awaitable[list[dict[str, JsonObject]]]]:
     """Return a function that lists every state of a resource since this call, each as objects by name.
 
     Unlike polling, this cannot miss a short-lived state.
     """
-    start = await world.client.list(resource)
+    start = await env.client.list(resource)
 
     def by_name(items: list[JsonObject]) -> dict[str, JsonObject]:
         return {item["metadata"]["name"]: item for item in items}
@@ -108,8 +108,8 @@ async def record(world: World, resource: Resource) -> Callable[[], Awaitable[lis
         return {item["metadata"]["resourceVersion"] for item in items}
 
     async def history() -> list[dict[str, JsonObject]]:
-        states, current = [by_name(start.items)], versions((await world.client.list(resource)).items)
-        watch = world.client.watch(resource, resource_version=start.resource_version)
+        states, current = [by_name(start.items)], versions((await env.client.list(resource)).items)
+        watch = env.client.watch(resource, resource_version=start.resource_version)
         async with asyncio.timeout(WAIT_TIMEOUT), watch as events:
             while versions(states[-1].values()) != current:
                 event = await anext(events)
@@ -126,9 +126,9 @@ def count_available(pods: dict[str, JsonObject]) -> int:
     return sum(is_ready(pod) and "deletionTimestamp" not in pod["metadata"] for pod in pods.values())
 
 
-async def events_of(world: World, name: str, reason: str = "") -> list[JsonObject]:
+async def events_of(env: ClusterEnv, name: str, reason: str = "") -> list[JsonObject]:
     """Return the events about the named object, oldest first."""
-    items = (await world.client.list(EVENTS, field_selector=f"involvedObject.name={name}")).items
+    items = (await env.client.list(EVENTS, field_selector=f"involvedObject.name={name}")).items
     items.sort(key=lambda event: int(event["metadata"]["resourceVersion"]))
     return [event for event in items if not reason or event["reason"] == reason]
 
@@ -149,4 +149,4 @@ def taints(node: JsonObject) -> dict[str, JsonObject]:
     return {taint["effect"]: taint for taint in items if taint["key"] == "node.kubernetes.io/unreachable"}
 
 
-MakeWorld = Callable[..., Awaitable[World]]
+MakeEnv = Callable[..., Awaitable[ClusterEnv]]

@@ -16,38 +16,38 @@ POD_BYTES = 2500
 
 
 @dataclass(frozen=True, slots=True)
-class Figure:
+class Measurement:
     """One row of the results table.
 
     Attributes:
         goal: The worst acceptable value, or None.
-        bound: The baseline's value, in the same unit.
-        real: The result of a real control plane, as text.
+        baseline: The baseline's value, in the same unit.
+        reference: The result of a real control plane, as text.
         note: Other observations, such as throughput and latency.
     """
 
     name: str
-    what: str
+    title: str
     value: float
     unit: str
     goal: float | None = None
-    more_is_better: bool = False
-    bound: float | None = None
-    real: str = ""
+    higher_is_better: bool = False
+    baseline: float | None = None
+    reference: str = ""
     note: str = ""
 
     @property
-    def met(self) -> bool | None:
+    def goal_met(self) -> bool | None:
         if self.goal is None:
             return None
-        return self.value >= self.goal if self.more_is_better else self.value <= self.goal
+        return self.value >= self.goal if self.higher_is_better else self.value <= self.goal
 
     @property
     def ratio(self) -> float | None:
         """The cost relative to the baseline."""
-        if not self.bound:
+        if not self.baseline:
             return None
-        return self.bound / self.value if self.more_is_better else self.value / self.bound
+        return self.baseline / self.value if self.higher_is_better else self.value / self.baseline
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +74,7 @@ async def cost(process: Process, work: Awaitable[Load]) -> Cost:
     return Cost(load, process.cpu() - before)
 
 
-async def cheapest(runs: int, measure: Callable[[int], Awaitable[Cost]]) -> Cost:
+async def lowest_cost(runs: int, measure: Callable[[int], Awaitable[Cost]]) -> Cost:
     """Call `measure` with each run number, and return the run with the lowest CPU cost."""
     return min([await measure(run) for run in range(runs)], key=lambda result: result.cpu_per_op)
 
@@ -85,7 +85,7 @@ class Bench:
 
     quick: bool
     processes: Processes = field(default_factory=Processes)
-    _bound: Process | None = None
+    _baseline: Process | None = None
 
     @property
     def runs(self) -> int:
@@ -103,27 +103,27 @@ class Bench:
         finally:
             await self.processes.stop(process)
 
-    async def bound(self) -> Process:
-        if self._bound is None:
-            self._bound = await self.processes.start("benchmarks.bound")
-        return self._bound
+    async def baseline(self) -> Process:
+        if self._baseline is None:
+            self._baseline = await self.processes.start("benchmarks.baseline")
+        return self._baseline
 
-    async def _bound_cost(self, raw_request: bytes, count: int, connections: int) -> float:
-        process = await self.bound()
+    async def _baseline_cost(self, raw_request: bytes, count: int, connections: int) -> float:
+        process = await self.baseline()
 
         async def measure(run: int) -> Cost:
             return await cost(process, drive(process.port, [raw_request] * count, connections))
 
-        return (await cheapest(max(2, self.runs), measure)).cpu_per_op
+        return (await lowest_cost(max(2, self.runs), measure)).cpu_per_op
 
-    async def bound_get(self, size: int, *, count: int = 2000, connections: int = 32) -> float:
+    async def baseline_get(self, size: int, *, count: int = 2000, connections: int = 32) -> float:
         """Return the baseline's CPU milliseconds for sending `size` precomputed bytes."""
-        return await self._bound_cost(request("GET", f"/bytes/{size}"), count, connections)
+        return await self._baseline_cost(request("GET", f"/bytes/{size}"), count, connections)
 
-    async def bound_post(self, size: int = POD_BYTES, *, connections: int = 32) -> float:
+    async def baseline_post(self, size: int = POD_BYTES, *, connections: int = 32) -> float:
         """Return the baseline's CPU milliseconds for decoding and echoing a JSON body of about `size` bytes."""
         body = b'{"items":[' + b",".join([b'{"name":"x","value":"0123456789"}'] * (size // 34)) + b"]}"
-        return await self._bound_cost(request("POST", "/json", body), 2000, connections)
+        return await self._baseline_cost(request("POST", "/json", body), 2000, connections)
 
     async def repeated(
         self, server: Process, requests: Callable[[int], Iterable[bytes]], connections: int = 32
@@ -134,7 +134,7 @@ class Bench:
             prepared = list(requests(run))
             return await cost(server, drive(server.port, prepared, connections))
 
-        return await cheapest(self.runs, measure)
+        return await lowest_cost(self.runs, measure)
 
     async def settle(self, seconds: float) -> None:
         """Wait for background activity to subside."""

@@ -5,7 +5,7 @@
     GET  /stream     open a stream
     POST /emit       write the body to every stream, batched per event loop iteration
 
-Run it with `python -m benchmarks.bound`. It prints its address.
+Run it with `python -m benchmarks.baseline`. It prints its address.
 """
 
 from __future__ import annotations

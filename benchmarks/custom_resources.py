@@ -9,7 +9,7 @@ import orjson
 
 from benchmarks.bodies import create
 from benchmarks.load import drive, request, send_request
-from benchmarks.measuring import BARE, Bench, Figure
+from benchmarks.measurement import BARE, Bench, Measurement
 from kube32_sim.apimachinery.types import JsonObject
 
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
@@ -74,7 +74,7 @@ def collection_path(number: int) -> str:
     return f"/apis/{GROUP}/v1/namespaces/default/things{number}"
 
 
-async def first_object(bench: Bench) -> list[Figure]:
+async def first_object(bench: Bench) -> list[Measurement]:
     """Measure the time from creating a CRD until its first object is stored."""
     times = []
     async with bench.server() as server:
@@ -86,38 +86,38 @@ async def first_object(bench: Bench) -> list[Figure]:
             await send_request(server.port, request("GET", f"{collection_path(number)}/first"))
     title = "CRD creation to first stored object"
     note = f"50 fields, five rules; best of {len(times)}; first run, which loads CEL: {1000 * times[0]:.0f} ms"
-    return [Figure("custom-served", title, 1000 * min(times), "ms", 100, note=note)]
+    return [Measurement("custom-served", title, 1000 * min(times), "ms", 100, note=note)]
 
 
-async def create_custom(bench: Bench) -> list[Figure]:
+async def create_custom(bench: Bench) -> list[Measurement]:
     """Measure the creation of an object with 50 fields and five CEL rules."""
     count = bench.amount(2000)
     async with bench.server() as server:
         await send_request(server.port, create(DEFINITIONS, definition(0)))
         await send_request(server.port, create(collection_path(0), custom_object(0, "probe")))
         await send_request(server.port, request("GET", f"{collection_path(0)}/probe"))
-        baseline = await bench.bound_post(len(orjson.dumps(custom_object(0, "probe"))))
+        baseline = await bench.baseline_post(len(orjson.dumps(custom_object(0, "probe"))))
 
         def bodies(run: int) -> Iterator[bytes]:
             return (create(collection_path(0), custom_object(0, f"t-{run}-{n}")) for n in range(count))
 
         best = await bench.repeated(server, bodies)
     title = "create a custom object, 50 fields, five CEL rules"
-    return [Figure("create-custom", title, best.cpu_per_op, "ms", 1.0, bound=baseline, note=best.note)]
+    return [Measurement("create-custom", title, best.cpu_per_op, "ms", 1.0, baseline=baseline, note=best.note)]
 
 
-async def many_definitions(bench: Bench) -> list[Figure]:
+async def many_definitions(bench: Bench) -> list[Measurement]:
     """Measure the time and memory to register 500 CRDs, with and without CEL rules."""
     count = bench.amount(500)
     plain, _ = await _register_definitions(bench, count, with_rules=False)
     with_rules, memory = await _register_definitions(bench, count, with_rules=True)
     note = "sequential, 50 fields each"
     return [
-        Figure("definitions", f"register {count} CRDs", plain, "s", 2.0, note=note),
-        Figure(
+        Measurement("definitions", f"register {count} CRDs", plain, "s", 2.0, note=note),
+        Measurement(
             "definitions-ruled", "the same, five CEL rules each", with_rules, "s", note="all rules compiled and costed"
         ),
-        Figure("definition-memory", "memory per definition, five CEL rules", memory, "KB", 100),
+        Measurement("definition-memory", "memory per definition, five CEL rules", memory, "KB", 100),
     ]
 
 

@@ -7,13 +7,13 @@ import time
 
 from benchmarks.bodies import PODS, create, create_nodes, pod
 from benchmarks.load import drive, request, send_request
-from benchmarks.measuring import BARE, Bench, Figure
+from benchmarks.measurement import BARE, Bench, Measurement
 from benchmarks.processes import Process
 
 STORED_POD_BYTES = 4400
 
 
-async def start(bench: Bench) -> list[Figure]:
+async def start(bench: Bench) -> list[Measurement]:
     """Measure the time from process start to the first list response."""
     listing = request("GET", "/api/v1/namespaces")
     times, cpu_times = [], []
@@ -24,26 +24,33 @@ async def start(bench: Bench) -> list[Figure]:
             cpu_times.append(server.cpu())
     baselines = []
     for _ in range(bench.runs + 1):
-        process = await bench.processes.start("benchmarks.bound")
+        process = await bench.processes.start("benchmarks.baseline")
         await send_request(process.port, request("GET", "/bytes/100"))
         baselines.append(time.perf_counter() - process.started)
         await bench.processes.stop(process)
     note = f"median {statistics.median(times):.2f} s of {len(times)}, {min(cpu_times):.2f} s CPU"
     title = "startup to first list response, two boards"
-    return [Figure("start", title, min(times), "s", 0.7, bound=min(baselines), real="1.6 s", note=note)]
+    return [Measurement("start", title, min(times), "s", 0.7, baseline=min(baselines), reference="1.6 s", note=note)]
 
 
-async def memory(bench: Bench) -> list[Figure]:
+async def memory(bench: Bench) -> list[Measurement]:
     """Measure the resident memory of an idle server with two nodes."""
     async with bench.server("--nodes", "2") as server:
         await send_request(server.port, request("GET", "/api/v1/namespaces"))
         await bench.settle(12.0)
         resident, proportional = server.memory()
-    baseline = (await bench.bound()).memory()[0]
+    baseline = (await bench.baseline()).memory()[0]
     note = f"proportional {proportional:.0f} MB"
     return [
-        Figure(
-            "memory", "idle resident memory, two boards", resident, "MB", 90, bound=baseline, real="335 MB", note=note
+        Measurement(
+            "memory",
+            "idle resident memory, two boards",
+            resident,
+            "MB",
+            90,
+            baseline=baseline,
+            reference="335 MB",
+            note=note,
         )
     ]
 
@@ -57,7 +64,7 @@ async def calibrate_padding(server: Process, size: int = STORED_POD_BYTES) -> in
     return guess + size - actual
 
 
-async def pod_memory(bench: Bench) -> list[Figure]:
+async def pod_memory(bench: Bench) -> list[Measurement]:
     """Measure the resident memory per stored pod, using 10,000 pods padded to 4.4 KB."""
     count = bench.amount(10_000)
     async with bench.server(*BARE) as server:
@@ -70,4 +77,8 @@ async def pod_memory(bench: Bench) -> list[Figure]:
         added = 1024 * (server.memory()[0] - before) / count
     note = f"{count:,} pods of {STORED_POD_BYTES / 1000} KB"
     baseline = STORED_POD_BYTES / 1024
-    return [Figure("pod-memory", "memory per stored pod", added, "KB", 14, bound=baseline, real="55 KB", note=note)]
+    return [
+        Measurement(
+            "pod-memory", "memory per stored pod", added, "KB", 14, baseline=baseline, reference="55 KB", note=note
+        )
+    ]
