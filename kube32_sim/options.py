@@ -218,6 +218,7 @@ CONTROLLER_NAMES = (
 )
 """Values of --controllers."""
 
+PROFILES = ("kube32", "kubernetes")
 SCHEDULER_PROFILES = ("kube32", "kestrel")  # values of --scheduler-profile
 
 BOARDS = ("esp32", "esp32-s3", "esp32-s3-psram8", "esp32-c3", "esp32-c6", "linux")
@@ -354,6 +355,10 @@ class ServeOptions:
     host: str = "127.0.0.1"
     port: int = 6443
     kubeconfig: Path | None = None
+    profile: str | None = None
+    """The system to simulate: `kube32` (the default) or `kubernetes`."""
+    strict: bool = False
+    """Serve only kube32's API, with the limits of a real board."""
     nodes: int | str = 2
     """Number of nodes, or counts by node type such as `esp32-s3=20,esp32-c3=5`."""
     board: str | None = None
@@ -364,8 +369,8 @@ class ServeOptions:
     eviction_timeout: float = 15.0
     default_toleration_seconds: int = 300
     controllers: str = "*"
-    scheduler_profile: str = SCHEDULER_PROFILES[0]
-    """Scheduling rules: `kube32` or `kestrel`."""
+    scheduler_profile: str | None = None
+    """Scheduling rules: `kube32` or `kestrel`. Defaults to the scheduler of `profile`."""
     store: str = "memory"
     clock: str = "real"
     token_file: Path | None = None
@@ -440,8 +445,9 @@ class ServeOptions:
         A plain count gives names such as `esp32-0` or `linux-0`. Counts by type give names such as `esp32-s3-0`.
         """
         if isinstance(count := _parse_node_count(self.nodes), int):
-            prefix = LINUX if self.board == LINUX else "esp32"
-            return [(f"{prefix}-{number}", self.board or DEFAULT_BOARD) for number in range(count)]
+            node_type = self.board or (LINUX if self.profile == "kubernetes" else DEFAULT_BOARD)
+            prefix = LINUX if node_type == LINUX else "esp32"
+            return [(f"{prefix}-{number}", node_type) for number in range(count)]
         counts = parse_board_counts(count)
         return [(f"{kind}-{number}", kind) for kind, total in counts.items() for number in range(total)]
 
@@ -510,10 +516,14 @@ def check_heartbeat_intervals(lease: int, report: float) -> None:
 
 
 def _check_choices(options: ServeOptions) -> None:
+    if options.profile not in (None, *PROFILES):
+        raise OptionError(invalid_value("--profile", options.profile, one_of(PROFILES)))
+    if options.strict and options.profile == "kubernetes":
+        raise OptionError("--strict enforces kube32's limits and cannot be used with --profile kubernetes")
     profile = options.scheduler_profile
-    if profile not in SCHEDULER_PROFILES:
+    if profile not in (None, *SCHEDULER_PROFILES):
         raise OptionError(invalid_value("--scheduler-profile", profile, one_of(SCHEDULER_PROFILES)))
-    if profile != SCHEDULER_PROFILES[0] and "scheduler" not in options.enabled_controllers:
+    if profile not in (None, SCHEDULER_PROFILES[0]) and "scheduler" not in options.enabled_controllers:
         raise OptionError(f"--scheduler-profile {profile} requires the scheduler, which --controllers disables")
     if options.clock not in ("real", "virtual"):
         raise OptionError(invalid_value("--clock", options.clock, "must be one of real, virtual"))

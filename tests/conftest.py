@@ -63,7 +63,16 @@ def full_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 def bare_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     """A shared API server with token authentication and no controllers or nodes."""
     directory = tmp_path_factory.mktemp("bare")
-    options = ("--controllers", "none", "--nodes", "0", "--token-file", str(admin_token_file(directory)))
+    options = (
+        "--profile",
+        "kubernetes",
+        "--controllers",
+        "none",
+        "--nodes",
+        "0",
+        "--token-file",
+        str(admin_token_file(directory)),
+    )
     with running_server(directory, *options, token=ADMIN_TOKEN) as server:
         yield server
 

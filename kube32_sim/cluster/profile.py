@@ -58,7 +58,25 @@ def _load_builtin_node_types() -> Mapping[str, NodeType]:
 
 KUBE32 = Profile(
     name="kube32",
-    api=ApiRules(bind_on_create=True, computed_endpoints=True, taint_new_nodes=False, quota_in_admission=False),
+    api=ApiRules(
+        bind_on_create=True,
+        computed_endpoints=True,
+        taint_new_nodes=False,
+        quota_in_admission=False,
+    ),
+    controllers=frozenset(CONTROLLER_NAMES),
+    scheduler_plugins=kube32.PLUGINS,
+    load_node_types=_load_builtin_node_types,
+)
+
+KUBERNETES = Profile(
+    name="kubernetes",
+    api=ApiRules(
+        bind_on_create=True,
+        computed_endpoints=True,
+        taint_new_nodes=False,
+        quota_in_admission=False,
+    ),
     controllers=frozenset(CONTROLLER_NAMES),
     scheduler_plugins=kube32.PLUGINS,
     load_node_types=_load_builtin_node_types,
@@ -67,12 +85,14 @@ KUBE32 = Profile(
 
 def resolve_profile(options: ServeOptions) -> Profile:
     """Apply `--controllers` and `--scheduler-profile`. An API rule reverts to upstream's if its controller is off."""
-    base = KUBE32
+    base = KUBERNETES if options.profile == KUBERNETES.name else KUBE32
     controllers = base.controllers & options.enabled_controllers
-    api = ApiRules(
+    api = replace(
+        base.api,
         bind_on_create=base.api.bind_on_create and "scheduler" in controllers,
         computed_endpoints=base.api.computed_endpoints and "endpoints" in controllers,
         taint_new_nodes=base.api.taint_new_nodes or "node-lifecycle" not in controllers,
         quota_in_admission=base.api.quota_in_admission or not controllers,
     )
-    return replace(base, api=api, controllers=controllers, scheduler_plugins=load_plugin_set(options.scheduler_profile))
+    plugins = load_plugin_set(options.scheduler_profile) if options.scheduler_profile else base.scheduler_plugins
+    return replace(base, api=api, controllers=controllers, scheduler_plugins=plugins)

@@ -42,7 +42,7 @@ def test_responses_match_recording(identity: str, outcome: Outcome) -> None:
 
 async def test_compacted_resource_versions_match_recording() -> None:
     (identity,) = SPECIAL
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none")) as cluster:
+    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes")) as cluster:
         cluster.store.compact(cluster.store.revision)
         check_result(identity, CASES[identity], await asyncio.to_thread(play, CASES[identity], cluster.url))
 

@@ -20,7 +20,9 @@ CASES = load_commands()
 @pytest.fixture(scope="module")
 def open_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     """Start a server without authentication, because kubectl sends no token over plain HTTP."""
-    with running_server(tmp_path_factory.mktemp("open"), "--controllers", "none", "--nodes", "0") as server:
+    with running_server(
+        tmp_path_factory.mktemp("open"), "--profile", "kubernetes", "--controllers", "none", "--nodes", "0"
+    ) as server:
         yield server
 
 

@@ -15,7 +15,7 @@ from tests.support import programs
 
 
 def options() -> ServeOptions:
-    return ServeOptions(port=0, nodes=0, controllers="none", authorization_mode="RBAC")
+    return ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes", authorization_mode="RBAC")
 
 
 async def test_service_account_token_case_matches_with_rbac() -> None:

@@ -11,6 +11,7 @@ from kube32_sim.cli.arguments.parser import Commands, add_command, duration
 from kube32_sim.options import (
     CONTROLLER_NAMES,
     KUBECONFIG,
+    PROFILES,
     SCHEDULER_PROFILES,
     Limits,
     add_election_flags,
@@ -32,7 +33,7 @@ def add(commands: Commands) -> None:
             "Mix node types": "--nodes esp32-s3=20,esp32-c3=5",
             "Persist objects across restarts": "--store sqlite:cluster.db",
             "Accept authenticated remote clients": "--host 0.0.0.0 --tls-self-signed --token-file tokens.csv",
-            "Run only the API server": "--controllers none --nodes 0",
+            "Run only an upstream API server": "--profile kubernetes --controllers none --nodes 0",
         },
     )
     _add_listening(parser.add_argument_group("serving"))
@@ -134,11 +135,10 @@ def _add_controllers(group: argparse._ArgumentGroup) -> None:
     )
     group.add_argument(
         "--scheduler-profile",
-        default=SCHEDULER_PROFILES[0],
         choices=SCHEDULER_PROFILES,
         metavar="NAME",
         help="Scheduler profile: kube32 (memory and pins) or kestrel (CPU, memory, taints, affinity and "
-        "preemption). (default: %(default)s)",
+        "preemption). (default: the scheduler of --profile)",
     )
     group.add_argument(
         "--reconcile-interval",
@@ -206,6 +206,15 @@ def _add_storage(group: argparse._ArgumentGroup) -> None:
 
 
 def _add_simulation(group: argparse._ArgumentGroup) -> None:
+    group.add_argument(
+        "--profile",
+        choices=PROFILES,
+        metavar="NAME",
+        help="System to simulate: kube32 or kubernetes. (default: kube32)",
+    )
+    group.add_argument(
+        "--strict", action="store_true", help="Serve only kube32's API, with the limits of a real board."
+    )
     group.add_argument(
         "--clock",
         default="real",

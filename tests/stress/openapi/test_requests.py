@@ -13,7 +13,7 @@ from tests.support.servers import Server
 pytestmark = pytest.mark.slow
 
 StartServer = Callable[..., AbstractContextManager[Server]]
-BARE = ("--controllers", "none", "--nodes", "0")
+BARE = ("--profile", "kubernetes", "--controllers", "none", "--nodes", "0")
 
 
 def test_generated_lease_requests_get_documented_responses(start_server: StartServer) -> None:

@@ -13,7 +13,9 @@ from kube32_sim.options import ServeOptions
 @pytest_asyncio.fixture
 async def cluster() -> AsyncIterator[Cluster]:
     """A bare API server."""
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", clock="virtual")) as started:
+    async with Cluster(
+        ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes", clock="virtual")
+    ) as started:
         yield started
         started.store.check()
 

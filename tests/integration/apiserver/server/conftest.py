@@ -16,7 +16,7 @@ from tests.support.wire import RawConnection, connected
 async def bare() -> AsyncIterator[Cluster]:
     """A cluster without controllers or nodes."""
     pace_event_loop()
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", seed=1)) as cluster:
+    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes", seed=1)) as cluster:
         yield cluster
 
 

@@ -30,6 +30,7 @@ async def limited_server(**limits: Any) -> AsyncIterator[tuple[Cluster, RawConne
             port=0,
             nodes=0,
             controllers="none",
+            profile="kubernetes",
             limits=Limits(**{"request_timeout": NEVER, "read_header_timeout": NEVER, **limits}),
         ) as cluster,
         connected(cluster.port) as wire,
