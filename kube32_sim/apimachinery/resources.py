@@ -93,6 +93,7 @@ class ResourceType:
         fields: Selectable fields other than metadata.name and metadata.namespace.
         indexed: The selectable fields that the store indexes.
         custom: The CRD version's schema, for custom resources.
+        lenient: Accept the input that kube32's kubelet and client rely on (see `leniency`).
     """
 
     group: str
@@ -115,6 +116,7 @@ class ResourceType:
     unstructured: bool = False  # custom resources carry apiVersion and kind in list items
     list_kind: str = ""
     custom: CustomSchema | None = None
+    lenient: bool = False
     api_version: str = field(init=False)
 
     def __post_init__(self) -> None:
@@ -159,6 +161,12 @@ class ResourceTable:
         if resource_type.stored:
             self._by_group_resource.setdefault(resource_type.group_resource, resource_type)
         self.generation += 1
+
+    def replace(self, resource_type: ResourceType) -> None:
+        """Replace the storage version of a resource, preserving its position in discovery."""
+        self.add(resource_type)
+        if resource_type.stored:
+            self._by_group_resource[resource_type.group_resource] = resource_type
 
     def remove(self, resource_type: ResourceType) -> None:
         if resource_type.verbs:

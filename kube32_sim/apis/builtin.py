@@ -6,7 +6,7 @@ Groups are listed in kube-apiserver's discovery order. To add a type, add a `_Ki
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 
 from kube32_sim.apimachinery.resources import ALL_VERBS, ResourceTable, ResourceType, Subresource
@@ -248,6 +248,12 @@ _SCHEMA_PREFIXES = {
     "apiextensions.k8s.io": "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1",
     sim.GROUP: sim.PREFIX,
 }
+_LENIENT_KINDS = {
+    "": ("Event", "Node", "Pod", "PodTemplate", "ReplicationController"),
+    "apps": ("DaemonSet", "Deployment", "ReplicaSet", "StatefulSet"),
+    "batch": ("CronJob", "Job"),
+    "coordination.k8s.io": ("Lease",),
+}
 _DEPRECATION_WARNINGS = {
     ("", "v1", "componentstatuses"): "v1 ComponentStatus is deprecated in v1.19+",
     ("", "v1", "endpoints"): "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",
@@ -304,3 +310,18 @@ def _builtin_resource_types() -> tuple[ResourceType, ...]:
 def builtin_table() -> ResourceTable:
     """Return a new table of the built-in resource types, to which custom resources can be added."""
     return ResourceTable(_builtin_resource_types())
+
+
+def enable_leniency(table: ResourceTable) -> None:
+    """Apply kube32's exceptions to the types that its kubelet and client write."""
+    for resource_type in _lenient_resource_types():
+        table.replace(resource_type)
+
+
+@cache
+def _lenient_resource_types() -> tuple[ResourceType, ...]:
+    return tuple(
+        replace(entry, lenient=True)
+        for entry in _builtin_resource_types()
+        if entry.kind in _LENIENT_KINDS.get(entry.group, ())
+    )

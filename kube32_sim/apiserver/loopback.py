@@ -116,7 +116,9 @@ class LocalClient(HeartbeatClient):
         # As over HTTP, virtual resources are decoded strictly because an ignored field would go unnoticed.
         if not resource_type.stored and "update" in resource_type.verbs:
             return bodies.decode_body(orjson.dumps(content), "json", resource_type, field_validation.STRICT)[0]
-        decoded, _ = decode.decode(content, resource_type.schema, resource_type.kind, resource_type.api_version)
+        decoded, _ = decode.decode(
+            content, resource_type.schema, resource_type.kind, resource_type.api_version, lenient=resource_type.lenient
+        )
         return conversion.to_storage_version(resource_type, decoded)
 
     async def get(self, resource: Resource, namespace: str, name: str) -> JsonObject:

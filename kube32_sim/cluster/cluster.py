@@ -21,6 +21,7 @@ from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
 from kube32_sim.apimachinery.util.hosts import client_host, format_url_host
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
+from kube32_sim.apis.builtin import enable_leniency
 from kube32_sim.apiserver.admission.webhook.dispatcher import Dispatcher
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
 from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator
@@ -138,6 +139,8 @@ class Cluster:
         self._stop_stack += deps.closers
         self.clock, self.store, self.ids, table = deps.clock, deps.store, deps.ids, deps.table
         self._users_by_token, self._token = deps.users_by_token, deps.token
+        if self.profile.api.lenient:
+            enable_leniency(table)
         self.broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
         external_broadcaster = (
             WatchBroadcaster(self.store, self.clock.task_counter, durable_only=True)

@@ -22,12 +22,14 @@ class ApiRules:
     """API server behavior that differs between profiles.
 
     Attributes:
+        lenient: Accept the requests of kube32's kubelet and client that Kubernetes rejects.
         bind_on_create: Schedule a pod during its create request.
         computed_endpoints: Compute Endpoints and EndpointSlices when they are read or watched.
         taint_new_nodes: Add the not-ready taint to a node on creation.
         quota_in_admission: Admission, rather than a controller, updates the usage in a ResourceQuota's status.
     """
 
+    lenient: bool
     bind_on_create: bool
     computed_endpoints: bool
     taint_new_nodes: bool
@@ -63,6 +65,7 @@ KUBE32 = Profile(
         computed_endpoints=True,
         taint_new_nodes=False,
         quota_in_admission=False,
+        lenient=True,
     ),
     controllers=frozenset(CONTROLLER_NAMES),
     scheduler_plugins=kube32.PLUGINS,
@@ -76,6 +79,7 @@ KUBERNETES = Profile(
         computed_endpoints=True,
         taint_new_nodes=False,
         quota_in_admission=False,
+        lenient=False,
     ),
     controllers=frozenset(CONTROLLER_NAMES),
     scheduler_plugins=kube32.PLUGINS,

@@ -18,7 +18,7 @@ from collections.abc import Mapping
 from functools import cache
 from typing import Any
 
-from kube32_sim.apimachinery import schema
+from kube32_sim.apimachinery import leniency, schema
 from kube32_sim.apimachinery.managedfields.fieldset import field
 from kube32_sim.apimachinery.types import JsonObject
 
@@ -106,6 +106,8 @@ def shape_of_definition(key: str) -> Shape:
     if key in _SCALARS:
         return _LEAVES["scalar"]
     definition = schema.definition(key)
+    if key == leniency.VOLUME:
+        definition = leniency.with_sd_source(definition)
     if not definition.get("properties") and "additionalProperties" not in definition:
         return ANY_LEAF
     return _inline_shape(definition, definition.get("x-kubernetes-map-type"))

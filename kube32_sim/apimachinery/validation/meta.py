@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
+from kube32_sim.apimachinery import leniency
 from kube32_sim.apimachinery.errors import (
     NON_NEGATIVE_MSG,
     FieldError,
@@ -197,7 +198,9 @@ def validate_annotations(annotations: Mapping[str, str], path: str) -> list[Fiel
         errors += [invalid_value(path, key, reason) for reason in validate_qualified_name(key.lower())]
         size += len(key) + len(annotations[key])
     if size > MAX_ANNOTATIONS_SIZE // 4:  # a character takes at most four bytes
-        size = sum(byte_length(text) for item in annotations.items() for text in item)
+        size = sum(
+            byte_length(text) for item in leniency.size_limited_annotations(annotations).items() for text in item
+        )
         if size > MAX_ANNOTATIONS_SIZE:
             errors.append(too_long(path, MAX_ANNOTATIONS_SIZE))
     return errors

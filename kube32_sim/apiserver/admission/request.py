@@ -105,7 +105,7 @@ def _decode(content: JsonObject, resource_type: ResourceType) -> JsonObject:
     if not resource_type.schema:
         return decode_custom(content, resource_type.kind, resource_type)[0]
     try:
-        return decode_value(content, resource_type.schema)[0]
+        return decode_value(content, resource_type.schema, lenient=resource_type.lenient)[0]
     except DecodeError as error:
         raise errors.internal_error(str(error)) from None
 

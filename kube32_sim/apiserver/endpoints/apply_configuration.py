@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery import errors, leniency
 from kube32_sim.apimachinery.redaction import is_sensitive, redact_message
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation as strictness
@@ -84,6 +84,12 @@ class ApplyConfiguration:
         if not resource_type.schema:
             return decode_custom(obj, resource_type.kind, resource_type)[0]
         try:
-            return decode_value(obj, resource_type.schema)[0]
+            decoded, unknown = decode_value(
+                obj, resource_type.schema, lenient=resource_type.lenient, warnings=self.warnings
+            )
         except DecodeError as error:
             raise decode_error(resource_type.kind, resource_type.version, resource_type.kind, str(error)) from None
+        for path in unknown:
+            if path.endswith(leniency.SD_SOURCE):  # Shapes always declare this field.
+                raise errors.bad_request(f"failed to create typed patch object: .{path}: field not declared in schema")
+        return decoded

@@ -73,13 +73,13 @@ def decode_body(
         raise
     obj, unknown = _decode(body, resource_type)
     if field_validation == strictness.IGNORE:
-        return obj, []
+        return obj, body.warnings
     strict_errors = _collect_strict_errors(body, unknown)
     if strict_errors and field_validation == strictness.STRICT:
         raise decode_error(
             resource_type.kind, resource_type.version, resource_type.kind, strictness.format_strict_error(strict_errors)
         )
-    return obj, strict_errors
+    return obj, strict_errors + body.warnings
 
 
 def decode_untyped(data: bytes, media: str) -> JsonObject:
@@ -103,6 +103,7 @@ class _Body:
     exact: bool = False
     may_have_duplicates: bool = False
     duplicate_keys: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
 
 
 class _UnreadableBodyError(ValueError):
@@ -226,7 +227,13 @@ def _decode(body: _Body, resource_type: ResourceType) -> tuple[JsonObject, list[
     if not resource_type.schema:
         return decode_custom(body.value, body.kind, resource_type)
     try:
-        return decode_value(body.value, resource_type.schema, exact=not body.exact)
+        return decode_value(
+            body.value,
+            resource_type.schema,
+            exact=not body.exact,
+            warnings=body.warnings,
+            lenient=resource_type.lenient,
+        )
     except InexactNumberError:
         body.value = jsontext.loads_exact(body.data)
         body.value.pop("apiVersion", None)

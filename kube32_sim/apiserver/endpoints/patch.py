@@ -60,14 +60,15 @@ class Patcher:
         untouched = {}
         if subresource == "status":
             untouched = {n: v for n, v in patched.items() if v is current.get(n) and n not in ("metadata", "status")}
-        obj, unknown = self._decode({n: v for n, v in patched.items() if n not in untouched}, error_context)
+        warnings: list[str] = []
+        obj, unknown = self._decode({n: v for n, v in patched.items() if n not in untouched}, error_context, warnings)
         obj |= untouched
         strict_errors = [*parse_errors, *map(strictness.unknown_field, unknown)]
         if field_validation == strictness.IGNORE or not strict_errors:
-            return obj, []
+            return obj, warnings
         if field_validation == strictness.STRICT:
             raise error_context.invalid_patch_error(strictness.format_strict_error(strict_errors))
-        return obj, strict_errors
+        return obj, strict_errors + warnings
 
     def _parse(self, field_validation: str) -> tuple[Any, list[str]]:
         """Return the parsed patch, and messages about duplicate keys and unknown JSON Patch fields."""
@@ -97,14 +98,22 @@ class Patcher:
             raise errors.bad_request("the patched document is not an object")
         return patched
 
-    def _decode(self, patched: JsonObject, error_context: _PatchErrorContext) -> tuple[JsonObject, list[str]]:
+    def _decode(
+        self, patched: JsonObject, error_context: _PatchErrorContext, warnings: list[str]
+    ) -> tuple[JsonObject, list[str]]:
         resource_type = self._resource_type
         try:
             jsontext.check_limits(patched)
             if not resource_type.schema:
                 return decode_custom(patched, error_context.kind_of(resource_type), resource_type)
             self._check_type(error_context)
-            obj, unknown = decode_value(patched, resource_type.schema, converting=self.kind == "strategic")
+            obj, unknown = decode_value(
+                patched,
+                resource_type.schema,
+                converting=self.kind == "strategic",
+                warnings=warnings,
+                lenient=resource_type.lenient,
+            )
         except (DecodeError, jsontext.JsonError) as error:
             raise error_context.invalid_patch_error(str(error)) from None
         return obj, unknown

@@ -14,6 +14,7 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
+from kube32_sim.apimachinery.leniency import run_validation
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
@@ -108,8 +109,8 @@ class WritePipeline:
         metadata["creationTimestamp"] = context.now
         resource_type.strategy.prepare_create(obj, context)
         strategy = resource_type.strategy
-        field_errors = errors.collect_field_errors(
-            lambda: validate_metadata(metadata, resource_type) + strategy.validate(obj, context)
+        field_errors = run_validation(
+            lambda: validate_metadata(metadata, resource_type) + strategy.validate(obj, context), resource_type.lenient
         )
         if field_errors:
             raise self.invalid(request, field_errors)
@@ -159,9 +160,9 @@ class WritePipeline:
             strategy.prepare_update(obj, old, context)
             validate = strategy.validate_update
         metadata = obj["metadata"]
-        field_errors = errors.collect_field_errors(lambda: validate(obj, old, context))
+        field_errors = run_validation(lambda: validate(obj, old, context), request.resource_type.lenient)
         check = partial(validate_metadata_update, metadata, old["metadata"], request.resource_type, request.subresource)
-        field_errors = errors.collect_field_errors(check) + field_errors
+        field_errors = run_validation(check, request.resource_type.lenient) + field_errors
         if field_errors:
             raise self.invalid(request, field_errors)
         plugins.validate("update", obj, old, context, self._config_without_quota if defer_quota else self._config)

@@ -12,6 +12,7 @@ from typing import Any
 
 from kube32_sim.apimachinery import quantity, schema
 from kube32_sim.apimachinery.errors import collect_field_errors
+from kube32_sim.apimachinery.leniency import run_validation
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
@@ -110,13 +111,23 @@ def _suggest_kind(manifest: Manifest) -> str:
     return f"; did you mean {resource_type.kind} in {resource_type.api_version}?"
 
 
-def accept_manifest(manifest: Manifest, resource_type: ResourceType, cluster: ObjectReader) -> JsonObject:
+def accept_manifest(
+    manifest: Manifest,
+    resource_type: ResourceType,
+    cluster: ObjectReader,
+    warnings: list[str],
+    *,
+    upstream: bool,
+    lenient: bool,
+) -> JsonObject:
     """Return a copy of a manifest's object as the server would store it on creation.
 
     A Pod is validated but returned unprepared, because `admission.admit` prepares every pod. Raises PreviewError with
-    one line per problem.
+    one line per problem. See `expand_manifests` for `upstream` and `lenient`.
     """
-    obj = _decode_strict(manifest, resource_type)
+    obj, unknown = _decode(manifest, resource_type, warnings, lenient=not upstream)
+    if unknown:  # kubectl rejects unknown fields by default.
+        raise _preview_error(manifest.title, dict.fromkeys(map(field_validation.unknown_field, unknown)))
     metadata = obj.setdefault("metadata", {})
     stored_uid = metadata.get("uid")  # Set if the manifest was exported from a cluster.
     for name in (*_SERVER_FIELDS, *_DELETION_FIELDS):
@@ -138,7 +149,9 @@ def accept_manifest(manifest: Manifest, resource_type: ResourceType, cluster: Ob
         if stored_uid:
             unmerge_label_keys(obj)
     resource_type.strategy.default(obj)
-    prepare_and_validate(deepcopy(obj) if resource_type is POD else obj, resource_type, cluster, manifest.title)
+    prepare_and_validate(
+        deepcopy(obj) if resource_type is POD else obj, resource_type, cluster, manifest.title, lenient=lenient
+    )
     return obj
 
 
@@ -148,7 +161,8 @@ def decode_existing(manifest: Manifest, resource_type: ResourceType) -> tuple[Js
     Raises:
         PreviewError: The object cannot be decoded or has an invalid name.
     """
-    obj, unknown = _decode_lenient(manifest, resource_type)
+    warnings: list[str] = []
+    obj, unknown = _decode(manifest, resource_type, warnings, lenient=True)
     metadata = obj["metadata"]
     if resource_type.namespaced:
         metadata["namespace"] = manifest.namespace
@@ -157,15 +171,18 @@ def decode_existing(manifest: Manifest, resource_type: ResourceType) -> tuple[Js
     if field_errors:
         raise _preview_error(manifest.title, map(str, field_errors))
     resource_type.strategy.default(obj)
-    return obj, [f"{manifest.title}: {field_validation.unknown_field(field)}" for field in unknown]
+    return obj, warnings + [f"{manifest.title}: {field_validation.unknown_field(field)}" for field in unknown]
 
 
-def prepare_and_validate(obj: JsonObject, resource_type: ResourceType, cluster: ObjectReader, title: str) -> JsonObject:
+def prepare_and_validate(
+    obj: JsonObject, resource_type: ResourceType, cluster: ObjectReader, title: str, *, lenient: bool = True
+) -> JsonObject:
     """Prepare an object for creation in place and validate it. Raise PreviewError with the field errors."""
     context = build_write_context(obj, resource_type, cluster)
     resource_type.strategy.prepare_create(obj, context)
-    field_errors = collect_field_errors(
-        lambda: validate_metadata(obj["metadata"], resource_type) + resource_type.strategy.validate(obj, context)
+    field_errors = run_validation(
+        lambda: validate_metadata(obj["metadata"], resource_type) + resource_type.strategy.validate(obj, context),
+        lenient,
     )
     if field_errors:
         raise _preview_error(title, dict.fromkeys(map(str, field_errors)))
@@ -181,20 +198,17 @@ def _preview_error(title: str, messages: Iterable[str]) -> PreviewError:
     return PreviewError("\n".join(f"{title}: {text}" for text in messages))
 
 
-def _decode_strict(manifest: Manifest, resource_type: ResourceType) -> JsonObject:
-    """Decode a manifest and reject unknown fields, as kubectl does by default."""
-    obj, unknown = _decode_lenient(manifest, resource_type)
-    if unknown:
-        raise _preview_error(manifest.title, dict.fromkeys(map(field_validation.unknown_field, unknown)))
-    return obj
-
-
-def _decode_lenient(manifest: Manifest, resource_type: ResourceType) -> tuple[JsonObject, Sequence[str]]:
-    """Return the decoded object and the paths of its unknown fields."""
+def _decode(
+    manifest: Manifest, resource_type: ResourceType, warnings: list[str], *, lenient: bool
+) -> tuple[JsonObject, Sequence[str]]:
+    """Return the decoded object and the paths of its unknown fields, and add to `warnings`."""
+    messages: list[str] = []
     try:
-        return decode_value(manifest.obj, resource_type.schema)
+        result = decode_value(manifest.obj, resource_type.schema, lenient=lenient, warnings=messages)
     except DecodeError as error:
         raise _preview_error(manifest.title, _describe_decode_error(str(error), manifest.obj)) from None
+    warnings += [f"{manifest.title}: {message}" for message in messages]
+    return result
 
 
 def _describe_decode_error(error: str, obj: JsonObject) -> dict[str, None]:

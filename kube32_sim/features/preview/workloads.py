@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from kube32_controllers.util.pod_control import get_controller_ref
 
+from kube32_sim.apimachinery.leniency import UNKNOWN_SUFFIX_MSG
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished
@@ -72,14 +73,20 @@ class _Workload(NamedTuple):
 
 
 def expand_manifests(
-    manifests: Sequence[Manifest], state: ClusterState, *, upstream: bool = False, max_pods: int = MAX_PODS
+    manifests: Sequence[Manifest],
+    state: ClusterState,
+    *,
+    upstream: bool = False,
+    lenient: bool = True,
+    max_pods: int = MAX_PODS,
 ) -> tuple[list[CandidatePod], ClusterState]:
     """Expand Pod and workload manifests into candidate pods.
 
     Generated names end in a sequence number. Do not modify the pods, because replicas share data.
 
     Args:
-        upstream: Follow kube-controller-manager in the cases in which kube32 differs.
+        upstream: Decode and expand manifests as Kubernetes does in the cases in which kube32 differs.
+        lenient: Accept large inline modules, and requests for kube32's resources without limits.
 
     Returns:
         The pods and the state to place them on. The state includes warnings and the manifests' Nodes, PriorityClasses
@@ -88,7 +95,7 @@ def expand_manifests(
     Raises:
         PreviewError: A manifest is invalid, or the result has no pods or more than `max_pods`.
     """
-    state, workloads, skipped = _collect_manifests(manifests, with_system_classes(state))
+    state, workloads, skipped = _collect_manifests(manifests, with_system_classes(state), upstream, lenient)
     state, replaced = _remove_replaced_pods(state, workloads)
     factories = [create_pod_factory(workload.obj, state.nodes, upstream=upstream) for workload in workloads]
     _check_pod_count(workloads, factories, max_pods)
@@ -133,8 +140,10 @@ class _ManifestCollector:
     """Validates manifests, collecting workloads and adding other relevant objects to `state`."""
 
     state: ClusterState
+    upstream: bool
+    lenient: bool
     workloads: list[_Workload] = field(default_factory=list)
-    skipped: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
     seen: dict[_ObjectKey, str] = field(default_factory=dict)
 
     def add_manifest(self, manifest: Manifest, cluster: StateLookup) -> None:
@@ -142,9 +151,11 @@ class _ManifestCollector:
         if resource_type is None:
             return
         if resource_type is CRON_JOB:
-            self.skipped.append(f"{manifest.title}: {_CRON_JOB_WARNING}")
+            self.warnings.append(f"{manifest.title}: {_CRON_JOB_WARNING}")
             return
-        obj = accept_manifest(manifest, resource_type, cluster)
+        obj = accept_manifest(
+            manifest, resource_type, cluster, self.warnings, upstream=self.upstream, lenient=self.lenient
+        )
         if resource_type is NODE:
             self.state = with_node(self.state, obj)
         elif resource_type is PRIORITY_CLASS:
@@ -164,10 +175,12 @@ class _ManifestCollector:
 
 
 def _collect_manifests(
-    manifests: Iterable[Manifest], state: ClusterState
+    manifests: Iterable[Manifest], state: ClusterState, upstream: bool, lenient: bool
 ) -> tuple[ClusterState, list[_Workload], Sequence[str]]:
-    """Validate manifests, and return the updated state, the workloads and warnings about skipped ones."""
-    collector, problems = _ManifestCollector(state), list[str]()
+    """Validate manifests, and return the updated state, the workloads and warnings."""
+    collector, problems = _ManifestCollector(state, upstream, lenient), list[str]()
+    if upstream:  # The state is read before the profile is known.
+        problems += [text for text in state.warnings if text.endswith(UNKNOWN_SUFFIX_MSG)]
     cluster = StateLookup(state)
     for manifest in manifests:
         try:
@@ -176,7 +189,7 @@ def _collect_manifests(
             problems.append(str(error))
     if problems:
         raise PreviewError("\n".join(problems))
-    return collector.state, collector.workloads, collector.skipped
+    return collector.state, collector.workloads, collector.warnings
 
 
 def _remove_replaced_pods(state: ClusterState, workloads: Iterable[_Workload]) -> tuple[ClusterState, list[str]]:

@@ -28,7 +28,13 @@ class InexactNumberError(Exception):
 
 
 def decode_value(
-    value: Any, schema_key: str, *, exact: bool = False, converting: bool = False
+    value: Any,
+    schema_key: str,
+    *,
+    exact: bool = False,
+    converting: bool = False,
+    lenient: bool = False,
+    warnings: list[str] | None = None,
 ) -> tuple[JsonObject, list[str]]:
     """Decode `value` and return the new object and the paths of its unknown fields.
 
@@ -37,6 +43,8 @@ def decode_value(
         schema_key: Name of the OpenAPI definition.
         exact: Raise `InexactNumberError` if the result depends on how a float was written.
         converting: Use the error messages that upstream gives for the result of a strategic merge patch.
+        lenient: Accept kube32's volume source and unrecognized quantity suffixes.
+        warnings: Receives a message for each such quantity.
 
     Raises:
         DecodeError: The value does not match the schema.
@@ -44,7 +52,11 @@ def decode_value(
     try:
         decoded: JsonObject = fast.struct_decoder(schema_key)(value)
     except fast.SlowPathRequiredError:
-        return _decode_slow(value, schema_key, exact, DiagnosticDecoder(converting))
+        decoder = DiagnosticDecoder(converting, lenient)
+        result = _decode_slow(value, schema_key, exact, decoder)
+        if warnings is not None:
+            warnings += decoder.warnings
+        return result
     except RecursionError:
         raise DecodeError(MAX_DEPTH_MSG) from None
     return decoded, []
@@ -72,10 +84,12 @@ def zero_value(schema_key: str) -> JsonObject:
     return decode_value({}, schema_key)[0]
 
 
-def decode(value: Any, schema_key: str, go_kind: str, version: str = "v1") -> tuple[JsonObject, list[str]]:
+def decode(
+    value: Any, schema_key: str, go_kind: str, version: str = "v1", *, lenient: bool = False
+) -> tuple[JsonObject, list[str]]:
     """Decode like `decode_value`, but raise errors as a 400 `ApiError`. `version` is the apiVersion."""
     try:
-        return decode_value(value, schema_key)
+        return decode_value(value, schema_key, lenient=lenient)
     except DecodeError as error:
         raise decode_error(go_kind, version, go_kind, str(error)) from None
 

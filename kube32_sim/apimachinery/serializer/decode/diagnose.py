@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from kube32_sim.apimachinery import leniency
 from kube32_sim.apimachinery.serializer.decode import leaves
-from kube32_sim.apimachinery.serializer.decode.types import GoStruct, GoType, struct_for
+from kube32_sim.apimachinery.serializer.decode.types import GoField, GoStruct, GoType, struct_for
 
 # The limit of sigs.k8s.io/json.
 MAX_UNKNOWN_FIELDS = 100
@@ -21,6 +22,16 @@ _GO_KINDS = {"bool": "bool", "number": "int64", "string": "string", "array": "sl
 
 # The kinds to which Go can convert an integer and a float, respectively. These get a different error message.
 _CONVERTIBLE = (("string", "int", "float"), ("int", "float"))
+
+_SD_STRUCT = GoStruct(
+    "io.kube32.v1.SDVolumeSource", "SDVolumeSource", leniency.SD_SCHEMA["properties"], frozenset(), False
+)
+_SD_FIELD = GoField(GoType("struct", "v1.SDVolumeSource"), keep_zero=True, always_written=False)
+_LENIENT_QUANTITIES = {("status", "capacity"), ("status", "allocatable")} | {
+    (containers, "resources", kind)
+    for containers in ("containers", "initContainers")
+    for kind in ("requests", "limits")
+}
 
 
 class DecodeAbortedError(Exception):
@@ -41,10 +52,13 @@ def json_type_name(value: Any) -> str:
 class DiagnosticDecoder:
     """Single-use decoder that records the first type error in `error` and unknown field paths in `unknown`.
 
-    With `converting`, errors match those that upstream gives for the result of a strategic merge patch.
+    With `converting`, errors match those that upstream gives for the result of a strategic merge patch. With
+    `lenient`, kube32's exceptions apply, and `warnings` describes the quantities that were replaced by 0.
     """
 
-    def __init__(self, converting: bool = False) -> None:
+    def __init__(self, converting: bool = False, lenient: bool = False) -> None:
+        self._lenient = lenient
+        self.warnings: list[str] = []
         self._converting = converting
         self.error: str | None = None
         self.unknown: dict[str, None] = {}
@@ -94,14 +108,19 @@ class DiagnosticDecoder:
     def decode_struct(self, go_type: GoType, value: Any) -> Any:
         if not isinstance(value, dict):
             self._record_type_error(go_type, value)
-            return self._zero_value(go_type)
-        return self._decode_fields(struct_for(go_type.key), value)
+            return {}
+        struct = _SD_STRUCT if go_type is _SD_FIELD.type else struct_for(go_type.key)
+        decoded = self._decode_fields(struct, value)
+        if self.warnings and struct.name == "ResourceRequirements":
+            _drop_zeroed_limits(decoded, value)
+        return decoded
 
     def _decode_fields(self, struct: GoStruct, value: dict[str, Any]) -> dict[str, Any]:
         decoded: dict[str, Any] = {}
         outer = self._struct
         for name, item in value.items():
-            entry = struct.field(name)
+            is_sd_source = self._lenient and name == leniency.SD_SOURCE and struct.key == leniency.VOLUME
+            entry = _SD_FIELD if is_sd_source else struct.field(name)
             if entry is None:
                 self._record_unknown(name)
             elif item is not None:
@@ -178,6 +197,10 @@ class DiagnosticDecoder:
 
     def decode_quantity(self, go_type: GoType, value: Any) -> Any:
         self.inexact = self.inexact or value.__class__ is float
+        if self._lenient and tuple(self._fields[-3:]) in _LENIENT_QUANTITIES and leniency.has_unknown_suffix(value):
+            if len(self.warnings) < MAX_UNKNOWN_FIELDS:
+                self.warnings.append(f'{"".join(self._path)}: quantity "{value}" {leniency.UNKNOWN_SUFFIX_MSG}')
+            return "0"  # Typed clients could not list pods or nodes if one of them had the original text.
         return leaves.normalize_quantity(value)
 
     def decode_time(self, go_type: GoType, value: Any) -> Any:
@@ -229,6 +252,16 @@ class DiagnosticDecoder:
         decoded = self.decode_struct(GoType("struct", "v1.JSONSchemaProps", key), value)
         self._silent -= 1
         return decoded
+
+
+def _drop_zeroed_limits(resources: dict[str, Any], original: dict[str, Any]) -> None:
+    """Remove the limits that fell below their request by being replaced with 0, which kube32 treats as unset."""
+    limits = resources.get("limits", {})
+    for name, request in resources.get("requests", {}).items():
+        if request != "0" and name in limits and leniency.has_unknown_suffix(original["limits"][name]):
+            del limits[name]
+    if not limits:
+        resources.pop("limits", None)
 
 
 def _elem(go_type: GoType) -> GoType:

@@ -113,7 +113,7 @@ def _check_unknown_fields(resource_type: ResourceType, obj: JsonObject) -> None:
     if not resource_type.schema:
         return
     try:
-        unknown = decode_value(obj, resource_type.schema)[1]
+        unknown = decode_value(obj, resource_type.schema, lenient=resource_type.lenient)[1]
     except DecodeError as error:
         raise ExpressionError(str(error)) from None
     if unknown:

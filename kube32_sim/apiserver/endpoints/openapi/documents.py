@@ -12,7 +12,8 @@ from typing import Protocol
 
 import orjson
 
-from kube32_sim.apimachinery.resources import ResourceTable
+from kube32_sim.apimachinery import leniency
+from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer.negotiation import JSON
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.discovery import groups_in_order
@@ -144,7 +145,10 @@ class DocumentCache:
                 yield f"apis/{group}", group.encode()
         for group, version in self._group_versions():
             resource_types = self._table.resource_types(group, version)
-            source = [(item.schema, item.plural, item.kind, item.namespaced, item.verbs) for item in resource_types]
+            source = [
+                (item.schema, item.plural, item.kind, item.namespaced, item.verbs, item.lenient)
+                for item in resource_types
+            ]
             subs = [
                 (item.plural, sub.name, sub.verbs, sub.kind) for item in resource_types for sub in item.subresources
             ]
@@ -181,7 +185,9 @@ class DocumentCache:
         if builtin:
             paths[f"/{name}/"] = _build_resource_list_path(3, group, version)
         info = _INFO if builtin else _CUSTOM_INFO
-        return _build_document(3, dict(sorted(paths.items())), _collect_definitions(paths, custom, 3), info)
+        return _build_document(
+            3, dict(sorted(paths.items())), _collect_definitions(paths, custom, 3, resource_types), info
+        )
 
     def _build_discovery(self, name: str, group: str) -> JsonObject:
         """Build the single-operation document for `/version`, `/api`, `/apis` or `/apis/GROUP`."""
@@ -202,17 +208,23 @@ class DocumentCache:
         ):
             path = f"/apis/{group}/{version}/" if group else f"/api/{version}/"
             paths[path] = _build_resource_list_path(2, group, version)
-        return _build_document(2, dict(sorted(paths.items())), _collect_definitions(paths, custom, 2))
+        return _build_document(2, dict(sorted(paths.items())), _collect_definitions(paths, custom, 2, resource_types))
 
 
 def _collect_definitions(
-    paths: JsonObject, custom: Iterable[PublishedVersion], openapi_version: OpenAPIVersion
+    paths: JsonObject,
+    custom: Iterable[PublishedVersion],
+    openapi_version: OpenAPIVersion,
+    resource_types: Iterable[ResourceType] = (),
 ) -> dict[str, JsonObject]:
     """Collect the definitions that `paths` refers to and those of all the given custom types."""
     crd_definitions = {
         key: schema for published in custom for key, schema in build_crd_definitions(published, openapi_version).items()
     }
-    return collect_definitions([*crd_definitions, *find_references(paths)], openapi_version, crd_definitions)
+    definitions = collect_definitions([*crd_definitions, *find_references(paths)], openapi_version, crd_definitions)
+    if leniency.VOLUME in definitions and any(resource_type.lenient for resource_type in resource_types):
+        definitions[leniency.VOLUME] = leniency.with_sd_source(definitions[leniency.VOLUME])
+    return definitions
 
 
 def _list_keys(custom: Iterable[PublishedVersion]) -> dict[str, str]:

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import FieldError
+from kube32_sim.apimachinery.leniency import run_validation
 from kube32_sim.apimachinery.meta import field_reader, object_key
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer import field_validation, jsontext
@@ -180,7 +181,7 @@ class ImportValidator:
     def _decode(self, value: JsonObject, kind: str, resource_type: ResourceType) -> JsonObject:
         try:
             if resource_type.schema:
-                obj, unknown = decode_value(value, resource_type.schema)
+                obj, unknown = decode_value(value, resource_type.schema, lenient=resource_type.lenient)
             else:
                 obj, unknown = decode_custom(value, kind, resource_type)
         except DecodeError as error:
@@ -198,13 +199,13 @@ class ImportValidator:
 
     def _check(self, obj: JsonObject, metadata: JsonObject, resource_type: ResourceType) -> None:
         """Check the invariants that the store and the controllers rely on."""
-        field_errors = validate_metadata(metadata, resource_type)
+        field_errors = run_validation(lambda: validate_metadata(metadata, resource_type), resource_type.lenient)
         path = _SPEC_PATH_BY_KIND.get((resource_type.group, resource_type.kind))
         if path is not None:
             field_errors += _validate_containers(obj, path)
         if resource_type.group_resource == CRD_RESOURCE and not field_errors:
             context = WriteContext(resource_type, "", metadata["name"], self.now, self.cluster)
-            field_errors = errors.collect_field_errors(lambda: resource_type.strategy.validate(obj, context))
+            field_errors = run_validation(lambda: resource_type.strategy.validate(obj, context), resource_type.lenient)
         if field_errors:
             raise InvalidObjectError(field_errors[:_MAX_ERRORS])
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from functools import lru_cache
 
+from kube32_sim.apimachinery import leniency
 from kube32_sim.apimachinery.errors import (
     NON_NEGATIVE_MSG,
     FieldError,
@@ -53,13 +54,9 @@ def is_extended(name: str) -> bool:
     return not is_native(name) and not name.startswith("requests.") and not validate_qualified_name(f"requests.{name}")
 
 
-_BOARD_DOMAINS = ("esp32.io/", "esp.io/", "hardware.kube32.io/")
-"""Unlike other extended resources, kube32 resources may be requested without a limit."""
-
-
 def is_overcommit_allowed(name: str) -> bool:
     """Return whether the limit of a resource may be omitted or exceed its request."""
-    return (is_native(name) and not is_huge_page(name)) or name.startswith(_BOARD_DOMAINS)
+    return (is_native(name) and not is_huge_page(name)) or leniency.is_limit_optional(name)
 
 
 NameValidator = Callable[[str, str], list[FieldError]]

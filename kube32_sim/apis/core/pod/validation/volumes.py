@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from kube32_sim.apimachinery.errors import FieldError, duplicate, forbidden_field, invalid_value, required
+from kube32_sim.apimachinery.leniency import SD_SOURCE
 from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_annotations, validate_labels
@@ -24,7 +25,7 @@ _SOURCES = (
     "persistentVolumeClaim rbd cinder cephfs quobyte downwardAPI fc flexVolume configMap azureFile vsphereVolume "
     "photonPersistentDisk portworxVolume azureDisk storageos projected scaleIO csi ephemeral image"
 )
-_SOURCE_ORDER = tuple(_SOURCES.split())  # upstream's order; only the first source that is set is validated
+_SOURCE_ORDER = (*_SOURCES.split(), SD_SOURCE)  # upstream's order; only the first source that is set is validated
 
 
 def validate_volumes(

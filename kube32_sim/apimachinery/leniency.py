@@ -1,0 +1,67 @@
+"""Define the input that kube32 accepts although Kubernetes rejects it.
+
+These exceptions apply only to resource types with `ResourceType.lenient`. Those that concern the requests of a board's
+kubelet are in `apiserver/endpoints/board_requests.py`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from contextvars import ContextVar
+
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.errors import FieldError, collect_field_errors
+from kube32_sim.apimachinery.types import JsonObject
+
+VOLUME = "io.k8s.api.core.v1.Volume"
+SD_SOURCE = "kube32.io/sd"
+SD_SCHEMA: JsonObject = {
+    "description": "A directory on the microSD card of a kube32 node.",
+    "properties": {"claim": {"description": "Name of the directory.", "type": "string"}},
+    "type": "object",
+}
+UNKNOWN_SUFFIX_MSG = "has an unrecognized suffix and counts as 0 in kube32; use Ki, Mi, Gi, k, M, G or m"
+
+_BOARD_DOMAINS = ("esp32.io/", "esp.io/", "hardware.kube32.io/")
+_INLINE_MODULE = "kube32.io/wasm-base64"
+_LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+_SUFFIXED_NUMBER = re.compile(r"[0-9]{1,20}(\.[0-9]{0,20})? ?[A-Za-z]{1,20}").fullmatch
+
+# A context variable, because the two rules that read it are many calls below every workload's strategy.
+_lenient = ContextVar("lenient", default=False)
+
+
+def run_validation(validate: Callable[[], list[FieldError]], lenient: bool) -> list[FieldError]:
+    """Collect the errors of `validate`, with kube32's exceptions if `lenient` is set."""
+    token = _lenient.set(lenient)
+    try:
+        return collect_field_errors(validate)
+    finally:
+        _lenient.reset(token)
+
+
+def is_limit_optional(resource: str) -> bool:
+    """Return whether an extended resource may be requested without an equal limit."""
+    return _lenient.get() and resource.startswith(_BOARD_DOMAINS)
+
+
+def size_limited_annotations(annotations: Mapping[str, str]) -> Mapping[str, str]:
+    """Return the annotations that count toward the size limit. Inline modules and kubectl's copy of them do not."""
+    if not _lenient.get():
+        return annotations
+    return {
+        key: value
+        for key, value in annotations.items()
+        if key != _INLINE_MODULE and not (key == _LAST_APPLIED and f'"{_INLINE_MODULE}"' in value)
+    }
+
+
+def has_unknown_suffix(value: object) -> bool:
+    """Return whether a value is a number with a suffix that quantities do not have, such as `64KB`."""
+    return isinstance(value, str) and _SUFFIXED_NUMBER(value) is not None and not quantity.is_quantity(value)
+
+
+def with_sd_source(volume: JsonObject) -> JsonObject:
+    """Return a copy of the Volume schema that includes kube32's volume source."""
+    return {**volume, "properties": {**volume["properties"], SD_SOURCE: SD_SCHEMA}}

@@ -1,0 +1,82 @@
+"""Tests for manifests that the kube32 profile accepts and the kubernetes profile rejects."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from kube32_sim.cluster.cluster import Cluster
+from tests.support.objects import container, deployment, node, pod, with_kind
+from tests.support.wire import connected
+
+PODS = "/api/v1/namespaces/default/pods"
+DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
+LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+MODULE = {"kube32.io/wasm-base64": "AGFzbQEAAAAA" + "A" * 300_000}
+CARD = {"name": "card", "kube32.io/sd": {"claim": "diary"}}
+
+
+@pytest.fixture
+async def lenient():
+    async with Cluster(nodes=0, clock="virtual") as cluster, connected(cluster.port) as connection:
+        yield connection
+
+
+@pytest.mark.parametrize(
+    ("fields", "upstream_code"),
+    [
+        pytest.param({"requests": {"esp32.io/gpio": "1", "hardware.kube32.io/ipc": "1"}}, 422, id="requests only"),
+        pytest.param({"spec": {"volumes": [CARD]}}, 400, id="SD volume"),
+        pytest.param({"annotations": {**MODULE, LAST_APPLIED: json.dumps(MODULE)}}, 422, id="large module"),
+        pytest.param({"requests": {"memory": "64KB"}}, 400, id="unknown suffix"),
+    ],
+)
+async def test_only_kube32_accepts_its_extensions_in_pods_and_templates(lenient, wire, fields, upstream_code):
+    template = pod("p", labels={"app": "d"}, **fields)
+    workload = with_kind("Deployment", deployment("d", template=template))
+    for send, code in ((lenient, 201), (wire, upstream_code)):
+        assert (await send("POST", f"{PODS}?fieldValidation=Strict", template)).status == code
+        applied = await send(
+            "PATCH", f"{DEPLOYMENTS}/d?fieldManager=m", workload, Content_Type="application/apply-patch+yaml"
+        )
+        assert applied.status == code
+    patch = {"metadata": {"labels": {"a": "b"}}}
+    patched = await lenient("PATCH", f"{PODS}/p", patch, Content_Type="application/strategic-merge-patch+json")
+    assert patched.status == 200
+    await lenient("POST", "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance", {"spec": {"duration": "2s"}})
+    pods = (await lenient("GET", PODS)).json()["items"]
+    assert [CARD in item["spec"].get("volumes", ()) for item in pods] == ["spec" in fields] * 2
+
+
+async def test_leniency_does_not_extend_to_similar_mistakes(lenient):
+    for fields, code in [
+        ({"requests": {"example.com/gpu": "1"}}, 422),
+        ({"requests": {"memory": "lots"}}, 400),
+        ({"annotations": {"note": "A" * 300_000}}, 422),
+        ({"spec": {"volumes": [{"name": "v", "emptyDir": {"sizeLimit": "64KB"}}]}}, 400),
+        ({"spec": {"volumes": [{**CARD, "emptyDir": {}}]}}, 422),
+        ({"spec": {"volumes": [{"name": "v", "kube32.io/sd": {"clam": "x"}}]}}, 400),
+        ({"spec": {"volumes": [{"name": "v", "kube32.io/sd": "x"}]}}, 400),
+    ]:
+        assert (await lenient("POST", f"{PODS}?fieldValidation=Strict", pod("p", **fields))).status == code, fields
+
+
+async def test_unknown_suffix_counts_as_zero_with_a_warning(lenient):
+    response = await lenient("POST", PODS, pod("p", requests={"memory": "64KB"}))
+    assert response.json()["spec"]["containers"][0]["resources"] == {"requests": {"memory": "0"}}
+    assert r"spec.containers[0].resources.requests.memory: quantity \"64KB\"" in response.header("warning")
+    response = await lenient("POST", "/api/v1/nodes", node("n", allocatable={"memory": "1K"}))
+    assert response.json()["status"]["allocatable"] == {"memory": "0"}
+    assert "status.allocatable.memory" in response.header("warning")
+
+
+async def test_limit_with_unknown_suffix_does_not_invalidate_the_request(lenient):
+    resources = {"requests": {"memory": "8Ki"}, "limits": {"memory": "64KB"}}
+    response = await lenient("POST", PODS, pod("p", spec={"containers": [container(resources=resources)]}))
+    assert response.json()["spec"]["containers"][0]["resources"] == {"requests": {"memory": "8Ki"}}
+
+
+async def test_only_kube32_publishes_the_sd_volume_source(lenient, wire):
+    assert b'"kube32.io/sd"' in (await lenient("GET", "/openapi/v3/apis/batch/v1")).body
+    assert b'"kube32.io/sd"' not in (await wire("GET", "/openapi/v3/apis/batch/v1")).body
