@@ -62,10 +62,12 @@ async def failure(bench: Bench) -> list[Measurement]:
         async with bench.server("--clock", "virtual", "--nodes", "10") as server:
             await send_request(server.port, create(DEPLOYMENTS, deployment(50)))
             await advance(server, 60)
-            await send_request(server.port, request("PATCH", f"{NODES}/esp32-0", patch, "application/merge-patch+json"))
+            await send_request(
+                server.port, request("PATCH", f"{NODES}/esp32-node-01", patch, "application/merge-patch+json")
+            )
             elapsed = await advance(server, EVICTION_SECONDS)
             response = await send_request(
-                server.port, request("GET", "/api/v1/pods?fieldSelector=spec.nodeName%3Desp32-0")
+                server.port, request("GET", "/api/v1/pods?fieldSelector=spec.nodeName%3Desp32-node-01")
             )
             if json.loads(response)["items"]:
                 raise RuntimeError("pods were not evicted from the failed node")

@@ -22,7 +22,7 @@ def node_requests() -> Iterator[bytes]:
     for number in range(BOARDS):
         name = f"esp32-{number}"
         allocatable = {"cpu": "2", "memory": "288Ki", "esp32.io/gpio": "34", "esp32.io/i2c": "2", "esp32.io/uart": "2"}
-        labels = {"kubernetes.io/hostname": name, "esp32.io/board": "esp32-s3"}
+        labels = {"kubernetes.io/hostname": name, "kube32.io/board": "esp32-s3"}
         status = {"capacity": {**allocatable, "memory": "384Ki"}, "allocatable": allocatable, "conditions": [ready]}
         obj = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels}, "status": status}
         yield create(NODES, obj)

@@ -82,7 +82,7 @@ async def measure_updates(bench: Bench, server: Process, browser: Browser) -> li
     """Return the milliseconds from each of several writes until the change is painted."""
     latencies = []
     for number in range(3 if bench.quick else CHANGES):
-        name = f"esp32-{number % 2}"
+        name = f"esp32-node-{number % 2 + 1:02}"
         browser.run(PAINTED, name)
         body = b'{"spec":{"unschedulable":%s}}' % (b"null" if number % 4 > 1 else b"true")
         path = f"/api/v1/nodes/{name}"

@@ -7,7 +7,7 @@ items:
   metadata:
     name: s3-a
     labels:
-      esp32.io/board: esp32-s3
+      kube32.io/board: esp32-s3
       hardware.kube32.io/camera: "true"
       topology.kubernetes.io/zone: bench
   status:
@@ -19,7 +19,7 @@ items:
   metadata:
     name: s3-b
     labels:
-      esp32.io/board: esp32-s3
+      kube32.io/board: esp32-s3
       hardware.kube32.io/camera: "true"
       topology.kubernetes.io/zone: roof
   status:
@@ -31,7 +31,7 @@ items:
   metadata:
     name: s3-c
     labels:
-      esp32.io/board: esp32-s3
+      kube32.io/board: esp32-s3
       hardware.kube32.io/camera: "true"
       topology.kubernetes.io/zone: roof
   spec: {unschedulable: true}
@@ -44,7 +44,7 @@ items:
   metadata:
     name: c3-a
     labels:
-      esp32.io/board: esp32-c3
+      kube32.io/board: esp32-c3
       topology.kubernetes.io/zone: bench
   status:
     allocatable: {cpu: "2", memory: 224Ki, esp32.io/gpio: "13"}
@@ -55,7 +55,7 @@ items:
   metadata:
     name: c3-b
     labels:
-      esp32.io/board: esp32-c3
+      kube32.io/board: esp32-c3
       topology.kubernetes.io/zone: roof
   status:
     allocatable: {cpu: "2", memory: 224Ki, esp32.io/gpio: "13"}

@@ -13,4 +13,4 @@ spec:
             memory: 40Ki
             esp32.io/gpio: "6"
       nodeSelector:
-        kubernetes.io/hostname: esp32-1
+        kubernetes.io/hostname: esp32-node-02

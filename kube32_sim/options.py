@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import ipaddress
+import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, fields, replace
 from functools import partial
@@ -221,12 +222,17 @@ CONTROLLER_NAMES = (
 PROFILES = ("kube32", "kubernetes")
 SCHEDULER_PROFILES = ("kube32", "kestrel")  # values of --scheduler-profile
 
-BOARDS = ("esp32", "esp32-s3", "esp32-s3-psram8", "esp32-c3", "esp32-c6", "linux")
-"""Node type names, defined in `kubelet/boards.toml` and `kubelet/machines.toml`."""
+BOARDS = (
+    *("generic", "cardputer", "atoms3-lite", "s31-coreboard"),
+    *("esp32", "esp32-s3", "esp32-s3-psram8", "esp32-c3", "esp32-c6", "linux"),
+)
+"""Names of the built-in node types. The boards are defined in `kubelet/boards.toml`."""
 
 LINUX = "linux"  # the only node type that is not a board
 
-DEFAULT_BOARD = "esp32-s3"
+DEFAULT_BOARD = "generic"
+DEFAULT_WORKER_BOARD = "cardputer"
+NODE_PREFIX = "esp32-node-"
 MAX_BOARDS = 32768  # limited by pod subnets; divided equally among board types in a mixed cluster
 MAX_LINUX_NODES = 16384  # limited by pod subnets
 
@@ -316,6 +322,26 @@ def _parse_endpoint(url: str, text: str) -> tuple[str, int]:
     return host, int(port)
 
 
+def read_board_file(path: Path | None) -> dict[str, Any]:
+    """Read the definitions in a `--board-file` by name. `kubelet/node_types.py` validates their fields."""
+    if path is None:
+        return {}
+    import tomllib
+
+    try:
+        tables = tomllib.loads(Path(path).expanduser().read_text(encoding="utf-8"))
+    except OSError as error:
+        raise OptionError(f"--board-file {path}: {error.strerror}") from None
+    except (ValueError, RecursionError) as error:
+        raise OptionError(f"--board-file {path}: not valid TOML: {error}") from None
+    for name in tables:
+        if name in BOARDS:
+            raise OptionError(f"--board-file {path}: {name}: is a built-in type; choose another name")
+        if not re.fullmatch("[a-z0-9]([-a-z0-9]{0,48}[a-z0-9])?", name):
+            raise OptionError(f"--board-file {path}: {name!r}: must be at most 50 lowercase letters, digits and dashes")
+    return tables
+
+
 def parse_board_counts(text: str) -> dict[str, int]:
     """Parse a list such as `esp32-s3=20,esp32-c3=5` into counts by node type."""
     counts: dict[str, int] = {}
@@ -325,8 +351,6 @@ def parse_board_counts(text: str) -> dict[str, int]:
             raise OptionError(
                 invalid_value("--nodes", text, "must be a number or a list such as esp32-s3=20,esp32-c3=5")
             )
-        if kind not in BOARDS:
-            raise OptionError(invalid_value("--nodes", text, f'node type "{kind}" {one_of(BOARDS)}'))
         if kind in counts:
             raise OptionError(invalid_value("--nodes", text, f"{kind} must be listed only once"))
         if not _is_number(number):
@@ -362,7 +386,11 @@ class ServeOptions:
     nodes: int | str = 2
     """Number of nodes, or counts by node type such as `esp32-s3=20,esp32-c3=5`."""
     board: str | None = None
-    """Node type, `esp32-s3` by default. Cannot be used when `nodes` lists node types."""
+    """Type of the first node, `generic` by default. Cannot be used when `nodes` lists node types."""
+    worker_board: str | None = None
+    """Type of the other nodes. Defaults to `board` if that is set, and otherwise to `cardputer`."""
+    board_file: Path | None = None
+    """TOML file that defines additional board types."""
     reconcile_interval: float = 1.0
     lease_check_interval: float = 0.5
     not_ready_timeout: float | None = None
@@ -442,12 +470,14 @@ class ServeOptions:
     def boards(self) -> Sequence[tuple[str, str]]:
         """The (name, node type) of each in-process node.
 
-        A plain count gives names such as `esp32-0` or `linux-0`. Counts by type give names such as `esp32-s3-0`.
+        A plain count gives names such as `esp32-node-01` or `linux-0`. Counts by type give names such as `esp32-s3-0`.
         """
         if isinstance(count := _parse_node_count(self.nodes), int):
-            node_type = self.board or (LINUX if self.profile == "kubernetes" else DEFAULT_BOARD)
-            prefix = LINUX if node_type == LINUX else "esp32"
-            return [(f"{prefix}-{number}", node_type) for number in range(count)]
+            first, other = _first_and_other_types(self)
+            kinds = [other if number else first for number in range(count)]
+            boards = [kind for kind in kinds if kind != LINUX]
+            named = [(f"{NODE_PREFIX}{number:02}", kind) for number, kind in enumerate(boards, 1)]
+            return named + [(f"{LINUX}-{number}", LINUX) for number in range(count - len(boards))]
         counts = parse_board_counts(count)
         return [(f"{kind}-{number}", kind) for kind, total in counts.items() for number in range(total)]
 
@@ -488,20 +518,27 @@ def _check_numbers(options: ServeOptions) -> None:
             raise OptionError(invalid_value(option, f"{seconds:g}s", "must be at least 10ms"))
 
 
+def _first_and_other_types(options: ServeOptions) -> tuple[str, str]:
+    board = options.board or (LINUX if options.profile == "kubernetes" else None)
+    return board or DEFAULT_BOARD, options.worker_board or board or DEFAULT_WORKER_BOARD
+
+
 def _check_boards(options: ServeOptions) -> None:
-    if options.board is not None and options.board not in BOARDS:
-        raise OptionError(invalid_value("--board", options.board, one_of(BOARDS)))
+    known = (*BOARDS, *read_board_file(options.board_file))
     count = _parse_node_count(options.nodes)
-    if isinstance(count, int):
-        maximum = MAX_LINUX_NODES if options.board == LINUX else MAX_BOARDS
-        if not 0 <= count <= maximum:
-            raise OptionError(invalid_value("--nodes", count, f"must be between 0 and {maximum}"))
-        return
-    counts = parse_board_counts(count)
-    if options.board is not None:
-        raise OptionError(f"--board cannot be used when --nodes lists node types ({options.nodes})")
-    share = MAX_BOARDS // sum(kind != LINUX for kind in BOARDS)
+    counts = {} if isinstance(count, int) else parse_board_counts(count)
+    for flag, board in (("--board", options.board), ("--worker-board", options.worker_board)):
+        if board is not None and board not in known:
+            raise OptionError(invalid_value(flag, board, one_of(known)))
+        if board is not None and counts:
+            raise OptionError(f"{flag} cannot be used when --nodes lists node types ({options.nodes})")
+    maximum = MAX_LINUX_NODES if _first_and_other_types(options)[1] == LINUX else MAX_BOARDS
+    if isinstance(count, int) and not 0 <= count <= maximum:
+        raise OptionError(invalid_value("--nodes", count, f"must be between 0 and {maximum}"))
+    share = MAX_BOARDS // len(BOARDS) if len(counts.keys() - {LINUX}) > 1 else MAX_BOARDS
     for kind, node_count in counts.items():
+        if kind not in known:
+            raise OptionError(invalid_value("--nodes", count, f'node type "{kind}" {one_of(known)}'))
         maximum = MAX_LINUX_NODES if kind == LINUX else share
         if node_count > maximum:
             raise OptionError(invalid_value("--nodes", count, f"the {kind} count must be at most {maximum}"))

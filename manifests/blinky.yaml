@@ -2,7 +2,7 @@
 #
 # Try:
 #   kubectl get pods -l app=blinky -o wide          Pods are spread by free memory and pins.
-#   kubectl describe node esp32-0                   Allocatable shrinks as pods start.
+#   kubectl describe node esp32-node-01                   Allocatable shrinks as pods start.
 #   kubectl scale deployment blinky --replicas 30   Pods that do not fit stay Pending.
 #   kubectl get deployment blinky -o wide           The Deployment owns its pods directly, without a ReplicaSet.
 apiVersion: apps/v1

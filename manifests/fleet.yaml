@@ -16,7 +16,7 @@ metadata:
     kubernetes.io/hostname: greenhouse-0
     kubernetes.io/arch: riscv32
     kubernetes.io/os: freertos
-    esp32.io/board: esp32-c3
+    kube32.io/board: esp32-c3
     esp32.io/chip: esp32-c3
     site: greenhouse
 spec:
@@ -37,7 +37,7 @@ metadata:
     kubernetes.io/hostname: greenhouse-1
     kubernetes.io/arch: riscv32
     kubernetes.io/os: freertos
-    esp32.io/board: esp32-c3
+    kube32.io/board: esp32-c3
     esp32.io/chip: esp32-c3
     site: greenhouse
 spec:
@@ -58,7 +58,7 @@ metadata:
     kubernetes.io/hostname: greenhouse-2
     kubernetes.io/arch: riscv32
     kubernetes.io/os: freertos
-    esp32.io/board: esp32-c3
+    kube32.io/board: esp32-c3
     esp32.io/chip: esp32-c3
     site: greenhouse
 spec:

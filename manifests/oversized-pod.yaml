@@ -1,4 +1,4 @@
-# An unschedulable pod: it requests 4 MiB of PSRAM on esp32-0, which has none.
+# An unschedulable pod: it requests 4 MiB of PSRAM on esp32-node-01, which has none.
 #
 # Try:
 #   kubectl get pod oversized-pod                   The pod is Pending.
@@ -14,7 +14,7 @@ kind: Pod
 metadata:
   name: oversized-pod
 spec:
-  nodeSelector: { kubernetes.io/hostname: esp32-0 }
+  nodeSelector: { kubernetes.io/hostname: esp32-node-01 }
   containers:
     - name: frame-buffer
       image: ghcr.io/example/camera:3.1

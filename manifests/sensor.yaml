@@ -3,7 +3,7 @@
 # Try:
 #   kubectl get daemonset sensor                    Each matching node has one pod; those in fleet.yaml do not match.
 #   kubectl get pods -l app=sensor -o wide          Each pod selects its node by kubernetes.io/hostname.
-#   kubectl get node esp32-0 -o jsonpath='{.status.allocatable.esp32\.io/i2c}'
+#   kubectl get node esp32-node-01 -o jsonpath='{.status.allocatable.esp32\.io/i2c}'
 #                                                   One of the two buses is still available.
 apiVersion: apps/v1
 kind: DaemonSet

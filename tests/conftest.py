@@ -121,5 +121,5 @@ async def virtual_cluster() -> AsyncIterator[Cluster]:
     from kube32_sim.cluster.cluster import Cluster
     from kube32_sim.options import ServeOptions
 
-    async with Cluster(ServeOptions(port=0, clock="virtual")) as cluster:
+    async with Cluster(ServeOptions(port=0, board="esp32-s3", clock="virtual")) as cluster:
         yield cluster

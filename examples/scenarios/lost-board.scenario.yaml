@@ -11,26 +11,26 @@ spec:
     - wait: {object: deployment/blinky, for: condition=Available}
 
     - at: 20s
-      fail: {node: esp32-1, fault: stopped}
+      fail: {node: esp32-node-02, fault: stopped}
     - at: 40s
       name: the node is unreachable but its pods still exist
       assert:
-        - object: node/esp32-1
+        - object: node/esp32-node-02
           has: {status: {conditions: [{type: Ready, status: Unknown}]}}
         - {pods: app=blinky, count: 3}
 
     - at: 6m
       name: the pods have moved
       assert:
-        - {pods: app=blinky, count: 3, notOn: esp32-1, phase: Running}
+        - {pods: app=blinky, count: 3, notOn: esp32-node-02, phase: Running}
         - {event: Evicted, count: 1}
         - object: deployment/blinky
           has: {status: {readyReplicas: 3}}
 
-    - heal: esp32-1
+    - heal: esp32-node-02
     - advance: 1m
     - name: the pods do not move back
       assert:
-        - object: node/esp32-1
+        - object: node/esp32-node-02
           has: {status: {conditions: [{type: Ready, status: "True"}]}}
-        - {pods: app=blinky, notOn: esp32-1}
+        - {pods: app=blinky, notOn: esp32-node-02}

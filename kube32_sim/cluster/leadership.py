@@ -103,6 +103,7 @@ class LocalKubelets:
                 options.boards,
                 heartbeat_config,
                 node_types,
+                control_plane=next((name for name, kind in options.boards if node_types[kind].chip), ""),
             )
         return self._kubelets
 

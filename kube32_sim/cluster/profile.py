@@ -99,4 +99,8 @@ def resolve_profile(options: ServeOptions) -> Profile:
         quota_in_admission=base.api.quota_in_admission or not controllers,
     )
     plugins = load_plugin_set(options.scheduler_profile) if options.scheduler_profile else base.scheduler_plugins
+    if options.board_file is not None:
+        from kube32_sim.kubelet.node_types import load_node_types
+
+        base = replace(base, load_node_types=load_node_types(options.board_file).copy)
     return replace(base, api=api, controllers=controllers, scheduler_plugins=plugins)

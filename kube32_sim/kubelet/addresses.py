@@ -10,23 +10,23 @@ from __future__ import annotations
 import zlib
 from collections.abc import Container
 
-from kube32_sim.kubelet.node_types import load_board_types, load_machine_types
+from kube32_sim.options import BOARDS, LINUX, NODE_PREFIX
 
 BOARD_CIDR_COUNT = 32768  # /24 subnets in 10.128.0.0/9
 MACHINE_CIDR_COUNT = 16384  # /24 subnets in 100.64.0.0/10
+
+_BOARD_PREFIXES = [NODE_PREFIX, *(f"{name}-" for name in BOARDS if name != LINUX)]
 
 
 def node_cidr_index(name: str) -> int:
     """Return a node's subnet index: 0 to 32767 for boards, and the next 16384 values for Linux nodes."""
     prefix = name.rstrip("0123456789")
     number = int(name[len(prefix) :][-9:] or 0)
-    for first, size, kinds in (
-        (0, BOARD_CIDR_COUNT, load_board_types()),
-        (BOARD_CIDR_COUNT, MACHINE_CIDR_COUNT, load_machine_types()),
-    ):
-        prefixes = [f"{kind}-" for kind in kinds]
-        if prefix in prefixes:
-            return first + (prefixes.index(prefix) * (size // len(prefixes)) + number) % size
+    if prefix == f"{LINUX}-":
+        return BOARD_CIDR_COUNT + number % MACHINE_CIDR_COUNT
+    if prefix in _BOARD_PREFIXES:
+        first = _BOARD_PREFIXES.index(prefix) * (BOARD_CIDR_COUNT // len(_BOARD_PREFIXES))
+        return (first + number - (prefix == NODE_PREFIX)) % BOARD_CIDR_COUNT  # Default names count from 1.
     return (zlib.crc32(prefix.encode()) + number) % BOARD_CIDR_COUNT
 
 

@@ -109,10 +109,7 @@ def compute_allocatable(node_type: NodeType, requests: Iterable[Amounts]) -> Amo
     for name in remaining:
         if name not in IGNORED_RESOURCES and name in used:
             remaining[name] = max(0, remaining[name] - used[name])
-    if node_type.chip is None:
-        return remaining
-    channels = max(0, node_type.chip.rmt - sum(used.get(name, 0) for name in RMT))
-    return remaining | {name: min(remaining[name], channels) for name in RMT}
+    return remaining
 
 
 def admit(pod: JsonObject, node_type: NodeType, running: Iterable[Amounts]) -> Rejection | None:
@@ -153,11 +150,7 @@ def _check_counts(requests: Amounts, node_type: NodeType, used: Amounts) -> Reje
             rejection = _check_capacity(name, requests[name], used.get(name, 0), allocatable.get(name, 0))
             if rejection is not None:
                 return rejection
-    rmt_names = [name for name in RMT if requests.get(name, 0) > 0]
-    requested, in_use = (sum(amounts.get(name, 0) for name in RMT) for amounts in (requests, used))
-    return (
-        _check_capacity(rmt_names[0], requested, in_use, node_type.chip.rmt) if rmt_names and node_type.chip else None
-    )
+    return None
 
 
 def _check_capacity(name: str, requested: int, used: int, capacity: int) -> Rejection | None:
@@ -175,4 +168,4 @@ def _has_unit(node_type: NodeType, counted: str, number: int) -> bool:
     if counted == GPIO:
         return number in node_type.chip.pins
     first = 1 if counted == "esp32.io/uart" else 0
-    return first <= number < first + node_type.capacity()[counted]
+    return first <= number < first + node_type.capacity().get(counted, 0)

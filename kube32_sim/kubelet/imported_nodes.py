@@ -1,6 +1,6 @@
 """Determine how to simulate nodes that were imported from a snapshot.
 
-The runs-as annotation holds either a built-in node type or the allocatable resources of the empty node. In the second
+The runs-as annotation holds either a node type or the allocatable resources of the empty node. In the second
 case, the Node keeps its labels, addresses and nodeInfo, and its allocatable is constant unless it is a kube32 board.
 """
 
@@ -13,13 +13,12 @@ import orjson
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.node_state import reports_free_resources, simulated_node_type
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.core.pod.state import is_finished, is_unsettled
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.kubelet.admission import IGNORED_RESOURCES, pod_requests, sum_requests
-from kube32_sim.kubelet.node_object import node_type_name
-from kube32_sim.kubelet.node_types import NodeType, builtin_node_types
+from kube32_sim.kubelet.node_types import NodeType, builtin_node_types, node_type_of
 
 
 @dataclass(frozen=True)
@@ -48,9 +47,8 @@ def format_runs_as(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
         node: The Node object.
         pods: The pods bound to it. Only read for an external board, which has already subtracted those that run.
     """
-    type_name = node_type_name(node)
-    if type_name:
-        return type_name
+    if simulated_node_type(node) and (node_type := node_type_of(node)):
+        return node_type.name
     status = node.get("status") or {}
     capacity = status.get("capacity") or {}
     allocatable = dict(status.get("allocatable") or capacity)
@@ -70,26 +68,17 @@ def annotated_node_type(node: JsonObject) -> NodeType | None:
 
 def parse_runs_as(text: str, node: JsonObject) -> NodeType | None:
     """Parse a runs-as annotation value into a node type. Return None if it is invalid."""
-    builtin = builtin_node_types().get(text)
-    if builtin is not None:
-        return builtin
+    own_type = node_type_of(node)
+    named = own_type if own_type and own_type.name == text else builtin_node_types().get(text)
+    if named is not None:
+        return named.with_role_of(node)
     allocatable = _parse_amounts(text)
     if allocatable is None:
         return None
     status = node.get("status") or {}
-    info = status.get("nodeInfo") or {}
     total = {name: quantity.value(amount) for name, amount in (status.get("capacity") or {}).items()}
     return ImportedNodeType(
         name="imported",
-        instance_type="",
-        arch=info.get("architecture", ""),
-        os=info.get("operatingSystem", ""),
-        os_image=info.get("osImage", ""),
-        kernel=info.get("kernelVersion", ""),
-        cores=0,
-        memory=0,
-        system=0,
-        storage=0,
         host_ip=_host_ip(status),
         is_board=reports_free_resources(node),
         total=total or allocatable,

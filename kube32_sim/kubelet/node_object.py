@@ -1,114 +1,150 @@
-"""Build a kubelet's Node, node status and Lease. Condition messages match the real kubelet's."""
+"""Build a kubelet's Node, node status and Lease. Boards follow kube32, and Linux nodes the upstream kubelet."""
 
 from __future__ import annotations
 
 import hashlib
 from collections.abc import Mapping
+from functools import lru_cache
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339, rfc3339_micro
+from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL
+from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.node_types import HARDWARE_PREFIX, PSRAM, NodeType, builtin_node_types
+from kube32_sim.kubelet.node_types import COUNTED_RESOURCES, HARDWARE_PREFIX, KIB, PSRAM, SD, NodeType, node_type_of
 from kube32_sim.version import GIT_VERSION, PROVIDER, VERSION
 
 LEASE_NAMESPACE = "kube-node-lease"
 _RESOURCE_FIELDS = ("capacity", "allocatable")
-BYTE_RESOURCES = ("memory", "ephemeral-storage", PSRAM)
-CONDITIONS = (
+_ALIASES = {name: name.replace("esp32.io/", "esp.io/") for name in (*COUNTED_RESOURCES, PSRAM)}
+_OPTIONAL_RESOURCES = frozenset({*_ALIASES, *_ALIASES.values(), SD, "ephemeral-storage", "pods"})
+BYTE_RESOURCES = ("memory", "ephemeral-storage", PSRAM, _ALIASES[PSRAM], SD)
+MEMORY_PRESSURE_THRESHOLD = 24 * KIB  # of free memory on a board
+
+Condition = tuple[str, str, str, str]  # type, status, reason and message
+_LINUX_CONDITIONS = (
     ("MemoryPressure", "False", "KubeletHasSufficientMemory", "kubelet has sufficient memory available"),
     ("DiskPressure", "False", "KubeletHasNoDiskPressure", "kubelet has no disk pressure"),
     ("PIDPressure", "False", "KubeletHasSufficientPID", "kubelet has sufficient PID available"),
     ("Ready", "True", "KubeletReady", "kubelet is posting ready status"),
 )
+_BOARD_CONDITIONS = (_LINUX_CONDITIONS[3], _LINUX_CONDITIONS[0])
+_FULL_BOARD_CONDITIONS = (
+    _LINUX_CONDITIONS[3],
+    ("MemoryPressure", "True", "KubeletHasMemoryPressure", "kubelet has insufficient memory available"),
+)
+_BOARD_INFO = {
+    "kubeletVersion": "v1.33.0-kube32",
+    "osImage": "ESP-IDF v6.1",
+    "kernelVersion": "FreeRTOS V10.5.1",
+    "containerRuntimeVersion": "wasm3://0.5.0",
+}
+_FACTORY_FIRMWARE = {
+    "kube32.io/firmware-version": "0.1.0",
+    "kube32.io/firmware-sha256": hashlib.sha256(b"kube32-sim factory firmware").hexdigest(),
+    "kube32.io/firmware-slot": "ota_0",
+    "kube32.io/firmware-state": "Confirmed",
+}
 
 
 def node_labels(name: str, node_type: NodeType) -> dict[str, str]:
-    """Return the well-known node labels, plus a board's type, chip and capability labels."""
-    labels = {
-        "kubernetes.io/hostname": name,
-        "kubernetes.io/arch": node_type.arch,
-        "kubernetes.io/os": node_type.os,
-        "node.kubernetes.io/instance-type": node_type.instance_type,
+    """Return the labels that a kubelet sets on its Node."""
+    labels = {"kubernetes.io/hostname": name, "kubernetes.io/arch": node_type.arch, **node_type.labels}
+    if node_type.chip is None:
+        return labels
+    role = CONTROL_PLANE_LABEL if node_type.control_plane else WORKER_LABEL
+    return labels | {BOARD_LABEL: node_type.name, role: "", "kube32.io/simulator": "true"}
+
+
+def _node_annotations(node_type: NodeType) -> dict[str, str]:
+    definition = {BOARD_DEFINITION: node_type.definition} if node_type.definition else {}
+    return _FACTORY_FIRMWARE | definition if node_type.chip else {}
+
+
+def metadata_patch(node: JsonObject, node_type: NodeType) -> JsonObject:
+    """Return a merge patch that replaces the labels and annotations of a Node's previous type with this type's."""
+    meta = node["metadata"]
+    labels, annotations = meta.get("labels") or {}, meta.get("annotations") or {}
+    previous = node_type_of(node)
+    old = node_labels(meta["name"], previous) if previous else {}
+    new_labels = {key: None for key in old if labels.get(key) == old[key]} | node_labels(meta["name"], node_type)
+    new_annotations = dict.fromkeys((*_FACTORY_FIRMWARE, BOARD_DEFINITION)) | _node_annotations(node_type)
+    if node_type.chip:  # Installed firmware survives a restart.
+        new_annotations |= {key: annotations[key] for key in _FACTORY_FIRMWARE if key in annotations}
+    patch = {
+        "labels": {key: value for key, value in new_labels.items() if labels.get(key) != value},
+        "annotations": {key: value for key, value in new_annotations.items() if annotations.get(key) != value},
     }
-    chip = node_type.chip
-    if chip is None:  # Real nodes still have the pre-1.14 beta labels, and old charts select on them.
-        return labels | {"beta.kubernetes.io/arch": node_type.arch, "beta.kubernetes.io/os": node_type.os}
-    labels |= {"esp32.io/board": node_type.name, "esp32.io/chip": chip.name.lower()}
-    return labels | {HARDWARE_PREFIX + capability: "true" for capability in chip.hardware}
+    return {field: changes for field, changes in patch.items() if changes}
 
 
-def node_type_name(node: JsonObject) -> str:
-    """Return the built-in node type that last registered this Node, or "" if there is none.
-
-    The instance-type label takes precedence, because the immutable providerID names the original type.
-    """
-    provider_id = str((node.get("spec") or {}).get("providerID") or "")
-    if not provider_id.startswith(PROVIDER):
-        return ""
-    instance_type = _labels(node).get("node.kubernetes.io/instance-type")
-    by_label = (
-        node_type.name for node_type in builtin_node_types().values() if node_type.instance_type == instance_type
-    )
-    kind = next(by_label, provider_id.removeprefix(PROVIDER).partition("/")[0])
-    return kind if kind in builtin_node_types() else ""
-
-
-def label_changes(node: JsonObject, name: str, node_type: NodeType) -> dict[str, str | None]:
-    """Return a label merge patch that sets this node type's labels and removes the previous type's."""
-    current, desired = _labels(node), node_labels(name, node_type)
-    previous_type = builtin_node_types().get(node_type_name(node))
-    old = node_labels(name, previous_type) if previous_type is not None else {}
-    removed = {label: None for label, value in old.items() if label not in desired and current.get(label) == value}
-    return {label: value for label, value in desired.items() if current.get(label) != value} | removed
-
-
-def _labels(node: JsonObject) -> JsonObject:
-    return node["metadata"].get("labels") or {}
-
-
-def stale_resources_patch(node: JsonObject, node_type: NodeType) -> JsonObject:
-    """Return a status patch that removes the resources which only other node types have."""
-    stale = {name for other in builtin_node_types().values() for name in other.capacity()} - node_type.capacity().keys()
-    status = node.get("status") or {}
-    return {field: dict.fromkeys(stale & (status.get(field) or {}).keys()) for field in _RESOURCE_FIELDS}
+def full_status_patch(node: JsonObject, node_type: NodeType, free: Mapping[str, int], now: float) -> JsonObject:
+    """Build a strategic merge patch of the whole status that also removes the entries of a previous node type."""
+    before, status = node.get("status") or {}, build_node_status(node["metadata"]["name"], node_type, free, node, now)
+    # Nodes in older stores have a label and a resource for each capability.
+    capabilities = {key for key in node["metadata"].get("labels") or () if key.startswith(HARDWARE_PREFIX)}
+    for field in _RESOURCE_FIELDS:
+        stale = (name for name in before.get(field) or () if name in _OPTIONAL_RESOURCES or name in capabilities)
+        status[field] = dict.fromkeys(stale) | status[field]
+    status["nodeInfo"] = dict.fromkeys(before.get("nodeInfo") or ()) | status["nodeInfo"]
+    foreign = ("DiskPressure", "PIDPressure", "Hostname") if node_type.chip else ("FirmwareUpdate",)
+    for field in ("conditions", "addresses"):
+        present = {item.get("type") for item in before.get(field) or ()}
+        status[field] += [{"type": kind, "$patch": "delete"} for kind in foreign if kind in present]
+    return status
 
 
 def build_node(name: str, node_type: NodeType, free: Mapping[str, int], now: float) -> JsonObject:
     """Build the Node object that a kubelet registers."""
-    cidr = addresses.pod_cidr(addresses.node_cidr_index(name))
-    return {
-        "apiVersion": "v1",
-        "kind": "Node",
-        "metadata": {"name": name, "labels": node_labels(name, node_type)},
-        "spec": {"podCIDR": cidr, "podCIDRs": [cidr], "providerID": f"{PROVIDER}{node_type.name}/{name}"},
-        "status": build_node_status(name, node_type, free, None, now),
-    }
+    metadata = {"name": name, "labels": node_labels(name, node_type)}
+    spec: JsonObject = {"providerID": f"{PROVIDER}{node_type.name}/{name}"}
+    if node_type.chip:
+        metadata["annotations"] = _node_annotations(node_type)
+    else:
+        cidr = addresses.pod_cidr(addresses.node_cidr_index(name))
+        spec |= {"podCIDR": cidr, "podCIDRs": [cidr]}
+    status = build_node_status(name, node_type, free, None, now)
+    return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec, "status": status}
 
 
 def build_node_status(
     name: str, node_type: NodeType, free: Mapping[str, int], node: JsonObject | None, now: float
 ) -> JsonObject:
     """Build the full node status, preserving the transition times of unchanged conditions in `node`."""
-    return {
-        "capacity": format_amounts(node_type.capacity()),
-        "addresses": [
-            {"type": "InternalIP", "address": addresses.node_ip(addresses.node_cidr_index(name))},
-            {"type": "Hostname", "address": name},
-        ],
-        "daemonEndpoints": {"kubeletEndpoint": {"Port": 10250}},
-        "nodeInfo": _preserve_boot_id(node_info(name, node_type), node),
-        **heartbeat_patch(free, node, now),
+    status: JsonObject = {
+        "capacity": _format_resources(node_type, node_type.capacity()),
+        "addresses": [{"type": "InternalIP", "address": addresses.node_ip(addresses.node_cidr_index(name))}],
+        "daemonEndpoints": {"kubeletEndpoint": {"Port": 7000 if node_type.chip else 10250}},
+        "nodeInfo": dict(_BOARD_INFO) if node_type.chip else _preserve_boot_id(_linux_info(name, node_type), node),
+        **heartbeat_patch(node_type, free, node, now),
     }
+    if node_type.chip is None:
+        status["addresses"].append({"type": "Hostname", "address": name})
+    elif "FirmwareUpdate" not in _conditions_by_type(node):
+        status["conditions"].append(
+            {"type": "FirmwareUpdate", "status": "False", "reason": "UpToDate", "message": "firmware is up to date"}
+        )
+    return status
 
 
-def heartbeat_patch(free: Mapping[str, int], node: JsonObject | None, now: float) -> JsonObject:
+def heartbeat_conditions(node_type: NodeType, free: Mapping[str, int]) -> tuple[Condition, ...]:
+    """Return the conditions that a kubelet reports with each heartbeat."""
+    if not node_type.reports_free:
+        return _LINUX_CONDITIONS
+    full = "memory" in free and free["memory"] < MEMORY_PRESSURE_THRESHOLD
+    return _FULL_BOARD_CONDITIONS if full else _BOARD_CONDITIONS
+
+
+def _conditions_by_type(node: JsonObject | None) -> dict[str, JsonObject]:
+    return {item.get("type"): item for item in ((node or {}).get("status") or {}).get("conditions") or ()}
+
+
+def heartbeat_patch(node_type: NodeType, free: Mapping[str, int], node: JsonObject | None, now: float) -> JsonObject:
     """Build a strategic merge patch of the node status with allocatable resources and conditions."""
-    before = {
-        condition.get("type"): condition for condition in ((node or {}).get("status") or {}).get("conditions") or ()
-    }
+    before = _conditions_by_type(node)
     return {
-        "allocatable": format_amounts(free),
+        "allocatable": _format_resources(node_type, free),
         "conditions": [
             {
                 "type": kind,
@@ -118,19 +154,19 @@ def heartbeat_patch(free: Mapping[str, int], node: JsonObject | None, now: float
                 "lastHeartbeatTime": rfc3339(now),
                 "lastTransitionTime": _transition_time(before.get(kind), status, now),
             }
-            for kind, status, reason, message in CONDITIONS
+            for kind, status, reason, message in heartbeat_conditions(node_type, free)
         ],
     }
 
 
-def last_report_time(node: JsonObject, free: Mapping[str, int]) -> str:
+def last_report_time(node: JsonObject, node_type: NodeType, free: Mapping[str, int]) -> str:
     """Return the last heartbeat time if reporting `free` would change nothing else, and otherwise ""."""
     status = node.get("status") or {}
     conditions = status.get("conditions") or ()
     timestamp = next((item.get("lastHeartbeatTime") for item in conditions if item.get("type") == "Ready"), None)
     if not timestamp:
         return ""
-    expected = heartbeat_patch(free, node, parse_time(timestamp))
+    expected = heartbeat_patch(node_type, free, node, parse_time(timestamp))
     same = expected["allocatable"].items() <= (status.get("allocatable") or {}).items()
     return timestamp if same and all(condition in conditions for condition in expected["conditions"]) else ""
 
@@ -141,19 +177,28 @@ def _transition_time(before: JsonObject | None, status: str, now: float) -> str:
     return rfc3339(now)
 
 
+def _format_resources(node_type: NodeType, values: Mapping[str, int]) -> dict[str, str]:
+    """Format a resource list with the `esp.io/` aliases that the node reports."""
+    resources = format_amounts(values)
+    for name, alias in _ALIASES.items() if node_type.reports_free else ():
+        if name in resources and (node_type.fully_specified or alias in resources):
+            resources[alias] = resources[name]
+    return resources
+
+
 def format_amounts(values: Mapping[str, int]) -> dict[str, str]:
     """Format amounts as quantities, using binary suffixes for bytes."""
-    return {
-        name: quantity.from_nanos(
-            value * quantity.NANO, quantity.BINARY_SI if name in BYTE_RESOURCES else quantity.DECIMAL_SI
-        ).text
-        for name, value in values.items()
-    }
+    return {name: _format_amount(name, value) for name, value in values.items()}
 
 
-def node_info(name: str, node_type: NodeType) -> JsonObject:
-    kind = node_type.chip.name if node_type.chip else node_type.name
-    identity = hashlib.sha256(f"{kind}/{name}".encode()).hexdigest()
+@lru_cache(maxsize=1024)
+def _format_amount(name: str, value: int) -> str:
+    notation = quantity.BINARY_SI if name in BYTE_RESOURCES else quantity.DECIMAL_SI
+    return quantity.from_nanos(value * quantity.NANO, notation).text
+
+
+def _linux_info(name: str, node_type: NodeType) -> JsonObject:
+    identity = hashlib.sha256(f"{node_type.name}/{name}".encode()).hexdigest()
     uuid = _uuid(identity)
     return {
         "architecture": node_type.arch,
@@ -161,11 +206,11 @@ def node_info(name: str, node_type: NodeType) -> JsonObject:
         "machineID": identity[:32],
         "systemUUID": uuid,
         "containerRuntimeVersion": f"{PROVIDER}{VERSION}",
-        "kernelVersion": node_type.kernel,
+        "kernelVersion": "6.12.0-kube32-sim",
         "kubeProxyVersion": "",
         "kubeletVersion": GIT_VERSION,
-        "operatingSystem": node_type.os,
-        "osImage": node_type.os_image,
+        "operatingSystem": "linux",
+        "osImage": "Linux (kube32-sim)",
     }
 
 

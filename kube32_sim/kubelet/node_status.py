@@ -16,17 +16,16 @@ from kube32_sim.client import LEASES, NODES, Client, HeartbeatClient, WatchEvent
 from kube32_sim.client.runtime.controller import Emit, object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet.node_object import (
-    CONDITIONS,
     LEASE_NAMESPACE,
     boot_id,
     build_lease,
     build_node,
-    build_node_status,
+    full_status_patch,
+    heartbeat_conditions,
     heartbeat_patch,
-    label_changes,
     last_report_time,
     lease_spec,
-    stale_resources_patch,
+    metadata_patch,
 )
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.retry import list_and_watch
@@ -111,7 +110,7 @@ class NodeStatusManager:
             return 0.0, 0.0
         self._warnings = validate_sim_annotations("Node", node["metadata"])
         self.fault = get_node_fault(node)
-        reported_at = last_report_time(node, free)
+        reported_at = last_report_time(node, self.node_type, free)
         self.reported = free if reported_at else None
         self._set_node(node)
         if self.fault.kind:
@@ -126,21 +125,20 @@ class NodeStatusManager:
 
     async def _adopt_node(self, node: JsonObject, free: Amounts, now: float) -> JsonObject:
         """Update the labels and status of an existing Node, which may have had another node type."""
-        labels = label_changes(node, self.name, self.node_type) if self.node_type.fully_specified else {}
-        if labels:
-            node = await self._client.patch(NODES, "", self.name, {"metadata": {"labels": labels}})
+        metadata = metadata_patch(node, self.node_type) if self.node_type.fully_specified else {}
+        if metadata:
+            node = await self._client.patch(NODES, "", self.name, {"metadata": metadata})
         status = {"status": self._full_status(free, node, now)}
         return await self._client.patch(NODES, "", self.name, status, subresource="status", kind="strategic")
 
     def _full_status(self, free: Amounts, node: JsonObject, now: float) -> JsonObject:
         """Build a complete status patch. An imported Node keeps its capacity, addresses and system info."""
-        boot = {"bootID": self._boot_id} if self._boot_id else {}
+        boot = {"bootID": self._boot_id} if self._boot_id and not self.node_type.reports_free else {}
         if self.node_type.fully_specified:
-            status = build_node_status(self.name, self.node_type, free, node, now)
-            stale = stale_resources_patch(node, self.node_type)
+            status = full_status_patch(node, self.node_type, free, now)
             status["nodeInfo"] |= boot
-            return status | {field: status[field] | names for field, names in stale.items()}
-        return heartbeat_patch(free, node, now) | ({"nodeInfo": boot} if boot else {})
+            return status
+        return heartbeat_patch(self.node_type, free, node, now) | ({"nodeInfo": boot} if boot else {})
 
     def renew_nowait(self) -> bool:
         """Renew the lease through `HeartbeatClient`. Return False if a normal write is needed."""
@@ -217,7 +215,9 @@ class NodeStatusManager:
             return
         now = self._clock.now()
         status = (
-            self._full_status(free, self.node, now) if self.reported is None else heartbeat_patch(free, self.node, now)
+            self._full_status(free, self.node, now)
+            if self.reported is None
+            else heartbeat_patch(self.node_type, free, self.node, now)
         )
         try:
             node = await self._client.patch(
@@ -282,9 +282,10 @@ class NodeStatusManager:
         self.node = node
         self.fault = get_node_fault(node) if node is not None else NO_FAULT
         self._node_heartbeat = None
-        text = last_report_time(node, self.reported) if node is not None and self.reported is not None else ""
-        if node is not None and text and self._heartbeats:
-            heartbeat = Heartbeat("lastHeartbeatTime", text, len(CONDITIONS))
+        if node is None or self.reported is None or not self._heartbeats:
+            return
+        if text := last_report_time(node, self.node_type, self.reported):
+            heartbeat = Heartbeat("lastHeartbeatTime", text, len(heartbeat_conditions(self.node_type, self.reported)))
             version = node["metadata"]["resourceVersion"]
             self._node_heartbeat = self._heartbeats.heartbeat_writer(NODES, "", self.name, version, heartbeat)
 

@@ -6,6 +6,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
+from dataclasses import replace
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
@@ -39,13 +40,19 @@ class KubeletGroup:
         nodes: Sequence[tuple[str, str]],
         heartbeat_config: HeartbeatConfig | None = None,
         node_types: Mapping[str, NodeType] | None = None,
+        control_plane: str = "",
     ) -> None:
         node_types = node_types or builtin_node_types()
         self._client_factory = client_factory
         self._clock = clock
         self._ids = ids
         self._heartbeat = heartbeat_config
-        self._kubelets = [self._create_kubelet(name, node_types[type_name]) for name, type_name in nodes]
+        self._kubelets = [
+            self._create_kubelet(
+                name, replace(node_types[kind], control_plane=True) if name == control_plane else node_types[kind]
+            )
+            for name, kind in nodes
+        ]
 
     def _create_kubelet(self, name: str, node_type: NodeType) -> Kubelet:
         return Kubelet(self._client_factory(name), self._clock, self._ids, name, node_type, self._heartbeat)
@@ -113,13 +120,17 @@ class KubeletGroup:
 
 
 async def run_kubelets(
-    servers: Sequence[Access], names: Sequence[str], type_name: str, heartbeat_config: HeartbeatConfig
+    servers: Sequence[Access],
+    names: Sequence[str],
+    type_name: str,
+    heartbeat_config: HeartbeatConfig,
+    node_types: Mapping[str, NodeType] | None = None,
 ) -> None:
     """Run kubelets over HTTP until cancelled, retrying and failing over among the replicas in `servers`."""
     clock = RealClock()
     async with _connect(servers, clock, heartbeat_config) as client:
         kubelets = KubeletGroup(
-            lambda _: client, clock, IdGenerator(), [(name, type_name) for name in names], heartbeat_config
+            lambda _: client, clock, IdGenerator(), [(name, type_name) for name in names], heartbeat_config, node_types
         )
         urls = ", ".join(access.server for access in servers)
         log.info("starting %s nodes for %s: %s", type_name, urls, _format_name_range(names))

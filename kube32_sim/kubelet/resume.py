@@ -6,11 +6,12 @@ from collections.abc import Iterator
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apis.core.node_state import simulated_node_type
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.kubelet.imported_nodes import format_runs_as, parse_runs_as
-from kube32_sim.kubelet.node_object import LEASE_NAMESPACE, node_type_name
+from kube32_sim.kubelet.node_object import LEASE_NAMESPACE
 from kube32_sim.kubelet.node_status import get_node_fault
-from kube32_sim.kubelet.node_types import NodeType, builtin_node_types
+from kube32_sim.kubelet.node_types import NodeType, node_type_of
 from kube32_sim.storage.interface import Store
 
 NODES, PODS, LEASES = ("", "nodes"), ("", "pods"), ("coordination.k8s.io", "leases")
@@ -33,9 +34,8 @@ def running_nodes(store: Store, now: float) -> Iterator[tuple[str, NodeType]]:
 def _resolve_node_type(store: Store, node: JsonObject) -> NodeType | None:
     annotations = node["metadata"].get("annotations") or {}
     pods = (stored.object() for stored in store.by_field(PODS, "spec.nodeName", node["metadata"]["name"]))
-    return builtin_node_types().get(node_type_name(node)) or parse_runs_as(
-        annotations.get(RUNS_AS) or format_runs_as(node, pods), node
-    )
+    own_type = node_type_of(node) if simulated_node_type(node) else None
+    return own_type or parse_runs_as(annotations.get(RUNS_AS) or format_runs_as(node, pods), node)
 
 
 def _has_valid_lease(store: Store, name: str, now: float) -> bool:

@@ -26,6 +26,8 @@ SCENARIO_SUFFIXES = (".scenario.yaml", ".scenario.yml")
 SETTINGS = {
     "nodes": "number of nodes, or a mix such as esp32-s3=2,linux=1",
     "board": "board type of the nodes",
+    "worker_board": "board type of all nodes but the first",
+    "board_file": "TOML file that defines additional board types",
     "clock": "virtual (the default) or real",
     "controllers": "controllers to run: *, none, or a list",
     "seed": "seed for generated names and UIDs",

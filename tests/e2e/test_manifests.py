@@ -87,7 +87,7 @@ def test_fleet_nodes_match_their_node_type() -> None:
     assert len(nodes) == 3
     for node in nodes:
         metadata, status = node["metadata"], node["status"]
-        node_type = builtin_node_types()[metadata["labels"]["esp32.io/board"]]
+        node_type = builtin_node_types()[metadata["labels"]["kube32.io/board"]]
         assert status["capacity"].items() <= format_amounts(node_type.capacity()).items()
         assert status["allocatable"].items() <= format_amounts(node_type.allocatable()).items()
         assert metadata["labels"].items() - node_labels(metadata["name"], node_type).items() == {("site", "greenhouse")}

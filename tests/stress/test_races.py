@@ -58,7 +58,7 @@ class RandomClients:
 
     def _actions(self) -> list[Any]:
         client, rng = self._cluster.client, self._rng
-        name, app, node = f"x{rng.randrange(4)}", f"d{rng.randrange(2)}", f"esp32-{rng.randrange(2)}"
+        name, app, node = f"x{rng.randrange(4)}", f"d{rng.randrange(2)}", f"esp32-node-{rng.randrange(2) + 1:02}"
         pods = [stored.name for stored in self._cluster.store.list(("", "pods"), "default")] or ["none"]
         pod_name = rng.choice(pods)
         binding = {"metadata": {"name": pod_name}, "target": {"kind": "Node", "name": node}}

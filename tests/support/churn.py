@@ -27,7 +27,7 @@ CLAIMS = Resource("", "v1", "persistentvolumeclaims")
 
 
 class ChurnRound:
-    """One round of churn with unique names. Requires a virtual clock and the nodes esp32-0 and esp32-1."""
+    """One round of churn with unique names. Requires a virtual clock and the nodes esp32-node-01 and esp32-node-02."""
 
     def __init__(self, cluster: Cluster, number: int) -> None:
         self._cluster = cluster
@@ -165,7 +165,7 @@ class ChurnRound:
 
     async def _inject_faults(self) -> None:
         """Stop one node until its pods are evicted, partition another briefly, and delete a third."""
-        for name, fault, duration in (("esp32-1", "stopped", "400s"), ("esp32-0", "partitioned", "30s")):
+        for name, fault, duration in (("esp32-node-02", "stopped", "400s"), ("esp32-node-01", "partitioned", "30s")):
             await self._client.patch(NODES, "", name, {"metadata": {"annotations": {FAULT: fault}}})
             await self._advance(duration)
             await self._client.patch(NODES, "", name, {"metadata": {"annotations": {FAULT: None}}})

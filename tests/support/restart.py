@@ -9,6 +9,7 @@ from typing import Any, Literal
 
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
+from tests.support.boards import with_equal_boards
 
 RestartMode = Literal["stop", "crash"]
 
@@ -30,7 +31,7 @@ class RestartableCluster:
     async def start(self, **options: Any) -> Cluster:
         """Start the cluster. `options` also apply to later restarts."""
         self._options |= options
-        self.cluster = Cluster(ServeOptions(**{"store": f"sqlite:{self.path}", **self._options}))
+        self.cluster = Cluster(ServeOptions(**{"store": f"sqlite:{self.path}", **with_equal_boards(self._options)}))
         await self.cluster.start()
         return self.cluster
 

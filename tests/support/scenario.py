@@ -59,13 +59,13 @@ async def create_workloads(client: Client, advance: Advance) -> None:
 
 async def fail_and_recover_nodes(client: Client, advance: Advance) -> None:
     """Fail two nodes in turn during a rollout, and then recover both."""
-    await client.patch(NODES, "", "esp32-1", {"metadata": {"annotations": {FAULT: "stopped"}}})
+    await client.patch(NODES, "", "esp32-node-02", {"metadata": {"annotations": {FAULT: "stopped"}}})
     new = {"spec": {"replicas": 7, "template": template("web", "j")}}
     await client.patch(DEPLOYMENTS, "shop", "web", new)
     await advance("17s")
-    await client.patch(NODES, "", "esp32-3", {"metadata": {"annotations": {FAULT: "partitioned"}}})
+    await client.patch(NODES, "", "esp32-node-04", {"metadata": {"annotations": {FAULT: "partitioned"}}})
     await advance("400s")
-    for node in ("esp32-1", "esp32-3"):
+    for node in ("esp32-node-02", "esp32-node-04"):
         await client.patch(NODES, "", node, {"metadata": {"annotations": {FAULT: None}}})
     await advance("1m")
 
@@ -75,7 +75,7 @@ async def tear_down(client: Client, advance: Advance) -> None:
     await advance("10s")
     await client.delete(JOBS, "shop", "batch", options={"propagationPolicy": "Foreground"})
     await client.delete(PODS, "default", "lone-1")
-    await client.delete(NODES, "", "esp32-2")
+    await client.delete(NODES, "", "esp32-node-03")
     await advance("500ms")
     await client.list(ENDPOINTS)
     await client.delete(NAMESPACES, "", "shop")
@@ -112,7 +112,7 @@ async def run(driver: str, seed: int | None) -> list[str]:
     def record(event: Event) -> None:
         lines.append(f"{event.type} {event.stored.group_resource} {event.stored.key} {event.stored.raw.decode()}")
 
-    async with Cluster(nodes=4, clock="virtual", seed=seed) as cluster:
+    async with Cluster(nodes=4, board="esp32-s3", clock="virtual", seed=seed) as cluster:
         cluster.store.subscribe(record)
         await DRIVERS[driver](cluster)
         for group_resource in sorted(cluster.store.group_resources()):

@@ -117,7 +117,7 @@ def build_deployment(fleet: Mapping[str, Any], group: Mapping[str, Any]) -> dict
     name = f"{fleet['metadata']['name']}-{group['board']}"
     labels = {"app": name}
     pod = {
-        "nodeSelector": {"esp32.io/board": group["board"]},
+        "nodeSelector": {"kube32.io/board": group["board"]},
         "containers": [{"name": "program", "image": fleet["spec"]["image"]}],
     }
     return {

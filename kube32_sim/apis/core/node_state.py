@@ -6,7 +6,10 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.version import PROVIDER
 
-_BOARD_LABELS = ("kube32.io/board", "esp32.io/board")
+BOARD_LABEL = "kube32.io/board"
+CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
+WORKER_LABEL = "node-role.kubernetes.io/worker"
+_BOARD_LABELS = (BOARD_LABEL, "esp32.io/board")  # Nodes in older stores and snapshots have only the second.
 _BOARD_RESOURCES = ("esp32.io/", "esp.io/", "hardware.kube32.io/")
 _MICROCONTROLLER_MEMORY = range(16 << 10, 33 << 20)
 """Bytes. The largest ESP32 modules have 32Mi of PSRAM and less than 1Mi of internal memory."""
@@ -16,6 +19,18 @@ def simulated_node_type(node: JsonObject) -> str:
     """Return the node type from a simulated node's `providerID`, or "" if the node is not simulated."""
     provider = str((node.get("spec") or {}).get("providerID") or "")
     return provider.removeprefix(PROVIDER).partition("/")[0] if provider.startswith(PROVIDER) else ""
+
+
+def node_type_name(node: JsonObject) -> str:
+    """Return the type of a board or a simulated Linux node, or "".
+
+    Labels take precedence, because the immutable `providerID` names the type that first registered the Node.
+    """
+    labels = node["metadata"].get("labels") or {}
+    if board := labels.get(BOARD_LABEL) or labels.get(_BOARD_LABELS[1]):
+        return str(board)
+    original = simulated_node_type(node)
+    return "linux" if original and labels.get("kubernetes.io/os") == "linux" else original
 
 
 def reports_free_resources(node: JsonObject) -> bool:

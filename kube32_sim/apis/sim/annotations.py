@@ -18,6 +18,7 @@ EXIT_CODE = PREFIX + "exit-code"
 READY_AFTER_SECONDS = PREFIX + "ready-after-seconds"
 LOG = PREFIX + "log"
 FAULT = PREFIX + "fault"
+BOARD_DEFINITION = PREFIX + "board-definition"  # fields of a user-defined board type, as JSON
 RUNS_AS = PREFIX + "runs-as"  # node type used to simulate an imported node (see `kubelet/imported_nodes`)
 
 
@@ -93,6 +94,7 @@ KNOWN_ANNOTATIONS: Mapping[str, Mapping[str, ValueRule]] = {
     },
     "Node": {
         FAULT: ValueRule(lambda text: parse_fault(text) is not None, f"not one of {FAULT_SYNTAX}"),
+        BOARD_DEFINITION: ValueRule(bool, "not a board definition"),
         RUNS_AS: ValueRule(bool, "not a node type or a list of resource amounts"),
     },
 }

@@ -13,8 +13,8 @@ export function nodeRecord(node) {
   return {
     name: metadata.name,
     revision: Number(metadata.resourceVersion),
-    board: labels["esp32.io/board"] ?? labels["node.kubernetes.io/instance-type"] ?? "",
-    chip: "esp32.io/board" in labels,
+    board: labels["kube32.io/board"] ?? labels["node.kubernetes.io/instance-type"] ?? "",
+    chip: "kube32.io/board" in labels,
     words: Object.entries(labels).map(([key, value]) => `${key}=${value}`).join(" "),
     ready: conditions.find((entry) => entry.type === "Ready")?.value ?? "Unknown",
     conditions,

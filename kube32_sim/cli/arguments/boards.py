@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+from pathlib import Path
 
 from kube32_sim.cli.arguments.parser import duration
 from kube32_sim.options import BOARDS, DEFAULT_BOARD, LINUX
@@ -15,6 +16,11 @@ def add_board_option(group: argparse._ActionsContainer) -> None:
         metavar="NAME",
         help=f"Node type: {boards}, or {LINUX} for an ordinary node. (default: {DEFAULT_BOARD})",
     )
+    add_board_file_option(group)
+
+
+def add_board_file_option(group: argparse._ActionsContainer) -> None:
+    group.add_argument("--board-file", type=Path, metavar="FILE", help="TOML file that defines additional board types.")
 
 
 def add_heartbeat_options(group: argparse._ActionsContainer) -> None:

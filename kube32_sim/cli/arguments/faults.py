@@ -12,7 +12,7 @@ def add(commands: Commands) -> None:
         "Inject node failures and API errors",
         usage="ACTION [OPTION]...",
         examples={
-            "Disconnect a node": "board esp32-0 partitioned",
+            "Disconnect a node": "board esp32-node-01 partitioned",
             "Inject the API errors defined in a file": "set flaky.yaml",
             "Stop injecting API errors": "clear",
         },
@@ -29,8 +29,8 @@ def _add_node_faults(actions: Commands) -> None:
         "Inject or clear a fault on nodes",
         usage="NODE... FAULT [OPTION]...",
         examples={
-            "Reset two nodes every 20 seconds": "esp32-0 esp32-1 brownout:20s",
-            "Clear the fault": "esp32-0 esp32-1 none",
+            "Reset two nodes every 20 seconds": "esp32-node-01 esp32-node-02 brownout:20s",
+            "Clear the fault": "esp32-node-01 esp32-node-02 none",
         },
     )
     board.add_argument("nodes", nargs="+", metavar="NODE", help="Name of a node.")

@@ -122,6 +122,11 @@ def _add_nodes(group: argparse._ArgumentGroup) -> None:
         help="Number of nodes, or counts by type such as esp32-s3=20,esp32-c3=5. (default: %(default)s)",
     )
     add_board_option(group)
+    group.add_argument(
+        "--worker-board",
+        metavar="NAME",
+        help="Type of all nodes but the first. (default: the value of --board if it is set, otherwise cardputer)",
+    )
     add_heartbeat_options(group)
 
 

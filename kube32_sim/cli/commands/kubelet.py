@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 
 from kube32_sim.apimachinery.types import Work
-from kube32_sim.options import BOARDS, DEFAULT_BOARD, OptionError, check_heartbeat_intervals, invalid_value, one_of
+from kube32_sim.options import DEFAULT_BOARD, OptionError, check_heartbeat_intervals, invalid_value, one_of
 
 
 def run(parsed: argparse.Namespace) -> int:
@@ -18,9 +18,12 @@ def run(parsed: argparse.Namespace) -> int:
 
 
 def _prepare(parsed: argparse.Namespace) -> Work:
+    from kube32_sim.kubelet.node_types import load_node_types
+
+    node_types = load_node_types(parsed.board_file)
     board = DEFAULT_BOARD if parsed.board is None else parsed.board
-    if board not in BOARDS:
-        raise OptionError(invalid_value("--board", board, one_of(BOARDS)))
+    if board not in node_types:
+        raise OptionError(invalid_value("--board", board, one_of(node_types)))
     if parsed.count < 1:
         raise OptionError(invalid_value("--count", parsed.count, "must be at least 1"))
     count: int = parsed.count
@@ -37,7 +40,7 @@ def _prepare(parsed: argparse.Namespace) -> Work:
         from kube32_sim.kubelet.kubelet import HeartbeatConfig
         from kube32_sim.kubelet.process import run_kubelets
 
-        await run_kubelets(servers, names, board, HeartbeatConfig(lease_duration, status_interval))
+        await run_kubelets(servers, names, board, HeartbeatConfig(lease_duration, status_interval), node_types)
 
     return work
 

@@ -119,7 +119,7 @@ class ClusterCache:
     def _put_node(self, node: JsonObject) -> None:
         metadata = node["metadata"]
         labels = metadata.get("labels") or {}
-        kind = labels.get("esp32.io/board") or labels.get("node.kubernetes.io/instance-type") or ""
+        kind = labels.get("kube32.io/board") or labels.get("node.kubernetes.io/instance-type") or ""
         self._nodes[metadata["name"]] = _NodeSummary(kind, _format_node_status(node))
         self._cache.put_node(node, int(metadata.get("resourceVersion") or 0))
 

@@ -86,7 +86,7 @@ class ClusterOperations:
             kind: A type such as `pods` or `blinkies.example.com`.
             namespace: The namespace, or None for all namespaces.
             labels: A label selector such as `app=web`.
-            fields: A field selector such as `spec.nodeName=esp32-0`.
+            fields: A field selector such as `spec.nodeName=esp32-node-01`.
         """
         resource_type = find_type(self.cluster.registry.table, kind)
         target_namespace = namespace or "" if resource_type.namespaced else ""

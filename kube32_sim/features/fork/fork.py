@@ -121,6 +121,8 @@ def fork_options(options: ServeOptions) -> ServeOptions:
         kubeconfig=None,
         nodes=0,
         board=None,
+        worker_board=None,
+        board_file=None,
         store="memory",
         clock="virtual",
         seed=None,

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from kube32_sim.apis.core.pod.requests import Amounts
     from kube32_sim.kubelet.node_types import NodeType
 
-BOARD_LABEL = "esp32.io/board"
+BOARD_LABEL = "kube32.io/board"
 
 
 def revision_of(obj: JsonObject) -> int:

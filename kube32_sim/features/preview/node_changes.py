@@ -186,6 +186,6 @@ def _build_node_addition(node: JsonObject, kind: str, zone: str) -> Change:
     def edit(state: ClusterState, pod: JsonObject) -> tuple[ClusterState, JsonObject]:
         return replace(state, nodes=[*state.nodes, node]), pod
 
-    noun = "board" if "esp32.io/board" in node["metadata"]["labels"] else "node"
+    noun = "board" if "kube32.io/board" in node["metadata"]["labels"] else "node"
     text = f"add one {kind} {noun}" + (f" in zone {zone}" if zone else "")
     return Change("board", f"node/{node['metadata']['name']}", "", None, kind, text, edit)

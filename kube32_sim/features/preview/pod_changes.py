@@ -42,7 +42,7 @@ class Change:
     """A change to a pod or the cluster that makes the pod fit.
 
     Attributes:
-        target: The changed object, such as `pod/default/web` or `node/esp32-3`.
+        target: The changed object, such as `pod/default/web` or `node/esp32-node-04`.
         field: The field path, or "" if the whole object is added or deleted.
         before, after: JSON values, or None if absent.
         text: A description for the user.

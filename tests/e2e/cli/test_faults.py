@@ -15,7 +15,7 @@ from tests.support.faults import SCENARIO, rule, scenario
 from tests.support.http import Http
 from tests.support.servers import Server, running_server
 
-NODE = "/api/v1/nodes/esp32-"
+NODE = "/api/v1/nodes/esp32-node-0"
 
 
 @pytest.fixture(scope="module")
@@ -57,30 +57,34 @@ def file(tmp_path: Path) -> Path:
 
 
 def get_node_fault(http: Http, number: int) -> str | None:
-    annotations = http.get(f"{NODE}{number}")["metadata"].get("annotations") or {}
+    annotations = http.get(f"{NODE}{number + 1}")["metadata"].get("annotations") or {}
     fault: str | None = annotations.get("sim.kube32.io/fault")
     return fault
 
 
 def test_board_sets_and_clears_node_faults(faults: Callable[..., CommandResult], http: Http) -> None:
-    assert faults("board", "esp32-0", "esp32-1", "slow:1ms") == (
+    assert faults("board", "esp32-node-01", "esp32-node-02", "slow:1ms") == (
         0,
-        "node/esp32-0 slow:1ms\nnode/esp32-1 slow:1ms\n",
+        "node/esp32-node-01 slow:1ms\nnode/esp32-node-02 slow:1ms\n",
         "",
     )
     assert (get_node_fault(http, 0), get_node_fault(http, 1)) == ("slow:1ms", "slow:1ms")
-    assert faults("board", "esp32-0", "esp32-1", "none") == (0, "node/esp32-0 healed\nnode/esp32-1 healed\n", "")
+    assert faults("board", "esp32-node-01", "esp32-node-02", "none") == (
+        0,
+        "node/esp32-node-01 healed\nnode/esp32-node-02 healed\n",
+        "",
+    )
     assert (get_node_fault(http, 0), get_node_fault(http, 1)) == (None, None)
 
 
 def test_unknown_node_leaves_all_nodes_unchanged(faults: Callable[..., CommandResult], http: Http) -> None:
-    code, _, stderr = faults("board", "esp32-0", "esp32-7", "stopped")
-    assert (code, stderr) == (1, "kube32-sim: node not found: esp32-7; nothing was changed\n")
+    code, _, stderr = faults("board", "esp32-node-01", "esp32-node-08", "stopped")
+    assert (code, stderr) == (1, "kube32-sim: node not found: esp32-node-08; nothing was changed\n")
     assert get_node_fault(http, 0) is None
 
 
 def test_unknown_fault_is_rejected(faults: Callable[..., CommandResult]) -> None:
-    code, _, stderr = faults("board", "esp32-0", "broken")
+    code, _, stderr = faults("board", "esp32-node-01", "broken")
     assert (code, '"broken" for FAULT: must be one of none, partitioned, stopped, brownout' in stderr) == (2, True)
 
 
@@ -88,7 +92,7 @@ def test_set_show_and_clear_scenario(faults: Callable[..., CommandResult], http:
     assert faults("show") == (0, "no faults are set\n", "")
     code, stdout, _ = faults("set", str(file))
     assert (code, stdout.splitlines()[0].startswith("seed 4, 0 requests since ")) == (0, True)
-    assert [http.request("GET", f"{NODE}0")[0] for _ in range(4)] == [200, 429, 200, 429]
+    assert [http.request("GET", f"{NODE}1")[0] for _ in range(4)] == [200, 429, 200, 429]
     code, stdout, _ = faults("show")
     assert stdout.splitlines()[1:] == ["RULE   EFFECT   MATCHED   HIT", "busy   429      4         2"]
     assert json.loads(faults("show", "-o", "json")[1])["status"]["transcript"][0]["n"] == 2
@@ -110,7 +114,7 @@ def test_set_reads_scenario_from_stdin(
 def test_cli_is_exempt_from_scenario_that_fails_all_requests(faults: Callable[..., CommandResult], file: Path) -> None:
     file.write_text(json.dumps(scenario(rule(effect={"reset": True}))))
     assert faults("set", str(file))[0] == 0
-    assert faults("board", "esp32-0", "none")[0] == 0
+    assert faults("board", "esp32-node-01", "none")[0] == 0
     assert faults("clear")[0] == 0
 
 

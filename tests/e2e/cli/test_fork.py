@@ -57,7 +57,7 @@ def test_create_use_list_and_delete_fork(
     assert kubeconfig.stat().st_mode & 0o777 == 0o600
 
     kubectl, original = Kubectl(kubeconfig, tmp_path), Kubectl(virtual_server.kubeconfig, tmp_path)
-    assert "esp32-0" in kubectl("get", "nodes")
+    assert "esp32-node-01" in kubectl("get", "nodes")
     kubectl("create", "configmap", "mine")
     assert "not found" in original.fails("get", "configmap", "mine")
     assert "one" in original("get", "forks")

@@ -106,12 +106,15 @@ def terminal(*arguments: str, **environment: str) -> Iterator[Terminal]:
 def test_prints_single_table_without_terminal(virtual_server: Server) -> None:
     lines = run_top("--server", virtual_server.url).splitlines()
     assert lines[0].split()[:3] == ["BOARD", "STATUS", "HEAP-FREE"]
-    assert [line.split()[:3] for line in lines[1:]] == [["esp32-0", "Ready", "288Ki"], ["esp32-1", "Ready", "288Ki"]]
+    assert [line.split()[:3] for line in lines[1:]] == [
+        ["esp32-node-01", "Ready", "288Ki"],
+        ["esp32-node-02", "Ready", "288Ki"],
+    ]
 
 
 def test_json_output_lists_boards_and_time(virtual_server: Server) -> None:
     report = json.loads(run_top("--server", virtual_server.url, "-o", "json"))
-    assert [board["name"] for board in report["boards"]] == ["esp32-0", "esp32-1"]
+    assert [board["name"] for board in report["boards"]] == ["esp32-node-01", "esp32-node-02"]
     assert report["boards"][0]["free"]["memory"] == 288 * 1024
     assert report["now"] == "2026-01-01T00:00:00Z"
 
@@ -124,7 +127,7 @@ def test_unreachable_server_is_reported_on_one_line() -> None:
 @pytest.mark.parametrize("keys", ["q", "\x03", "xyz\x1b[Bq"])
 def test_quit_key_exits_and_restores_terminal(virtual_server: Server, keys: str) -> None:
     with terminal("--server", virtual_server.url) as term:
-        term.wait_for("esp32-1")
+        term.wait_for("esp32-node-02")
         assert "\x1b[?1049h" in term.output, "the alternate screen must be active"
         term.press(keys)
         assert term.wait_for_exit() == 0
@@ -136,7 +139,7 @@ def test_quit_key_exits_and_restores_terminal(virtual_server: Server, keys: str)
 @pytest.mark.parametrize("signum", [signal.SIGTERM, signal.SIGINT])
 def test_signal_exits_and_restores_terminal(virtual_server: Server, signum: signal.Signals) -> None:
     with terminal("--server", virtual_server.url) as term:
-        term.wait_for("esp32-1")
+        term.wait_for("esp32-node-02")
         term.process.send_signal(signum)
         assert term.wait_for_exit() == 0
         assert "\x1b[?1049l" in term.output
@@ -178,10 +181,10 @@ def test_reports_outage_and_reconnects_to_restarted_server(tmp_path: Path) -> No
         port = first.url.rpartition(":")[2]
         stack = terminal("--server", first.url)
         term = stack.__enter__()
-        term.wait_for("esp32-0")
+        term.wait_for("esp32-node-01")
     try:
         term.wait_for("trying again")
-        assert "esp32-0" in strip_ansi(term.output)
+        assert "esp32-node-01" in strip_ansi(term.output)
         with running_server(tmp_path / "second", "--port", port, "--nodes", "linux=1"):
             term.wait_for("linux-0")
             term.clear()

@@ -54,7 +54,7 @@ def test_prints_causal_chain(server: Server, why: Callable[..., CommandResult]) 
     assert created.startswith("  1  2026-01-01T00:00:00Z (0s ago)  Created: this pod, by system:admin, revision ")
     assert creator.startswith("     created by ")
     assert scheduled.endswith(", because of 1")
-    assert binding.strip().startswith("bound to esp32-0 with score ")
+    assert binding.strip().startswith("bound to esp32-node-01 with score ")
 
 
 @pytest.mark.parametrize("name", ["one", "pods/one", "po/one", "Pod/one"])

@@ -25,7 +25,12 @@ def test_virtual_clock_can_be_read_and_advanced(
         response = json.loads(kubectl("create", "--raw", ADVANCE, "-f", "-", stdin=json.dumps(BODY)))
         assert response["status"] == kubectl.json("get", "clock", "cluster")["status"]
         assert response["status"] == {"mode": "Virtual", "now": "2026-01-01T00:05:30.000000Z"}
-        assert kubectl("get", "node", "esp32-0", "--no-headers").split()[:4] == ["esp32-0", "Ready", "<none>", "5m30s"]
+        assert kubectl("get", "node", "esp32-node-01", "--no-headers").split()[:4] == [
+            "esp32-node-01",
+            "Ready",
+            "<none>",
+            "5m30s",
+        ]
 
 
 def test_real_clock_is_read_only(kubectl: Kubectl) -> None:

@@ -39,7 +39,7 @@ def kubectl(server: Server, tmp_path_factory: pytest.TempPathFactory) -> Iterato
     kubectl("create", "namespace", kubectl.namespace)
     yield kubectl
     kubectl("annotate", "nodes", "--all", "sim.kube32.io/fault-")
-    kubectl("uncordon", "esp32-0", "esp32-1")
+    kubectl("uncordon", "esp32-node-01", "esp32-node-02")
     kubectl("wait", "--for=condition=Ready", "nodes", "--all")
     kubectl("delete", "namespace", kubectl.namespace)
 
@@ -76,19 +76,19 @@ def test_drain_requires_flags_for_bare_daemonset_and_local_storage_pods(kubectl:
     create(
         kubectl,
         workload("DaemonSet"),
-        bare_pod("bare", nodeName="esp32-0"),
-        bare_pod("scratch", nodeName="esp32-0", volumes=[scratch]),
-        bare_pod("done", nodeName="esp32-0", restartPolicy="Never"),
-        bare_pod("elsewhere", nodeName="esp32-1"),
+        bare_pod("bare", nodeName="esp32-node-01"),
+        bare_pod("scratch", nodeName="esp32-node-01", volumes=[scratch]),
+        bare_pod("done", nodeName="esp32-node-01", restartPolicy="Never"),
+        bare_pod("elsewhere", nodeName="esp32-node-02"),
     )
     kubectl("annotate", "pod", "done", "sim.kube32.io/run-seconds=0")
     kubectl("rollout", "status", "daemonset/daemonset")
     kubectl("wait", "--for=condition=Ready", "pod/bare", "pod/scratch")
     kubectl("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/done")
     namespace = kubectl.namespace
-    (daemon,) = [name for name, node in pod_nodes(kubectl, "daemonset").items() if node == "esp32-0"]
+    (daemon,) = [name for name, node in pod_nodes(kubectl, "daemonset").items() if node == "esp32-node-01"]
 
-    error = kubectl.fails("drain", "esp32-0")
+    error = kubectl.fails("drain", "esp32-node-01")
     assert f"cannot delete Pods that declare no controller (use --force to override): {namespace}/bare" in error
     assert f"cannot delete DaemonSet-managed Pods (use --ignore-daemonsets to ignore): {namespace}/{daemon}" in error
     assert (
@@ -96,35 +96,36 @@ def test_drain_requires_flags_for_bare_daemonset_and_local_storage_pods(kubectl:
     )
 
     flags = ("--ignore-daemonsets", "--force", "--delete-emptydir-data")
-    dry_run = kubectl("drain", "esp32-0", *flags, "--dry-run=server")
+    dry_run = kubectl("drain", "esp32-node-01", *flags, "--dry-run=server")
     assert f"evicting pod {namespace}/bare (server dry run)\n" in dry_run
     assert len(kubectl.json("get", "pods")["items"]) == 6
 
-    drained = kubectl("drain", "esp32-0", *flags).splitlines()
+    drained = kubectl("drain", "esp32-node-01", *flags).splitlines()
     assert {"pod/bare evicted", "pod/scratch evicted", "pod/done evicted"} <= set(drained)
-    assert drained[-1] == "node/esp32-0 drained"
+    assert drained[-1] == "node/esp32-node-01 drained"
     remaining = {pod["metadata"]["name"] for pod in kubectl.json("get", "pods")["items"]}
     assert remaining == {"elsewhere", *pod_nodes(kubectl, "daemonset")}
-    assert sorted(pod_nodes(kubectl, "daemonset").values()) == ["esp32-0", "esp32-1"]
+    assert sorted(pod_nodes(kubectl, "daemonset").values()) == ["esp32-node-01", "esp32-node-02"]
 
 
 def test_drain_retries_until_disruption_budget_allows_eviction(kubectl: Kubectl) -> None:
-    kubectl("cordon", "esp32-1")
+    kubectl("cordon", "esp32-node-02")
     create(kubectl, workload("Deployment", replicas=1))
     kubectl("create", "pdb", "one", "--selector=app=deployment", "--min-available=1")
     kubectl("rollout", "status", "deployment/deployment")
     kubectl("wait", "--for=jsonpath={.status.currentHealthy}=1", "pdb/one")
-    kubectl("uncordon", "esp32-1")
+    kubectl("uncordon", "esp32-node-02")
     (name,) = pod_nodes(kubectl, "deployment")
-    with kubectl.streaming("drain", "esp32-0") as output:
+    with kubectl.streaming("drain", "esp32-node-01") as output:
         error = output.wait_for(lambda line: "will retry" in line, "rejected eviction")
         assert error == RETRIES.format(name, kubectl.namespace) + VIOLATES
         assert list(pod_nodes(kubectl, "deployment")) == [name]
         kubectl("patch", "pdb", "one", "--patch", '{"spec":{"minAvailable":0}}')
         output.wait_for(lambda line: line == f"pod/{name} evicted", "eviction")
-        output.wait_for(lambda line: line == "node/esp32-0 drained", "end")
+        output.wait_for(lambda line: line == "node/esp32-node-01 drained", "end")
     until(
-        lambda: set(pod_nodes(kubectl, "deployment").values()) == {"esp32-1"}, "the pod is replaced on the other node"
+        lambda: set(pod_nodes(kubectl, "deployment").values()) == {"esp32-node-02"},
+        "the pod is replaced on the other node",
     )
 
 
@@ -143,23 +144,23 @@ def test_drain_fails_for_pod_with_two_disruption_budgets(kubectl: Kubectl) -> No
 
 def test_unreachable_node_is_drained_after_tolerations_expire(kubectl: Kubectl) -> None:
     """No kubelet confirms the deletions, so the node lifecycle controller must remove the pods."""
-    kubectl("cordon", "esp32-1")
+    kubectl("cordon", "esp32-node-02")
     create(kubectl, workload("DaemonSet"), workload("Deployment", replicas=2))
     kubectl("rollout", "status", "deployment/deployment")
-    kubectl("uncordon", "esp32-1")
+    kubectl("uncordon", "esp32-node-02")
     kubectl("rollout", "status", "daemonset/daemonset")
     lost = pod_nodes(kubectl, "deployment")
-    assert set(lost.values()) == {"esp32-0"}
-    kubectl("annotate", "node", "esp32-0", "sim.kube32.io/fault=partitioned")
-    with kubectl.streaming("drain", "esp32-0", "--ignore-daemonsets") as output:
+    assert set(lost.values()) == {"esp32-node-01"}
+    kubectl("annotate", "node", "esp32-node-01", "sim.kube32.io/fault=partitioned")
+    with kubectl.streaming("drain", "esp32-node-01", "--ignore-daemonsets") as output:
         kubectl("wait", "--for=jsonpath={.metadata.deletionTimestamp}", "pods", *lost)
-        kubectl("patch", "-n", "kube-node-lease", "lease/esp32-0", "-p", '{"spec":{"leaseDurationSeconds":1}}')
-        output.wait_for(lambda line: line == "node/esp32-0 drained", "end of the drain")
+        kubectl("patch", "-n", "kube-node-lease", "lease/esp32-node-01", "-p", '{"spec":{"leaseDurationSeconds":1}}')
+        output.wait_for(lambda line: line == "node/esp32-node-01 drained", "end of the drain")
     assert {f"pod/{name} evicted" for name in lost} < set(output.seen)
-    node = kubectl.json("get", "node", "esp32-0")
+    node = kubectl.json("get", "node", "esp32-node-01")
     assert {taint["effect"] for taint in node["spec"]["taints"]} == {"NoSchedule", "NoExecute"}
     kubectl("rollout", "status", "deployment/deployment")
     moved = pod_nodes(kubectl, "deployment")
-    assert set(moved.values()) == {"esp32-1"}
+    assert set(moved.values()) == {"esp32-node-02"}
     assert not set(moved) & set(lost)
-    assert set(pod_nodes(kubectl, "daemonset").values()) == {"esp32-0", "esp32-1"}
+    assert set(pod_nodes(kubectl, "daemonset").values()) == {"esp32-node-01", "esp32-node-02"}

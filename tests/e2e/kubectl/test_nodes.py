@@ -12,8 +12,8 @@ from tests.support.waiting import until
 @pytest.fixture
 def node(kubectl):
     """Yield the name of a shared node, and uncordon it afterwards."""
-    yield "esp32-0"
-    kubectl("uncordon", "esp32-0")
+    yield "esp32-node-01"
+    kubectl("uncordon", "esp32-node-01")
 
 
 def deployment(replicas: int) -> str:
@@ -27,7 +27,7 @@ def test_cordoned_node_receives_no_new_pods(kubectl, node):
     assert section(kubectl("describe", "node", node), "Unschedulable").strip() == "true"
     kubectl("create", "-f", "-", stdin=deployment(3))
     kubectl("rollout", "status", "deployment/web")
-    assert {pod["NODE"] for pod in rows(kubectl("get", "pods", "-o", "wide"))} == {"esp32-1"}
+    assert {pod["NODE"] for pod in rows(kubectl("get", "pods", "-o", "wide"))} == {"esp32-node-02"}
     assert kubectl("uncordon", node) == f"node/{node} uncordoned\n"
     assert rows(kubectl("get", "node", node))[0]["STATUS"] == "Ready"
 
@@ -36,12 +36,12 @@ def test_drain_moves_deployment_pods_to_other_node(kubectl, node):
     kubectl("create", "-f", "-", stdin=deployment(4))
     kubectl("rollout", "status", "deployment/web")
     before = {pod["NODE"] for pod in rows(kubectl("get", "pods", "-o", "wide"))}
-    assert before == {"esp32-0", "esp32-1"}
+    assert before == {"esp32-node-01", "esp32-node-02"}
     output = kubectl("drain", node, "--pod-selector=app=web")
     assert output.endswith(f"node/{node} drained\n")
     assert "evicting pod" in output or "evicted" in output
     kubectl("rollout", "status", "deployment/web")
-    assert {pod["NODE"] for pod in rows(kubectl("get", "pods", "-o", "wide"))} == {"esp32-1"}
+    assert {pod["NODE"] for pod in rows(kubectl("get", "pods", "-o", "wide"))} == {"esp32-node-02"}
 
 
 @pytest.mark.parametrize("min_available", [2, 3])
@@ -60,7 +60,7 @@ def test_drain_respects_disruption_budget(kubectl, node, min_available):
         until(lambda: budget(kubectl) == (4, 4, 4 - min_available), "the new pods counted")
         seen.wait_for(lambda line: line == "4", "count of healthy pods as before")
     assert min(int(line) for line in seen.seen) >= min_available
-    assert {pod["NODE"] for pod in rows(kubectl("get", "pods", "-o", "wide"))} == {"esp32-1"}
+    assert {pod["NODE"] for pod in rows(kubectl("get", "pods", "-o", "wide"))} == {"esp32-node-02"}
 
 
 def budget(kubectl) -> tuple[int, int, int]:

@@ -12,7 +12,7 @@ from tests.support.waiting import until
 
 def test_get_nodes_wide_shows_node_details(kubectl):
     nodes = rows(kubectl("get", "nodes", "-o", "wide"))
-    assert [node["NAME"] for node in nodes] == ["esp32-0", "esp32-1"]
+    assert [node["NAME"] for node in nodes] == ["esp32-node-01", "esp32-node-02"]
     for node in nodes:
         assert node["STATUS"] == "Ready"
         assert node["VERSION"].startswith("v1.36.")

@@ -31,13 +31,13 @@ def test_pod_or_job_that_never_completes_produces_warning(kubectl):
 
 
 def test_unknown_node_fault_produces_warning_and_event(kubectl):
-    result = kubectl.run("annotate", "node", "esp32-1", "sim.kube32.io/fault=broken")
+    result = kubectl.run("annotate", "node", "esp32-node-02", "sim.kube32.io/fault=broken")
     try:
         message = f"annotation sim.kube32.io/fault is not one of {FAULT_SYNTAX}: 'broken'"
         assert result.stderr == f"Warning: {message}\n"
-        until(lambda: message in kubectl("events", "--for=node/esp32-1", "-n", "default"), "a warning event")
+        until(lambda: message in kubectl("events", "--for=node/esp32-node-02", "-n", "default"), "a warning event")
     finally:
-        kubectl("annotate", "node", "esp32-1", "sim.kube32.io/fault-")
+        kubectl("annotate", "node", "esp32-node-02", "sim.kube32.io/fault-")
 
 
 ATTACH_ERROR = "attach is not supported: pod p is simulated and runs no code"

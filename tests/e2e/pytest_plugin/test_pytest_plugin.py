@@ -39,7 +39,7 @@ def test_fixture_sets_kubeconfig_variable(kube32, tmp_path):
     assert os.environ["KUBECONFIG"] == str(kube32.kubeconfig) == str(tmp_path / "kubeconfig")
     assert "KUBERNETES_SERVICE_HOST" not in os.environ
     listed = subprocess.run(["kubectl", "get", "nodes", "-o", "name"], check=True, capture_output=True, text=True)
-    assert listed.stdout == "node/esp32-0\\nnode/esp32-1\\n"
+    assert listed.stdout == "node/esp32-node-01\\nnode/esp32-node-02\\n"
 
 
 def test_environment_is_unchanged_without_fixture():
@@ -51,11 +51,11 @@ def test_environment_is_unchanged_without_fixture():
 class TestOptions:
     def test_class_marker_applies(self, kube32):
         (node,) = kube32.list("nodes")
-        assert node["metadata"]["labels"]["esp32.io/board"] == "esp32-c3"
+        assert node["metadata"]["labels"]["kube32.io/board"] == "esp32-c3"
 
     @pytest.mark.kube32(nodes=3)
     def test_closest_marker_wins(self, kube32):
-        assert [node["metadata"]["labels"]["esp32.io/board"] for node in kube32.list("nodes")] == ["esp32-c3"] * 3
+        assert [node["metadata"]["labels"]["kube32.io/board"] for node in kube32.list("nodes")] == ["esp32-c3"] * 3
 
     @pytest.mark.kube32(clock="real", controllers="none")
     def test_markers_are_merged(self, kube32):
@@ -161,7 +161,7 @@ def test_value_mismatch(kube32):
 
 def test_compared(kube32):
     PORTS.append(kube32.port)
-    assert kube32.apply(POD)[0] == matching({"spec": {"nodeName": "esp32-9"}})
+    assert kube32.apply(POD)[0] == matching({"spec": {"nodeName": "esp32-node-10"}})
 
 
 def test_never_true(kube32):
@@ -219,7 +219,7 @@ def test_failure_output_shows_actual_state_and_cause(suite: Suite) -> None:
         "E         .spec.containers[name=motor]",
         "E           actual:   missing; found: led",
         "E       assert Pod led == matching(...)",
-        'E           expected: "esp32-9"',
+        'E           expected: "esp32-node-10"',
         "TimeoutError: pod/led in default: condition=Ready was not met within 1m0s (virtual time, ",
         "kube32: unknown option node; did you mean nodes?",
         "kube32: kubeconfig cannot be set: the fixture writes its own file",

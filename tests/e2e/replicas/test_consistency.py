@@ -87,7 +87,7 @@ def test_replicas_generate_unique_pod_names_and_do_not_overcommit_nodes(clients:
     ]
     assert len({pod["metadata"]["uid"] for pod in pods}) == len({pod["metadata"]["name"] for pod in pods}) == 12
     bound = [pod["spec"].get("nodeName", "") for pod in pods]
-    capacity = int(clients[0].get("/api/v1/nodes/esp32-0")["status"]["capacity"]["esp32.io/gpio"]) // 9
+    capacity = int(clients[0].get("/api/v1/nodes/esp32-node-01")["status"]["capacity"]["esp32.io/gpio"]) // 9
     assert bound[0]
     assert max(map(bound.count, set(bound) - {""})) <= capacity
     for pod in pods:

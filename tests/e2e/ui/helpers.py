@@ -19,6 +19,6 @@ def open_page(browser: Browser, url: str, state: str = "live") -> Browser:
 def node(name: str, revision: int = 1, **fields: Any) -> JsonObject:
     ready = {"type": "Ready", "status": "True", "reason": "", "message": ""}
     amounts = {"memory": "300Ki", "esp32.io/gpio": "30"}
-    metadata = {"resourceVersion": str(revision), "labels": {"esp32.io/board": "esp32"}}
+    metadata = {"resourceVersion": str(revision), "labels": {"kube32.io/board": "esp32"}}
     body = objects.node(name, metadata=metadata, conditions=[ready], capacity=amounts, allocatable=amounts)
     return {**body, "spec": {}, **fields}

@@ -37,7 +37,7 @@ def wait_for_boards(browser: Browser, *expected: str) -> None:
 def test_server_data_is_not_rendered_as_html(browser: Browser, fake: FakeApi) -> None:
     spec = {"taints": [{"key": XSS, "value": XSS, "effect": "NoSchedule"}]}
     bad = node(XSS, spec=spec)
-    bad["metadata"] |= {"labels": {"esp32.io/board": XSS, XSS: XSS}, "annotations": {"sim.kube32.io/fault": XSS}}
+    bad["metadata"] |= {"labels": {"kube32.io/board": XSS, XSS: XSS}, "annotations": {"sim.kube32.io/fault": XSS}}
     bad["status"]["conditions"].append({"type": XSS, "status": "True", "reason": XSS, "message": XSS})
     bad["status"]["allocatable"] = {"memory": XSS}
     event = {"metadata": {"uid": "e", "resourceVersion": "1"}, "involvedObject": {"kind": XSS, "name": XSS}}
@@ -109,11 +109,11 @@ def test_page_shows_disconnect_and_reloads_from_new_server(browser: Browser, tmp
     (tmp_path / "second").mkdir()
     with killable_server(tmp_path, "--nodes", "1") as first:
         open_page(browser, first.url)
-        wait_for_boards(browser, "esp32-0")
+        wait_for_boards(browser, "esp32-node-01")
         port = first.url.rpartition(":")[2]
     browser.wait("document.body.dataset.connection === 'lost'")
     browser.wait("document.querySelector('#connection').innerText.startsWith('Disconnected, retrying')")
-    assert browser.texts("#boards h3") == ["esp32-0"], "the last known state stays visible"
+    assert browser.texts("#boards h3") == ["esp32-node-01"], "the last known state stays visible"
     with running_server(tmp_path / "second", "--port", port, "--nodes", "linux=1"):
         browser.wait("(fireTimers(10_000), document.body.dataset.connection === 'live')")
         wait_for_boards(browser, "linux-0")
@@ -130,7 +130,7 @@ def test_forbidden_user_is_prompted_for_token(browser: Browser, tmp_path: Path) 
         browser.wait("document.querySelector('#access-status').innerText === 'Unauthorized'")
         browser.type("#token", ADMIN_TOKEN)
         browser.press(Keys.ENTER)
-        wait_for_boards(browser, "esp32-0")
+        wait_for_boards(browser, "esp32-node-01")
         assert browser.run("return JSON.stringify(localStorage)").count(ADMIN_TOKEN) == 0
         assert browser.run("return document.querySelector('#token').value") == ""
         open_page(browser, server.url)  # the token survives a reload

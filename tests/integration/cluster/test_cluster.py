@@ -35,17 +35,17 @@ async def test_deployment_becomes_available_after_clock_advances(virtual_cluster
     assert clock.now() == started + 30
     pods = (await client.list(PODS, "default")).items
     assert [pod["status"]["phase"] for pod in pods] == ["Running", "Running"]
-    assert {pod["spec"]["nodeName"] for pod in pods} == {"esp32-0", "esp32-1"}
+    assert {pod["spec"]["nodeName"] for pod in pods} == {"esp32-node-01", "esp32-node-02"}
     assert (await client.get(DEPLOYMENTS, "default", "web"))["status"]["availableReplicas"] == 2
 
 
 async def test_node_leases_renew_only_as_clock_advances(virtual_cluster):
     client, clock = virtual_cluster.client, virtual_cluster.clock
-    before = await client.get(LEASES, "kube-node-lease", "esp32-0")
+    before = await client.get(LEASES, "kube-node-lease", "esp32-node-01")
     await clock.settle()
-    assert await client.get(LEASES, "kube-node-lease", "esp32-0") == before
+    assert await client.get(LEASES, "kube-node-lease", "esp32-node-01") == before
     await clock.advance(3600)
-    renewed = (await client.get(LEASES, "kube-node-lease", "esp32-0"))["spec"]["renewTime"]
+    renewed = (await client.get(LEASES, "kube-node-lease", "esp32-node-01"))["spec"]["renewTime"]
     assert renewed > before["spec"]["renewTime"]
     assert renewed.startswith(("2026-01-01T00:59:5", "2026-01-01T01:00:0"))
     nodes = (await client.list(NODES)).items
@@ -57,12 +57,12 @@ async def test_pods_move_off_stopped_node(virtual_cluster):
     await client.create(DEPLOYMENTS, "default", DEPLOYMENT)
     await clock.advance(10)
     fault = {"metadata": {"annotations": {"sim.kube32.io/fault": "stopped"}}}
-    await client.patch(NODES, "", "esp32-0", fault)
+    await client.patch(NODES, "", "esp32-node-01", fault)
     await clock.advance(60)
-    assert ready(await client.get(NODES, "", "esp32-0")) == "Unknown"
+    assert ready(await client.get(NODES, "", "esp32-node-01")) == "Unknown"
     await clock.advance(600)
     pods = (await client.list(PODS, "default")).items
-    assert [pod["spec"].get("nodeName") for pod in pods] == ["esp32-1", "esp32-1"]
+    assert [pod["spec"].get("nodeName") for pod in pods] == ["esp32-node-02", "esp32-node-02"]
     reasons = {event["reason"] for event in (await client.list(EVENTS)).items}
     assert {"NodeNotReady", "Evicted"} <= reasons
 
@@ -75,7 +75,7 @@ async def test_cluster_serves_http_and_releases_port_and_tasks_on_exit():
     async with Cluster(ServeOptions(port=0, nodes=1, clock="virtual")) as cluster:
         client = Http(cluster.url)
         nodes = await asyncio.to_thread(client.get, "/api/v1/nodes")
-        assert [node["metadata"]["name"] for node in nodes["items"]] == ["esp32-0"]
+        assert [node["metadata"]["name"] for node in nodes["items"]] == ["esp32-node-01"]
         client.close()
     others = asyncio.all_tasks() - {asyncio.current_task()}
     assert others == set(), others
@@ -104,8 +104,8 @@ async def test_clusters_in_one_process_are_isolated():
         assert first == expected
         assert len(second) == 2
         assert other.clock.now() - primary.clock.now() == 1000
-        await other.client.patch(NODES, "", "esp32-0", {"spec": {"unschedulable": True}})
-        assert "unschedulable" not in (await primary.client.get(NODES, "", "esp32-0"))["spec"]
+        await other.client.patch(NODES, "", "esp32-node-01", {"spec": {"unschedulable": True}})
+        assert "unschedulable" not in (await primary.client.get(NODES, "", "esp32-node-01"))["spec"]
         primary.store.check()
         other.store.check()
 
@@ -122,7 +122,7 @@ async def test_concurrent_clusters_use_their_own_options():
         assert tainted == [None, [{"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}]]
         pod = {"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
         placed = [(await c.client.create(PODS, "default", pod))["spec"].get("nodeName") for c in (full, other)]
-        assert placed[0] in ("esp32-0", "esp32-1")
+        assert placed[0] in ("esp32-node-01", "esp32-node-02")
         assert placed[1] is None
         computed = [(await c.client.list(ENDPOINTS, "default")).items for c in (full, other)]
         assert [[e["metadata"]["name"] for e in endpoints] for endpoints in computed] == [

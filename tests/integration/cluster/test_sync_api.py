@@ -120,8 +120,8 @@ def test_fault_moves_pods_and_heal_restores_node(cluster: BlockingCluster) -> No
     cluster.wait_for(f"node/{lost}", "condition=Ready")
     with pytest.raises(ValueError, match="invalid fault 'burnt': must be one of partitioned, stopped"):
         cluster.fault(lost, "burnt")
-    with pytest.raises(ApiError, match='nodes "esp32-9" not found'):
-        cluster.fault("esp32-9")
+    with pytest.raises(ApiError, match='nodes "esp32-node-10" not found'):
+        cluster.fault("esp32-node-10")
 
 
 def test_apply_accepts_text_paths_and_dicts_and_rejects_invalid_input(cluster: BlockingCluster, tmp_path: Path) -> None:
@@ -170,7 +170,7 @@ def test_events_can_be_filtered_by_object(cluster: BlockingCluster) -> None:
     cluster.advance(5)
     assert [event["reason"] for event in cluster.events("pod/led")] == ["Scheduled", "Pulled", "Created", "Started"]
     assert {event["involvedObject"]["kind"] for event in cluster.events()} == {"Pod", "Deployment", "Node"}
-    assert [event["reason"] for event in cluster.events("node/esp32-0", None)] == ["Starting"]
+    assert [event["reason"] for event in cluster.events("node/esp32-node-01", None)] == ["Starting"]
 
 
 def test_client_is_synchronous(cluster: BlockingCluster) -> None:
@@ -314,7 +314,7 @@ def test_clusters_share_one_thread() -> None:
 
 def test_blocking_call_from_cluster_loop_raises(cluster: BlockingCluster) -> None:
     with pytest.raises(RuntimeError, match="own event loop"):
-        cluster.wait_for("node/esp32-0", lambda node: cluster.list("pods"))
+        cluster.wait_for("node/esp32-node-01", lambda node: cluster.list("pods"))
 
 
 @pytest.mark.skipif(not hasattr(os, "fork"), reason="os.fork is not available")

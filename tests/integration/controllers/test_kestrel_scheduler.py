@@ -357,7 +357,9 @@ async def test_running_pods_are_not_counted_twice_on_boards() -> None:
     async with Cluster(nodes=1, clock="virtual", scheduler_profile="kestrel") as cluster:
         client = cluster.client
         await cluster.advance("5s")
-        total = int((await client.get(NODES, "", "esp32-0"))["status"]["allocatable"]["memory"].removesuffix("Ki"))
+        total = int(
+            (await client.get(NODES, "", "esp32-node-01"))["status"]["allocatable"]["memory"].removesuffix("Ki")
+        )
 
         async def pod(name: str, kib: int) -> str:
             containers = [{"name": "c", "image": "i", "resources": {"requests": {"memory": f"{kib}Ki"}}}]
@@ -365,12 +367,12 @@ async def test_running_pods_are_not_counted_twice_on_boards() -> None:
             created = await client.create(PODS, "default", body)
             return str(created["spec"].get("nodeName", ""))
 
-        assert await pod("runs", 100) == "esp32-0"
+        assert await pod("runs", 100) == "esp32-node-01"
         await cluster.advance("30s")
-        remaining = (await client.get(NODES, "", "esp32-0"))["status"]["allocatable"]["memory"]
+        remaining = (await client.get(NODES, "", "esp32-node-01"))["status"]["allocatable"]["memory"]
         assert remaining == f"{total - 100}Ki"
         assert await pod("too-large", total - 99) == ""
-        assert await pod("exact", total - 100) == "esp32-0"
+        assert await pod("exact", total - 100) == "esp32-node-01"
 
 
 async def test_nominations_and_victim_order_survive_restart(tmp_path: Path) -> None:

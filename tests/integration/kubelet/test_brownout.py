@@ -17,7 +17,7 @@ from tests.support.waiting import eventually
 FAULT = "sim.kube32.io/fault"
 
 
-async def annotate(cluster: Cluster, fault: str | None, node: str = "esp32-0") -> None:
+async def annotate(cluster: Cluster, fault: str | None, node: str = "esp32-node-01") -> None:
     await cluster.client.patch(NODES, "", node, {"metadata": {"annotations": {FAULT: fault}}})
     if cluster.clock.mode == "Virtual":
         await cluster.settle()
@@ -25,7 +25,7 @@ async def annotate(cluster: Cluster, fault: str | None, node: str = "esp32-0") -
 
 async def run_pod(cluster: Cluster, name: str, policy: str = "Always", **annotations: str) -> None:
     sim_annotations = {f"sim.kube32.io/{key.replace('_', '-')}": value for key, value in annotations.items()}
-    spec = {"restartPolicy": policy, "nodeName": "esp32-0", "containers": [{"name": "c", "image": "i"}]}
+    spec = {"restartPolicy": policy, "nodeName": "esp32-node-01", "containers": [{"name": "c", "image": "i"}]}
     pod = {"metadata": {"name": name, "annotations": sim_annotations}, "spec": spec}
     await cluster.client.create(PODS, "default", pod)
     if cluster.clock.mode == "Virtual":
@@ -39,7 +39,7 @@ async def container(cluster: Cluster, name: str) -> JsonObject:
 
 
 async def boot_id(cluster: Cluster) -> str:
-    return str((await cluster.client.get(NODES, "", "esp32-0"))["status"]["nodeInfo"]["bootID"])
+    return str((await cluster.client.get(NODES, "", "esp32-node-01"))["status"]["nodeInfo"]["bootID"])
 
 
 async def find_events(cluster: Cluster, name: str, reason: str) -> list[JsonObject]:
@@ -66,9 +66,9 @@ async def test_brownout_restarts_containers_and_reports_reboot() -> None:
         assert (await cluster.client.get(PODS, "default", "p"))["metadata"]["uid"] == uid
         after = await boot_id(cluster)
         assert after != before
-        (rebooted,) = await find_events(cluster, "esp32-0", "Rebooted")
+        (rebooted,) = await find_events(cluster, "esp32-node-01", "Rebooted")
         assert (rebooted["type"], rebooted["source"]["component"]) == ("Warning", "kubelet")
-        assert rebooted["message"] == f"Node esp32-0 has been rebooted, boot id: {after}"
+        assert rebooted["message"] == f"Node esp32-node-01 has been rebooted, boot id: {after}"
         assert await find_events(cluster, "p", "SandboxChanged")
 
 
@@ -94,9 +94,9 @@ async def test_node_stays_ready_during_brownouts() -> None:
         await annotate(cluster, "brownout:10s")
         for _ in range(120):
             await cluster.advance(1)
-            node = await cluster.client.get(NODES, "", "esp32-0")
+            node = await cluster.client.get(NODES, "", "esp32-node-01")
             assert all(item["status"] == "True" for item in node["status"]["conditions"] if item["type"] == "Ready")
-        lease = await cluster.client.get(LEASES, "kube-node-lease", "esp32-0")
+        lease = await cluster.client.get(LEASES, "kube-node-lease", "esp32-node-01")
         assert lease["spec"]["renewTime"] > "2026-01-01T00:01:50"
 
 
@@ -170,7 +170,9 @@ async def test_stopping_node_during_boot_cancels_the_reboot() -> None:
 
 async def test_kubelet_restart_keeps_boot_id() -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster:
-        kubelet = Kubelet(cluster.client, cluster.clock, IdGenerator(1), "esp32-0", builtin_node_types()["esp32-s3"])
+        kubelet = Kubelet(
+            cluster.client, cluster.clock, IdGenerator(1), "esp32-node-01", builtin_node_types()["esp32-s3"]
+        )
         kubelet.start()
         await cluster.settle()
         await annotate(cluster, "brownout")
@@ -178,7 +180,9 @@ async def test_kubelet_restart_keeps_boot_id() -> None:
         await annotate(cluster, None)
         boot = await boot_id(cluster)
         await kubelet.stop()
-        restarted = Kubelet(cluster.client, cluster.clock, IdGenerator(1), "esp32-0", builtin_node_types()["esp32-s3"])
+        restarted = Kubelet(
+            cluster.client, cluster.clock, IdGenerator(1), "esp32-node-01", builtin_node_types()["esp32-s3"]
+        )
         restarted.start()
         await cluster.advance(30)
         assert await boot_id(cluster) == boot
@@ -191,7 +195,7 @@ async def test_brownout_works_with_http_kubelet() -> None:
             client,
             cluster.clock,
             IdGenerator(1),
-            "esp32-0",
+            "esp32-node-01",
             builtin_node_types()["esp32-s3"],
             HeartbeatConfig(report_interval=1.0),
         )
@@ -209,7 +213,7 @@ async def test_brownout_works_with_http_kubelet() -> None:
             return statuses[0]["restartCount"] if statuses else -1
 
         def rebooted() -> bool:
-            return bool(status("nodes", "esp32-0")["nodeInfo"]["bootID"] != boot)
+            return bool(status("nodes", "esp32-node-01")["nodeInfo"]["bootID"] != boot)
 
         await eventually(lambda: restarts() == 0, "the pod runs")
         await annotate(cluster, "brownout")

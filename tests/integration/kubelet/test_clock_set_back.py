@@ -63,13 +63,13 @@ async def test_heartbeats_continue_after_clock_jump() -> None:
     async with Cluster(nodes=2, clock="virtual") as cluster:
         await cluster.advance(60)
         set_back(cluster)
-        before = await ready(cluster, "esp32-0")
+        before = await ready(cluster, "esp32-node-01")
         for _ in range(6):
             await cluster.advance(10)
-            status, heartbeat_time = await ready(cluster, "esp32-0")
+            status, heartbeat_time = await ready(cluster, "esp32-node-01")
             assert status == "True"
             assert heartbeat_time != before[1]
-            assert 0 <= cluster.clock.now() - await lease_renew_time(cluster, "esp32-0") <= 5
+            assert 0 <= cluster.clock.now() - await lease_renew_time(cluster, "esp32-node-01") <= 5
             before = status, heartbeat_time
 
 
@@ -79,12 +79,12 @@ async def test_node_lost_just_before_clock_jump_is_detected(seconds_before_jump:
     async with Cluster(nodes=2, clock="virtual") as cluster:
         await cluster.advance(60)
         patch = {"metadata": {"annotations": {"sim.kube32.io/fault": "partitioned"}}}
-        await cluster.client.patch(NODES, "", "esp32-0", patch)
+        await cluster.client.patch(NODES, "", "esp32-node-01", patch)
         await cluster.advance(seconds_before_jump)
         set_back(cluster)
         await cluster.advance(31)  # two lease durations, because earlier observations are discarded
-        assert (await ready(cluster, "esp32-0"))[0] == "Unknown"
-        assert (await ready(cluster, "esp32-1"))[0] == "True"
+        assert (await ready(cluster, "esp32-node-01"))[0] == "Unknown"
+        assert (await ready(cluster, "esp32-node-02"))[0] == "True"
 
 
 @pytest.mark.usefixtures("heartbeats")
@@ -94,7 +94,7 @@ async def test_node_lost_after_clock_jump_is_detected_on_time() -> None:
         set_back(cluster)
         await cluster.advance(60)
         patch = {"metadata": {"annotations": {"sim.kube32.io/fault": "partitioned"}}}
-        await cluster.client.patch(NODES, "", "esp32-0", patch)
+        await cluster.client.patch(NODES, "", "esp32-node-01", patch)
         await cluster.advance(16)
-        assert (await ready(cluster, "esp32-0"))[0] == "Unknown"
-        assert (await ready(cluster, "esp32-1"))[0] == "True"
+        assert (await ready(cluster, "esp32-node-01"))[0] == "Unknown"
+        assert (await ready(cluster, "esp32-node-02"))[0] == "True"

@@ -17,7 +17,9 @@ WORKLOADS: list[tuple[Resource, str, dict[str, Any]]] = [
 
 
 async def annotate(cluster: Cluster, fault: str | None) -> None:
-    await cluster.client.patch(NODES, "", "esp32-0", {"metadata": {"annotations": {"sim.kube32.io/fault": fault}}})
+    await cluster.client.patch(
+        NODES, "", "esp32-node-01", {"metadata": {"annotations": {"sim.kube32.io/fault": fault}}}
+    )
 
 
 async def running_pods(cluster: Cluster) -> dict[str, str]:
@@ -43,16 +45,16 @@ async def test_pods_are_replaced_after_node_power_cycle(
         await cluster.client.create(resource, "default", {**body, "spec": {**spec, "template": pod}})
         await cluster.advance(10)
         before = await running_pods(cluster)
-        assert sorted(before.values()) == ["esp32-0", "esp32-1"]
+        assert sorted(before.values()) == ["esp32-node-01", "esp32-node-02"]
 
         await annotate(cluster, "stopped")
         await cluster.advance(downtime)
         assert await running_pods(cluster) == before
         await annotate(cluster, None)
         await cluster.settle()
-        surviving = {uid for uid, node in before.items() if node == "esp32-1"}
+        surviving = {uid for uid, node in before.items() if node == "esp32-node-02"}
         assert set(before) & set(await running_pods(cluster)) == surviving
         await cluster.advance(30)
         after = await running_pods(cluster)
-        assert sorted(after.values()) == ["esp32-0", "esp32-1"]
+        assert sorted(after.values()) == ["esp32-node-01", "esp32-node-02"]
         assert set(before) & set(after) == surviving

@@ -34,7 +34,7 @@ ACCEPT_HEADERS = (
 LISTS = (
     "/api/v1/nodes",
     "/api/v1/nodes?labelSelector=colour%3Dred",
-    "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases?fieldSelector=metadata.name%3Desp32-1",
+    "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases?fieldSelector=metadata.name%3Desp32-node-02",
 )
 
 
@@ -75,7 +75,7 @@ class Scenario:
         self.pods = 0
 
     def random_node(self) -> str:
-        return f"esp32-{self.rng.randrange(NODE_COUNT)}"
+        return f"esp32-node-{self.rng.randrange(NODE_COUNT) + 1:02}"
 
     async def change_labels(self) -> None:
         patch = {"metadata": {"labels": {"colour": self.rng.choice(("red", "blue", None))}}}
@@ -182,7 +182,7 @@ class Scenario:
             self.transcript += sorted(lines, key=lambda line: line.split(" ", 2)[1])
 
     def watch(self) -> None:
-        selections = (Selection(), Selection(name="esp32-1"), Selection(labels=RedSelector()))
+        selections = (Selection(), Selection(name="esp32-node-02"), Selection(labels=RedSelector()))
         for group_resource in GROUP_RESOURCES:
             for selection in selections:
                 lines: list[str] = []

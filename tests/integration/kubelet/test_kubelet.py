@@ -86,7 +86,7 @@ async def harness() -> AsyncIterator[KubeletHarness]:
 
 async def test_kubelet_registers_and_renews_lease_every_five_seconds(harness: KubeletHarness) -> None:
     node = await harness.node()
-    assert node["metadata"]["labels"]["esp32.io/board"] == "esp32-s3"
+    assert node["metadata"]["labels"]["kube32.io/board"] == "esp32-s3"
     assert await harness.renew_time() == harness.clock.now()
     lease = await harness.client.get(LEASES, "kube-node-lease", NODE)
     assert lease["spec"]["leaseDurationSeconds"] == 15

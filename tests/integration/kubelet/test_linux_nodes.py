@@ -159,7 +159,7 @@ def machine(memory: int) -> JsonObject:
     return {**node, "metadata": {**node["metadata"], "resourceVersion": "5"}}
 
 
-def board(name: str = "esp32-0") -> JsonObject:
+def board(name: str = "esp32-node-01") -> JsonObject:
     node_type = load_board_types()["esp32-s3"]
     node = build_node(name, node_type, node_type.allocatable(), 0.0)
     return {**node, "metadata": {**node["metadata"], "resourceVersion": "5"}}
@@ -170,7 +170,9 @@ def test_preview_places_pods_on_matching_node_type() -> None:
     spec = linux_deployment(1)["spec"]["template"]["spec"]
     placement = placer.place(CandidatePod(pod("web", spec)), details=True)
     assert (placement.node, placement.note) == ("linux-0", "")
-    assert placer.place(CandidatePod(pod("led", pod_spec({"esp32.io/gpio": "1"}))), details=True).node == "esp32-0"
+    assert (
+        placer.place(CandidatePod(pod("led", pod_spec({"esp32.io/gpio": "1"}))), details=True).node == "esp32-node-01"
+    )
 
 
 def test_preview_counts_a_running_pod_once_on_a_simulated_linux_node() -> None:

@@ -155,11 +155,11 @@ async def test_mixed_cluster_nodes_match_their_types(make_cluster: MakeCluster) 
     cluster = await make_cluster("esp32-s3=2,esp32-c3=1,esp32=1")
     nodes = (await cluster.client.list(NODES)).items
     actual = {
-        node["metadata"]["name"]: (node["metadata"]["labels"]["esp32.io/board"], node["status"]["capacity"]["memory"])
+        node["metadata"]["name"]: (node["metadata"]["labels"]["kube32.io/board"], node["status"]["capacity"]["memory"])
         for node in nodes
     }
     assert actual == {
-        "esp32-0": ("esp32", "296Ki"),
+        "esp32-node-01": ("esp32", "296Ki"),
         "esp32-c3-0": ("esp32-c3", "320Ki"),
         "esp32-s3-0": ("esp32-s3", "384Ki"),
         "esp32-s3-1": ("esp32-s3", "384Ki"),
@@ -167,4 +167,4 @@ async def test_mixed_cluster_nodes_match_their_types(make_cluster: MakeCluster) 
     assert len({node["status"]["addresses"][0]["address"] for node in nodes}) == 4
     await run_pod(cluster, "p", {}, nodeSelector={"hardware.kube32.io/dac": "true"})
     pod = await cluster.client.get(PODS, "default", "p")
-    assert (pod["spec"]["nodeName"], pod["status"]["phase"]) == ("esp32-0", "Running")
+    assert (pod["spec"]["nodeName"], pod["status"]["phase"]) == ("esp32-node-01", "Running")

@@ -14,7 +14,7 @@ FAULT = "sim.kube32.io/fault"
 
 
 async def set_fault(cluster: Cluster, fault: str | None) -> None:
-    await cluster.client.patch(NODES, "", "esp32-0", {"metadata": {"annotations": {FAULT: fault}}})
+    await cluster.client.patch(NODES, "", "esp32-node-01", {"metadata": {"annotations": {FAULT: fault}}})
     await cluster.settle()
 
 
@@ -28,7 +28,7 @@ async def count_running(cluster: Cluster) -> int:
 
 
 async def ready_status(cluster: Cluster) -> str:
-    node = await cluster.client.get(NODES, "", "esp32-0")
+    node = await cluster.client.get(NODES, "", "esp32-node-01")
     return str(next(item["status"] for item in node["status"]["conditions"] if item["type"] == "Ready"))
 
 
@@ -60,7 +60,7 @@ async def test_delay_shorter_than_lease_keeps_node_ready() -> None:
         renewed = set()
         for _ in range(120):
             await cluster.advance(1)
-            renewed.add((await cluster.client.get(LEASES, "kube-node-lease", "esp32-0"))["spec"]["renewTime"])
+            renewed.add((await cluster.client.get(LEASES, "kube-node-lease", "esp32-node-01"))["spec"]["renewTime"])
             assert await ready_status(cluster) == "True"
         assert 20 <= len(renewed) <= 26
 
@@ -88,7 +88,7 @@ async def test_clearing_fault_removes_delay() -> None:
         assert await count_running(cluster) == 1
         before = cluster.clock.now()
         await cluster.advance(300)
-        lease = await cluster.client.get(LEASES, "kube-node-lease", "esp32-0")
+        lease = await cluster.client.get(LEASES, "kube-node-lease", "esp32-node-01")
         assert parse_time(lease["spec"]["renewTime"]) >= before + 295
 
 
@@ -99,7 +99,7 @@ async def test_renewal_rate_is_unchanged_during_and_after_short_delay() -> None:
         renewals = []
 
         async def renewed() -> float:
-            lease = await cluster.client.get(LEASES, "kube-node-lease", "esp32-0")
+            lease = await cluster.client.get(LEASES, "kube-node-lease", "esp32-node-01")
             return parse_time(lease["spec"]["renewTime"])
 
         for fault in ("slow:3s", None):

@@ -17,7 +17,7 @@ from tests.support.restart import RestartableCluster
 
 PAIRS = [("esp32-s3-psram8", "esp32-c3"), ("esp32-c3", "esp32-s3"), ("esp32-s3", "esp32")]
 CUSTOM_RESOURCES = {"example.com/laser": "1"}
-NAME = "esp32-0"
+NAME = "esp32-node-01"
 
 
 async def node_report(cluster: Cluster) -> JsonObject:

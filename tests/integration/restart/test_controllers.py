@@ -92,7 +92,7 @@ async def test_daemonset_keeps_one_pod_per_node_across_restarts(tmp_path: Path) 
             await server.restart()
         await server.cluster.advance("60s")
         items = await pods_of(server.cluster.client, "agent")
-        assert {item["spec"]["nodeName"] for item in items} == {f"esp32-{number}" for number in range(4)}
+        assert {item["spec"]["nodeName"] for item in items} == {f"esp32-node-{number + 1:02}" for number in range(4)}
         assert [item["spec"]["containers"][0]["image"] for item in items] == ["j"] * 4
 
 
@@ -209,7 +209,7 @@ async def test_pending_pod_is_scheduled_on_node_added_at_restart(tmp_path: Path)
         cluster: Cluster = await server.restart(nodes=1)
         await cluster.advance("5s")
         scheduled = await cluster.client.get(PODS, "default", "waits")
-        assert (scheduled["spec"]["nodeName"], scheduled["status"]["phase"]) == ("esp32-0", "Running")
+        assert (scheduled["spec"]["nodeName"], scheduled["status"]["phase"]) == ("esp32-node-01", "Running")
 
 
 async def test_disruption_budget_is_enforced_after_restart(tmp_path: Path) -> None:
@@ -239,7 +239,7 @@ async def test_restarts_preserve_generations_and_managed_fields(tmp_path: Path) 
             client = (await server.restart()).client
             await server.cluster.advance("3s")
         assert [*(await client.list(DEPLOYMENTS)).items, *(await client.list(PODS)).items] == before
-        node = await client.get(NODES, "", "esp32-0")
+        node = await client.get(NODES, "", "esp32-node-01")
         assert {entry["manager"] for entry in node["metadata"]["managedFields"]} == {"kubelet"}
 
 

@@ -146,20 +146,20 @@ async def test_restart_with_fewer_nodes_evicts_pods_from_missing_node(tmp_path: 
             await client.create(PODS, "default", pod(name))
         await server.cluster.advance("10s")
         placements = {name: (await client.get(PODS, "default", name))["spec"]["nodeName"] for name in ("a", "b")}
-        assert set(placements.values()) == {"esp32-0", "esp32-1"}
-        (moving,) = (name for name, node_name in placements.items() if node_name == "esp32-1")
+        assert set(placements.values()) == {"esp32-node-01", "esp32-node-02"}
+        (moving,) = (name for name, node_name in placements.items() if node_name == "esp32-node-02")
         cluster = await server.restart(nodes=1)
         await cluster.advance("14s")
-        assert await ready(cluster, "esp32-1") == "True"
+        assert await ready(cluster, "esp32-node-02") == "True"
         await cluster.advance("2s")
-        assert await ready(cluster, "esp32-1") == "Unknown"
+        assert await ready(cluster, "esp32-node-02") == "Unknown"
         await cluster.advance("330s")
         moved = await cluster.client.get(PODS, "default", moving)
-        assert (moved["spec"]["nodeName"], moved["status"]["phase"]) == ("esp32-0", "Running")
+        assert (moved["spec"]["nodeName"], moved["status"]["phase"]) == ("esp32-node-01", "Running")
         cluster = await server.restart(nodes=2)
         await cluster.advance("1s")
-        assert await ready(cluster, "esp32-1") == "True"
-        assert not (await cluster.client.get(NODES, "", "esp32-1"))["spec"].get("taints")
+        assert await ready(cluster, "esp32-node-02") == "True"
+        assert not (await cluster.client.get(NODES, "", "esp32-node-02"))["spec"].get("taints")
 
 
 async def ready(cluster: Cluster, name: str) -> str:
@@ -172,16 +172,16 @@ async def ready(cluster: Cluster, name: str) -> str:
 async def test_node_fault_persists_across_restart(tmp_path: Path, fault: str) -> None:
     async with RestartableCluster(tmp_path) as server:
         client = server.cluster.client
-        await client.patch(NODES, "", "esp32-1", {"metadata": {"annotations": {FAULT: fault}}})
+        await client.patch(NODES, "", "esp32-node-02", {"metadata": {"annotations": {FAULT: fault}}})
         await server.cluster.advance("60s")
-        before = await client.get(NODES, "", "esp32-1")
-        assert await ready(server.cluster, "esp32-1") == "Unknown"
+        before = await client.get(NODES, "", "esp32-node-02")
+        assert await ready(server.cluster, "esp32-node-02") == "Unknown"
         cluster = await server.restart()
         await cluster.advance("60s")
-        assert await cluster.client.get(NODES, "", "esp32-1") == before
-        await cluster.client.patch(NODES, "", "esp32-1", {"metadata": {"annotations": {FAULT: None}}})
+        assert await cluster.client.get(NODES, "", "esp32-node-02") == before
+        await cluster.client.patch(NODES, "", "esp32-node-02", {"metadata": {"annotations": {FAULT: None}}})
         await cluster.advance("1s")
-        assert await ready(cluster, "esp32-1") == "True"
+        assert await ready(cluster, "esp32-node-02") == "True"
 
 
 async def test_restarted_external_kubelet_resumes_its_pods() -> None:

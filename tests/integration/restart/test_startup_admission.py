@@ -52,7 +52,7 @@ async def test_unreachable_webhook_does_not_block_startup(
         async with asyncio.timeout(WAIT_TIMEOUT):
             cluster = await server.restart()
         (line,) = registration_warnings(caplog)
-        assert line.startswith("2 of 2 nodes are not registered yet and will retry: esp32-0: ")
+        assert line.startswith("2 of 2 nodes are not registered yet and will retry: esp32-node-01: ")
         assert "away.example.com" in line
         (local,) = (part for part in cluster._stop_stack if isinstance(part, LocalKubelets))
         kubelets = local._ensure_group()._kubelets
@@ -76,9 +76,9 @@ async def test_denying_policy_does_not_block_startup(tmp_path: Path, caplog: pyt
         (line,) = registration_warnings(caplog)
         assert "not now" in line
         await cluster.client.delete(BINDINGS, "", "never")
-        before = (await cluster.client.get(LEASES, "kube-node-lease", "esp32-0"))["spec"]["renewTime"]
+        before = (await cluster.client.get(LEASES, "kube-node-lease", "esp32-node-01"))["spec"]["renewTime"]
         await cluster.advance("20s")
-        assert (await cluster.client.get(LEASES, "kube-node-lease", "esp32-0"))["spec"]["renewTime"] > before
+        assert (await cluster.client.get(LEASES, "kube-node-lease", "esp32-node-01"))["spec"]["renewTime"] > before
 
 
 async def test_hanging_webhook_does_not_block_startup(
@@ -96,7 +96,7 @@ async def test_hanging_webhook_does_not_block_startup(
         async with asyncio.timeout(WAIT_TIMEOUT):
             await server.restart()
         assert registration_warnings(caplog) == [
-            "2 of 2 nodes are not registered yet and will retry: esp32-0: no response yet",
+            "2 of 2 nodes are not registered yet and will retry: esp32-node-01: no response yet",
         ]
         release.set()
 

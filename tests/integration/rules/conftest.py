@@ -16,6 +16,7 @@ import pytest_asyncio
 from kube32_sim.cluster.cluster import Cluster
 from tests.integration.rules.environment import ClusterEnv, MakeEnv, Timings, VirtualEnv
 from tests.integration.rules.processes import Servers, process_env
+from tests.support.boards import with_equal_boards
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
@@ -46,7 +47,7 @@ async def make_env(request: pytest.FixtureRequest) -> AsyncIterator[MakeEnv]:
 
 
 async def _virtual_env(stack: AsyncExitStack, options: dict[str, Any]) -> VirtualEnv:
-    cluster = await stack.enter_async_context(Cluster(clock="virtual", **options))
+    cluster = await stack.enter_async_context(Cluster(clock="virtual", **with_equal_boards(options)))
     effective = cluster.options
     timings = Timings(
         lease=effective.not_ready_timeout or 15.0,

@@ -61,12 +61,12 @@ async def test_ds1_pods_track_nodes_that_match_selector(make_env: MakeEnv):
 async def test_ds1_new_node_gets_pod_in_next_pass(env: ClusterEnv):
     owner = await create(env)
     await running_on(env, owner, *env.nodes)
-    await env.client.create(NODES, "", node("esp32-9"))
+    await env.client.create(NODES, "", node("esp32-node-10"))
     await env.wait(env.timings.reconcile)
-    (pod,) = [pod for pod in await owned_pods(env, owner) if pod["spec"]["nodeSelector"][HOSTNAME] == "esp32-9"]
+    (pod,) = [pod for pod in await owned_pods(env, owner) if pod["spec"]["nodeSelector"][HOSTNAME] == "esp32-node-10"]
     await env.wait(env.timings.reconcile)
     bound = await env.client.get(PODS, env.namespace, pod["metadata"]["name"])
-    assert bound["spec"]["nodeName"] == "esp32-9"
+    assert bound["spec"]["nodeName"] == "esp32-node-10"
 
 
 @pytest.mark.rule("DS1")
@@ -203,15 +203,15 @@ async def test_ds2_pod_has_hostname_selector_owner_and_tolerations(env: ClusterE
 
 
 @pytest.mark.rule("DS2")
-@pytest.mark.parametrize(("labels", "value"), [({HOSTNAME: "kitchen"}, "kitchen"), ({}, "esp32-9")])
+@pytest.mark.parametrize(("labels", "value"), [({HOSTNAME: "kitchen"}, "kitchen"), ({}, "esp32-node-10")])
 async def test_ds2_hostname_selector_uses_label_or_node_name(make_env: MakeEnv, labels, value):
     env = await make_env(nodes=1)
-    body = node("esp32-9")
+    body = node("esp32-node-10")
     body["metadata"]["labels"] = labels
     await env.client.create(NODES, "", body)
     owner = await create(env)
     await env.wait(2)
-    pod = (await by_node(env, owner))["esp32-9"]
+    pod = (await by_node(env, owner))["esp32-node-10"]
     assert pod["spec"]["nodeSelector"] == {HOSTNAME: value}
 
 

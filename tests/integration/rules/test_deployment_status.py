@@ -277,12 +277,12 @@ async def test_d7_deployment_is_unavailable_while_only_node_is_down(make_env) ->
     await create(env, deployment(2))
     await rolled_out(env)
     before = await names(env)
-    await env.unplug("esp32-0")
+    await env.unplug("esp32-node-01")
     await env.wait(340)
     current = await get(env)
     assert (condition_state(current, "Available"), condition_state(current, "Progressing")) == (UNAVAILABLE, PROGRESSED)
     assert await names(env) == before
-    await env.plug_in("esp32-0")
+    await env.plug_in("esp32-node-01")
     await rolled_out(env)
     assert await names(env) == before
 

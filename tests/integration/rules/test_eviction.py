@@ -24,7 +24,7 @@ from tests.integration.rules.nodes import UNREACHABLE, evicted, node_of, unplug_
 from tests.support.objects import pod, pod_spec
 
 NOT_READY = "node.kubernetes.io/not-ready"
-LOST_NODE = "esp32-0"
+LOST_NODE = "esp32-node-01"
 RUNNING_CONDITIONS = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled")
 
 
@@ -453,7 +453,7 @@ async def test_n20_pod_recreated_on_healthy_node_is_not_evicted(env: ClusterEnv)
     await create_bound_pod(env, "p")
     added = await disconnect_until_tainted(env)
     await env.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
-    await create_bound_pod(env, "p", node="esp32-1", tolerations=[OTHER_VALUE])
+    await create_bound_pod(env, "p", node="esp32-node-02", tolerations=[OTHER_VALUE])
     await wait_until(env, added + 400)
     assert is_ready(await get_pod(env, "p"))
     assert await events_of(env, "p", "Evicted") == []

@@ -33,12 +33,12 @@ from tests.support.objects import ENDPOINTS, pod, pod_spec, service
 
 @pytest.mark.rule("N1")
 async def test_n1_kubelet_renews_lease_every_5_seconds(env: ClusterEnv) -> None:
-    lease = await env.client.get(LEASES, "kube-node-lease", "esp32-0")
-    assert (lease["spec"]["leaseDurationSeconds"], lease["spec"]["holderIdentity"]) == (15, "esp32-0")
+    lease = await env.client.get(LEASES, "kube-node-lease", "esp32-node-01")
+    assert (lease["spec"]["leaseDurationSeconds"], lease["spec"]["holderIdentity"]) == (15, "esp32-node-01")
     renewals = []
     for _ in range(20):
         await env.wait(2.5)
-        renewals.append(await last_renewal(env, "esp32-0"))
+        renewals.append(await last_renewal(env, "esp32-node-01"))
     distinct = sorted(set(renewals))
     intervals = [round(later - earlier, 3) for earlier, later in pairwise(distinct[1:])]
     assert set(intervals) == {5.0}
@@ -123,8 +123,8 @@ async def test_n7_outcome_does_not_depend_on_clock_step_size(make_env: MakeEnv) 
     for steps in (1, 500):
         env = await make_env(nodes=3)
         for name in ("a", "b", "c"):
-            await env.client.create(PODS, "default", pod(name, spec={"nodeName": "esp32-0"}))
-        await env.unplug("esp32-0")
+            await env.client.create(PODS, "default", pod(name, spec={"nodeName": "esp32-node-01"}))
+        await env.unplug("esp32-node-01")
         for _ in range(steps):
             await env.wait(400 / steps)
         outcomes.append([(await env.client.list(kind)).items for kind in (NODES, PODS, EVENTS, LEASES)])
@@ -136,8 +136,8 @@ async def test_n7_outcome_does_not_depend_on_clock_step_size(make_env: MakeEnv) 
 async def test_n8_timeouts_are_configurable(make_env: MakeEnv, not_ready: float) -> None:
     env = await make_env(not_ready_timeout=not_ready, eviction_timeout=3.0)
     await env.wait(20 if not_ready > 5 else 0.0)
-    await env.unplug("esp32-0")
-    renewed = await last_renewal(env, "esp32-0")
+    await env.unplug("esp32-node-01")
+    renewed = await last_renewal(env, "esp32-node-01")
     for offset, effects in (
         (not_ready - 0.1, []),
         (not_ready + 0.5, ["NoSchedule"]),
@@ -145,7 +145,7 @@ async def test_n8_timeouts_are_configurable(make_env: MakeEnv, not_ready: float)
         (not_ready + 3.5, ["NoSchedule", "NoExecute"]),
     ):
         await wait_until(env, renewed + offset)
-        assert list(taints(await node_of(env, "esp32-0"))) == effects
+        assert list(taints(await node_of(env, "esp32-node-01"))) == effects
 
 
 @pytest.mark.rule("N8")
@@ -165,7 +165,7 @@ async def test_n8_zero_timeouts_evict_as_soon_as_node_is_unknown(make_env: MakeE
 async def test_n9_node_that_recovers_before_eviction_keeps_its_pods(env: ClusterEnv, outage: float) -> None:
     await env.client.create(PODS, "default", pod("p"))
     await env.wait(20)
-    before, pod_before = await node_of(env, "esp32-0"), await env.client.get(PODS, "default", "p")
+    before, pod_before = await node_of(env, "esp32-node-01"), await env.client.get(PODS, "default", "p")
     node, renewed = await unplug_node(env)
     await wait_until(env, renewed + outage)
     assert await events_of(env, node, "NodeReady") == []
@@ -197,14 +197,14 @@ async def test_n9_node_that_recovers_before_eviction_keeps_its_pods(env: Cluster
 async def test_n9_recovery_cancels_pending_evictions_only(env: ClusterEnv) -> None:
     for name, seconds in (("short", 10), ("long", 300)):
         toleration = {"key": UNREACHABLE, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds}
-        spec = {"tolerations": [toleration], "nodeName": "esp32-0"}
+        spec = {"tolerations": [toleration], "nodeName": "esp32-node-01"}
         await env.client.create(PODS, "default", pod(name, spec=spec))
     node, renewed = await unplug_node(env)
     await wait_until(env, renewed + 60)
     await env.plug_in(node)
     await env.wait(400)
     placed = {item["metadata"]["name"]: item["spec"]["nodeName"] for item in await pods_of(env)}
-    assert placed == {"short": "esp32-1", "long": "esp32-0"}
+    assert placed == {"short": "esp32-node-02", "long": "esp32-node-01"}
     assert all(map(is_ready, await pods_of(env)))
 
 

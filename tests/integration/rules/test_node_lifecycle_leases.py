@@ -162,9 +162,9 @@ async def test_n3_label_update_does_not_renew_lease(empty_env: ClusterEnv) -> No
 async def test_n3_deleting_lease_keeps_last_renewal(env: ClusterEnv) -> None:
     await env.wait(60)
     for _ in range(10):
-        await env.client.delete(LEASES, LEASE_NAMESPACE, "esp32-0")
+        await env.client.delete(LEASES, LEASE_NAMESPACE, "esp32-node-01")
         await env.wait(6)
-    assert await events_of(env, "esp32-0", "NodeNotReady") == []
+    assert await events_of(env, "esp32-node-01", "NodeNotReady") == []
     node, renewed = await unplug_node(env)
     await env.client.delete(LEASES, LEASE_NAMESPACE, node)
     await assert_lost_after(env, renewed + 15 - await env.now(), node)
@@ -204,12 +204,12 @@ async def test_n3_recreated_node_gets_fresh_timeout(empty_env: ClusterEnv, lost:
 
 @pytest.mark.rule("N3")
 async def test_n3_kubelet_adopts_recreated_node(env: ClusterEnv) -> None:
-    await env.client.delete(NODES, "", "esp32-0")
+    await env.client.delete(NODES, "", "esp32-node-01")
     await env.wait(30)
-    await env.client.create(NODES, "", {"metadata": {"name": "esp32-0"}})
+    await env.client.create(NODES, "", {"metadata": {"name": "esp32-node-01"}})
     await env.wait(60)
-    assert is_ready(await node_of(env, "esp32-0"))
-    assert [event["reason"] for event in await events_of(env, "esp32-0")].count("NodeNotReady") == 0
+    assert is_ready(await node_of(env, "esp32-node-01"))
+    assert [event["reason"] for event in await events_of(env, "esp32-node-01")].count("NodeNotReady") == 0
 
 
 @pytest.mark.rule("N6")
@@ -317,7 +317,7 @@ async def test_n11_node_that_recovered_during_downtime_is_untainted_on_restart(e
 @pytest.mark.rule("N12")
 @pytest.mark.parametrize("downtime", [100.0, 1000.0])
 async def test_n12_tolerations_count_from_time_added_after_restart(env: ClusterEnv, downtime: float) -> None:
-    await env.client.create(PODS, "default", pod("p", spec={"nodeName": "esp32-0"}))
+    await env.client.create(PODS, "default", pod("p", spec={"nodeName": "esp32-node-01"}))
     node, renewed = await unplug_node(env)
     await wait_until(env, renewed + 40)
     added = parse_time(taints(await node_of(env, node))["NoExecute"]["timeAdded"])
@@ -333,15 +333,15 @@ async def test_n12_tolerations_count_from_time_added_after_restart(env: ClusterE
 async def test_disabled_controller_leaves_not_ready_taint_and_ignores_failures(make_env: MakeEnv) -> None:
     env = await make_env(nodes=1, controllers="*,-node-lifecycle")
     await env.wait(20)
-    await env.unplug("esp32-0")
+    await env.unplug("esp32-node-01")
     await env.wait(1000)
-    node = await node_of(env, "esp32-0")
+    node = await node_of(env, "esp32-node-01")
     assert is_ready(node)
     assert node["spec"]["taints"] == [{"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}]
-    assert await last_renewal(env, "esp32-0") < await env.now() - 900
+    assert await last_renewal(env, "esp32-node-01") < await env.now() - 900
 
 
 async def test_enabled_controller_leaves_new_nodes_untainted(env: ClusterEnv) -> None:
-    assert "taints" not in (await node_of(env, "esp32-0"))["spec"]
+    assert "taints" not in (await node_of(env, "esp32-node-01"))["spec"]
     node = await env.client.create(NODES, "", {"metadata": {"name": "n"}})
     assert "taints" not in node["spec"]

@@ -62,7 +62,7 @@ async def test_s1_pods_of_a_deployment_are_bound_when_they_first_appear(env: Clu
         async with asyncio.timeout(WAIT_TIMEOUT):
             first = [await anext(events) for _ in range(4)]
     assert [event.type for event in first] == ["ADDED"] * 4
-    assert sorted(event.object["spec"]["nodeName"] for event in first) == ["esp32-0"] * 2 + ["esp32-1"] * 2
+    assert sorted(event.object["spec"]["nodeName"] for event in first) == ["esp32-node-01"] * 2 + ["esp32-node-02"] * 2
 
 
 @pytest.mark.rule("S1")

@@ -56,22 +56,22 @@ async def test_scenario_with_every_action_passes(tmp_path: Path) -> None:
         {"create": [POD]},
         {"wait": {"object": "pod/web", "for": "condition=Ready"}},
         {"patch": {"object": "pod/web", "with": {"metadata": {"labels": {"tier": "one"}}}}},
-        {"fail": {"nodes": ["esp32-0"], "fault": "partitioned"}},
+        {"fail": {"nodes": ["esp32-node-01"], "fault": "partitioned"}},
         {
             "at": "1m",
             "assert": {
-                "object": "node/esp32-0",
+                "object": "node/esp32-node-01",
                 "has": {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}},
             },
         },
-        {"heal": "esp32-0"},
+        {"heal": "esp32-node-01"},
         {"advance": "30s"},
         {
             "assert": [
                 {
                     "pods": "tier=one",
                     "count": 1,
-                    "on": "esp32-0",
+                    "on": "esp32-node-01",
                     "phase": "Running",
                     "has": {"metadata": {"name": "web"}},
                 },
@@ -90,7 +90,7 @@ async def test_scenario_with_every_action_passes(tmp_path: Path) -> None:
 
 
 async def test_unquoted_on_key_is_accepted(tmp_path: Path) -> None:
-    path = write_scenario(tmp_path, {"create": POD}, {"assert": {"pods": "app=web", "notOn": "esp32-0"}})
+    path = write_scenario(tmp_path, {"create": POD}, {"assert": {"pods": "app=web", "notOn": "esp32-node-01"}})
     path.write_text(path.read_text(encoding="utf-8").replace("notOn:", "on:"), encoding="utf-8")
     (scenario,) = read_scenarios(path)
     assert not (await run(scenario)).failed
@@ -121,9 +121,9 @@ async def test_example_scenarios_pass(path: Path) -> None:
         ({"object": "pod/none", "has": {}}, "pod/none in default does not exist"),
         ({"absent": "pod/web"}, "pod/web exists but should be absent"),
         ({"pods": "app=web", "count": 2}, "found 1, expected 2"),
-        ({"pods": "app=web", "on": "esp32-7"}, "web is on esp32-0"),
-        ({"pods": "app=web", "notOn": ["esp32-0"]}, "web is on esp32-0"),
-        ({"pods": "app=web", "phase": "Succeeded"}, "web is Running, on esp32-0; expected Succeeded"),
+        ({"pods": "app=web", "on": "esp32-node-08"}, "web is on esp32-node-01"),
+        ({"pods": "app=web", "notOn": ["esp32-node-01"]}, "web is on esp32-node-01"),
+        ({"pods": "app=web", "phase": "Succeeded"}, "web is Running, on esp32-node-01; expected Succeeded"),
         ({"pods": "app=web", "has": {"spec": {"nodeName": "x"}}}, r"web:\n    .spec.nodeName"),
         ({"event": "Evicted"}, "no Evicted event; found: .*Scheduled"),
         ({"event": "Scheduled", "about": "pod/web", "count": 3}, "found 1, expected 3"),
@@ -180,7 +180,7 @@ async def test_step_time_in_the_past_fails(tmp_path: Path) -> None:
             r"spec.steps\[0\].fail.fault: invalid fault 'sleepy'; valid faults: ",
         ),
         ([{"fail": {"fault": "stopped"}}], r"spec.steps\[0\].fail.node: a node name is required"),
-        ([{"fail": "esp32-0"}], r"spec.steps\[0\].fail: must be an object with node or nodes or fault"),
+        ([{"fail": "esp32-node-01"}], r"spec.steps\[0\].fail: must be an object with node or nodes or fault"),
         ([{"wait": {"object": "pod/a", "for": "sometime"}}], r"spec.steps\[0\].wait.for: "),
         ([{"wait": {"object": "pod/a"}}], r"spec.steps\[0\].wait.for: must be a non-empty string"),
         ([{"patch": {"object": "pod/a"}}], r"spec.steps\[0\].patch.with: must be an object \(a JSON merge patch\)"),

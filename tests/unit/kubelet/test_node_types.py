@@ -175,7 +175,7 @@ def test_node_reports_labels_resources_and_conditions() -> None:
         >= {
             "kubernetes.io/hostname": "bench-1",
             "kubernetes.io/arch": "riscv32",
-            "esp32.io/board": "esp32-c3",
+            "kube32.io/board": "esp32-c3",
             "hardware.kube32.io/wifi": "true",
         }.items()
     )

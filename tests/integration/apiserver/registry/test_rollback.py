@@ -73,7 +73,7 @@ async def test_kubelet_clears_rolled_back_fault(tmp_path: Path, monkeypatch: pyt
         disk = Disk(store)
         disk.full = True
         disk.responsive.clear()
-        await cluster.client.patch(NODES, "", "esp32-0", {"metadata": {"annotations": {FAULT: "stopped"}}})
+        await cluster.client.patch(NODES, "", "esp32-node-01", {"metadata": {"annotations": {FAULT: "stopped"}}})
         await eventually(lambda: kubelet._node.fault.kind == "stopped", "the kubelet sees the fault")
         disk.responsive.set()
         await disk.wait_for_failure()

@@ -148,7 +148,7 @@ async def test_advance_responds_after_due_timers_have_run(virtual: RawConnection
     )
     assert created["status"] == {"mode": "Virtual", "now": "2026-01-01T00:01:01.500000Z"}
     assert await elapsed_seconds(virtual) == 61.5
-    lease = await virtual_cluster.client.get(LEASES, "kube-node-lease", "esp32-0")
+    lease = await virtual_cluster.client.get(LEASES, "kube-node-lease", "esp32-node-01")
     assert parse_time(lease["spec"]["renewTime"]) - EPOCH > 55
 
 

@@ -174,7 +174,7 @@ async def test_reset_closes_connection_without_writing(
 async def test_latency_uses_real_time_with_virtual_clock(virtual_cluster: Cluster) -> None:
     async with connected(virtual_cluster.port) as wire:
         await set_faults(wire, rule("late", {"latency": "60ms"}, {"verbs": ["get", "create"]}))
-        for send in (lambda: wire("GET", "/api/v1/nodes/esp32-0"), lambda: create(wire, "a")):
+        for send in (lambda: wire("GET", "/api/v1/nodes/esp32-node-01"), lambda: create(wire, "a")):
             stopwatch = Stopwatch()
             response = await send()
             assert stopwatch.reached(0.06)
@@ -348,7 +348,7 @@ async def test_http_kubelet_recovers_from_faults() -> None:
                 client,
                 cluster.clock,
                 IdGenerator(1),
-                "esp32-0",
+                "esp32-node-01",
                 builtin_node_types()["esp32-s3"],
                 HeartbeatConfig(report_interval=0.5),
             )

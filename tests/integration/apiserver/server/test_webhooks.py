@@ -428,8 +428,8 @@ async def test_controllers_and_kubelets_use_upstream_identities(hook: WebhookSer
     accounts = ["system:serviceaccounts", "system:serviceaccounts:kube-system", "system:authenticated"]
     assert {key: (item["userInfo"]["username"], item["userInfo"]["groups"]) for key, item in reviews.items()} == {
         ("CREATE", "pods", None): ("system:serviceaccount:kube-system:deployment-controller", accounts),
-        ("UPDATE", "pods", "status"): ("system:node:esp32-0", ["system:nodes", "system:authenticated"]),
-        ("DELETE", "pods", None): ("system:node:esp32-0", ["system:nodes", "system:authenticated"]),
+        ("UPDATE", "pods", "status"): ("system:node:esp32-node-01", ["system:nodes", "system:authenticated"]),
+        ("DELETE", "pods", None): ("system:node:esp32-node-01", ["system:nodes", "system:authenticated"]),
         ("CREATE", "serviceaccounts", None): (
             "system:serviceaccount:kube-system:service-account-controller",
             accounts,

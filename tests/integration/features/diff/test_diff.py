@@ -71,15 +71,20 @@ async def test_node_failure_is_reported_as_moved_pod_and_node_change() -> None:
         await cluster.client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=3))
         await cluster.advance("30s")
         async with cluster.fork() as fork:
-            await fork.client.patch(NODES, "", "esp32-1", {"metadata": {"annotations": {FAULT: "stopped"}}})
+            await fork.client.patch(NODES, "", "esp32-node-02", {"metadata": {"annotations": {FAULT: "stopped"}}})
             await fork.advance("345s")
             comparison = await compare_clusters(cluster, fork)
         lines = [*format_comparison(comparison, wide=False)]
         assert lines[:2] == ["after 5m45s: 1 pod moved, 0 pending, 0 lost", "disruptions: 1 evicted"]
         (moved,) = comparison.pods
-        assert (moved.what, moved.before, moved.owner) == ("moved", "esp32-1", "Deployment/web")
+        assert (moved.what, moved.before, moved.owner) == ("moved", "esp32-node-02", "Deployment/web")
         (change,) = comparison.nodes
-        assert (change.name, change.before, change.after, change.fault) == ("esp32-1", "Ready", "NotReady", "stopped")
+        assert (change.name, change.before, change.after, change.fault) == (
+            "esp32-node-02",
+            "Ready",
+            "NotReady",
+            "stopped",
+        )
         assert comparison.format_offset(change.at) == "15s"
         assert comparison.object()["summary"]["evicted"] == 1
 

@@ -49,7 +49,7 @@ async def test_create_get_list_and_delete_fork() -> None:
         assert [item["metadata"]["name"] for item in (await client.list(FORKS, label_selector="a=b")).items] == ["one"]
         assert (await client.list(FORKS, label_selector="a=c")).items == []
         async with HttpClient(access_of(cluster, created)) as fork_client:
-            assert [item["metadata"]["name"] for item in (await fork_client.list(NODES)).items] == ["esp32-0"]
+            assert [item["metadata"]["name"] for item in (await fork_client.list(NODES)).items] == ["esp32-node-01"]
             assert (await fork_client.list(FORKS)).items == []
             deleted = await client.delete(FORKS, "", "one")
             assert deleted["status"] == "Success"

@@ -254,7 +254,7 @@ async def test_node_deleted_before_kubelets_start_is_not_recreated() -> None:
     async with Cluster(nodes=2, clock="virtual") as cluster:
         await cluster.advance("20s")
         async with cluster.fork() as fork:
-            await fork.client.delete(NODES, "", "esp32-0")
+            await fork.client.delete(NODES, "", "esp32-node-01")
             await fork.advance("120s")
-            assert [item["metadata"]["name"] for item in (await fork.client.list(NODES)).items] == ["esp32-1"]
+            assert [item["metadata"]["name"] for item in (await fork.client.list(NODES)).items] == ["esp32-node-02"]
         assert len((await cluster.client.list(NODES)).items) == 2

@@ -46,11 +46,11 @@ async def test_node_failure_in_fork_does_not_affect_parent() -> None:
         before = await get_placements(cluster.client)
         async with cluster.fork() as fork:
             assert await get_placements(fork.client) == before
-            await set_node_fault(fork.client, "esp32-1")
+            await set_node_fault(fork.client, "esp32-node-02")
             await fork.advance("345s")
             after = await get_placements(fork.client)
             moved = {name for name in before if before[name] != after[name]}
-            assert moved == {name for name, node_name in before.items() if node_name == "esp32-1"} != set()
+            assert moved == {name for name, node_name in before.items() if node_name == "esp32-node-02"} != set()
             assert all(after.values())
         await cluster.advance("345s")
         assert await get_placements(cluster.client) == before
@@ -112,7 +112,7 @@ async def test_node_without_kubelet_gets_none_in_fork() -> None:
         await cluster.advance("60s")
         async with cluster.fork() as fork:
             await fork.advance("60s")
-            assert {item.name for item in fork.store.list(("coordination.k8s.io", "leases"))} == {"esp32-0"}
+            assert {item.name for item in fork.store.list(("coordination.k8s.io", "leases"))} == {"esp32-node-01"}
 
 
 async def test_fork_takes_over_nodes_of_remote_kubelets() -> None:
@@ -191,7 +191,7 @@ async def test_fork_of_etcd_replica_runs_standalone_in_memory(etcd: Etcd) -> Non
     async with Cluster(nodes=1, store=store) as cluster, HttpClient(cluster.access) as client:
 
         def is_registered() -> bool:
-            return cluster.store.get(("coordination.k8s.io", "leases"), "kube-node-lease/esp32-0") is not None
+            return cluster.store.get(("coordination.k8s.io", "leases"), "kube-node-lease/esp32-node-01") is not None
 
         await eventually(is_registered, "the leader's board has registered")
         await client.create(MAPS, "default", config_map("before"))

@@ -32,7 +32,7 @@ class StateGenerator:
             spec["taints"] = [{"key": "hw", "value": rng.choice(("", "gpu")), "effect": "NoSchedule"}]
         if rng.random() < 0.25:
             spec["providerID"] = f"kube32-sim://{rng.choice(('esp32', 'esp32-c3'))}/{name}"
-            labels["esp32.io/board"] = "esp32-c3"
+            labels["kube32.io/board"] = "esp32-c3"
         return {
             "metadata": {"name": name, "labels": labels},
             "spec": spec,

@@ -206,7 +206,12 @@ async def test_pods_of_existing_workload_are_replaced(virtual_cluster: Cluster) 
     await virtual_cluster.advance("30s")
     assert len((await client.list(PODS, namespace="default")).items) == 4
     result = await preview(virtual_cluster, objects=[deployment(4, "70Ki")])
-    assert sorted(filter(None, nodes_by_pod(result).values())) == ["esp32-0", "esp32-0", "esp32-1", "esp32-1"]
+    assert sorted(filter(None, nodes_by_pod(result).values())) == [
+        "esp32-node-01",
+        "esp32-node-01",
+        "esp32-node-02",
+        "esp32-node-02",
+    ]
     assert "with 4 pods; the preview replaces" in result["warnings"][0]
     again = await preview(virtual_cluster, objects=[deployment(4, "70Ki"), deployment(1) | {"metadata": {"name": "x"}}])
     assert again["placements"][:4] == result["placements"]

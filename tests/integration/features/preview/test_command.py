@@ -315,7 +315,11 @@ def test_preview_against_server_creates_no_pods(files: Path) -> None:
         assert http.get("/api/v1/pods")["items"] == before
         http.close()
     assert process.returncode == 0, process.stderr
-    assert [line.split()[1] for line in process.stdout.splitlines()[1:]] == ["esp32-0", "esp32-1", "esp32-0"]
+    assert [line.split()[1] for line in process.stdout.splitlines()[1:]] == [
+        "esp32-node-01",
+        "esp32-node-02",
+        "esp32-node-01",
+    ]
 
 
 def test_broken_pipe_prints_no_traceback(files: Path) -> None:

@@ -386,7 +386,7 @@ async def test_expanded_pods_match_those_created_by_controllers(virtual_cluster)
     await client.create(LIMIT_RANGES, "default", ranges[0])
     await client.create(PRIORITY_CLASSES, "", classes[0])
     manifests = [
-        workload("Deployment", "web", replicas=2, pod={"nodeSelector": {HOSTNAME: "esp32-1"}}),
+        workload("Deployment", "web", replicas=2, pod={"nodeSelector": {HOSTNAME: "esp32-node-02"}}),
         workload("DaemonSet", "each", pod={"tolerations": [{"operator": "Exists"}]}),
         workload("Job", "once", completionMode="Indexed", completions=3, parallelism=2, backoffLimitPerIndex=1),
         workload("Job", "twice", parallelism=2),

@@ -59,7 +59,7 @@ async def run_scenario(cluster: Cluster, client: Client) -> None:
         PODS, "default", first["metadata"]["name"], options={"preconditions": {"uid": first["metadata"]["uid"]}}
     )
     await cluster.advance("5s")
-    await client.patch(NODES, "", "esp32-1", {"metadata": {"annotations": {FAULT: "stopped"}}})
+    await client.patch(NODES, "", "esp32-node-02", {"metadata": {"annotations": {FAULT: "stopped"}}})
     await cluster.advance("400s")
     web = await client.get(DEPLOYMENTS, "default", "web")
     web["spec"]["replicas"] = 5

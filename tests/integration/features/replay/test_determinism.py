@@ -134,7 +134,7 @@ async def test_replay_steps_include_reasons(path: Path) -> None:
     _, result = await replay_file(path)
     reasons = {(step.pod, step.what): step.why for step in result.steps}
     assert reasons["default/first", "Bound"].startswith("score ")
-    assert "esp32-1" in reasons["default/first", "Bound"]
+    assert "esp32-node-02" in reasons["default/first", "Bound"]
     assert reasons["default/ends", GONE] == "its phase is Succeeded"
     assert reasons["default/Deployment/web#1", GONE] == "Deployment web wants 0 pods and has 1"
 
@@ -143,11 +143,11 @@ async def test_difference_explains_new_placement(path: Path, capsys: pytest.Capt
     async with Cluster(nodes=2, clock="virtual") as cluster, record_to(cluster, path) as client:
         await run_scenario(cluster, client)
     lines = read_file(str(path)).splitlines()
-    moved = [line.replace(b'"node":"esp32-1"', b'"node":"esp32-7"') for line in lines]
+    moved = [line.replace(b'"node":"esp32-node-02"', b'"node":"esp32-node-08"') for line in lines]
     write_file(path, b"\n".join(moved))
     assert await run_command(["replay", str(path)]) == 1
     output = capsys.readouterr().out
-    assert "now bound to esp32-1 at +1.000s: score " in output
+    assert "now bound to esp32-node-02 at +1.000s: score " in output
     assert await run_command(["replay", str(path), "-o", "json"]) == 1
     status = orjson.loads(capsys.readouterr().out)["status"]
     assert all(item["now"]["why"] for item in status["differences"])
@@ -157,12 +157,12 @@ async def test_missing_step_report_includes_last_step(path: Path, capsys: pytest
     async with Cluster(nodes=2, clock="virtual") as cluster, record_to(cluster, path) as client:
         await client.create(PODS, "default", pod("one"))
         await cluster.advance("5s")
-        await client.patch(NODES, "", "esp32-0", {"metadata": {"annotations": {FAULT: "stopped"}}})
+        await client.patch(NODES, "", "esp32-node-01", {"metadata": {"annotations": {FAULT: "stopped"}}})
         await cluster.advance("400s")
     assert await run_command(["replay", str(path), "--default-toleration-seconds", "1000"]) == 1
     output = capsys.readouterr().out
     assert "default/one: missing step: evicted" in output
-    assert "last step in this run: bound to esp32-0 at +0.000s: score" in output
+    assert "last step in this run: bound to esp32-node-01 at +0.000s: score" in output
     assert await run_command(["replay", str(path), "--default-toleration-seconds", "1000", "-o", "json"]) == 1
     (difference,) = orjson.loads(capsys.readouterr().out)["status"]["differences"]
-    assert (difference["now"], difference["last"]["node"]) == (None, "esp32-0")
+    assert (difference["now"], difference["last"]["node"]) == (None, "esp32-node-01")

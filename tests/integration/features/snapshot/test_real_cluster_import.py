@@ -122,7 +122,7 @@ async def test_imported_nodes_keep_their_reported_status(cluster: Cluster) -> No
     assert status["addresses"][0] == {"type": "InternalIP", "address": "172.18.0.3"}
     assert (status["capacity"]["memory"], status["allocatable"]["cpu"]) == ("16384256Ki", "7910m")
     assert status["allocatable"]["memory"] == "16281856Ki"  # The four running pods are not subtracted.
-    assert "esp32.io/board" not in node["metadata"]["labels"]
+    assert "kube32.io/board" not in node["metadata"]["labels"]
     assert (await pod_status(cluster, "web-6b7f8d9c5-aaaaa"))["hostIP"] == "172.18.0.3"
 
 

@@ -220,7 +220,7 @@ async def test_unbound_pod_is_scheduled_after_load() -> None:
         await load_objects(cluster, [{"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": spec}])
         await cluster.advance("10s")
         pod = await cluster.client.get(PODS, "default", "late")
-        assert (pod["spec"]["nodeName"], pod["status"]["phase"]) == ("esp32-0", "Running")
+        assert (pod["spec"]["nodeName"], pod["status"]["phase"]) == ("esp32-node-01", "Running")
 
 
 async def post(cluster: Cluster, name: str, **spec: Any) -> JsonObject:

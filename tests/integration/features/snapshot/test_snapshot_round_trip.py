@@ -77,7 +77,7 @@ async def test_restored_cluster_resumes_pods_jobs_and_node_failures() -> None:
         await first.advance("30s")
         job_pod = (await first.client.list(PODS, label_selector="batch.kubernetes.io/job-name=once")).items[0]
         healthy = job_pod["spec"]["nodeName"]
-        lost = "esp32-0" if healthy == "esp32-1" else "esp32-1"
+        lost = "esp32-node-01" if healthy == "esp32-node-02" else "esp32-node-02"
         await first.client.patch(NODES, "", lost, {"metadata": {"annotations": {"sim.kube32.io/fault": "stopped"}}})
         await first.advance("20s")
         saved = await save_all(first)
@@ -112,7 +112,7 @@ async def test_loaded_nodes_get_simulated_kubelets() -> None:
     async with Cluster(nodes=0, clock="virtual") as second:
         await load_objects(second, saved[1:], saved[0]["spec"])
         await second.advance("1m")
-        node = await second.client.get(NODES, "", "esp32-0")
+        node = await second.client.get(NODES, "", "esp32-node-01")
         assert node["metadata"]["annotations"]["sim.kube32.io/runs-as"] == "esp32-c3"
         assert [condition["status"] for condition in node["status"]["conditions"] if condition["type"] == "Ready"] == [
             "True"
@@ -129,7 +129,7 @@ async def test_loaded_nodes_keep_running_after_restart(tmp_path: Path) -> None:
     async with Cluster(**options) as third:
         assert third.clock.now() == now
         await third.advance("1m")
-        node = await third.client.get(NODES, "", "esp32-0")
+        node = await third.client.get(NODES, "", "esp32-node-01")
         assert [condition["status"] for condition in node["status"]["conditions"] if condition["type"] == "Ready"] == [
             "True"
         ]

@@ -92,12 +92,12 @@ async def test_scheduled_link_reports_score_and_runner_up(cluster: Cluster) -> N
         await cluster.client.create(PODS, "default", pod(name))
     tied, second = (chain_of(cluster, obj)[-1].message for obj in (await pods(cluster.client))[:2])
     assert "score" in tied
-    assert "tied with esp32-1 and first by name" in tied
-    assert second.startswith("bound to esp32-1 with score ")
+    assert "tied with esp32-node-02 and first by name" in tied
+    assert second.startswith("bound to esp32-node-02 with score ")
 
 
 async def test_scheduled_link_reports_only_feasible_node(cluster: Cluster) -> None:
-    spec = {"nodeSelector": {"kubernetes.io/hostname": "esp32-2"}}
+    spec = {"nodeSelector": {"kubernetes.io/hostname": "esp32-node-03"}}
     await cluster.client.create(PODS, "default", pod("a", spec=spec))
     (obj,) = await pods(cluster.client)
     assert last_link(cluster, obj).message.endswith(", the only feasible node")
@@ -106,28 +106,31 @@ async def test_scheduled_link_reports_only_feasible_node(cluster: Cluster) -> No
 async def test_chain_includes_failed_scheduling_before_success(cluster: Cluster) -> None:
     await cluster.client.create(PODS, "default", pod("a", spec={"nodeSelector": {"new": "yes"}}))
     await cluster.advance("5s")
-    await cluster.client.patch(NODES, "", "esp32-1", {"metadata": {"labels": {"new": "yes"}}})
+    await cluster.client.patch(NODES, "", "esp32-node-02", {"metadata": {"labels": {"new": "yes"}}})
     await cluster.advance("20s")
     (obj,) = await pods(cluster.client)
     links = chain_of(cluster, obj)
     assert [link.reason for link in links] == ["Created", "FailedScheduling", "Scheduled"]
     assert "didn't match Pod's node affinity/selector" in links[1].message
-    assert links[2].node == "esp32-1"
+    assert links[2].node == "esp32-node-02"
 
 
 async def test_external_binding_is_attributed_to_its_user(cluster: Cluster) -> None:
     await cluster.client.create(PODS, "default", pod("a", spec={"schedulerName": "mine"}))
-    target = {"metadata": {"name": "a"}, "target": {"kind": "Node", "name": "esp32-2"}}
+    target = {"metadata": {"name": "a"}, "target": {"kind": "Node", "name": "esp32-node-03"}}
     await cluster.client.create(PODS, "default", target, subresource="binding", name="a")
     (obj,) = await pods(cluster.client)
     link = last_link(cluster, obj)
-    assert (link.reason, link.node, link.actor) == ("Bound", "esp32-2", "system:admin")
+    assert (link.reason, link.node, link.actor) == ("Bound", "esp32-node-03", "system:admin")
 
 
 async def test_spec_node_name_appears_as_a_link(cluster: Cluster) -> None:
-    await cluster.client.create(PODS, "default", pod("a", spec={"nodeName": "esp32-2"}))
+    await cluster.client.create(PODS, "default", pod("a", spec={"nodeName": "esp32-node-03"}))
     (obj,) = await pods(cluster.client)
-    assert [(link.reason, link.node) for link in chain_of(cluster, obj)] == [("Created", ""), ("NodeNamed", "esp32-2")]
+    assert [(link.reason, link.node) for link in chain_of(cluster, obj)] == [
+        ("Created", ""),
+        ("NodeNamed", "esp32-node-03"),
+    ]
 
 
 async def test_replacement_pod_links_to_client_deletion(cluster: Cluster) -> None:

@@ -54,12 +54,18 @@ async def test_running_pod_explanation_lists_creation_and_scheduling(cluster: Cl
     await cluster.advance("5s")
     status = await explain(wire, "p")
     uid = created["metadata"]["uid"]
-    assert status["pod"] == {"namespace": "default", "name": "p", "uid": uid, "phase": "Running", "node": "esp32-0"}
-    assert (status["summary"], reasons(status)) == ("Running on esp32-0", ["Created", "Scheduled"])
+    assert status["pod"] == {
+        "namespace": "default",
+        "name": "p",
+        "uid": uid,
+        "phase": "Running",
+        "node": "esp32-node-01",
+    }
+    assert (status["summary"], reasons(status)) == ("Running on esp32-node-01", ["Created", "Scheduled"])
     first, second = status["causes"]
     assert first["about"] == {"kind": "Pod", "namespace": "default", "name": "p", "uid": uid}
     assert (first["revision"], first["source"]) == (created["metadata"]["resourceVersion"], "Recorded")
-    assert (second["node"], second["because"], second["actor"]) == ("esp32-0", [0], "default-scheduler")
+    assert (second["node"], second["because"], second["actor"]) == ("esp32-node-01", [0], "default-scheduler")
     assert status["now"] == "2026-01-01T00:00:05.000000Z"
     assert "notes" not in status
 
@@ -69,7 +75,7 @@ async def test_pending_pod_explanation_lists_reason_per_node(cluster: Cluster, w
     status = await explain(wire, "p")
     assert (status["summary"], reasons(status)) == ("Pending without a node", ["Created", "FailedScheduling"])
     mismatch = "node(s) didn't match Pod's node affinity/selector"
-    assert status["nodes"] == [{"name": name, "reason": mismatch} for name in ("esp32-0", "esp32-1")]
+    assert status["nodes"] == [{"name": name, "reason": mismatch} for name in ("esp32-node-01", "esp32-node-02")]
 
 
 @pytest.mark.parametrize(
@@ -94,12 +100,12 @@ async def test_explanation_covers_terminating_and_deleted_pod(cluster: Cluster, 
     await cluster.advance("5s")
     await cluster.client.delete(PODS, "default", "p")
     status = await explain(wire, "p")
-    assert status["summary"] == "being deleted, Failed on esp32-0"
+    assert status["summary"] == "being deleted, Failed on esp32-node-01"
     assert reasons(status)[-1] == "Deleted"
     await cluster.client.patch(PODS, "default", "p", {"metadata": {"finalizers": None}})
     await cluster.advance("60s")
     status = await explain(wire, "p")
-    assert (status["summary"], status["pod"]["gone"]) == ("deleted; last ran on esp32-0", True)
+    assert (status["summary"], status["pod"]["gone"]) == ("deleted; last ran on esp32-node-01", True)
     assert reasons(status)[-2:] == ["Deleted", "Removed"]
 
 
@@ -195,7 +201,7 @@ async def test_binding_is_inferred_from_pod_after_events_expire(tmp_path: Any) -
 
 async def test_causes_are_recorded_on_etcd(etcd: Etcd) -> None:
     async with Cluster(nodes=1, store=f"etcd://127.0.0.1:{etcd.port}/why") as cluster:
-        await eventually(lambda: cluster.store.get(("", "nodes"), "esp32-0") is not None, "there is a node")
+        await eventually(lambda: cluster.store.get(("", "nodes"), "esp32-node-01") is not None, "there is a node")
         await cluster.client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=1))
 
         def bound() -> str:
@@ -203,14 +209,16 @@ async def test_causes_are_recorded_on_etcd(etcd: Etcd) -> None:
             return next((item.name for item in pods if item.value("spec.nodeName")), "")
 
         await eventually(lambda: bool(bound()), "the pod is bound")
-        await eventually(lambda: any(entry.node == "esp32-0" for entry in cluster.journal), "the binding is recorded")
+        await eventually(
+            lambda: any(entry.node == "esp32-node-01" for entry in cluster.journal), "the binding is recorded"
+        )
         async with connected(cluster.port) as wire:
             status = await explain(wire, bound())
             assert [(cause["about"]["kind"], cause["reason"]) for cause in status["causes"]][:2] == [
                 ("Deployment", "Created"),
                 ("Pod", "ScaledUp"),
             ]
-            assert [cause["node"] for cause in status["causes"] if "node" in cause] == ["esp32-0"]
+            assert [cause["node"] for cause in status["causes"] if "node" in cause] == ["esp32-node-01"]
             assert status["notes"] == [
                 "each replica records only its own writes; query the leader for the most complete history"
             ]
@@ -273,7 +281,7 @@ async def test_node_reasons_require_list_nodes_permission(rbac_cluster: Cluster)
         assert ("nodes" in status, "list nodes" in status["notes"][-1]) == (False, True)
         await allow(rbac_cluster, [core_rule("list", "nodes")])
         status = (await explain_as_mary(wire, "p")).json()["status"]
-        assert ([item["name"] for item in status["nodes"]], "notes" in status) == (["esp32-0"], False)
+        assert ([item["name"] for item in status["nodes"]], "notes" in status) == (["esp32-node-01"], False)
 
 
 async def test_name_suggestions_require_list_pods_permission(rbac_cluster: Cluster) -> None:

@@ -18,7 +18,7 @@ from tests.support import objects
 def node(name: str, revision: int = 1, *, memory: str = "300Ki", gpio: str = "30", **fields: Any) -> JsonObject:
     capacity = {"memory": "400Ki", "esp32.io/gpio": "40"}
     ready = {"type": "Ready", "status": fields.pop("ready", "True")}
-    labels = {"esp32.io/board": "esp32-s3"}
+    labels = {"kube32.io/board": "esp32-s3"}
     metadata = {"resourceVersion": str(revision), "labels": labels, **fields}
     allocatable = {"memory": memory, "esp32.io/gpio": gpio}
     return objects.node(name, metadata=metadata, conditions=[ready], capacity=capacity, allocatable=allocatable)
