@@ -171,12 +171,17 @@ def resolve(table: ResourceTable, info: RequestInfo) -> RequestTarget:
         raise path_not_found()
     if info.subresource:
         target = RequestTarget(resource_type, _resolve_subresource(resource_type, info))
-    elif not _is_verb_allowed(resource_type, info, all_namespaces):
+    elif not _is_verb_allowed(resource_type, info, all_namespaces) and not is_upload(resource_type, info):
         raise method_not_allowed()
     else:
         target = RequestTarget(resource_type, None)
     _check_name(info)
     return target
+
+
+def is_upload(resource_type: ResourceType, info: RequestInfo) -> bool:
+    """Return whether a request is a board's upload of logs or metrics, which discovery does not list."""
+    return info.subresource == resource_type.upload_subresource and info.verb == "create" and bool(info.name)
 
 
 def _check_name(info: RequestInfo) -> None:
@@ -205,7 +210,7 @@ def _resolve_subresource(resource_type: ResourceType, info: RequestInfo) -> Subr
         raise not_found(resource_type.group, resource_type.plural, info.name)
     if subresource is None or info.legacy_watch or (info.rest and info.subresource != "proxy"):
         raise path_not_found()
-    if info.verb not in subresource.verbs:
+    if info.verb not in subresource.verbs and not is_upload(resource_type, info):
         if resource_type.custom is None:
             raise method_not_allowed()
         raise method_not_supported(resource_type.group, resource_type.plural, info.verb)

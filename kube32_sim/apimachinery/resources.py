@@ -94,6 +94,7 @@ class ResourceType:
         indexed: The selectable fields that the store indexes.
         custom: The CRD version's schema, for custom resources.
         lenient: Accept the input that kube32's kubelet and client rely on (see `leniency`).
+        upload_subresource: The subresource to which kube32's kubelet can POST data, or "" for the object itself.
     """
 
     group: str
@@ -117,6 +118,7 @@ class ResourceType:
     list_kind: str = ""
     custom: CustomSchema | None = None
     lenient: bool = False
+    upload_subresource: str | None = None
     api_version: str = field(init=False)
 
     def __post_init__(self) -> None:

@@ -321,7 +321,7 @@ def enable_leniency(table: ResourceTable) -> None:
 @cache
 def _lenient_resource_types() -> tuple[ResourceType, ...]:
     return tuple(
-        replace(entry, lenient=True)
+        replace(entry, lenient=True, upload_subresource="log" if entry.kind == "Pod" else None)
         for entry in _builtin_resource_types()
         if entry.kind in _LENIENT_KINDS.get(entry.group, ())
     )

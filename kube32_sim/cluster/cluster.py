@@ -72,6 +72,7 @@ from kube32_sim.cluster.wiring import (
     admission_config,
     load_faults,
     placement_options,
+    register_metrics_api,
     register_virtual_resources,
     with_faults,
 )
@@ -199,6 +200,8 @@ class Cluster:
                 *components, self._run_exclusive, self._recording_buffer, self._forks, self.faults, self.journal
             )
         )
+        if self.profile.api.lenient or self.profile.controllers or options.boards:  # not a bare upstream API server
+            register_metrics_api(self.registry, uploads=self.profile.api.lenient)
         hooks.watch(self.store, self.clock)
         self._set_up_dynamic_admission(table)
         self.client = LocalClient(self.registry, self.broadcaster)

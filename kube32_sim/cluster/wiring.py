@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from kube32_controllers.scheduler import Scheduler
@@ -14,6 +15,7 @@ from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
+from kube32_sim.apis.metrics import NODE_METRICS, POD_METRICS
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
@@ -22,6 +24,7 @@ from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
 from kube32_sim.apiserver.registry.hooks import WriteHooks
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
 from kube32_sim.client import CLOCKS, FORKS
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.features.clock import ClockResource
@@ -29,6 +32,7 @@ from kube32_sim.features.faults import resource
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.why.journal import Journal
+from kube32_sim.kubelet.usage import simulate_usage
 from kube32_sim.options import OptionError, ServeOptions
 
 if TYPE_CHECKING:
@@ -161,6 +165,14 @@ def register_virtual_resources(deps: SimApiDependencies) -> Sequence[Stoppable]:
     registry.virtual.register(GROUP, resource.PLURAL, deps.faults)
     registry.virtual.register(GROUP, "forks", deps.forks)
     return (clocks, deps.forks, deps.recording_buffer)
+
+
+def register_metrics_api(registry: Registry, *, uploads: bool) -> None:
+    """Serve `metrics.k8s.io`. With `uploads`, kubelets can POST their samples."""
+    metrics = registry.metrics = ResourceMetrics(registry.store, registry.clock, simulate_usage)
+    for served in (replace(NODE_METRICS, upload_subresource="" if uploads else None), POD_METRICS):
+        registry.table.add(served)
+        registry.virtual.register_source(served.group, served.plural, partial(metrics.list, ("", served.plural)))
 
 
 class LazyForkResource:

@@ -76,9 +76,6 @@ UNSUPPORTED_REQUESTS = (
         "the server could not find the requested resource",
     ),
     UnsupportedRequest(
-        "The metrics API (`kubectl top`)", "GET", "/apis/metrics.k8s.io/v1beta1/pods", 404, "404 page not found"
-    ),
-    UnsupportedRequest(
         "CBOR request bodies",
         "POST",
         f"{NAMESPACED}/configmaps",

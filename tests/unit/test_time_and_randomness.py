@@ -48,6 +48,7 @@ ALLOWED = {
     "kube32_sim/cluster/dependencies.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/authentication/client_certificates.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/endpoints/non_resource.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/apiserver/endpoints/log_stream.py": {"call_later"},
     "kube32_sim/apiserver/endpoints/watch.py": {"kube32_sim.apimachinery.util.clock.RealClock", "asyncio.timeout"},
     "kube32_sim/features/faults/middleware.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/filters/rejections.py": {"kube32_sim.apimachinery.util.clock.RealClock"},

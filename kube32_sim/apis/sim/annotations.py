@@ -9,6 +9,7 @@ import math
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
+from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.util.durations import parse_duration
 
 PREFIX = "sim.kube32.io/"
@@ -17,6 +18,8 @@ RUN_SECONDS = PREFIX + "run-seconds"
 EXIT_CODE = PREFIX + "exit-code"
 READY_AFTER_SECONDS = PREFIX + "ready-after-seconds"
 LOG = PREFIX + "log"
+CPU_USAGE = PREFIX + "cpu-usage"
+MEMORY_USAGE = PREFIX + "memory-usage"
 FAULT = PREFIX + "fault"
 BOARD_DEFINITION = PREFIX + "board-definition"  # fields of a user-defined board type, as JSON
 RUNS_AS = PREFIX + "runs-as"  # node type used to simulate an imported node (see `kubelet/imported_nodes`)
@@ -76,6 +79,11 @@ def parse_exit_code(text: str) -> int | None:
     return int(text) if is_number and int(text) <= 255 else None
 
 
+def is_usage(text: str) -> bool:
+    """Return whether a text is a non-negative quantity."""
+    return quantity.is_quantity(text) and quantity.parse(text).nanos >= 0
+
+
 class ValueRule(NamedTuple):
     """Validation rule for an annotation value. `error_detail` completes the message "annotation NAME is ..."."""
 
@@ -84,6 +92,7 @@ class ValueRule(NamedTuple):
 
 
 _SECONDS = ValueRule(lambda text: parse_seconds(text) is not None, "not a valid number of seconds")
+_USAGE_RULES = dict.fromkeys((CPU_USAGE, MEMORY_USAGE), ValueRule(is_usage, "not a quantity such as 250m or 48Ki"))
 
 KNOWN_ANNOTATIONS: Mapping[str, Mapping[str, ValueRule]] = {
     "Pod": {
@@ -91,11 +100,13 @@ KNOWN_ANNOTATIONS: Mapping[str, Mapping[str, ValueRule]] = {
         EXIT_CODE: ValueRule(lambda text: parse_exit_code(text) is not None, "not an exit code between 0 and 255"),
         READY_AFTER_SECONDS: _SECONDS,
         LOG: ValueRule(lambda text: True, "not a string"),
+        **_USAGE_RULES,
     },
     "Node": {
         FAULT: ValueRule(lambda text: parse_fault(text) is not None, f"not one of {FAULT_SYNTAX}"),
         BOARD_DEFINITION: ValueRule(bool, "not a board definition"),
         RUNS_AS: ValueRule(bool, "not a node type or a list of resource amounts"),
+        **_USAGE_RULES,
     },
 }
 

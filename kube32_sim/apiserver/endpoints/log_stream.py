@@ -7,27 +7,37 @@ from collections.abc import Sequence
 
 from aiohttp import HttpVersion11, web
 
+from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apiserver.endpoints.non_resource import TEXT_CONTENT_TYPE
 from kube32_sim.apiserver.endpoints.watch import StreamTracker
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.apiserver.registry.logs import ContainerLog, ContainerRun, current_run
+from kube32_sim.apiserver.registry.log_store import LogLine, LogStore
+from kube32_sim.apiserver.registry.logs import ContainerLog, ContainerRun, current_run, format_lines
 from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster
+
+MAX_PENDING_BYTES = 2 << 20  # a client that falls further behind is disconnected
+EXIT_GRACE_SECONDS = 1.0  # real time, because a board reports an exit just before it uploads the last lines
 
 
 class LogStream:
     """A response that sends a container's log and stays open until the container exits or the pod is deleted."""
 
-    def __init__(self, request: web.BaseRequest, target: WriteRequest, log: ContainerLog, run: ContainerRun) -> None:
+    def __init__(
+        self, request: web.BaseRequest, target: WriteRequest, log: ContainerLog, run: ContainerRun, options: LogOptions
+    ) -> None:
         self._request = request
         self._target = target
         self.group_resource = target.resource_type.group_resource
-        self._log = log
         self._run = run
-        self._sent = False
-        self._done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._timestamps = options.timestamps
+        self._remaining = None if options.limit_bytes is None else options.limit_bytes - len(log.body)
+        self._pending = log.body
+        self._uploaded = log.uploaded
+        self._sent = self._exited = self._done = False
+        self._wake = asyncio.Event()
 
-    async def run(self, broadcaster: WatchBroadcaster, streams: StreamTracker) -> web.StreamResponse:
+    async def run(self, broadcaster: WatchBroadcaster, logs: LogStore, streams: StreamTracker) -> web.StreamResponse:
         """Stream the log. Call this in the event loop iteration that read it, so that no exit is missed."""
         selection = Selection(namespace=self._target.namespace, name=self._target.name)
         watcher = broadcaster.add_watcher(
@@ -35,6 +45,7 @@ class LogStream:
         )
         watcher.go_live()
         streams.add(self)
+        logs.followers.add(self._on_upload)
         try:
             response = web.StreamResponse(
                 headers={"Content-Type": TEXT_CONTENT_TYPE, "Cache-Control": "no-cache, private"}
@@ -42,13 +53,19 @@ class LogStream:
             if self._request.version >= HttpVersion11:
                 response.enable_chunked_encoding()
             await response.prepare(self._request)
-            await response.write(self._log.body)
-            self._sent = True
-            await self._done
+            while True:
+                self._wake.clear()
+                data, self._pending, self._sent = self._pending, b"", False
+                await response.write(data)
+                self._sent = True
+                if self._done and not self._pending:
+                    break
+                await self._wake.wait()
             await response.write_eof()
             return response
         finally:
             streams.discard(self)
+            logs.followers.discard(self._on_upload)
             watcher.stop()
 
     def close(self) -> None:
@@ -59,9 +76,29 @@ class LogStream:
 
     def _on_events(self, events: Sequence[tuple[str, StoredObject]]) -> None:
         for kind, stored in events:
-            if kind == "DELETED" or current_run(stored.object(), self._run.container) != self._run:
+            if kind == "DELETED":
                 self.end()
+            elif not self._exited and current_run(stored.object(), self._run.container) != self._run:
+                self._exited = True
+                if self._uploaded:
+                    asyncio.get_running_loop().call_later(EXIT_GRACE_SECONDS, self.end)
+                else:
+                    self.end()
+
+    def _on_upload(self, uid: str, container: str, lines: Sequence[LogLine]) -> None:
+        if self._done or (uid, container) != (self._run.uid, self._run.container):
+            return
+        data = format_lines(lines, self._timestamps)[: self._remaining]
+        self._uploaded = True
+        self._pending += data
+        self._wake.set()
+        if self._remaining is not None:
+            self._remaining -= len(data)
+        if len(self._pending) > MAX_PENDING_BYTES:
+            self.close()
+        elif self._exited or self._remaining == 0:
+            self.end()
 
     def end(self) -> None:
-        if not self._done.done():
-            self._done.set_result(None)
+        self._done = True
+        self._wake.set()

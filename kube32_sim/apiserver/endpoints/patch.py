@@ -37,7 +37,7 @@ class Patcher:
         if kind is None or (kind == "strategic" and not resource_type.schema):
             raise _unsupported_patch_error(resource_type, known=kind is not None)
         self.kind = kind
-        self._data = data
+        self.data = data
         self._resource_type = resource_type
         self.may_expose_secrets = False  # the patch may copy secret values into fields that errors quote
 
@@ -73,7 +73,7 @@ class Patcher:
     def _parse(self, field_validation: str) -> tuple[Any, list[str]]:
         """Return the parsed patch, and messages about duplicate keys and unknown JSON Patch fields."""
         try:
-            patch = jsontext.loads(self._data)
+            patch = jsontext.loads(self.data)
             encoded = jsontext.check_limits(patch)
         except jsontext.JsonError as error:
             raise errors.bad_request(
@@ -82,9 +82,9 @@ class Patcher:
         if field_validation == strictness.IGNORE:
             return patch, []
         unknown = unknown_members(patch) if self.kind == "json" else []
-        if not unknown and not jsontext.may_have_duplicate_keys(self._data, encoded):
+        if not unknown and not jsontext.may_have_duplicate_keys(self.data, encoded):
             return patch, []
-        strict_errors = strictness.find_strict_errors(self._data, unknown)
+        strict_errors = strictness.find_strict_errors(self.data, unknown)
         return patch, [f"json patch {message}" for message in strict_errors] if self.kind == "json" else strict_errors
 
     def _apply_patch(self, document: JsonObject, patch: Any) -> JsonObject:

@@ -9,7 +9,7 @@ import orjson
 from aiohttp import HttpVersion11, web
 from multidict import CIMultiDict
 
-from kube32_sim.apimachinery import errors, options
+from kube32_sim.apimachinery import errors, options, paths
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.redaction import REDACTED, redact_error_values
 from kube32_sim.apimachinery.resources import ResourceType, Subresource
@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.serializer.negotiation import NegotiatedFormat
 from kube32_sim.apimachinery.tables import parse_include
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers import columns_for
-from kube32_sim.apiserver.endpoints import bodies, reviews
+from kube32_sim.apiserver.endpoints import board_requests, bodies, reviews
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
 from kube32_sim.apiserver.endpoints.formats import (
     JsonFormat,
@@ -77,6 +77,8 @@ class ResourceHandler:
 
     async def __call__(self, context: RequestContext, accept: str) -> web.StreamResponse:
         await self._registry.clock.wait_until_idle()
+        if paths.is_upload(context.resource_type, context.info):
+            return await board_requests.upload(self._registry, context)
         if context.subresource is not None:
             return await self._subresource(context, accept)
         verb = context.info.verb
@@ -255,7 +257,10 @@ class ResourceHandler:
         if not context.resource_type.stored:
             review = await reviews.handle_review(self._registry, request, obj, context.user, self._tokens)
             return self._respond_with_object(context, review, 201, warnings)
-        result = await self._registry.create(request, self._codec.to_storage_version(context.resource_type, obj))
+        if context.resource_type.lenient:
+            result = await board_requests.create(self._registry, request, obj)
+        else:
+            result = await self._registry.create(request, self._codec.to_storage_version(context.resource_type, obj))
         return self._respond_with_result(context, replace(result, warnings=[*warnings, *result.warnings]))
 
     async def _update(self, context: RequestContext) -> web.StreamResponse:
@@ -264,7 +269,10 @@ class ResourceHandler:
         request = context.to_write_request(opts)
         if not context.resource_type.stored:
             return self._respond_with_object(context, await self._registry.virtual.update(request, obj), 200, warnings)
-        result = await self._registry.update(request, self._codec.to_storage_version(context.resource_type, obj))
+        if context.resource_type.lenient:
+            result = await board_requests.update(self._registry, request, obj)
+        else:
+            result = await self._registry.update(request, self._codec.to_storage_version(context.resource_type, obj))
         return self._respond_with_result(context, replace(result, warnings=[*warnings, *result.warnings]))
 
     async def _patch(self, context: RequestContext) -> web.StreamResponse:
@@ -274,16 +282,18 @@ class ResourceHandler:
         if isinstance(patcher, ApplyConfiguration):
             result = await self._registry.apply(context.to_write_request(opts), patcher, force=opts.force)
             return self._respond_with_result(context, replace(result, warnings=[*patcher.warnings, *result.warnings]))
-        warnings = context.warnings
+        warnings, request = context.warnings, context.to_write_request(opts)
+        if context.resource_type.lenient:
+            request = board_requests.route_patch(self._registry, request, patcher.data)
 
         def apply_patch(current: JsonObject) -> JsonObject:
             versioned = self._codec.to_versioned(context.resource_type, current)
-            obj, patch_warnings = patcher.apply(versioned, opts.field_validation, context.info.subresource)
+            obj, patch_warnings = patcher.apply(versioned, opts.field_validation, request.subresource)
             warnings.extend(patch_warnings)
             return self._codec.to_storage_version(context.resource_type, obj)
 
         try:
-            result = await self._registry.patch(context.to_write_request(opts), apply_patch)
+            result = await self._registry.patch(request, apply_patch)
         except ApiError as error:
             raise (redact_error_values(error) if patcher.may_expose_secrets else error) from None
         result_warnings = [REDACTED] if patcher.may_expose_secrets and result.warnings else result.warnings
@@ -304,7 +314,7 @@ class ResourceHandler:
         self, context: RequestContext, resource_type: ResourceType
     ) -> tuple[bodies.Patcher | ApplyConfiguration, options.WriteOptions]:
         data = await read_body(context.request)
-        patcher = bodies.create_patcher(data, context.request.headers.get("Content-Type", ""), resource_type)
+        patcher = bodies.create_patcher(data, board_requests.patch_content_type(context), resource_type)
         if patcher.kind != "apply":
             return patcher, options.parse_patch_options(context.query)
         opts = options.parse_patch_options(context.query, apply=True)
@@ -369,7 +379,8 @@ class ResourceHandler:
             return web.Response(status=204)
         if opts.follow and log.run is not None:
             self.streams.admit()
-            return await LogStream(context.request, request, log, log.run).run(self._broadcaster, self.streams)
+            stream = LogStream(context.request, request, log, log.run, opts)
+            return await stream.run(self._broadcaster, self._registry.logs, self.streams)
         return build_response(log.body, 200, TEXT_CONTENT_TYPE)
 
     async def _post_subresource(self, context: RequestContext, sub: Subresource) -> web.StreamResponse:

@@ -107,9 +107,15 @@ def check_update_preconditions(request: WriteRequest, metadata: JsonObject, old:
     if (revision := parse_revision(version)) != 0:
         if str(revision) != old["resourceVersion"]:
             raise errors.conflict(resource_type.group, resource_type.plural, request.name, errors.OPTIMISTIC_LOCK_MSG)
-    elif not resource_type.strategy.unconditional_update:
+    elif not resource_type.strategy.unconditional_update and not is_board_lease(request):
         error = errors.invalid_value("metadata.resourceVersion", 0, "must be specified for an update")
         raise errors.invalid(resource_type.group, resource_type.plural, request.name, [error])
+
+
+def is_board_lease(request: WriteRequest) -> bool:
+    """Return whether a request is for a node's Lease, which kube32's kubelet writes without reading it."""
+    resource_type = request.resource_type
+    return resource_type.lenient and resource_type.kind == "Lease" and request.namespace == "kube-node-lease"
 
 
 def already_exists_error(request: WriteRequest, obj: JsonObject, store: Store) -> errors.ApiError:

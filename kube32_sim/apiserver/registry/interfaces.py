@@ -26,6 +26,7 @@ class WriteRequest(NamedTuple):
     user: User = ADMIN
     manager: str = "kube32-sim"  # field manager to record in managedFields
     options: WriteOptions = DEFAULT_WRITE_OPTIONS  # as sent by the client, for admission
+    with_status: bool = False  # an update of the main resource also stores the status
 
     @property
     def key(self) -> str:

@@ -1,11 +1,12 @@
-"""Serve container logs from the pod's `sim.kube32.io/log` annotation.
+"""Serve container logs from a board's uploads or, if there are none, from the `sim.kube32.io/log` annotation.
 
-No containers run, so every run of a container logs the whole text at its start time. The pod's status determines which
-runs exist.
+Every run of a simulated container logs the whole annotation at its start time. The pod's status determines which runs
+exist.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
@@ -16,6 +17,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
 from kube32_sim.apis.sim.annotations import LOG
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.apiserver.registry.log_store import LogLine
 from kube32_sim.apiserver.registry.registry import Registry
 
 CONTAINER_FIELDS = ("initContainers", "containers", "ephemeralContainers")
@@ -38,20 +40,33 @@ class ContainerLog:
 
     body: bytes
     run: ContainerRun | None
+    uploaded: bool = False
 
 
 def read(registry: Registry, request: WriteRequest, options: LogOptions) -> ContainerLog | None:
     """Return a container's log, or None if the pod is not bound to a node."""
     pod = registry.get(request).object()
     container = resolve_container(pod, request.name, options.container)
-    if not pod["spec"].get("nodeName"):
+    if uploaded := registry.logs.get(pod, container):
+        lines = list((uploaded.previous if options.previous else uploaded.current).lines)
+        if not lines:  # If the container has exited, its next run has not logged anything yet.
+            _select_state(pod, request.name, container, previous=True)
+            lines = list(uploaded.current.lines)
+    elif pod["spec"].get("nodeName"):
+        check_node(registry, pod)
+        started = _get_start_time(pod, _select_state(pod, request.name, container, options.previous))
+        lines = _split_annotation(annotations_of(pod).get(LOG, ""), started)
+    else:
         return None
-    check_node(registry, pod)
-    started = _get_start_time(pod, _select_state(pod, request.name, container, options.previous))
-    text = annotations_of(pod).get(LOG, "") if _is_recent(started, registry.clock.now(), options) else ""
-    body = _apply_log_options(text, started, options)
+    if options.tail_lines is not None:
+        lines = lines[max(0, len(lines) - options.tail_lines) :]
+    since = options.since_time if options.since_seconds is None else registry.clock.now() - options.since_seconds
+    recent = (line for line in lines if since is None or line.time >= since // 1)
+    body = format_lines(recent, options.timestamps)[: options.limit_bytes]
     at_limit = options.limit_bytes is not None and len(body) >= options.limit_bytes
-    return ContainerLog(body, None if at_limit or options.previous else current_run(pod, container))
+    return ContainerLog(
+        body, None if at_limit or options.previous else current_run(pod, container), uploaded is not None
+    )
 
 
 def check_node(registry: Registry, pod: JsonObject) -> None:
@@ -115,18 +130,11 @@ def _get_start_time(pod: JsonObject, state: dict[str, Any]) -> float:
     return parse_time(state.get("startedAt") or pod["metadata"]["creationTimestamp"])
 
 
-def _is_recent(started: float, now: float, options: LogOptions) -> bool:
-    """Return whether a run passes the sinceTime or sinceSeconds filter, comparing whole seconds."""
-    since = options.since_time if options.since_seconds is None else now - options.since_seconds
-    return since is None or started >= since // 1
-
-
-def _apply_log_options(text: str, started: float, options: LogOptions) -> bytes:
+def _split_annotation(text: str, started: float) -> list[LogLine]:
+    stamp = rfc3339(started).replace("Z", ".000000000Z")
     lines = text.removesuffix("\n").split("\n") if text else []
-    if options.tail_lines is not None:
-        lines = lines[max(0, len(lines) - options.tail_lines) :]
-    if options.timestamps:
-        stamp = rfc3339(started).replace("Z", ".000000000Z")
-        lines = [f"{stamp} {line}" for line in lines]
-    body = "".join(f"{line}\n" for line in lines).encode()
-    return body if options.limit_bytes is None else body[: options.limit_bytes]
+    return [LogLine(f"{line}\n".encode(), started, stamp) for line in lines]
+
+
+def format_lines(lines: Iterable[LogLine], timestamps: bool) -> bytes:
+    return b"".join(f"{line.stamp} ".encode() + line.text if timestamps else line.text for line in lines)

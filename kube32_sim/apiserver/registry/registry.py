@@ -40,6 +40,8 @@ from kube32_sim.apiserver.registry.deletion import check_preconditions, default_
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission, SubresourceView
 from kube32_sim.apiserver.registry.field_manager import ManagerInfo
 from kube32_sim.apiserver.registry.interfaces import ComputedResources, RegistryHooks, WriteRequest, WriteResult
+from kube32_sim.apiserver.registry.log_store import LogStore
+from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
 from kube32_sim.apiserver.registry.steps import TransformFunc, UpdateMode, WritePipeline
 from kube32_sim.apiserver.registry.virtual_resources import VirtualRegistry
 from kube32_sim.storage.interface import (
@@ -132,6 +134,8 @@ class Registry:
         self.ids = ids
         self.lookup = StoreLookup(store)
         self.virtual = VirtualRegistry(store)
+        self.logs = LogStore()
+        self.metrics: ResourceMetrics | None = None
         self.authorizer = authorizer
         self.signing_key = service_account_tokens.PROCESS_SIGNING_KEY
         self.pipeline = WritePipeline(table, clock, ids, self.lookup, config, hooks, authorizer)
@@ -348,7 +352,7 @@ class Registry:
         """Return whether this status write needs a new revision even if unchanged, as the scheduler relies on it."""
         return (
             self._force_status_writes
-            and request.subresource == "status"
+            and (request.subresource == "status" or request.with_status)
             and request.resource_type.strategy.status_is_report
         )
 

@@ -157,7 +157,10 @@ class WritePipeline:
             strategy.prepare_status_update(obj, old, context)
             validate = strategy.validate_status_update
         else:
+            status = obj.get("status")
             strategy.prepare_update(obj, old, context)
+            if request.with_status:
+                obj["status"] = status
             validate = strategy.validate_update
         metadata = obj["metadata"]
         field_errors = run_validation(lambda: validate(obj, old, context), request.resource_type.lenient)

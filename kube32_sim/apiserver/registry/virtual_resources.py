@@ -65,6 +65,9 @@ class UpdatableResource(VirtualResource, Protocol):
         """Replace an object with `obj`. Return the response with apiVersion and kind, or raise ApiError."""
 
 
+ObjectSource = Callable[[str, str], Iterable[JsonObject]]
+"""Like `VirtualResource.objects`, but takes a namespace and a name, and may skip objects that have others."""
+
 PostHandler = Callable[[WriteRequest, JsonObject], Awaitable[JsonObject]]
 """Takes a POST request and its body. Returns the response with apiVersion and kind, or raises ApiError."""
 
@@ -82,11 +85,17 @@ class VirtualRegistry:
     def __init__(self, store: Store) -> None:
         self._store = store
         self._types: dict[tuple[str, str], VirtualResource] = {}
+        self._sources: dict[tuple[str, str], ObjectSource] = {}
         self._post_handlers: dict[tuple[str, str], PostHandler] = {}
         self._cache = DecodeCache(limit=16)
 
     def register(self, group: str, plural: str, resource: VirtualResource) -> None:
         self._types[group, plural] = resource
+        self.register_source(group, plural, lambda namespace, name: resource.objects())
+
+    def register_source(self, group: str, plural: str, source: ObjectSource) -> None:
+        """Register a read-only resource."""
+        self._sources[group, plural] = source
 
     def register_post_handler(self, group: str, plural: str, handler: PostHandler) -> None:
         """Register the handler of a resource that only supports POST."""
@@ -97,7 +106,8 @@ class VirtualRegistry:
 
     def get(self, request: WriteRequest) -> StoredObject:
         resource_type = request.resource_type
-        found = next((stored for stored in self._objects(resource_type) if stored.key == request.key), None)
+        candidates = self._objects(resource_type, request.namespace, request.name)
+        found = next((stored for stored in candidates if stored.key == request.key), None)
         if found is None:
             raise errors.not_found(resource_type.group, resource_type.plural, request.name)
         return found
@@ -107,9 +117,8 @@ class VirtualRegistry:
         if continue_token:
             decode_continue(continue_token)
             return Page([], self._store.revision)
-        return Page(
-            [stored for stored in self._objects(resource_type) if selection.matches(stored)], self._store.revision
-        )
+        candidates = self._objects(resource_type, selection.namespace)
+        return Page([stored for stored in candidates if selection.matches(stored)], self._store.revision)
 
     async def create(self, request: WriteRequest, obj: JsonObject) -> WriteResult:
         """Create an object. Raises ApiError 405 if unsupported, 422 for an invalid name or 409 for a duplicate."""
@@ -162,9 +171,9 @@ class VirtualRegistry:
         resource = cast(UpdatableResource, self._types[request.resource_type.group, request.resource_type.plural])
         return await resource.update(request, obj)
 
-    def _objects(self, resource_type: ResourceType) -> Iterable[StoredObject]:
-        resource = self._types.get((resource_type.group, resource_type.plural))
-        for obj in resource.objects() if resource is not None else ():
+    def _objects(self, resource_type: ResourceType, namespace: str = "", name: str = "") -> Iterable[StoredObject]:
+        source = self._sources.get((resource_type.group, resource_type.plural))
+        for obj in source(namespace, name) if source is not None else ():
             metadata = obj["metadata"]
             key = object_key(resource_type, metadata.get("namespace", ""), metadata["name"])
             yield StoredObject(resource_type.group_resource, key, obj, self._store.revision, (), (), self._cache)

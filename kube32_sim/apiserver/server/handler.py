@@ -21,6 +21,7 @@ from kube32_sim.apis.builtin import deprecation_warning
 from kube32_sim.apiserver.authentication import impersonation, openid
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
 from kube32_sim.apiserver.authorization import authorize, authorize_create_on_update, build_attributes
+from kube32_sim.apiserver.endpoints import board_requests
 from kube32_sim.apiserver.endpoints.aggregation import reject_aggregated
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, has_route
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
@@ -131,6 +132,8 @@ class ApiHandler:
             except web.HTTPRequestEntityTooLarge:
                 response = self._error_response(body_too_large(self._max_body_bytes), accept)
             if type(response) is web.Response:
+                if "Warning" in response.headers:
+                    board_requests.limit_warnings(request, response)
                 await encode_response(request, response)
         except (ConnectionError, asyncio.CancelledError):
             raise

@@ -19,9 +19,9 @@ from kube32_sim.features.replay.buffer import RecordingBuffer
 async def record(
     buffer: RecordingBuffer, context: RequestContext, code: int, response: object, now: float, revision: int
 ) -> None:
-    """Record a completed write, unless it targets `sim.kube32.io` or a resource that is not stored."""
+    """Record a completed write, unless it targets `sim.kube32.io` or data that is not stored."""
     info = context.info
-    if info.verb not in METHODS or info.group == GROUP or not context.resource_type.stored:
+    if info.verb not in METHODS or info.group == GROUP or not context.resource_type.stored or info.subresource == "log":
         return
     body, content_type = await _read_body(context)
     buffer.record(

@@ -14,6 +14,7 @@ PODS = "/api/v1/namespaces/default/pods"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 MODULE = {"kube32.io/wasm-base64": "AGFzbQEAAAAA" + "A" * 300_000}
+BURSTABLE = {"requests": {"esp32.io/psram": "1Mi"}, "limits": {"esp32.io/psram": "2Mi"}}
 CARD = {"name": "card", "kube32.io/sd": {"claim": "diary"}}
 
 
@@ -27,6 +28,7 @@ async def lenient():
     ("fields", "upstream_code"),
     [
         pytest.param({"requests": {"esp32.io/gpio": "1", "hardware.kube32.io/ipc": "1"}}, 422, id="requests only"),
+        pytest.param({"spec": {"containers": [container(resources=BURSTABLE)]}}, 422, id="limit above request"),
         pytest.param({"spec": {"volumes": [CARD]}}, 400, id="SD volume"),
         pytest.param({"annotations": {**MODULE, LAST_APPLIED: json.dumps(MODULE)}}, 422, id="large module"),
         pytest.param({"requests": {"memory": "64KB"}}, 400, id="unknown suffix"),
@@ -46,7 +48,7 @@ async def test_only_kube32_accepts_its_extensions_in_pods_and_templates(lenient,
     assert patched.status == 200
     await lenient("POST", "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance", {"spec": {"duration": "2s"}})
     pods = (await lenient("GET", PODS)).json()["items"]
-    assert [CARD in item["spec"].get("volumes", ()) for item in pods] == ["spec" in fields] * 2
+    assert [CARD in item["spec"].get("volumes", ()) for item in pods] == ["volumes" in template["spec"]] * 2
 
 
 async def test_leniency_does_not_extend_to_similar_mistakes(lenient):

@@ -12,6 +12,7 @@ from kube32_sim.client import NODES, PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.features.preview.placements import PreviewError
 from kube32_sim.features.preview.state import read_cluster, read_file
+from kube32_sim.features.preview.workloads import expand_manifests
 from tests.support import objects
 
 
@@ -36,12 +37,19 @@ def test_namespace_is_defaulted_and_quantities_are_normalized(tmp_path: Path) ->
     assert state.warnings == []
 
 
+def test_unknown_suffix_in_state_is_an_error_only_upstream(tmp_path: Path) -> None:
+    state = read_file(write_state(tmp_path, node(status={"allocatable": {"memory": "1Mb"}})))
+    assert state.nodes[0]["status"]["allocatable"] == {"memory": "0"}
+    with pytest.raises(PreviewError, match=r'document 1 .*status\.allocatable\.memory: quantity "1Mb"'):
+        expand_manifests([], state, upstream=True)
+
+
 @pytest.mark.parametrize(
     ("invalid", "expected"),
     [
         (node(status="text"), "json: cannot unmarshal string into Go struct field Node.status"),
         ({**node(), "metadata": {"name": "n1", "labels": ["a"]}}, "cannot unmarshal array into Go struct field"),
-        (node(status={"allocatable": {"memory": "1Mb"}}), "quantities must match the regular expression"),
+        (node(status={"allocatable": {"memory": "lots"}}), "quantities must match the regular expression"),
         ({**node(), "metadata": {"name": "my node"}}, 'metadata.name: Invalid value: "my node"'),
         ({**node(), "apiVersion": "v2"}, 'no matches for kind "Node" in version "v2"'),
         (

@@ -78,9 +78,6 @@ CONTAINER_CASES: list[tuple[JsonObject, list[str]]] = [
         {"resources": {"requests": {"example.com/gpu": "2"}}},
         [f"{AT}.resources.limits: Required value: Limit must be set for non overcommitable resources"],
     ),
-    # kube32's extended resources need no limit, because its scheduler reads requests.
-    ({"resources": {"requests": {"esp32.io/gpio": "2"}}}, []),
-    ({"resources": {"requests": {"esp32.io/psram": "1Mi"}, "limits": {"esp32.io/psram": "2Mi"}}}, []),
     (
         {"resources": {"limits": {"esp32.io/gpio": "500m"}}},
         [

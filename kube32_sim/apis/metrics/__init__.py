@@ -1,0 +1,75 @@
+"""Define the resource types, schemas and table columns of the Metrics API (`metrics.k8s.io`)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import reduce
+
+from kube32_sim.apimachinery import quantity, schema
+from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.strategy import Strategy
+from kube32_sim.apimachinery.tables import Cell
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.printers.helpers import NAME, build_table, string_column
+from kube32_sim.apis.sim.schema_helpers import META, object_schema, reference, string
+
+GROUP, VERSION = "metrics.k8s.io", "v1beta1"
+_PREFIX = "io.k8s.metrics.pkg.apis.metrics.v1beta1"
+
+
+def _print_metrics(obj: JsonObject) -> Sequence[Cell]:
+    def total(resource: str) -> str:
+        amounts = (quantity.parse(part["usage"].get(resource, "0")) for part in obj.get("containers", [obj]))
+        return reduce(quantity.add, amounts, quantity.parse("0")).text
+
+    return name_of(obj), total("cpu"), total("memory"), obj["window"]
+
+
+def _build_type(kind: str, plural: str, *, namespaced: bool) -> ResourceType:
+    columns = build_table(
+        _print_metrics,
+        NAME,
+        string_column("CPU", "CPU usage."),
+        string_column("Memory", "Memory usage."),
+        string_column("Window", "The duration of the measurement."),
+    )
+    key, verbs = f"{_PREFIX}.{kind}", ("get", "list")
+    return ResourceType(
+        GROUP, VERSION, kind, plural, "", namespaced, key, verbs=verbs, strategy=Strategy(), columns=columns
+    )
+
+
+NODE_METRICS = _build_type("NodeMetrics", "nodes", namespaced=False)
+POD_METRICS = _build_type("PodMetrics", "pods", namespaced=True)
+
+
+def _definitions() -> dict[str, JsonObject]:
+    def array(name: str) -> JsonObject:
+        return {"description": f"A list of {name}.", "items": {"$ref": f"#/$defs/{_PREFIX}.{name}"}, "type": "array"}
+
+    amount = {"$ref": "#/$defs/io.k8s.apimachinery.pkg.api.resource.Quantity"}
+    usage = {"additionalProperties": amount, "description": "Usage by resource name.", "type": "object"}
+    type_meta = {"apiVersion": string("API group and version of the object."), "kind": string("Kind of the object.")}
+    list_meta = reference(f"{META}.ListMeta", "Standard list metadata.")
+    sample = {
+        "metadata": reference(f"{META}.ObjectMeta", "Standard metadata."),
+        "timestamp": reference(f"{META}.Time", "The end of the measurement."),
+        "window": string("The duration of the measurement."),
+    }
+    container = object_schema("Resource usage of a container.", {"name": string("Container name."), "usage": usage})
+    definitions = {f"{_PREFIX}.ContainerMetrics": container}
+    for kind, subject, fields in (
+        ("NodeMetrics", "a node", {**sample, "usage": usage}),
+        ("PodMetrics", "a pod", {**sample, "containers": array("ContainerMetrics")}),
+        ("NodeMetricsList", "nodes", {"metadata": list_meta, "items": array("NodeMetrics")}),
+        ("PodMetricsList", "pods", {"metadata": list_meta, "items": array("PodMetrics")}),
+    ):
+        definitions[f"{_PREFIX}.{kind}"] = {
+            **object_schema(f"Resource usage of {subject}.", type_meta | fields),
+            "x-kubernetes-group-version-kind": [{"group": GROUP, "kind": kind, "version": VERSION}],
+        }
+    return definitions
+
+
+schema.register(_definitions)

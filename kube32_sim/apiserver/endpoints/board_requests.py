@@ -1,0 +1,138 @@
+"""Handle the requests of kube32's kubelet that Kubernetes rejects or interprets differently.
+
+Only resource types with `lenient` or `upload_subresource` get here. Writes still pass admission and validation.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from copy import deepcopy
+from dataclasses import replace
+
+import orjson
+from aiohttp import web
+
+from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.authorization import Attributes
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import rfc3339_micro
+from kube32_sim.apiserver.authorization import authorize
+from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
+from kube32_sim.apiserver.endpoints.responses import build_response
+from kube32_sim.apiserver.registry.identity import is_board_lease
+from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteResult
+from kube32_sim.apiserver.registry.registry import Registry
+
+MAX_UPLOAD_BYTES = 512 * 1024
+_USER_AGENT = "kubelet/v1.33.0"
+_MAX_WARNING_BYTES = 512  # half of the buffer into which a board reads the response head
+_JSON_PATCH_TARGETS = frozenset((("Node", ""), ("Node", "status"), ("Pod", "status")))
+
+
+def patch_content_type(context: RequestContext) -> str:
+    """Return the media type of a PATCH. Boards send their merge patches as `application/json`."""
+    content_type, resource_type = context.request.headers.get("Content-Type", ""), context.resource_type
+    from_board = resource_type.lenient and (resource_type.kind, context.info.subresource) in _JSON_PATCH_TARGETS
+    if from_board and content_type.partition(";")[0].strip() == "application/json":
+        return "application/merge-patch+json"
+    return content_type
+
+
+def route_patch(registry: Registry, request: WriteRequest, data: bytes) -> WriteRequest:
+    """Let a patch of a Node write the status that it contains, which requires access to `nodes/status`."""
+    if request.resource_type.kind != "Node" or request.subresource:
+        return request
+    try:
+        patch = orjson.loads(data)
+    except orjson.JSONDecodeError:
+        return request  # The patcher reports the error.
+    if not isinstance(patch, dict) or not patch.get("status"):
+        return request
+    authorize(registry.authorizer, request.user, _attributes(request, "patch", "status"))
+    return request._replace(subresource="status") if len(patch) == 1 else request._replace(with_status=True)
+
+
+async def update(registry: Registry, request: WriteRequest, obj: JsonObject) -> WriteResult:
+    """Replace an object, timestamping a node's Lease and storing a Node's status if the user may write it."""
+    if is_board_lease(request):
+        _default_renew_time(registry, obj)
+        return replace(await registry.update(request, obj), created=False)
+    if request.resource_type.kind == "Node" and obj["status"].keys() & {"conditions", "capacity", "allocatable"}:
+        decision = registry.authorizer.decide(request.user, _attributes(request, "update", "status"))
+        request = request._replace(
+            with_status=decision.allowed and obj["status"] != registry.get(request).object()["status"]
+        )
+    return await registry.update(request, obj)
+
+
+async def create(registry: Registry, request: WriteRequest, obj: JsonObject) -> WriteResult:
+    """Create an object, naming an unnamed Event and replacing a node's existing Lease."""
+    metadata = obj["metadata"]
+    if request.resource_type.kind == "Event" and not metadata.get("name") and not metadata.get("generateName"):
+        return await _record_event(registry, request, obj)
+    if is_board_lease(request):
+        _default_renew_time(registry, obj)
+        named = request._replace(name=metadata.get("name", ""))
+        if registry.store.get(request.resource_type.group_resource, named.key) is not None:
+            authorize(registry.authorizer, request.user, _attributes(named, "update"))
+            return replace(await registry.update(named, obj), created=True)
+    return await registry.create(request, obj)
+
+
+def _default_renew_time(registry: Registry, lease: JsonObject) -> None:
+    lease["spec"].setdefault("renewTime", rfc3339_micro(registry.clock.now()))
+
+
+def _attributes(request: WriteRequest, verb: str, subresource: str = "") -> Attributes:
+    target = request.resource_type
+    return Attributes(verb, target.group, target.version, target.plural, subresource, request.namespace, request.name)
+
+
+async def _record_event(registry: Registry, request: WriteRequest, event: JsonObject) -> WriteResult:
+    """Create an Event or count its repetition. The name is a digest, so that every replica finds the same Event."""
+    involved, now = event["involvedObject"], registry.clock.timestamp()
+    if not involved.get("name"):
+        raise errors.invalid("", "Event", "", [errors.required("involvedObject.name", "or set metadata.name")])
+    component = event.get("reportingComponent") or event.get("source", {}).get("component")
+    identity = (involved.get("kind"), involved["name"], event.get("reason"), event.get("message"), component)
+    name = f"{involved['name'][:236]}.{hashlib.sha256(orjson.dumps(identity)).hexdigest()[:16]}"
+    event["metadata"]["name"] = name
+    event.setdefault("type", "Normal")
+    event |= {"count": 1, "firstTimestamp": now, "lastTimestamp": now}
+    try:
+        return await registry.create(request, event)
+    except errors.ApiError as error:
+        if error.reason != "AlreadyExists":
+            raise
+
+    def count(old: JsonObject) -> JsonObject:
+        total = min(old.get("count", 1) + 1, 2**31 - 1)
+        return deepcopy(old) | {"count": total, "lastTimestamp": now, "involvedObject": involved}
+
+    return replace(await registry.patch(request._replace(name=name), count), created=True)
+
+
+async def upload(registry: Registry, context: RequestContext) -> web.Response:
+    """Store the log lines of a pod or the metrics of a node."""
+    if "dryRun" in context.query:
+        raise errors.bad_request("dryRun is not supported for uploads")
+    data = await read_body(context.request)
+    if len(data) > MAX_UPLOAD_BYTES:
+        raise errors.too_large(f"Request entity too large: limit is {MAX_UPLOAD_BYTES} for log and metrics uploads")
+    response: JsonObject = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success"}
+    if context.info.subresource:
+        response = registry.logs.upload(registry.get(context.to_write_request()).object(), data, registry.clock.now())
+    elif registry.metrics is not None:
+        registry.metrics.upload(context.info.name, data)
+    return build_response(orjson.dumps(response))
+
+
+def limit_warnings(request: web.BaseRequest, response: web.StreamResponse) -> None:
+    """Drop the Warning headers that would make a board treat the response as a failure."""
+    if request.headers.get("User-Agent") != _USER_AGENT:
+        return
+    size = 0
+    for text in response.headers.popall("Warning"):
+        size += len(f"Warning: {text}\r\n".encode())
+        if size <= _MAX_WARNING_BYTES:
+            response.headers.add("Warning", text)

@@ -1,0 +1,108 @@
+"""Hold the logs that kube32 kubelets upload. They are in memory only, like those of a board without storage."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apiserver.registry.uploads import UploadReader, put_newest
+
+MAX_RUN_BYTES = 16 * 1024
+MAX_RUN_LINES = 1024
+MAX_PODS = 512
+_MAX_UNIX_MS = 253_402_300_799_999  # the end of the year 9999
+
+
+class LogLine(NamedTuple):
+    """A line including its newline. `time` is for `--since`, and `stamp` is the prefix for `--timestamps`."""
+
+    text: bytes
+    time: float
+    stamp: str
+
+
+class _Record(NamedTuple):
+    epoch: int
+    sequence: int
+    restarts: int
+    line: LogLine
+
+
+def _parse_record(data: bytes, number: int, now: float) -> _Record:
+    reader = UploadReader.parse(data, f"log line {number}")
+    text = reader.string("m").encode()[1 - MAX_RUN_BYTES :] + b"\n"
+    unix_ms, uptime_ms = reader.integer("t", 0, _MAX_UNIX_MS), reader.integer("u", 0)
+    if unix_ms:
+        line = LogLine(text, unix_ms / 1000, f"{rfc3339(unix_ms // 1000)[:-1]}.{unix_ms % 1000:03}Z")
+    else:  # The board has no clock.
+        line = LogLine(text, now, f"+{uptime_ms / 1000:.3f}s")
+    return _Record(reader.integer("epoch", maximum=2**64 - 1), reader.integer("seq"), reader.integer("r", 0), line)
+
+
+class LogBuffer:
+    """The most recent lines of one container run."""
+
+    def __init__(self) -> None:
+        self.lines: deque[LogLine] = deque()
+        self._size = 0
+
+    def append(self, line: LogLine) -> None:
+        self.lines.append(line)
+        self._size += len(line.text)
+        while self._size > MAX_RUN_BYTES or len(self.lines) > MAX_RUN_LINES:
+            self._size -= len(self.lines.popleft().text)
+
+
+class PodLog:
+    """The current and the previous run of a pod's first container, which is the only one that a board runs."""
+
+    def __init__(self, epoch: int, restarts: int) -> None:
+        self.current, self.previous = LogBuffer(), LogBuffer()
+        self._epoch, self._restarts, self._sequence = epoch, restarts, -1
+
+    def add(self, record: _Record) -> bool:
+        """Add a record, or return False if it is a retransmission."""
+        rebooted = record.epoch != self._epoch
+        if not rebooted and record.sequence <= self._sequence:
+            return False
+        if rebooted or record.restarts > self._restarts:
+            self.previous, self.current = self.current, LogBuffer()
+            self._epoch, self._restarts = record.epoch, record.restarts
+        self._sequence = record.sequence
+        (self.previous if record.restarts < self._restarts else self.current).append(record.line)
+        return True
+
+
+class LogStore:
+    """Uploaded logs by pod.
+
+    Attributes:
+        followers: Callbacks that receive the pod's UID, the container name and the new lines of every upload.
+    """
+
+    def __init__(self) -> None:
+        self._logs: dict[tuple[str, str], PodLog] = {}
+        self.followers: set[Callable[[str, str, Sequence[LogLine]], None]] = set()
+
+    def get(self, pod: JsonObject, container: str) -> PodLog | None:
+        return self._logs.get(_key(pod)) if container == pod["spec"]["containers"][0]["name"] else None
+
+    def upload(self, pod: JsonObject, data: bytes, now: float) -> JsonObject:
+        """Store one JSON record per line and return the counts. If any line is malformed, store none."""
+        records = [_parse_record(line, number, now) for number, line in enumerate(data.split(b"\n"), 1) if line.strip()]
+        lines = []
+        if records:
+            log = self._logs.get(_key(pod)) or PodLog(records[0].epoch, records[0].restarts)
+            put_newest(self._logs, _key(pod), log, MAX_PODS)
+            lines = [record.line for record in records if log.add(record)]
+            for follower in self.followers:
+                follower(pod["metadata"]["uid"], pod["spec"]["containers"][0]["name"], lines)
+        return {"received": len(records), "accepted": len(lines)}
+
+
+def _key(pod: JsonObject) -> tuple[str, str]:
+    """Return the key of a pod's log. It includes the node because an evicted pod is rebound under the same UID."""
+    return pod["metadata"]["uid"], pod["spec"].get("nodeName", "")

@@ -1,0 +1,96 @@
+"""Serve the Metrics API from the samples that boards upload and from the usage of simulated nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import NamedTuple
+
+from kube32_sim.apimachinery import gotime
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apiserver.registry.uploads import UploadReader, put_newest
+from kube32_sim.storage.interface import Store
+
+NODES, PODS = ("", "nodes"), ("", "pods")
+SAMPLE_TTL = 30.0
+MAX_SAMPLES = {NODES: 10_000, PODS: 32}
+_SIMULATED_WINDOW = "5.000s"
+_MAX_WINDOW_MS = (2**63 - 1) // 10**6  # the longest duration that Go clients can parse
+_UPLOAD_FIELDS = {"cpu_nanocores": "cpu", "memory_bytes": "memory", "psram_bytes": "esp32.io/psram"}
+
+Usage = Mapping[str, int]  # nanocores or bytes by resource name
+UsageSource = Callable[[Store, GroupResource, JsonObject], Mapping[str, Usage]]
+"""Returns the simulated usage of a pod by container name, or of a node by its name. Empty if there is none."""
+
+
+class _Sample(NamedTuple):
+    """An uploaded measurement. `uid` is empty if the node or pod did not exist at the time."""
+
+    uid: str
+    expires: float
+    fields: JsonObject
+
+
+class ResourceMetrics:
+    """The source of NodeMetrics and PodMetrics. An uploaded sample takes precedence over simulated usage."""
+
+    def __init__(self, store: Store, clock: Clock, simulate: UsageSource) -> None:
+        self._store, self._clock, self._simulate = store, clock, simulate
+        self._samples: dict[GroupResource, dict[str, _Sample]] = {NODES: {}, PODS: {}}
+
+    def upload(self, node: str, data: bytes) -> None:
+        """Store the samples of a node and its pods. If any field is malformed, raise a 400 and store nothing."""
+        reader = UploadReader.parse(data, "metrics upload")
+        if reader.name("node") != node:
+            raise reader.error("node", f"must match the name in the URL ({node})")
+        try:
+            timestamp = gotime.canonicalize(reader.string("timestamp", "") or self._clock.timestamp())
+        except gotime.TimeError:
+            raise reader.error("timestamp", "must be an RFC 3339 time") from None
+        period = {"timestamp": timestamp, "window": f"{reader.integer('window_ms', 0, _MAX_WINDOW_MS) / 1000:.3f}s"}
+        samples = [(NODES, node, {node: _read_usage(reader.child("usage"))})]
+        for pod in reader.children("pods"):
+            name = pod.name("name")
+            containers = {item.name("name", name): _read_usage(item) for item in pod.children("containers")}
+            samples.append((PODS, f"{pod.name('namespace', 'default')}/{name}", containers))
+        for resource, key, usage in samples:
+            stored = self._store.get(resource, key)
+            if stored is None or stored.object()["spec"].get("nodeName", node) == node:  # not another node's pod
+                fields = period | _usage_fields(resource, usage)
+                sample = _Sample(stored.uid if stored else "", self._clock.monotonic() + SAMPLE_TTL, fields)
+                put_newest(self._samples[resource], key, sample, MAX_SAMPLES[resource])
+
+    def list(self, resource: GroupResource, namespace: str, name: str) -> Iterator[JsonObject]:
+        """Yield the metrics of nodes or pods in key order. The caller must still filter by namespace and name."""
+        samples, now = self._samples[resource], self._clock.timestamp()
+        existing = (stored.key for stored in self._store.list(resource, namespace) if name in ("", stored.name))
+        for key in sorted({*samples, *existing}):
+            stored, sample = self._store.get(resource, key), samples.get(key)
+            if sample and sample.expires >= self._clock.monotonic() and sample.uid in ("", stored and stored.uid):
+                fields = sample.fields
+            elif stored and (usage := self._simulate(self._store, resource, stored.object())):
+                fields = {"timestamp": now, "window": _SIMULATED_WINDOW, **_usage_fields(resource, usage)}
+            else:
+                continue
+            metadata: JsonObject = dict(zip(("name", "namespace"), reversed(key.split("/")), strict=False))
+            if stored and stored.labels:
+                metadata["labels"] = dict(stored.labels)
+            yield {"metadata": {**metadata, "creationTimestamp": now}, **fields}
+
+
+def _read_usage(reader: UploadReader) -> Usage:
+    return {name: reader.integer(field) for field, name in _UPLOAD_FIELDS.items() if field in reader.fields}
+
+
+def _usage_fields(resource: GroupResource, usage: Mapping[str, Usage]) -> JsonObject:
+    parts = [
+        {"name": name, "usage": {key: _format_amount(key, amount) for key, amount in amounts.items()}}
+        for name, amounts in usage.items()
+    ]
+    return {"containers": parts} if resource == PODS else {"usage": parts[0]["usage"]}
+
+
+def _format_amount(resource: str, amount: int) -> str:
+    if resource == "cpu":
+        return f"{amount}n"
+    return f"{amount // 1024}Ki" if amount and not amount % 1024 else str(amount)

@@ -1,0 +1,67 @@
+"""Parse the JSON that kube32's kubelet uploads, which is not in the format of API objects."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import orjson
+
+from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
+
+
+class UploadReader:
+    """Typed access to the fields of a JSON object. A wrong or missing value raises a 400 that names the field."""
+
+    def __init__(self, value: Any, source: str, path: str = "") -> None:
+        self._source, self._prefix = source, f"{path}." if path else ""
+        if not isinstance(value, dict):
+            raise errors.bad_request(": ".join(filter(None, (source, path, "must be a JSON object"))))
+        self.fields: dict[str, Any] = value
+
+    @classmethod
+    def parse(cls, data: bytes, source: str) -> UploadReader:
+        """Parse a document. Invalid UTF-8 is replaced, because a board sends its pods' output unchecked."""
+        try:
+            return cls(orjson.loads(data.decode(errors="replace")), source)
+        except orjson.JSONDecodeError as error:
+            raise errors.bad_request(f"{source}: invalid JSON: {error.msg}") from None
+
+    def error(self, field: str, reason: str) -> errors.ApiError:
+        missing = "" if field in self.fields else "is required and "
+        return errors.bad_request(f'{self._source}: field "{self._prefix}{field}" {missing}{reason}')
+
+    def integer(self, field: str, default: int | None = None, maximum: int = 2**63 - 1) -> int:
+        value = self.fields.get(field, default)
+        if type(value) is not int or not 0 <= value <= maximum:
+            raise self.error(field, f"must be an integer between 0 and {maximum}")
+        return value
+
+    def string(self, field: str, default: str | None = None) -> str:
+        value = self.fields.get(field, default)
+        if not isinstance(value, str):
+            raise self.error(field, "must be a string")
+        return value
+
+    def name(self, field: str, default: str | None = None) -> str:
+        value = self.string(field, default)
+        if validate_dns1123_subdomain(value):
+            raise self.error(field, "must be a lowercase RFC 1123 subdomain")
+        return value
+
+    def child(self, field: str) -> UploadReader:
+        return UploadReader(self.fields.get(field, {}), self._source, self._prefix + field)
+
+    def children(self, field: str) -> list[UploadReader]:
+        items = self.fields.get(field, [])
+        if not isinstance(items, list):
+            raise self.error(field, "must be an array")
+        return [UploadReader(item, self._source, f"{self._prefix}{field}[{index}]") for index, item in enumerate(items)]
+
+
+def put_newest(entries: dict[Any, Any], key: object, value: object, limit: int) -> None:
+    """Store an entry, and drop the least recently stored one if there are more than `limit`."""
+    entries.pop(key, None)
+    entries[key] = value
+    if len(entries) > limit:
+        del entries[next(iter(entries))]

@@ -1,0 +1,61 @@
+"""Derive the resource usage of simulated nodes and their pods from requests and annotations."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.meta import annotations_of, conditions_of, name_of
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apis.core.node_state import simulated_node_type
+from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE, RUNS_AS, is_usage
+from kube32_sim.storage.interface import Store
+
+_NODES, _PODS = ("", "nodes"), ("", "pods")
+_ANNOTATIONS = {"cpu": CPU_USAGE, "memory": MEMORY_USAGE}
+
+
+def simulate_usage(store: Store, resource: GroupResource, obj: JsonObject) -> dict[str, dict[str, int]]:
+    """Return the nanocores and bytes that a node, or each running container of a pod, uses.
+
+    The result is empty unless the node is simulated and Ready.
+    """
+    if resource == _PODS:
+        node = store.get(_NODES, obj["spec"].get("nodeName", ""))
+        return _pod_usage(obj) if node is not None and _is_reporting(node.object()) else {}
+    if not _is_reporting(obj):
+        return {}
+    pods = store.by_field(_PODS, "spec.nodeName", name_of(obj))
+    containers = [usage for pod in pods for usage in _pod_usage(pod.object()).values()]
+    return {name_of(obj): {name: sum(usage[name] for usage in containers) for name in _ANNOTATIONS} | _overrides(obj)}
+
+
+def _is_reporting(node: JsonObject) -> bool:
+    ready = any(item["type"] == "Ready" and item["status"] == "True" for item in conditions_of(node))
+    return ready and bool(simulated_node_type(node) or RUNS_AS in annotations_of(node))
+
+
+def _pod_usage(pod: JsonObject) -> dict[str, dict[str, int]]:
+    spec, status = pod["spec"], pod.get("status") or {}
+    statuses = (*status.get("containerStatuses", ()), *status.get("initContainerStatuses", ()))
+    running = {item["name"] for item in statuses if "running" in item.get("state", ())}
+    containers, overrides = {}, _overrides(pod)
+    for container in (*spec["containers"], *spec.get("initContainers", ())):
+        if container["name"] in running:
+            resources = container.get("resources", {})
+            amounts = resources.get("limits", {}) | resources.get("requests", {})
+            usage = {name: _parse(name, amounts.get(name, "0")) for name in _ANNOTATIONS}
+            if psram := amounts.get("esp32.io/psram") or amounts.get("esp.io/psram"):
+                usage["esp32.io/psram"] = quantity.value(psram)
+            containers[container["name"]] = usage | overrides
+            overrides = dict.fromkeys(overrides, 0)  # An annotation sets the pod's total.
+    return containers
+
+
+def _overrides(obj: JsonObject) -> dict[str, int]:
+    values = annotations_of(obj)
+    return {
+        name: _parse(name, values[key]) for name, key in _ANNOTATIONS.items() if key in values and is_usage(values[key])
+    }
+
+
+def _parse(resource: str, text: str) -> int:
+    return quantity.parse(text).nanos if resource == "cpu" else quantity.value(text)

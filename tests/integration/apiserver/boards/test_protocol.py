@@ -1,0 +1,137 @@
+"""Tests for the requests of kube32's kubelet."""
+
+import re
+
+import pytest
+
+from kube32_sim.client import PODS, Resource
+from tests.support.board import METRICS, NODE, POD, REGISTRATION, RESOURCES, log_line, pod_status
+from tests.support.objects import pod
+
+LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+EVENTS = "/api/v1/namespaces/default/events"
+LEASE = {"metadata": {"name": "n"}, "spec": {"holderIdentity": "n", "leaseDurationSeconds": 15}}
+HEARTBEAT = {"status": {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": {"memory": "60Ki"}}}
+EVENT = {
+    "metadata": {"namespace": "default"},
+    "involvedObject": {"kind": "Pod", "namespace": "default", "name": "p", "apiVersion": "v1"},
+    "reason": "Started",
+    "message": "Started container c",
+    "reportingComponent": "kubelet",
+    "source": {"component": "kubelet", "host": "n"},
+}
+# purpose: method, path, body, part of the response, status in kube32, status in Kubernetes
+REQUESTS = {
+    "register": ("POST", "/api/v1/nodes", REGISTRATION | {"metadata": {"name": "m"}}, b'"Port":7000', 201, 201),
+    "register again": ("POST", "/api/v1/nodes", REGISTRATION, b"AlreadyExists", 409, 409),
+    "refresh": ("PATCH", NODE, REGISTRATION, b"KubeletNotReady", 200, 415),
+    "first lease": ("PUT", f"{LEASES}/m", LEASE | {"metadata": {"name": "m"}}, b'"renewTime":"', 200, 201),
+    "repost lease": ("POST", LEASES, LEASE, b'"renewTime":"', 201, 409),
+    "renew": ("PUT", f"{LEASES}/n", LEASE, b'"renewTime":"', 200, 422),
+    "heartbeat": ("PATCH", NODE, HEARTBEAT, b'"memory":"60Ki"', 200, 415),
+    "I2C labels": ("PATCH", NODE, {"metadata": {"labels": {"i2c.kube32.io/0x77": "bus-0"}}}, b"bus-0", 200, 415),
+    "read node": ("GET", NODE, b"", b'"kube32.io/board":"cardputer"', 200, 200),
+    "sync": ("GET", "/api/v1/pods?fieldSelector=spec.nodeName%3Dn&inlineImages=omit", b"", b'"name":"p"', 200, 200),
+    "read pod": ("GET", POD, b"", b'"nodeName":"n"', 200, 200),
+    "services": ("GET", "/api/v1/services", b"", b'"items":[', 200, 200),
+    "endpoints": ("GET", "/api/v1/endpoints", b"", b'"items":[', 200, 200),
+    "policies": ("GET", "/apis/networking.k8s.io/v1/networkpolicies", b"", b'"items":[', 200, 200),
+    "pod status": ("PATCH", f"{POD}/status", pod_status(), b'"phase":"Running"', 200, 415),
+    "event": ("POST", EVENTS, EVENT, b'"count":1', 201, 422),
+    "logs": ("POST", f"{POD}/log", log_line(1, "on"), b'"accepted":1', 200, 405),
+    "metrics": ("POST", f"{METRICS}/nodes/n", {"node": "n"}, b"Success", 200, 405),
+    "finish deletion": ("DELETE", f"{POD}?gracePeriodSeconds=0", b"", b'"name":"p"', 200, 200),
+}
+
+
+@pytest.mark.parametrize("purpose", REQUESTS)
+async def test_board_request_gets_the_kube32_response(send, purpose):
+    method, path, body, part, code, _ = REQUESTS[purpose]
+    await send("POST", LEASES, LEASE)
+    response = await send(method, path, body)
+    assert (response.status, part in response.body) == (code, True), response.body
+    assert method == "GET" or not response.header("warning")
+
+
+@pytest.mark.parametrize("options", [{"profile": "kubernetes"}, {"strict": True}], ids=["kubernetes", "strict"])
+async def test_board_requests_follow_the_profile(send, options):
+    await send("POST", LEASES, LEASE)
+    for purpose, (method, path, body, _, code, upstream_code) in REQUESTS.items():
+        assert (await send(method, path, body)).status == (code if "strict" in options else upstream_code), purpose
+
+
+async def test_other_resources_follow_upstream(send):
+    leases = LEASES.replace("kube-node-lease", "default")
+    assert "renewTime" not in (await send("POST", leases, LEASE)).json()["spec"]
+    assert (await send("POST", leases, LEASE)).status == 409
+    assert (await send("PUT", f"{leases}/n", LEASE)).status == 422
+    assert (await send("PATCH", f"{leases}/n", {})).status == 415
+    patched = await send("PATCH", POD, pod_status(), Content_Type="application/merge-patch+json")
+    assert patched.json()["status"]["phase"] == "Pending"
+
+
+async def test_board_without_a_clock_is_ready_while_it_renews_its_lease(cluster, send):
+    status = (await send("PATCH", NODE, HEARTBEAT)).json()["status"]
+    assert status["allocatable"] == RESOURCES | {"memory": "60Ki"}
+    for _ in range(8):
+        await send("PUT", f"{LEASES}/n", LEASE)
+        await cluster.advance("5s")
+    assert (await cluster.client.create(PODS, "default", pod("q")))["spec"]["nodeName"] == "n"
+    await cluster.advance("15s")
+    assert (await send("GET", NODE)).json()["status"]["conditions"][0]["status"] == "Unknown"
+    await cluster.advance("330s")
+    assert "nodeName" not in (await cluster.client.get(PODS, "default", "q"))["spec"]
+
+
+@pytest.mark.parametrize("method", ["PATCH", "PUT"])
+async def test_whole_node_is_written_atomically(send, method):
+    node = REGISTRATION | {"spec": {"unschedulable": True}}
+    assert (await send(method, NODE, node | {"status": {"capacity": {"cpu": "-1"}}})).status == 422
+    assert "unschedulable" not in (await send("GET", NODE)).json()["spec"]
+    written = (await send(method, NODE, node | HEARTBEAT)).json()
+    assert (written["spec"]["unschedulable"], written["status"]["allocatable"]["memory"]) == (True, "60Ki")
+
+
+async def test_repeated_event_is_counted(cluster, send):
+    first = (await send("POST", EVENTS, EVENT)).json()
+    assert re.fullmatch(r"p\.[0-9a-f]+", first["metadata"]["name"])
+    await cluster.advance("2s")
+    response = await send("POST", EVENTS, EVENT)
+    second = response.json()
+    assert (response.status, second["count"], second["metadata"]["uid"]) == (201, 2, first["metadata"]["uid"])
+    assert first["lastTimestamp"] == second["firstTimestamp"] < second["lastTimestamp"]
+    for field in ("reason", "message", "reportingComponent"):
+        assert (await send("POST", EVENTS, EVENT | {field: "other"})).json()["count"] == 1
+    assert b"involvedObject.name" in (await send("POST", EVENTS, {"reason": "Started"})).body
+
+
+async def test_warnings_do_not_overflow_the_response_head(send):
+    response = await send("PATCH", NODE, {"status": {f"field{number}": 1 for number in range(60)}})
+    assert response.status == 200
+    assert 0 < len(response.headers["warning"]) < 60
+
+
+@pytest.mark.parametrize("options", [{"authorization_mode": "RBAC"}])
+@pytest.mark.parametrize(
+    ("purpose", "verb", "resource"),
+    [
+        ("logs", "create", "pods/log"),
+        ("metrics", "create", "nodes"),
+        ("heartbeat", "patch", "nodes/status"),
+        ("repost lease", "update", "leases"),
+    ],
+)
+async def test_board_request_requires_its_permission(cluster, send, purpose, verb, resource):
+    async def grant(name, verb, resource):
+        group, metadata = "rbac.authorization.k8s.io", {"metadata": {"name": name}}
+        role = {"rules": [{"apiGroups": ["*"], "verbs": [verb], "resources": [resource]}]}
+        binding = {"roleRef": {"kind": "ClusterRole", "name": name}, "subjects": [{"kind": "User", "name": "u"}]}
+        await cluster.client.create(Resource(group, "v1", "clusterroles"), "", metadata | role)
+        await cluster.client.create(Resource(group, "v1", "clusterrolebindings"), "", metadata | binding)
+
+    await send("POST", LEASES, LEASE)
+    for other_verb, other_resource in (("get", "*"), ("patch", "nodes"), ("create", "leases")):
+        await grant(other_verb, other_verb, other_resource)
+    assert (await send(*REQUESTS[purpose][:3], Impersonate_User="u")).status == 403
+    await grant("needed", verb, resource)
+    assert (await send(*REQUESTS[purpose][:3], Impersonate_User="u")).status < 300
