@@ -220,7 +220,7 @@ CONTROLLER_NAMES = (
 """Values of --controllers."""
 
 PROFILES = ("kube32", "kubernetes")
-SCHEDULER_PROFILES = ("kube32", "kestrel")  # values of --scheduler-profile
+SCHEDULER_PROFILES = ("kube32", "kestrel", "kubernetes")  # values of --scheduler-profile
 
 BOARDS = (
     *("generic", "cardputer", "atoms3-lite", "s31-coreboard"),
@@ -398,7 +398,7 @@ class ServeOptions:
     default_toleration_seconds: int = 300
     controllers: str = "*"
     scheduler_profile: str | None = None
-    """Scheduling rules: `kube32` or `kestrel`. Defaults to the scheduler of `profile`."""
+    """Scheduling rules: `kube32`, `kestrel` or `kubernetes`. Defaults to the scheduler of `profile`."""
     store: str = "memory"
     clock: str = "real"
     token_file: Path | None = None

@@ -1,6 +1,7 @@
 """Apply the scheduling framework's decisions: bind pods, evict victims and retry pending pods.
 
-The registry calls `bind_on_create` during a create request. Pods that remain pending are retried in queue order.
+Unless the plugin set is event-driven, the registry calls `bind_on_create` during a create request. Pending pods are
+tried in queue order.
 """
 
 from __future__ import annotations
@@ -28,15 +29,17 @@ from kube32_sim.client.runtime.controller import (
     object_reference,
 )
 from kube32_sim.scheduler.cache import PodInfo, needs_scheduling, pod_key, scheduled_condition
-from kube32_sim.scheduler.framework import Decision, Framework, PluginSet
+from kube32_sim.scheduler.framework import SELECTED_NODE, Decision, PluginSet
 
 COMPONENT = "default-scheduler"
 PREEMPTING = f"{COMPONENT}: preempting to accommodate a higher priority pod"
 FAST_RETRIES, MAX_BACKOFF = 30, 10.0
 """Retry an unschedulable pod every interval this many times, then at kube-scheduler's maximum backoff."""
+IDLE_RETRY_PERIOD = 300.0  # seconds until an event-driven scheduler retries a pod although nothing has changed
 RETRIES_PER_SECOND = 100  # limit across all unschedulable pods while nothing changes
 MAX_FAILURES_PER_PASS = 500  # reporting an unschedulable pod costs two writes
 BATCH_SIZE = 64  # pods to evaluate before yielding to the event loop
+CLAIMS, VOLUMES = Resource("", "v1", "persistentvolumeclaims"), Resource("", "v1", "persistentvolumes")
 
 Attempt = tuple[str, int | None]  # (pod UID, generation)
 
@@ -132,9 +135,11 @@ class Scheduler(SweepingController):
 
     def __init__(self, plugins: PluginSet, interval: float = 1.0) -> None:
         self.profile = plugins.name  # Metrics label.
-        self.framework = Framework(plugins)
+        self.framework = plugins.create_framework()
+        self.watches += tuple(Resource(group, "v1", plural) for group, plural in plugins.model.related_kinds)
         self.cache = self.framework.cache
         self._interval = interval
+        self._retry_interval = IDLE_RETRY_PERIOD if plugins.event_driven else interval
         self._attempt_counts: dict[Attempt, int] = {}
         self._last_sweep_position = -1
         self._last_reported: tuple[int, str, int] | tuple[()] = ()
@@ -224,19 +229,30 @@ class Scheduler(SweepingController):
             return ReconcileResult()
         decision = self.framework.schedule(record)
         if decision.node is not None:
-            return ReconcileResult(bind_actions(pod, decision.node, decision.placement(self.framework.runner_up())))
+            bind = bind_actions(pod, decision.node, decision.placement(self.framework.runner_up()))
+            return ReconcileResult((*self._reserve_volumes(namespace, decision), *bind))
         tries = self._attempt_counts[record.attempt] = self._attempt_counts.get(record.attempt, 0) + 1
-        requeue_at = now + retry_period(tries, len(self.cache.waiting), self._interval)
+        requeue_at = now + retry_period(tries, len(self.cache.waiting), self._retry_interval)
         if self._has_backlog and record.order == self._last_reported:
             requeue_at = now + self._interval
         return ReconcileResult(self._handle_failure(pod, decision, lister, rfc3339(now)), requeue_at)
 
+    def _reserve_volumes(self, namespace: str, decision: Decision) -> Iterator[Action]:
+        """Reserve a volume for each unbound claim, or request one on the selected node."""
+        for name, volume in decision.volumes:
+            if volume:
+                claim = self.cache.objects("PersistentVolumeClaim", namespace)[name]
+                spec = {"claimRef": object_reference("v1", "PersistentVolumeClaim", claim)}
+                yield Patch(VOLUMES, "", volume, {"spec": spec})
+            else:
+                yield Patch(CLAIMS, namespace, name, {"metadata": {"annotations": {SELECTED_NODE: decision.node}}})
+
     def _handle_failure(self, pod: JsonObject, decision: Decision, lister: Lister, now: str) -> tuple[Action, ...]:
         """Mark a pod as unschedulable, update its nomination and evict its victims."""
-        if not self.framework.plugins.post_filters:
+        if not self.cache.model.policy.preemption:
             return unschedulable_actions(pod, decision.message, now)
         actions = list(_nominate(pod, decision, now))
-        for key in decision.victims:
+        for key in decision.victims + decision.displaced:
             namespace, _, name = key.partition("/")
             victim = lister.get(PODS, namespace, name)
             if victim is not None and not is_terminating(victim) and not is_finished(victim):

@@ -151,7 +151,7 @@ class Cluster:
         scheduler = await create_scheduler(options, self.profile, self.store, may_yield=fork_state is not None)
         self._metrics = ClusterMetrics(scheduler)
         binder = None
-        if scheduler is not None and self.profile.api.bind_on_create:
+        if scheduler is not None and self.profile.api.bind_on_create and not scheduler.framework.plugins.event_driven:
             binder = MeteredBinder(scheduler, self._metrics.scheduling)
         low, high = options.node_ports.start, options.node_ports.stop - 1
         allocators = ServiceAllocators(self.ids, str(options.service_network), (low, high))

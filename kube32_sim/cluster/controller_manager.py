@@ -86,7 +86,11 @@ async def create_scheduler(
             await yield_to_loop()
     else:
         scheduler.load(store)
-    store.subscribe(scheduler.cache.observe, [("", "nodes"), ("", "pods")], [("", "nodes")])
+    related = scheduler.cache.model.related_kinds
+    for group_resource, kind in related.items():
+        for stored in store.list(group_resource):
+            scheduler.cache.put_object(kind, stored.object())
+    store.subscribe(scheduler.cache.observe, [("", "nodes"), ("", "pods"), *related], [("", "nodes")])
     return scheduler
 
 
@@ -193,7 +197,7 @@ class ControllerManager:
         }
         self._runners = [runner(EventTTLController(), EVENT_TTL_INTERVAL)]
         if scheduler is not None:
-            self._runners.append(runner(scheduler, periodic))
+            self._runners.append(runner(scheduler, immediate if scheduler.framework.plugins.event_driven else periodic))
         if profile.controllers:  # these auxiliary controllers run whenever any controller is enabled
             self._runners.append(runner(DisruptionController(table), immediate))
             self._runners.append(sweeping_runner(ResourceQuotaController(store, table)))

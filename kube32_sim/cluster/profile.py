@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from kube32_sim.options import CONTROLLER_NAMES, ServeOptions
-from kube32_sim.scheduler import kube32
 from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
 
 if TYPE_CHECKING:
@@ -23,7 +22,7 @@ class ApiRules:
 
     Attributes:
         lenient: Accept the requests of kube32's kubelet and client that Kubernetes rejects.
-        bind_on_create: Schedule a pod during its create request.
+        bind_on_create: Schedule a pod during its create request, unless the plugin set is event-driven.
         computed_endpoints: Compute Endpoints and EndpointSlices when they are read or watched.
         taint_new_nodes: Add the not-ready taint to a node on creation.
         quota_in_admission: Admission, rather than a controller, updates the usage in a ResourceQuota's status.
@@ -42,14 +41,20 @@ class Profile:
 
     Attributes:
         controllers: Names as in `--controllers`.
+        scheduler: Name of the plugin set, as in `--scheduler-profile`.
         load_node_types: Returns the node types by name. Deferred, so that a cluster without nodes starts faster.
     """
 
     name: str
     api: ApiRules
     controllers: frozenset[str]
-    scheduler_plugins: PluginSet
+    scheduler: str
     load_node_types: Callable[[], Mapping[str, NodeType]]
+
+    @property
+    def scheduler_plugins(self) -> PluginSet:
+        """The plugin set, which is imported on first use."""
+        return load_plugin_set(self.scheduler)
 
 
 def _load_builtin_node_types() -> Mapping[str, NodeType]:
@@ -68,7 +73,7 @@ KUBE32 = Profile(
         lenient=True,
     ),
     controllers=frozenset(CONTROLLER_NAMES),
-    scheduler_plugins=kube32.PLUGINS,
+    scheduler="kube32",
     load_node_types=_load_builtin_node_types,
 )
 
@@ -82,7 +87,7 @@ KUBERNETES = Profile(
         lenient=False,
     ),
     controllers=frozenset(CONTROLLER_NAMES),
-    scheduler_plugins=kube32.PLUGINS,
+    scheduler="kubernetes",
     load_node_types=_load_builtin_node_types,
 )
 
@@ -98,9 +103,8 @@ def resolve_profile(options: ServeOptions) -> Profile:
         taint_new_nodes=base.api.taint_new_nodes or "node-lifecycle" not in controllers,
         quota_in_admission=base.api.quota_in_admission or not controllers,
     )
-    plugins = load_plugin_set(options.scheduler_profile) if options.scheduler_profile else base.scheduler_plugins
     if options.board_file is not None:
         from kube32_sim.kubelet.node_types import load_node_types
 
         base = replace(base, load_node_types=load_node_types(options.board_file).copy)
-    return replace(base, api=api, controllers=controllers, scheduler_plugins=plugins)
+    return replace(base, api=api, controllers=controllers, scheduler=options.scheduler_profile or base.scheduler)

@@ -7,14 +7,14 @@ pods that its latest report already includes are credited back. A nominated pod 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import count
 from typing import Any, Protocol
 
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_finished, is_unsettled
 from kube32_sim.kestrel.bindings import Bindings, Pod
@@ -62,6 +62,7 @@ class PodInfo:
         order: Sort key in the scheduling queue: priority, creation time, arrival.
         unsettled: The pod is Pending or has a waiting container, so no node report includes it.
         message: Message of the PodScheduled condition of a pending pod.
+        started: `status.startTime`, or "".
         seq: Order of first assignment to a node, or 0. Preemption prefers newer victims.
     """
 
@@ -77,6 +78,7 @@ class PodInfo:
     pending: bool
     terminating: bool
     message: str
+    started: str
     seq: int = 0
 
     @property
@@ -107,6 +109,7 @@ class ResourceModel:
         read_pod: Takes a pod and, if its generation is unchanged, its previous record.
         capacity_is_allocatable: Scores are relative to allocatable, so crediting a pod also raises the capacity.
         load_order: Sort key that recovers the binding order of stored pods, if the order matters.
+        related_kinds: The kinds besides Node and Pod that the plugins read.
     """
 
     policy: SchedulingPolicy
@@ -115,6 +118,7 @@ class ResourceModel:
     read_pod: Callable[[JsonObject, PodInfo | None], Requirements]
     capacity_is_allocatable: bool = False
     load_order: Callable[[JsonObject], tuple[str, str]] | None = None
+    related_kinds: Mapping[GroupResource, str] = field(default_factory=dict)
 
 
 def pod_key(pod: JsonObject) -> str:
@@ -166,6 +170,7 @@ class SchedulerCache:
         self._assigned: dict[str, dict[str, PodInfo]] = {}
         self._outdated: set[str] = set()  # Boards whose next report will include more pods.
         self._domains: dict[str, dict[str | None, list[str]]] = {}
+        self._objects: dict[tuple[str, str], dict[str, JsonObject]] = {}
         self._sequence = count(1)
         self._incoming: PodInfo | None = None
         self._undo: list[Callable[[], object]] | None = None
@@ -227,7 +232,7 @@ class SchedulerCache:
             self.put_pod(stored.copy(), stored.revision)
 
     def observe(self, event: Event) -> None:
-        """Apply a Node or Pod event."""
+        """Apply an event for a Node, a Pod or a related kind."""
         stored = event.stored
         if stored.group_resource == PODS:
             if event.type == "DELETED":
@@ -244,6 +249,26 @@ class SchedulerCache:
                 info.revision = stored.revision
                 if stored.key in self._outdated:
                     self._recount(info)
+        elif kind := self.model.related_kinds.get(stored.group_resource):
+            namespace, _, name = stored.key.rpartition("/")
+            self._set_object(kind, namespace, name, None if event.type == "DELETED" else stored.object())
+
+    def objects(self, kind: str, namespace: str = "") -> Mapping[str, JsonObject]:
+        """Return the objects of a related kind in one namespace, by name."""
+        return self._objects.get((kind, namespace), {})
+
+    def put_object(self, kind: str, obj: JsonObject) -> None:
+        """Add or replace an object of a related kind."""
+        self._set_object(kind, obj["metadata"].get("namespace", ""), obj["metadata"]["name"], obj)
+
+    def _set_object(self, kind: str, namespace: str, name: str, obj: JsonObject | None) -> None:
+        objects = self._objects.setdefault((kind, namespace), {})
+        self.on_rollback(self._set_object, kind, namespace, name, objects.pop(name, None))
+        if obj is not None:
+            objects[name] = obj
+        elif not objects:
+            del self._objects[kind, namespace]
+        self.position += 1
 
     def put_node(self, obj: JsonObject, revision: int) -> None:
         self.set_node(NodeInfo(self.model.read_node(obj), revision, reports_free_resources(obj)))
@@ -301,7 +326,7 @@ class SchedulerCache:
         reason = node.unschedulable_reason
         if uncountable and not reason:
             reason = f"node(s) had a pod that Kestrel cannot count ({min(uncountable)})"
-        self.bindings.put_node(Node(node.name, node.zone, node.labels, node.taints, capacity, free, reason))
+        self.bindings.put_node(replace(node, capacity=capacity, free=free, unschedulable_reason=reason))
         self.position += self.table.position != before
 
     def read_pod(self, obj: JsonObject, revision: int = 0, previous: PodInfo | None = None) -> PodInfo:
@@ -324,6 +349,7 @@ class SchedulerCache:
             pending,
             "deletionTimestamp" in metadata,
             scheduled_condition(obj).get("message", "") if pending else "",
+            str(status.get("startTime") or ""),
         )
 
     def read_incoming_pod(self, obj: JsonObject) -> PodInfo:
@@ -362,7 +388,9 @@ class SchedulerCache:
         old = self.pods.pop(key, None)
         self.on_rollback(self._set_pod, key, old)
         source, target = (old.node or old.nominated) if old else "", (new.node or new.nominated) if new else ""
-        rebind = not (old and new and source == target and old.requirements.spec == new.requirements.spec)
+        rebind = not (
+            old and new and (source, old.node) == (target, new.node) and old.requirements.spec == new.requirements.spec
+        )
         if old is not None:
             self.waiting.pop(key, None)
             self.unsupported.pop(key, None)
@@ -386,7 +414,7 @@ class SchedulerCache:
                 if rebind:
                     self._bind_stored(new, info.node)
                 self._credit(info, new, 1)
-        self.position += rebind and bool(source or target)
+        self.position += rebind and bool(source or target or (old and new))
 
     def _credit(self, info: NodeInfo, pod: PodInfo, sign: int) -> None:
         """Apply `_recount` incrementally for a pod that was added (1) or removed (-1)."""

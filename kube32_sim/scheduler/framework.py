@@ -16,6 +16,9 @@ from kube32_sim.kestrel.filters import format_fit_error
 from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.scheduler.cache import PodInfo, ResourceModel, SchedulerCache
 
+SELECTED_NODE = "volume.kubernetes.io/selected-node"
+"""Annotation that requests a volume for a claim on the given node."""
+
 
 @dataclass(slots=True)
 class CycleState:
@@ -47,6 +50,8 @@ class PluginSet:
         post_filters: Factories, called once per framework.
         vectorized: Select nodes with Kestrel's vectorized, incremental evaluator. Set this only if the filters and
             scores are exactly equivalent to `model.policy`. Per-node results always come from the plugins.
+        framework: A subclass that runs plugins of its own instead of `filters` and `scores`.
+        event_driven: Bind pods after their creation, and retry them when the cluster changes instead of periodically.
     """
 
     name: str
@@ -56,6 +61,12 @@ class PluginSet:
     pre_filters: tuple[PreFilterPlugin, ...] = ()
     post_filters: tuple[Callable[[Framework], PostFilterPlugin], ...] = ()
     vectorized: bool = False
+    framework: type[Framework] | None = None
+    event_driven: bool = False
+
+    def create_framework(self) -> Framework:
+        """Create a framework with an empty cache."""
+        return (self.framework or Framework)(self)
 
 
 def load_plugin_set(name: str) -> PluginSet:
@@ -72,6 +83,8 @@ class Decision:
         node: The selected node, or None if the pod is unschedulable for the reason in `message`.
         nominated: A node that will fit the pod after preemption.
         victims: Keys of the pods to evict, in order.
+        displaced: Keys of the pending pods that lose their nomination.
+        volumes: The pod's unbound claims, each with the volume to reserve for it, or "" to provision one.
     """
 
     node: str | None
@@ -79,6 +92,8 @@ class Decision:
     score: int = 0
     nominated: str = ""
     victims: tuple[str, ...] = ()
+    displaced: tuple[str, ...] = ()
+    volumes: tuple[tuple[str, str], ...] = ()
 
     def placement(self, runner_up: tuple[int, str] | None) -> Placement:
         return Placement(self.node or "", self.score if self.node else None, runner_up, self.message)
@@ -162,6 +177,10 @@ class Framework:
             for name, score in plugin(state, feasible).items():
                 totals[name] += weight * score
         return totals, rejected
+
+    def plugin_scores(self, spec: PodSpec) -> dict[str, dict[str, int]]:
+        """Return the weighted scores by plugin and feasible node, if the plugin set names its score plugins."""
+        return {}
 
     def run_post_filters(self, spec: PodSpec, nominated: Node | None = None) -> Nomination | None:
         """Return the first nomination that a post-filter plugin makes."""

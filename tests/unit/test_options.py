@@ -97,7 +97,7 @@ def test_parse_controllers_follows_kube_controller_manager_syntax(selection: str
         ({"store": "etcd://a:0"}, 'invalid value "etcd://a:0" for --store: etcd endpoint "a:0" must be HOST:PORT'),
         (
             {"scheduler_profile": "kestral"},
-            'invalid value "kestral" for --scheduler-profile: must be one of kube32, kestrel',
+            'invalid value "kestral" for --scheduler-profile: must be one of kube32, kestrel, kubernetes',
         ),
         (
             {"scheduler_profile": "kestrel", "controllers": "job"},

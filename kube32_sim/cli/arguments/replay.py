@@ -74,7 +74,7 @@ def _add_overrides(group: argparse._ArgumentGroup) -> None:
     )
     group.add_argument("--board", metavar="NAME", help="Type of the added nodes, as for `serve`.")
     group.add_argument("--controllers", metavar="LIST", help="Controllers to run, as for `serve`.")
-    group.add_argument("--scheduler-profile", metavar="NAME", help="Scheduler profile: kube32 or kestrel.")
+    group.add_argument("--scheduler-profile", metavar="NAME", help="Scheduler profile: kube32, kestrel or kubernetes.")
     group.add_argument(
         "--eviction-timeout",
         type=duration,

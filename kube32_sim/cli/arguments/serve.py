@@ -142,8 +142,8 @@ def _add_controllers(group: argparse._ArgumentGroup) -> None:
         "--scheduler-profile",
         choices=SCHEDULER_PROFILES,
         metavar="NAME",
-        help="Scheduler profile: kube32 (memory and pins) or kestrel (CPU, memory, taints, affinity and "
-        "preemption). (default: the scheduler of --profile)",
+        help="Scheduler profile: kube32 (memory and pins), kestrel (CPU, memory, taints, affinity and "
+        "preemption) or kubernetes (kube-scheduler's default plugins). (default: the scheduler of --profile)",
     )
     group.add_argument(
         "--reconcile-interval",

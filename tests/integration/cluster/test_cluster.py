@@ -206,4 +206,4 @@ def test_scheduler_profile_overrides_only_the_plugin_set():
     assert Cluster().profile == KUBE32
     profile = Cluster(scheduler_profile="kestrel").profile
     assert profile.scheduler_plugins.name == "kestrel"
-    assert replace(profile, scheduler_plugins=KUBE32.scheduler_plugins) == KUBE32
+    assert replace(profile, scheduler=KUBE32.scheduler) == KUBE32

@@ -1,0 +1,56 @@
+"""The `kubernetes` plugin set: kube-scheduler's default plugins, verified against version 1.34.
+
+Its plugins evaluate all nodes at once, as NumPy arrays. They are imported when the first pod is scheduled.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from kube32_sim.kestrel.models import Node, PodSpec
+from kube32_sim.scheduler.framework import Decision, Framework, Nomination, PluginSet
+from kube32_sim.scheduler.kubernetes.model import MODEL
+
+if TYPE_CHECKING:
+    from kube32_sim.scheduler.kubernetes.evaluator import Evaluator
+
+
+class KubernetesFramework(Framework):
+    """A framework that runs the array-based plugins. Every `spec` must come from its cache's model."""
+
+    @cached_property
+    def _evaluator(self) -> Evaluator:
+        from kube32_sim.scheduler.kubernetes.evaluator import Evaluator
+
+        return Evaluator(self.cache)
+
+    def decide(self, spec: PodSpec, nominated: Node | None = None) -> Decision:
+        return self._evaluator.decide(spec, nominated.name if nominated else "")
+
+    def run_filters(self, spec: PodSpec, nodes: Collection[Node]) -> dict[str, str]:
+        return self._evaluator.rejections(spec, [node.name for node in nodes])
+
+    def evaluate(self, spec: PodSpec, nodes: Collection[Node]) -> tuple[dict[str, int], dict[str, str]]:
+        rejected, plugins = self.run_filters(spec, nodes), self.plugin_scores(spec).values()
+        feasible = (node.name for node in nodes if node.name not in rejected)
+        return {name: sum(scores[name] for scores in plugins) for name in feasible}, rejected
+
+    def plugin_scores(self, spec: PodSpec) -> dict[str, dict[str, int]]:
+        """Return the weighted scores by plugin and feasible node. Plugins that skip the pod are absent."""
+        return self._evaluator.plugin_scores(spec)
+
+    def run_post_filters(self, spec: PodSpec, nominated: Node | None = None) -> Nomination | None:
+        decision = self.decide(spec, nominated)
+        return (decision.nominated, decision.victims) if decision.nominated else None
+
+    def select_node(self, spec: PodSpec) -> tuple[int, Node] | None:
+        best = self._evaluator.select_node(spec)
+        return None if best is None else (best[0], self.cache.table.nodes[best[1]])
+
+    def runner_up(self) -> tuple[int, str] | None:
+        return self._evaluator.runner_up
+
+
+PLUGINS = PluginSet("kubernetes", MODEL, filters=(), scores=(), framework=KubernetesFramework, event_driven=True)

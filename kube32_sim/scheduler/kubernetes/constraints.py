@@ -1,0 +1,114 @@
+"""Parse node selectors, pod affinity terms and spread constraints into hashable records."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from functools import lru_cache
+from typing import NamedTuple
+
+from kube32_sim.apimachinery.selectors import NOTHING, LabelSelector, Requirement, label_selector
+from kube32_sim.apimachinery.types import JsonObject
+
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
+_OPERATORS = {"In": "in", "NotIn": "notin", "Exists": "exists", "DoesNotExist": "!", "Gt": ">", "Lt": "<"}
+
+
+class NodeTerm(NamedTuple):
+    """A NodeSelectorTerm."""
+
+    labels: LabelSelector
+    fields: LabelSelector
+
+    def matches(self, name: str, labels: Mapping[str, str]) -> bool:
+        return self.labels.matches(labels) and self.fields.matches({"metadata.name": name})
+
+
+class PodTerm(NamedTuple):
+    """A pod affinity or anti-affinity term. `weight` is its effect on scores, and negative for anti-affinity."""
+
+    selector: LabelSelector
+    namespaces: frozenset[str]
+    namespace_selector: LabelSelector
+    topology_key: str
+    weight: int
+
+
+class SpreadConstraint(NamedTuple):
+    """A topology spread constraint. `required` means DoNotSchedule."""
+
+    selector: LabelSelector
+    topology_key: str
+    max_skew: int
+    required: bool = False
+    min_domains: int = 1
+    honors_affinity: bool = True
+    honors_taints: bool = False
+
+
+@lru_cache(maxsize=4096)
+def shared_selector(*requirements: Requirement) -> LabelSelector:
+    """Return the same selector for equal requirements, so that it can be a cache key."""
+    return LabelSelector(requirements)
+
+
+def parse_node_term(term: JsonObject) -> NodeTerm:
+    """Parse a NodeSelectorTerm. An empty or invalid term matches no node."""
+    labels, fields = term.get("matchExpressions") or (), term.get("matchFields") or ()
+    return NodeTerm(_parse_expressions(labels) if labels or fields else NOTHING, _parse_expressions(fields))
+
+
+def parse_node_selector(selector: JsonObject | None) -> tuple[NodeTerm, ...] | None:
+    """Return the terms of which a node must match one, or None if there is no selector."""
+    return None if selector is None else tuple(map(parse_node_term, selector.get("nodeSelectorTerms") or ()))
+
+
+def _parse_expressions(expressions: Iterable[JsonObject]) -> LabelSelector:
+    requirements = []
+    for expression in expressions:
+        operator, values = _OPERATORS.get(expression.get("operator", "")), tuple(expression.get("values") or ())
+        if operator is None or (operator in "<>" and not re.fullmatch(r"[0-9]{1,19}", ",".join(values))):
+            return NOTHING
+        requirements.append(Requirement(expression.get("key", ""), operator, values))
+    return shared_selector(*requirements)
+
+
+def _parse_pod_selector(term: JsonObject, labels: Mapping[str, str]) -> LabelSelector:
+    """Parse `labelSelector`, and merge the label keys that an API server has not merged yet."""
+    selector = label_selector(term.get("labelSelector"))
+    if selector is NOTHING:
+        return selector
+    merged = {(requirement.key, requirement.operator) for requirement in selector.requirements}
+    missing = [
+        Requirement(key, operator, (labels[key],))
+        for field, operator in (("matchLabelKeys", "in"), ("mismatchLabelKeys", "notin"))
+        for key in term.get(field) or ()
+        if key in labels and (key, operator) not in merged
+    ]
+    return shared_selector(*selector.requirements, *missing)
+
+
+def parse_pod_term(term: JsonObject, namespace: str, labels: Mapping[str, str], weight: int) -> PodTerm:
+    """Parse a term of the pod that has this namespace and these labels."""
+    selector = label_selector(term.get("namespaceSelector"))
+    return PodTerm(
+        _parse_pod_selector(term, labels),
+        frozenset(term.get("namespaces") or ((namespace,) if selector is NOTHING else ())),
+        selector if selector is NOTHING else shared_selector(*selector.requirements),
+        term.get("topologyKey") or "",
+        weight,
+    )
+
+
+def parse_spread_constraints(spec: JsonObject, labels: Mapping[str, str]) -> Iterator[SpreadConstraint]:
+    for constraint in spec.get("topologySpreadConstraints") or ():
+        yield SpreadConstraint(
+            _parse_pod_selector(constraint, labels),
+            constraint.get("topologyKey") or "",
+            constraint.get("maxSkew") or 1,
+            required=constraint.get("whenUnsatisfiable") != "ScheduleAnyway",
+            min_domains=constraint.get("minDomains") or 1,
+            honors_affinity=constraint.get("nodeAffinityPolicy") != "Ignore",
+            honors_taints=constraint.get("nodeTaintsPolicy") == "Honor",
+        )

@@ -1,0 +1,89 @@
+"""Run scheduling cycles on a snapshot, and convert their arrays to results by node name."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import compress
+
+import numpy as np
+
+from kube32_sim.kestrel.models import PodSpec
+from kube32_sim.scheduler.cache import SchedulerCache
+from kube32_sim.scheduler.framework import Decision
+from kube32_sim.scheduler.kubernetes.model import KubernetesPod
+from kube32_sim.scheduler.kubernetes.pipeline import run_filters, run_scores
+from kube32_sim.scheduler.kubernetes.plugins.volumes import select_volumes
+from kube32_sim.scheduler.kubernetes.preemption import preempt
+from kube32_sim.scheduler.kubernetes.snapshot import Cycle, Mask, Snapshot
+
+ScoredNode = tuple[int, str]
+
+
+class Evaluator:
+    """Evaluates pods against the current state of a cache. `runner_up` belongs to the last selection."""
+
+    def __init__(self, cache: SchedulerCache) -> None:
+        self.runner_up: ScoredNode | None = None
+        self._cache, self._snapshot = cache, Snapshot(cache)
+        self._decisions: dict[PodSpec, tuple[Decision, ScoredNode | None]] = {}
+        self._position = -1
+
+    def decide(self, spec: PodSpec, nominated: str) -> Decision:
+        """Run a full cycle. Replicas share the result until the cache changes."""
+        if nominated or self._cache.in_transaction:  # Positions are reused after a rollback.
+            return self._decide(spec, nominated)
+        if self._position != self._cache.position or len(self._decisions) > len(self._cache.waiting):
+            self._position, self._decisions = self._cache.position, {}
+        if spec not in self._decisions:
+            self._decisions[spec] = self._decide(spec, ""), self.runner_up
+        decision, self.runner_up = self._decisions[spec]
+        return decision
+
+    def _decide(self, spec: PodSpec, nominated: str) -> Decision:
+        cycle, self.runner_up = self._start_cycle(spec), None
+        rows = self._snapshot.rows
+        if cycle.pod.blocked or not rows:
+            return Decision(None, cycle.pod.blocked or "no nodes available to schedule pods")
+        diagnosis = run_filters(cycle)
+        if not diagnosis.feasible.any():
+            return preempt(cycle, diagnosis, nominated)
+        if nominated and diagnosis.feasible[rows[nominated]]:
+            score, node = 0, nominated
+        else:
+            score, node = self._select(cycle, diagnosis.feasible)
+        return Decision(node, score=score, volumes=select_volumes(cycle, rows[node]))
+
+    def select_node(self, spec: PodSpec) -> ScoredNode | None:
+        cycle = self._start_cycle(spec)
+        feasible = run_filters(cycle).feasible
+        return self._select(cycle, feasible) if feasible.any() else None
+
+    def _select(self, cycle: Cycle, feasible: Mask) -> ScoredNode:
+        """Select the highest total. kube-scheduler breaks ties at random; here the first name wins."""
+        totals, names = np.where(feasible, sum(run_scores(cycle, feasible).values()), -1), self._snapshot.names
+        best = int(totals.argmax())
+        score, totals[best] = int(totals[best]), -1
+        second = int(totals.argmax())
+        self.runner_up = (int(totals[second]), names[second]) if totals[second] >= 0 else None
+        return score, names[best]
+
+    def rejections(self, spec: PodSpec, names: Iterable[str]) -> dict[str, str]:
+        """Return the comma-separated reasons of those of the named nodes that reject the pod."""
+        diagnosis, rows = run_filters(self._start_cycle(spec)), self._snapshot.rows
+        return {
+            name: ", ".join(reason for nodes, reason, _ in diagnosis.rejections if nodes[rows[name]])
+            for name in names
+            if not diagnosis.feasible[rows[name]]
+        }
+
+    def plugin_scores(self, spec: PodSpec) -> dict[str, dict[str, int]]:
+        cycle = self._start_cycle(spec)
+        feasible = run_filters(cycle).feasible
+        names = list(compress(self._snapshot.names, feasible))
+        plugins = run_scores(cycle, feasible) if names else {}
+        return {plugin: dict(zip(names, scores[feasible].tolist(), strict=True)) for plugin, scores in plugins.items()}
+
+    def _start_cycle(self, spec: PodSpec) -> Cycle:
+        assert isinstance(spec, KubernetesPod)
+        self._snapshot.update()
+        return Cycle(self._snapshot, spec)

@@ -1,0 +1,253 @@
+"""Convert Nodes and Pods to the records that the `kubernetes` plugins evaluate."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from functools import lru_cache
+from typing import NamedTuple
+
+import orjson
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.kestrel.models import Node, PodSpec, Taint, Toleration, build_request
+from kube32_sim.kestrel.policies import SchedulingPolicy
+from kube32_sim.scheduler.cache import ZONE_LABEL, PodInfo, Requirements, ResourceModel
+from kube32_sim.scheduler.kubernetes.constraints import (
+    PREFERRED,
+    REQUIRED,
+    NodeTerm,
+    PodTerm,
+    SpreadConstraint,
+    parse_node_selector,
+    parse_node_term,
+    parse_pod_term,
+    parse_spread_constraints,
+)
+from kube32_sim.scheduler.kubernetes.requests import (
+    MAX_AMOUNT,
+    SCORING_DEFAULTS,
+    parse_amounts,
+    pod_requests,
+    resized_resources,
+)
+
+RESOURCES = ("cpu", "memory")
+ANY_ADDRESS = "0.0.0.0"
+RELATED_KINDS = {
+    ("", "namespaces"): "Namespace",
+    ("", "services"): "Service",
+    ("", "replicationcontrollers"): "ReplicationController",
+    ("", "persistentvolumes"): "PersistentVolume",
+    ("", "persistentvolumeclaims"): "PersistentVolumeClaim",
+    ("apps", "replicasets"): "ReplicaSet",
+    ("apps", "statefulsets"): "StatefulSet",
+    ("policy", "poddisruptionbudgets"): "PodDisruptionBudget",
+    ("storage.k8s.io", "storageclasses"): "StorageClass",
+}
+_SPEC_FIELDS = (
+    *("affinity", "nodeSelector", "tolerations", "topologySpreadConstraints", "hostNetwork", "overhead", "resources"),
+    *("priority", "preemptionPolicy", "resourceClaims", "schedulingGates"),
+)
+
+
+class HostPort(NamedTuple):
+    """A port that a pod opens on its node."""
+
+    port: int
+    protocol: str
+    address: str
+
+
+@dataclass(slots=True, kw_only=True)
+class KubernetesNode(Node):
+    """A node with all of its resources. `soft_taints` are PreferNoSchedule, and `images` maps names to bytes."""
+
+    allocatable: Mapping[str, int]
+    unschedulable: bool
+    soft_taints: tuple[Taint, ...]
+    images: Mapping[str, int]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False)
+class KubernetesPod(PodSpec):
+    """The scheduling constraints of a pod. Replicas share one record, which is compared by identity.
+
+    Attributes:
+        owner: API version, kind and name of the pod's controller, or empty.
+        preempted: The pod is terminating because the scheduler preempted it.
+        blocked: The reason why the pod cannot enter a scheduling cycle, or "".
+        requests: All nonzero requests, including one of `pods`.
+        scored_requests: The requests that NodeResourcesFit scores while it places this pod.
+        scored_usage: The requests that NodeResourcesFit scores once this pod is bound.
+        claims: For each PersistentVolumeClaim name, whether it belongs to an ephemeral volume.
+    """
+
+    namespace: str
+    pod_labels: Mapping[str, str]
+    owner: tuple[str, ...]
+    terminating: bool
+    preempted: bool
+    blocked: str
+    requests: Mapping[str, int]
+    scored_requests: Mapping[str, int]
+    scored_usage: Mapping[str, int]
+    host_ports: tuple[HostPort, ...]
+    images: tuple[str, ...]
+    claims: Mapping[str, bool]
+    required_nodes: tuple[NodeTerm, ...] | None
+    preferred_nodes: tuple[tuple[int, NodeTerm], ...]
+    affinity: tuple[PodTerm, ...]
+    anti_affinity: tuple[PodTerm, ...]
+    preferred_pods: tuple[PodTerm, ...]
+    spread: tuple[SpreadConstraint, ...]
+
+    __eq__ = object.__eq__
+    __hash__ = object.__hash__
+
+
+def read_node(obj: JsonObject) -> KubernetesNode:
+    name, labels = obj["metadata"]["name"], obj["metadata"].get("labels") or {}
+    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    taints = [Taint(*(taint.get(field) or "" for field in Taint._fields)) for taint in spec.get("taints") or ()]
+    allocatable = parse_amounts(status.get("allocatable") or status.get("capacity") or {})
+    if reports_free_resources(obj):  # Boards report no pod limit, and kube-scheduler would take that as 0.
+        allocatable.setdefault("pods", MAX_AMOUNT)
+    amounts = tuple(allocatable.get(resource, 0) for resource in RESOURCES)
+    images = status.get("images") or ()
+    return KubernetesNode(
+        name,
+        labels.get(ZONE_LABEL, f"/{name}"),
+        labels,
+        tuple(taint for taint in taints if taint.effect in ("NoSchedule", "NoExecute")),
+        amounts,
+        amounts,
+        allocatable=allocatable,
+        unschedulable=bool(spec.get("unschedulable")),
+        soft_taints=tuple(taint for taint in taints if taint.effect == "PreferNoSchedule"),
+        images={alias: image.get("sizeBytes") or 0 for image in images for alias in image.get("names") or ()},
+    )
+
+
+def read_pod(obj: JsonObject, previous: PodInfo | None = None) -> Requirements:
+    """Extract the fields that affect scheduling, and parse them once for all pods in which they are equal."""
+    metadata, spec, status = obj["metadata"], obj.get("spec") or {}, obj.get("status") or {}
+    fields = {field: spec[field] for field in _SPEC_FIELDS if field in spec}
+    for field in ("containers", "initContainers"):
+        fields[field] = [_container_fields(entry, status, field == "containers") for entry in spec.get(field) or ()]
+    fields["namespace"], fields["labels"] = metadata.get("namespace") or "default", metadata.get("labels") or {}
+    fields["claims"] = dict(_claims(metadata.get("name", ""), spec))
+    for owner in metadata.get("ownerReferences") or ():
+        if owner.get("controller"):
+            fields["owner"] = owner.get("apiVersion"), owner.get("kind"), owner.get("name")
+    if metadata.get("deletionTimestamp"):
+        fields["terminating"], fields["preempted"] = True, any(map(_is_preemption, status.get("conditions") or ()))
+    return _parse_pod(orjson.dumps(fields))
+
+
+def _container_fields(container: JsonObject, status: JsonObject, regular: bool) -> JsonObject:
+    keeps_running = regular or container.get("restartPolicy") == "Always"
+    return {
+        "image": container.get("image") or "",
+        "restartPolicy": container.get("restartPolicy"),
+        "ports": container.get("ports") if keeps_running else None,
+        "resources": resized_resources(container, status) if keeps_running else container.get("resources"),
+    }
+
+
+def _claims(pod_name: str, spec: JsonObject) -> Iterator[tuple[str, bool]]:
+    for volume in spec.get("volumes") or ():
+        if source := volume.get("persistentVolumeClaim"):
+            yield source.get("claimName") or "", False
+        elif volume.get("ephemeral"):
+            yield f"{pod_name}-{volume.get('name')}", True
+
+
+def _is_preemption(condition: JsonObject) -> bool:
+    expected = {"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}
+    return expected.items() <= condition.items()
+
+
+@lru_cache(maxsize=4096)
+def _parse_pod(encoded: bytes) -> Requirements:
+    fields = orjson.loads(encoded)
+    namespace, labels = fields["namespace"], fields["labels"]
+    containers = fields["initContainers"] + fields["containers"]
+    nodes, attracting, repelling = (
+        (fields.get("affinity") or {}).get(kind) or {} for kind in ("nodeAffinity", "podAffinity", "podAntiAffinity")
+    )
+    requests, defaults = pod_requests(fields), SCORING_DEFAULTS
+    if fields.get("resources"):
+        defaults = {name: amount for name, amount in defaults.items() if name not in requests}
+    amounts = tuple(requests.get(resource, 0) for resource in RESOURCES)
+    pod = KubernetesPod(
+        build_request(amounts, tuple((fields.get("nodeSelector") or {}).items()), tuple(_tolerations(fields))),
+        priority=fields.get("priority") or 0,
+        preempts=fields.get("preemptionPolicy") != "Never",
+        namespace=namespace,
+        pod_labels=labels,
+        owner=tuple(fields.get("owner", ())),
+        terminating=fields.get("terminating", False),
+        preempted=fields.get("preempted", False),
+        blocked=_blocked_reason(fields),
+        requests={"pods": 1} | {name: amount for name, amount in requests.items() if amount},
+        scored_requests=pod_requests(fields, SCORING_DEFAULTS),
+        scored_usage=pod_requests(fields, defaults),
+        host_ports=tuple(_host_ports(containers, bool(fields.get("hostNetwork")))),
+        images=tuple(_with_tag(container["image"]) for container in containers),
+        claims=fields["claims"],
+        required_nodes=parse_node_selector(nodes.get(REQUIRED)),
+        preferred_nodes=tuple(
+            (entry.get("weight") or 0, parse_node_term(entry.get("preference") or {}))
+            for entry in nodes.get(PREFERRED) or ()
+        ),
+        affinity=tuple(parse_pod_term(term, namespace, labels, 1) for term in attracting.get(REQUIRED) or ()),
+        anti_affinity=tuple(parse_pod_term(term, namespace, labels, 0) for term in repelling.get(REQUIRED) or ()),
+        preferred_pods=tuple(
+            parse_pod_term(entry.get("podAffinityTerm") or {}, namespace, labels, sign * (entry.get("weight") or 0))
+            for sign, terms in ((1, attracting), (-1, repelling))
+            for entry in terms.get(PREFERRED) or ()
+        ),
+        spread=tuple(parse_spread_constraints(fields, labels)),
+    )
+    return Requirements(pod, usage=(0, requests.get("memory", 0)))
+
+
+def _blocked_reason(spec: JsonObject) -> str:
+    if gates := spec.get("schedulingGates"):
+        return f"waiting for scheduling gates: [{' '.join(gate.get('name', '') for gate in gates)}]"
+    if claims := spec.get("resourceClaims"):
+        names = ", ".join(claim.get("name", "") for claim in claims)
+        return (
+            f"spec.resourceClaims ({names}): kube32-sim does not support dynamic resource allocation; "
+            "request an extended resource instead"
+        )
+    return ""
+
+
+def _tolerations(spec: JsonObject) -> Iterator[Toleration]:
+    for entry in spec.get("tolerations") or ():
+        key, operator, value, effect = (entry.get(field) or "" for field in Toleration._fields)
+        yield Toleration(key, operator or "Equal", value, effect)
+
+
+def _host_ports(containers: list[JsonObject], host_network: bool) -> Iterator[HostPort]:
+    for container in containers:
+        for port in container["ports"] or ():
+            if number := port.get("containerPort" if host_network else "hostPort"):
+                yield HostPort(number, port.get("protocol") or "TCP", port.get("hostIP") or ANY_ADDRESS)
+
+
+def _with_tag(image: str) -> str:
+    return image if image.rfind(":") > image.rfind("/") else f"{image}:latest"
+
+
+MODEL = ResourceModel(
+    SchedulingPolicy("kubernetes", RESOURCES, RESOURCES, taints=True, preemption=True),
+    RESOURCES,
+    read_node,
+    read_pod,
+    capacity_is_allocatable=True,
+    related_kinds=RELATED_KINDS,
+)

@@ -1,0 +1,141 @@
+"""Run the filter and score plugins in kube-scheduler's order and with its weights."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+
+import numpy as np
+
+from kube32_sim.scheduler.kubernetes.plugins import (
+    inter_pod_affinity,
+    node_constraints,
+    node_resources,
+    topology_spread,
+    volumes,
+)
+from kube32_sim.scheduler.kubernetes.snapshot import Cycle, Mask, Numbers, PodChange, Rejection
+
+PRE_FILTERS = (node_constraints.check_named_nodes, volumes.check_claims)
+NODE_FILTERS = (
+    node_constraints.filter_named_nodes,
+    node_constraints.filter_restricted,
+    node_constraints.filter_unschedulable,
+    node_constraints.filter_node_name,
+    node_constraints.filter_taints,
+    node_constraints.filter_node_affinity,
+)
+"""The first filters. They do not depend on other pods, so preemption does not repeat them."""
+CAPACITY_FILTERS = (node_resources.filter_host_ports, node_resources.filter_resources)
+"""The next filters. They depend only on a node's own pods, so they can count all nominated pods at once."""
+TOPOLOGY_FILTERS = (
+    volumes.filter_exclusive_claims,
+    volumes.filter_volume_binding,
+    volumes.filter_volume_zone,
+    topology_spread.filter_topology_spread,
+    inter_pod_affinity.filter_affinity,
+    inter_pod_affinity.filter_anti_affinity,
+    inter_pod_affinity.filter_existing_anti_affinity,
+)
+SCORES = {
+    "TaintToleration": (node_constraints.score_taints, 3),
+    "NodeAffinity": (node_constraints.score_node_affinity, 2),
+    "NodeResourcesFit": (node_resources.score_least_allocated, 1),
+    "PodTopologySpread": (topology_spread.score_topology_spread, 2),
+    "InterPodAffinity": (inter_pod_affinity.score_inter_pod_affinity, 2),
+    "NodeResourcesBalancedAllocation": (node_resources.score_balanced_allocation, 1),
+    "ImageLocality": (node_resources.score_image_locality, 1),
+}
+
+
+@dataclass(slots=True)
+class Diagnosis:
+    """The feasible nodes, and the rejections from the first failing filter of every other node."""
+
+    feasible: Mask
+    rejections: list[Rejection] = field(default_factory=list)
+    pre_filter_reason: str = ""
+
+    def reject(self, rejections: list[Rejection]) -> None:
+        """Record the result of one filter for the nodes that are still feasible."""
+        candidates = self.feasible
+        for nodes, reason, resolvable in rejections:
+            if np.count_nonzero(nodes):
+                self.rejections.append(Rejection(nodes & candidates, reason, resolvable))
+                self.feasible = self.feasible & ~nodes
+
+    def resolvable_nodes(self) -> Mask:
+        """Return the rejected nodes on which evicting pods might help."""
+        nodes = ~self.feasible
+        for rejection in self.rejections:
+            if not rejection.resolvable:
+                nodes &= ~rejection.nodes
+        return nodes
+
+    def message(self) -> str:
+        if self.pre_filter_reason:
+            return f"0/{len(self.feasible)} nodes are available: {self.pre_filter_reason}."
+        counts = Counter[str]()
+        for nodes, reason, _ in self.rejections:
+            counts[reason] += int(np.count_nonzero(nodes))
+        return format_reasons(counts, len(self.feasible))
+
+
+def format_reasons(counts: Mapping[str, int], nodes: int) -> str:
+    reasons = sorted(f"{count} {reason}" for reason, count in counts.items() if count)
+    return f"0/{nodes} nodes are available: {', '.join(reasons)}."
+
+
+def run_filters(cycle: Cycle) -> Diagnosis:
+    """Filter all nodes. A node must pass both with and without the pods that are nominated to it."""
+    snapshot = cycle.snapshot
+    if reason := cycle.pod.blocked or next(filter(None, (plugin(cycle) for plugin in PRE_FILTERS)), ""):
+        return Diagnosis(~snapshot.all_nodes(), [Rejection(snapshot.all_nodes(), reason)], reason)
+    diagnosis = Diagnosis(snapshot.all_nodes())
+    with_nominated = Cycle(snapshot, cycle.pod, _nominated_pods(cycle, snapshot.nominated))
+    for plugin in NODE_FILTERS + CAPACITY_FILTERS:
+        diagnosis.reject(list(plugin(with_nominated)))
+    for row in map(snapshot.rows.__getitem__, snapshot.nominated):
+        if diagnosis.feasible[row] and (rejections := _filter_with_nominated_pods(cycle, row)):
+            node = np.arange(len(snapshot.names)) == row
+            diagnosis.reject([rejection._replace(nodes=node) for rejection in rejections])
+    for plugin in TOPOLOGY_FILTERS:
+        diagnosis.reject(list(plugin(cycle)))
+    return diagnosis
+
+
+def refilter_node(cycle: Cycle, row: int) -> list[Rejection]:
+    """Return the rejections of one node that has passed `NODE_FILTERS`."""
+    return _filter_with_nominated_pods(cycle, row) or _first_rejections(cycle, row)
+
+
+def _nominated_pods(cycle: Cycle, nodes: Iterable[str]) -> tuple[PodChange, ...]:
+    """Return the reservations that the pod must respect on these nodes."""
+    return tuple(
+        PodChange(cycle.snapshot.rows[node], pod, 1)
+        for node in nodes
+        for pod in cycle.snapshot.nominated.get(node, {}).values()
+        if pod.priority >= cycle.pod.priority
+    )
+
+
+def _filter_with_nominated_pods(cycle: Cycle, row: int) -> list[Rejection]:
+    added = _nominated_pods(cycle, [cycle.snapshot.names[row]])
+    return _first_rejections(Cycle(cycle.snapshot, cycle.pod, cycle.changes + added), row) if added else []
+
+
+def _first_rejections(cycle: Cycle, row: int) -> list[Rejection]:
+    for plugin in CAPACITY_FILTERS + TOPOLOGY_FILTERS:
+        if rejections := [rejection for rejection in plugin(cycle) if rejection.nodes[row]]:
+            return rejections
+    return []
+
+
+def run_scores(cycle: Cycle, feasible: Mask) -> dict[str, Numbers]:
+    """Return the weighted scores of the plugins that apply to the pod. At least one node must be feasible."""
+    return {
+        name: scores * weight
+        for name, (plugin, weight) in SCORES.items()
+        if (scores := plugin(cycle, feasible)) is not None
+    }

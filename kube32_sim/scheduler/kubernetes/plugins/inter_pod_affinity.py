@@ -1,0 +1,110 @@
+"""The InterPodAffinity plugin."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+import numpy as np
+
+from kube32_sim.apimachinery.selectors import NOTHING
+from kube32_sim.scheduler.kubernetes.constraints import PodTerm
+from kube32_sim.scheduler.kubernetes.model import KubernetesPod
+from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Cycle, Mask, Numbers, Rejection
+
+
+def filter_affinity(cycle: Cycle) -> Iterator[Rejection]:
+    """Require, in the domain of each term, a pod that matches all terms."""
+    if not cycle.pod.affinity:
+        return
+    terms = [_resolve_namespaces(cycle, term) for term in cycle.pod.affinity]
+    counts = cycle.sum_pods(_matches, *terms)
+    topologies = [cycle.snapshot.topology(term.topology_key) for term in terms]
+    satisfied = [topology.totals(counts) > 0 for topology in topologies]
+    if not np.any(satisfied) and _matches(cycle.pod, *terms):  # The first pod of a group may start in any domain.
+        satisfied = [topology.labeled for topology in topologies]
+    yield Rejection(~np.all(satisfied, axis=0), "node(s) didn't match pod affinity rules")
+
+
+def filter_anti_affinity(cycle: Cycle) -> Iterator[Rejection]:
+    """Reject the domains of the pods that the incoming pod avoids."""
+    if cycle.pod.anti_affinity:
+        conflicts = np.any([_count_matches(cycle, term) for term in cycle.pod.anti_affinity], axis=0)
+        yield Rejection(conflicts, "node(s) didn't match pod anti-affinity rules", resolvable=True)
+
+
+def filter_existing_anti_affinity(cycle: Cycle) -> Iterator[Rejection]:
+    """Reject the domains of the pods that avoid the incoming pod."""
+    snapshot, pod = cycle.snapshot, cycle.pod
+    terms = _terms_selecting_pod(cycle, snapshot.anti_affinity)
+    # kube-scheduler skips the plugin, and so ignores nominated pods, unless it has another term to check.
+    if cycle.changes and (pod.affinity or pod.anti_affinity or _find_conflicts(Cycle(snapshot, pod), terms).any()):
+        terms |= _terms_selecting_pod(cycle, {term for change in cycle.changes for term in change.pod.anti_affinity})
+    if terms:
+        reason = "node(s) didn't satisfy existing pods anti-affinity rules"
+        yield Rejection(_find_conflicts(cycle, terms), reason, resolvable=True)
+
+
+def _find_conflicts(cycle: Cycle, terms: Iterable[PodTerm]) -> Mask:
+    return sum((_count_declarations(cycle, term) for term in terms), cycle.snapshot.zeros()) > 0
+
+
+def score_inter_pod_affinity(cycle: Cycle, feasible: Mask) -> Numbers | None:
+    """Add up the weights of the pod's preferences, and of the terms of existing pods that select it."""
+    parts = [term.weight * _count_matches(cycle, term) for term in cycle.pod.preferred_pods]
+    for term in _terms_selecting_pod(cycle, cycle.snapshot.scored_terms):
+        parts.append(term.weight * _count_declarations(cycle, term))
+    if not any(map(np.count_nonzero, parts)):
+        return None
+    scores = sum(parts, cycle.snapshot.zeros())
+    lowest, highest = int(scores[feasible].min()), int(scores[feasible].max())
+    return (MAX_SCORE * ((scores - lowest) / max(highest - lowest, 1))).astype(np.int64)
+
+
+def _count_matches(cycle: Cycle, term: PodTerm) -> Numbers:
+    """Count the pods that a term selects in each node's domain."""
+    return cycle.snapshot.topology(term.topology_key).totals(cycle.sum_pods(_matches, _resolve_namespaces(cycle, term)))
+
+
+def _count_declarations(cycle: Cycle, term: PodTerm) -> Numbers:
+    """Count how often the pods in each node's domain declare a term."""
+    return cycle.snapshot.topology(term.topology_key).totals(cycle.sum_pods(_occurrences, term))
+
+
+def _occurrences(pod: KubernetesPod, term: PodTerm) -> int:
+    return (pod.affinity + pod.anti_affinity + pod.preferred_pods).count(term)
+
+
+def _matches(pod: KubernetesPod, *terms: PodTerm) -> bool:
+    """Return whether a pod matches all terms, whose namespaces must be resolved."""
+    for term in terms:
+        # kube-scheduler also applies the namespace selector to an empty label set here.
+        in_namespace = pod.namespace in term.namespaces or term.namespace_selector.matches({})
+        if not (in_namespace and term.selector.matches(pod.pod_labels)):
+            return False
+    return True
+
+
+def _resolve_namespaces(cycle: Cycle, term: PodTerm) -> PodTerm:
+    """Add the namespaces that a term's namespace selector matches to its list."""
+    selector = term.namespace_selector
+    if selector is NOTHING or selector.matches_all:
+        return term
+    known = {cycle.pod.namespace, *cycle.snapshot.cache.objects("Namespace")}
+    selected = {name for name in known if selector.matches(_namespace_labels(cycle, name))}
+    return term._replace(namespaces=term.namespaces | selected)
+
+
+def _terms_selecting_pod(cycle: Cycle, terms: Iterable[PodTerm]) -> set[PodTerm]:
+    pod, labels = cycle.pod, _namespace_labels(cycle, cycle.pod.namespace)
+    return {
+        term
+        for term in terms
+        if term.selector.matches(pod.pod_labels)
+        and (pod.namespace in term.namespaces or term.namespace_selector.matches(labels))
+    }
+
+
+def _namespace_labels(cycle: Cycle, name: str) -> dict[str, str]:
+    namespace = cycle.snapshot.cache.objects("Namespace").get(name)
+    labels = namespace["metadata"].get("labels") if namespace else None
+    return {**(labels or {}), "kubernetes.io/metadata.name": name}

@@ -1,0 +1,128 @@
+"""The NodeUnschedulable, NodeName, TaintToleration and NodeAffinity plugins."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from kube32_sim.kestrel.models import Labels, Taint, Toleration
+from kube32_sim.scheduler.kubernetes.constraints import NodeTerm
+from kube32_sim.scheduler.kubernetes.model import KubernetesNode
+from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Cycle, Mask, Numbers, Rejection, Snapshot
+
+CORDON = Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")
+
+
+def filter_restricted(cycle: Cycle) -> Iterator[Rejection]:
+    """Reject the nodes that a simulation has excluded with `SchedulerCache.restrict_node`."""
+    for reason, count in cycle.snapshot.cache.table.unschedulable_counts.items():
+        if count:
+            yield Rejection(cycle.snapshot.select_nodes(_is_restricted, reason), reason)
+
+
+def _is_restricted(node: KubernetesNode, reason: str) -> bool:
+    return node.unschedulable_reason == reason
+
+
+def filter_unschedulable(cycle: Cycle) -> Iterator[Rejection]:
+    cordoned = cycle.snapshot.select_nodes(_is_cordoned, cycle.pod.request.tolerations)
+    yield Rejection(cordoned, "node(s) were unschedulable")
+
+
+def _is_cordoned(node: KubernetesNode, tolerations: tuple[Toleration, ...]) -> bool:
+    return node.unschedulable and not _is_tolerated(CORDON, tolerations)
+
+
+def filter_node_name(cycle: Cycle) -> Iterator[Rejection]:
+    if name := cycle.pod.request.node_name:
+        yield Rejection(_all_except(cycle.snapshot, {name}), "node(s) didn't match the requested node name")
+
+
+def _all_except(snapshot: Snapshot, names: set[str]) -> Mask:
+    nodes = snapshot.all_nodes()
+    nodes[[snapshot.rows[name] for name in names if name in snapshot.rows]] = False
+    return nodes
+
+
+def filter_taints(cycle: Cycle) -> Iterator[Rejection]:
+    yield Rejection(untolerated_nodes(cycle), "node(s) had untolerated taint(s)")
+
+
+def untolerated_nodes(cycle: Cycle) -> Mask:
+    return cycle.snapshot.select_nodes(_has_untolerated_taint, cycle.pod.request.tolerations)
+
+
+def score_taints(cycle: Cycle, feasible: Mask) -> Numbers:
+    """Prefer nodes with fewer untolerated PreferNoSchedule taints."""
+    return MAX_SCORE - _normalize(cycle.snapshot.map_nodes(_count_soft_taints, cycle.pod.request.tolerations), feasible)
+
+
+def _has_untolerated_taint(node: KubernetesNode, tolerations: tuple[Toleration, ...]) -> bool:
+    return not all(_is_tolerated(taint, tolerations) for taint in node.taints)
+
+
+def _count_soft_taints(node: KubernetesNode, tolerations: tuple[Toleration, ...]) -> int:
+    return sum(not _is_tolerated(taint, tolerations) for taint in node.soft_taints)
+
+
+def _is_tolerated(taint: Taint, tolerations: tuple[Toleration, ...]) -> bool:
+    return any(
+        key in ("", taint.key)
+        and effect in ("", taint.effect)
+        and (operator == "Exists" or (operator == "Equal" and value == taint.value))
+        for key, operator, value, effect in tolerations
+    )
+
+
+def check_named_nodes(cycle: Cycle) -> str:
+    return "pod affinity terms conflict" if named_nodes(cycle.pod.required_nodes) == set() else ""
+
+
+def filter_named_nodes(cycle: Cycle) -> Iterator[Rejection]:
+    """Reject all other nodes if the node affinity lists nodes by name, as that of a DaemonSet's pod does."""
+    if names := named_nodes(cycle.pod.required_nodes):
+        yield Rejection(_all_except(cycle.snapshot, names), "node(s) didn't satisfy plugin(s) [NodeAffinity]")
+
+
+def named_nodes(terms: tuple[NodeTerm, ...] | None) -> set[str] | None:
+    """Return the only node names that the terms allow, or None if they allow any name."""
+    if not terms:
+        return None
+    names: set[str] = set()
+    for term in terms:
+        allowed = [set(values) for _, operator, values in term.fields.requirements if operator == "in"]
+        if not allowed:
+            return None
+        names |= set.intersection(*allowed)
+    return names
+
+
+def filter_node_affinity(cycle: Cycle) -> Iterator[Rejection]:
+    yield Rejection(~selected_nodes(cycle), "node(s) didn't match Pod's node affinity/selector")
+
+
+def selected_nodes(cycle: Cycle) -> Mask:
+    """Return the nodes that match the pod's node selector and required node affinity."""
+    return cycle.snapshot.cached(_match_nodes, cycle.pod.request.selector, cycle.pod.required_nodes)
+
+
+def _match_nodes(snapshot: Snapshot, selector: Labels, terms: tuple[NodeTerm, ...] | None) -> Mask:
+    matching, required = ~snapshot.all_nodes(), dict(selector).items()
+    for name in named_nodes(terms) or snapshot.names:
+        if (node := snapshot.nodes.get(name)) and required <= node.labels.items():
+            matching[snapshot.rows[name]] = terms is None or any(term.matches(name, node.labels) for term in terms)
+    return matching
+
+
+def score_node_affinity(cycle: Cycle, feasible: Mask) -> Numbers | None:
+    """Prefer nodes by the total weight of the preferred terms that they match."""
+    terms = cycle.pod.preferred_nodes
+    return _normalize(cycle.snapshot.map_nodes(_sum_weights, terms), feasible) if terms else None
+
+
+def _sum_weights(node: KubernetesNode, terms: tuple[tuple[int, NodeTerm], ...]) -> int:
+    return sum(weight for weight, term in terms if term.matches(node.name, node.labels))
+
+
+def _normalize(scores: Numbers, feasible: Mask) -> Numbers:
+    highest = int(scores[feasible].max())
+    return scores * MAX_SCORE // highest if highest else scores

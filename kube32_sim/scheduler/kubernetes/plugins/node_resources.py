@@ -1,0 +1,96 @@
+"""The NodePorts, NodeResourcesFit, NodeResourcesBalancedAllocation and ImageLocality plugins."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import numpy as np
+
+from kube32_sim.scheduler.kubernetes.model import ANY_ADDRESS, RESOURCES, HostPort, KubernetesNode, KubernetesPod
+from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Cycle, Mask, Numbers, Rejection, Snapshot
+
+MIN_IMAGE_BYTES, MAX_IMAGE_BYTES = 23 * 2**20, 1000 * 2**20
+
+
+def filter_host_ports(cycle: Cycle) -> Iterator[Rejection]:
+    if ports := cycle.pod.host_ports:
+        in_use = cycle.sum_pods(_uses_any_port, ports) > 0
+        yield Rejection(in_use, "node(s) didn't have free ports for the requested pod ports", resolvable=True)
+
+
+def _uses_any_port(pod: KubernetesPod, ports: tuple[HostPort, ...]) -> bool:
+    return any(
+        (used.port, used.protocol) == (wanted.port, wanted.protocol)
+        and (used.address == wanted.address or ANY_ADDRESS in (used.address, wanted.address))
+        for used in pod.host_ports
+        for wanted in ports
+    )
+
+
+def filter_resources(cycle: Cycle) -> Iterator[Rejection]:
+    """Reject nodes for every resource that they have too little of."""
+    for resource, amount in cycle.pod.requests.items():
+        allocatable = cycle.snapshot.map_nodes(_allocatable, resource)
+        insufficient = allocatable - cycle.sum_pods(_requested, resource) < amount
+        if resource == "pods":
+            yield Rejection(insufficient, "Too many pods", resolvable=True)
+        elif np.count_nonzero(insufficient):
+            too_small = allocatable < amount
+            yield Rejection(too_small, f"Insufficient {resource}")
+            yield Rejection(insufficient & ~too_small, f"Insufficient {resource}", resolvable=True)
+
+
+def score_least_allocated(cycle: Cycle, feasible: Mask) -> Numbers:
+    """Score the mean percentage of CPU and memory that stays free. A resource that a node lacks is left out."""
+    total = cycle.snapshot.zeros()
+    for resource in RESOURCES:
+        allocatable = cycle.snapshot.map_nodes(_allocatable, resource)
+        free = allocatable - cycle.sum_pods(_scored_usage, resource) - cycle.pod.scored_requests.get(resource, 0)
+        total += np.maximum(free, 0) * MAX_SCORE // np.maximum(allocatable, 1)
+    return np.where(cycle.snapshot.select_nodes(_has_cpu_and_memory), total // 2, total)
+
+
+def score_balanced_allocation(cycle: Cycle, feasible: Mask) -> Numbers | None:
+    """Prefer nodes on which equal fractions of CPU and memory would be requested."""
+    if not any(cycle.pod.request.amounts):
+        return None
+    fractions = []
+    for resource in RESOURCES:
+        requested = cycle.sum_pods(_requested, resource) + cycle.pod.requests.get(resource, 0)
+        fractions.append(np.minimum(requested / np.maximum(cycle.snapshot.map_nodes(_allocatable, resource), 1), 1))
+    deviation = np.abs(fractions[0] - fractions[1]) / 2 * cycle.snapshot.select_nodes(_has_cpu_and_memory)
+    return np.asarray((1 - deviation) * MAX_SCORE, np.int64)
+
+
+def _allocatable(node: KubernetesNode, resource: str) -> int:
+    # The cache corrects `capacity` for boards, which report free rather than allocatable memory.
+    return node.capacity[RESOURCES.index(resource)] if resource in RESOURCES else node.allocatable.get(resource, 0)
+
+
+def _has_cpu_and_memory(node: KubernetesNode) -> bool:
+    return all(node.capacity)
+
+
+def _requested(pod: KubernetesPod, resource: str) -> int:
+    return pod.requests.get(resource, 0)
+
+
+def _scored_usage(pod: KubernetesPod, resource: str) -> int:
+    return pod.scored_usage.get(resource, 0)
+
+
+def score_image_locality(cycle: Cycle, feasible: Mask) -> Numbers:
+    """Prefer nodes that have the pod's images. An image counts by its size and by the share of nodes that have it."""
+    return cycle.snapshot.cached(_score_images, cycle.pod.images)
+
+
+def _score_images(snapshot: Snapshot, images: tuple[str, ...]) -> Numbers:
+    total, limit = snapshot.zeros(), MAX_IMAGE_BYTES * max(len(images), 1)
+    for image in images:
+        sizes = snapshot.map_nodes(_image_size, image)
+        total += (sizes * (np.count_nonzero(sizes) / len(sizes))).astype(np.int64)
+    return MAX_SCORE * (total.clip(MIN_IMAGE_BYTES, limit) - MIN_IMAGE_BYTES) // (limit - MIN_IMAGE_BYTES)
+
+
+def _image_size(node: KubernetesNode, image: str) -> int:
+    return node.images.get(image, 0)

@@ -1,0 +1,109 @@
+"""The PodTopologySpread plugin, including the default constraints."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from math import log
+
+import numpy as np
+
+from kube32_sim.apimachinery.selectors import LabelSelector, Requirement, label_selector
+from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
+from kube32_sim.scheduler.kubernetes.constraints import SpreadConstraint, shared_selector
+from kube32_sim.scheduler.kubernetes.model import KubernetesPod
+from kube32_sim.scheduler.kubernetes.plugins.node_constraints import selected_nodes, untolerated_nodes
+from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Cycle, Mask, Numbers, Rejection
+
+REASON = "node(s) didn't match pod topology spread constraints"
+DEFAULT_MAX_SKEW = {HOSTNAME_LABEL: 3, ZONE_LABEL: 5}
+SPREAD_OWNERS = (("v1", "ReplicationController"), ("apps/v1", "ReplicaSet"), ("apps/v1", "StatefulSet"))
+
+
+def filter_topology_spread(cycle: Cycle) -> Iterator[Rejection]:
+    """Reject each node for the first DoNotSchedule constraint that it violates."""
+    constraints = [constraint for constraint in cycle.pod.spread if constraint.required]
+    if not constraints:
+        return
+    labeled, remaining = _labeled_nodes(cycle, constraints), cycle.snapshot.all_nodes()
+    for constraint in constraints:
+        topology, eligible = cycle.snapshot.topology(constraint.topology_key), _eligible(cycle, constraint, labeled)
+        counts = topology.totals(_count_pods(cycle, constraint) * eligible)
+        minimum = counts[eligible].min() if topology.count_domains(eligible) >= constraint.min_domains else 0
+        skewed = counts + constraint.selector.matches(cycle.pod.pod_labels) - minimum > constraint.max_skew
+        yield Rejection(remaining & ~topology.labeled, f"{REASON} (missing required label)")
+        remaining &= topology.labeled
+        yield Rejection(remaining & skewed, REASON, resolvable=True)
+        remaining &= ~skewed
+
+
+def score_topology_spread(cycle: Cycle, feasible: Mask) -> Numbers | None:
+    """Prefer domains with fewer matching pods. A node that lacks the key of an explicit constraint scores 0."""
+    explicit = [constraint for constraint in cycle.pod.spread if not constraint.required]
+    constraints = explicit if cycle.pod.spread else _default_constraints(cycle)
+    if not constraints:
+        return None
+    labeled = _labeled_nodes(cycle, explicit)
+    scored, crowding = feasible & labeled, np.zeros(len(feasible))
+    if not scored.any():
+        return cycle.snapshot.zeros()
+    for constraint in constraints:
+        topology, counts = cycle.snapshot.topology(constraint.topology_key), _count_pods(cycle, constraint)
+        if constraint.topology_key == HOSTNAME_LABEL:
+            domains = int(np.count_nonzero(scored))
+        else:
+            domains = topology.count_domains(scored)
+            counts = topology.totals(counts * _eligible(cycle, constraint, labeled))
+        crowding += (counts * log(domains + 2) + (constraint.max_skew - 1)) * topology.labeled
+    rounded = (crowding + 0.5).astype(np.int64)
+    lowest, highest = int(rounded[scored].min()), int(rounded[scored].max())
+    return np.where(scored, MAX_SCORE * (highest + lowest - rounded) // highest if highest else MAX_SCORE, 0)
+
+
+def _default_constraints(cycle: Cycle) -> list[SpreadConstraint]:
+    """Spread the pods that have the same Services and controller over nodes and zones."""
+    pod, cache = cycle.pod, cycle.snapshot.cache
+    labels: dict[str, str] = {}
+    requirements: tuple[Requirement, ...] = ()
+    for service in cache.objects("Service", pod.namespace).values():
+        selector = (service.get("spec") or {}).get("selector") or {}
+        if selector.items() <= pod.pod_labels.items():
+            labels |= selector
+    if pod.owner[:2] in SPREAD_OWNERS:
+        _, kind, name = pod.owner
+        selector = (cache.objects(kind, pod.namespace).get(name, {}).get("spec") or {}).get("selector") or {}
+        if kind == "ReplicationController":
+            labels |= selector
+        else:
+            requirements = label_selector(selector).requirements
+    if not labels and not requirements:
+        return []
+    combined = shared_selector(*requirements, *(Requirement(key, "=", (value,)) for key, value in labels.items()))
+    return [SpreadConstraint(combined, key, max_skew) for key, max_skew in DEFAULT_MAX_SKEW.items()]
+
+
+def _labeled_nodes(cycle: Cycle, constraints: list[SpreadConstraint]) -> Mask:
+    nodes = cycle.snapshot.all_nodes()
+    for constraint in constraints:
+        nodes &= cycle.snapshot.topology(constraint.topology_key).labeled
+    return nodes
+
+
+def _eligible(cycle: Cycle, constraint: SpreadConstraint, nodes: Mask) -> Mask:
+    """Apply `nodeAffinityPolicy` and `nodeTaintsPolicy` to the nodes whose pods count."""
+    if constraint.honors_affinity:
+        nodes = nodes & selected_nodes(cycle)
+    return nodes & ~untolerated_nodes(cycle) if constraint.honors_taints else nodes
+
+
+def _count_pods(cycle: Cycle, constraint: SpreadConstraint) -> Numbers:
+    # kube-scheduler subtracts every matching victim, even a terminating one that it did not count.
+    args = cycle.pod.namespace, constraint.selector
+    return cycle.apply_changes(cycle.snapshot.sum_pods(_is_counted, *args), _matches, *args)
+
+
+def _is_counted(pod: KubernetesPod, namespace: str, selector: LabelSelector) -> bool:
+    return not pod.terminating and not selector.matches_all and _matches(pod, namespace, selector)
+
+
+def _matches(pod: KubernetesPod, namespace: str, selector: LabelSelector) -> bool:
+    return pod.namespace == namespace and selector.matches(pod.pod_labels)

@@ -1,0 +1,213 @@
+"""The VolumeBinding and VolumeZone plugins, and the ReadWriteOncePod rule of VolumeRestrictions."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from kube32_sim.apimachinery.selectors import label_selector
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.scheduler.framework import SELECTED_NODE
+from kube32_sim.scheduler.kubernetes.constraints import NodeTerm, parse_node_selector, parse_node_term
+from kube32_sim.scheduler.kubernetes.model import KubernetesNode, KubernetesPod
+from kube32_sim.scheduler.kubernetes.requests import parse_amounts
+from kube32_sim.scheduler.kubernetes.snapshot import Cycle, Mask, Rejection
+
+ZONE_LABELS = {
+    f"{prefix}.kubernetes.io/{name}": f"topology.kubernetes.io/{name}"
+    for prefix in ("topology", "failure-domain.beta")
+    for name in ("zone", "region")
+}
+"""The labels that restrict a volume to zones, each with its current name."""
+CLAIM_IN_USE = (
+    "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod"
+)
+
+
+def check_claims(cycle: Cycle) -> str:
+    """Reject a pod with a claim that no node can use."""
+    return next(_claim_errors(cycle), "") if cycle.pod.claims else ""
+
+
+def _claim_errors(cycle: Cycle) -> Iterator[str]:
+    existing = cycle.snapshot.cache.objects("PersistentVolumeClaim", cycle.pod.namespace)
+    for name, ephemeral in cycle.pod.claims.items():
+        if name not in existing and not ephemeral:
+            yield f'persistentvolumeclaim "{name}" not found'
+    for name in cycle.pod.claims:
+        if (claim := existing.get(name)) is None:
+            yield f'waiting for ephemeral volume controller to create the persistentvolumeclaim "{name}"'
+        elif _get(claim, "status", "phase") == "Lost":
+            yield f'persistentvolumeclaim "{name}" bound to non-existent persistentvolume "{_volume_name(claim)}"'
+        elif _get(claim, "metadata", "deletionTimestamp"):
+            yield f'persistentvolumeclaim "{name}" is being deleted'
+    if not all(_is_bound(claim) or _waits_for_pod(cycle, claim) for claim in _claims(cycle)):
+        yield "pod has unbound immediate PersistentVolumeClaims"
+    for name in filter(None, map(_volume_name, _claims(cycle))):
+        if name not in cycle.snapshot.cache.objects("PersistentVolume"):
+            yield f'persistentvolume "{name}" not found'
+
+
+def filter_exclusive_claims(cycle: Cycle) -> Iterator[Rejection]:
+    """Reject all nodes while another pod uses one of the pod's ReadWriteOncePod claims."""
+    for claim in _claims(cycle):
+        exclusive = "ReadWriteOncePod" in (_get(claim, "spec", "accessModes") or ())
+        if exclusive and cycle.sum_pods(_uses_claim, cycle.pod.namespace, claim["metadata"]["name"]).any():
+            yield Rejection(cycle.snapshot.all_nodes(), CLAIM_IN_USE, resolvable=True)
+            return
+
+
+def _uses_claim(pod: KubernetesPod, namespace: str, name: str) -> bool:
+    return pod.namespace == namespace and name in pod.claims
+
+
+def filter_volume_binding(cycle: Cycle) -> Iterator[Rejection]:
+    """Reject nodes that cannot reach a bound volume, or that offer no volume for an unbound claim."""
+    if not cycle.pod.claims:
+        return
+    reachable, bindable = cycle.snapshot.all_nodes(), cycle.snapshot.all_nodes()
+    for volume in _bound_volumes(cycle):
+        reachable &= _reachable_nodes(cycle, volume)
+    for _, options in _binding_options(cycle):
+        bindable &= sum(options.values(), cycle.snapshot.zeros()) > 0
+    yield Rejection(~reachable, "node(s) didn't match PersistentVolume's node affinity")
+    yield Rejection(~bindable, "node(s) didn't find available persistent volumes to bind")
+
+
+def select_volumes(cycle: Cycle, row: int) -> tuple[tuple[str, str], ...]:
+    """Return each unbound claim with the volume that it gets on a feasible node, or "" to provision one."""
+    return tuple(
+        (claim, volume) for claim, options in _binding_options(cycle) for volume, nodes in options.items() if nodes[row]
+    )
+
+
+def _binding_options(cycle: Cycle) -> Iterator[tuple[str, dict[str, Mask]]]:
+    """Yield each unbound claim, smallest first, with the nodes on which it gets each volume ("" is a new one)."""
+    unused: dict[str, Mask] = {}
+    for claim in sorted((claim for claim in _claims(cycle) if not _is_bound(claim)), key=_requested_bytes):
+        remaining, options = cycle.snapshot.all_nodes(), {}
+        if selected := _get(claim, "metadata", "annotations", SELECTED_NODE):
+            remaining &= cycle.snapshot.select_nodes(_has_name, selected)
+        else:
+            for volume in _matching_volumes(cycle, claim):
+                name = volume["metadata"]["name"]
+                available = unused.get(name, _reachable_nodes(cycle, volume))
+                options[name], unused[name] = available & remaining, available & ~remaining
+                remaining &= ~available
+        options[""] = remaining & _provisionable_nodes(cycle, _storage_class(cycle, claim))
+        yield claim["metadata"]["name"], options
+
+
+def _matching_volumes(cycle: Cycle, claim: JsonObject) -> list[JsonObject]:
+    """Return the volume that is reserved for a claim, or else the available ones that satisfy it, smallest first."""
+    wanted, matching = claim["spec"], []
+    selector = label_selector(wanted.get("selector") or {})
+    for volume in cycle.snapshot.cache.objects("PersistentVolume").values():
+        spec = volume.get("spec") or {}
+        reference = spec.get("claimRef")
+        if (
+            (reference and not _refers_to(reference, claim["metadata"]))
+            or _class_name(volume) != _class_name(claim)
+            or _capacity_bytes(volume) < _requested_bytes(claim)
+            or spec.get("volumeMode", "Filesystem") != wanted.get("volumeMode", "Filesystem")
+            or spec.get("volumeAttributesClassName", "") != wanted.get("volumeAttributesClassName", "")
+            or _get(volume, "metadata", "deletionTimestamp")
+        ):
+            continue
+        if reference:
+            return [volume]
+        if (
+            _get(volume, "status", "phase") == "Available"
+            and selector.matches(_get(volume, "metadata", "labels") or {})
+            and set(wanted.get("accessModes") or ()) <= set(spec.get("accessModes") or ())
+        ):
+            matching.append(volume)
+    return sorted(matching, key=lambda volume: (_capacity_bytes(volume), volume["metadata"]["name"]))
+
+
+def _refers_to(reference: JsonObject, metadata: JsonObject) -> bool:
+    fields = ("namespace", "name", "uid") if reference.get("uid") else ("namespace", "name")
+    return all(reference.get(field) == metadata.get(field) for field in fields)
+
+
+def _provisionable_nodes(cycle: Cycle, storage_class: JsonObject) -> Mask:
+    if storage_class.get("provisioner") == "kubernetes.io/no-provisioner":
+        return ~cycle.snapshot.all_nodes()
+    terms = []
+    for topology in storage_class.get("allowedTopologies") or ():
+        expressions = [{**entry, "operator": "In"} for entry in topology.get("matchLabelExpressions") or ()]
+        terms.append(parse_node_term({"matchExpressions": expressions}))
+    return cycle.snapshot.select_nodes(_matches_labels, tuple(terms) or None)
+
+
+def _reachable_nodes(cycle: Cycle, volume: JsonObject) -> Mask:
+    terms = parse_node_selector(_get(volume, "spec", "nodeAffinity", "required"))
+    return cycle.snapshot.select_nodes(_matches_labels, terms)
+
+
+def _matches_labels(node: KubernetesNode, terms: tuple[NodeTerm, ...] | None) -> bool:
+    return terms is None or any(term.labels.matches(node.labels) for term in terms)
+
+
+def _has_name(node: KubernetesNode, name: str) -> bool:
+    return node.name == name
+
+
+def filter_volume_zone(cycle: Cycle) -> Iterator[Rejection]:
+    """Reject nodes outside the zones and regions in the labels of the bound volumes."""
+    labels = [item for volume in _bound_volumes(cycle) for item in (_get(volume, "metadata", "labels") or {}).items()]
+    if zones := tuple((key, value) for key, value in labels if key in ZONE_LABELS and value):
+        yield Rejection(~cycle.snapshot.select_nodes(_is_in_zones, zones), "node(s) had no available volume zone")
+
+
+def _is_in_zones(node: KubernetesNode, zones: tuple[tuple[str, str], ...]) -> bool:
+    return ZONE_LABELS.keys().isdisjoint(node.labels) or all(
+        node.labels.get(key, node.labels.get(ZONE_LABELS[key])) in values.split("__") for key, values in zones
+    )
+
+
+def _claims(cycle: Cycle) -> list[JsonObject]:
+    return [
+        cycle.snapshot.cache.objects("PersistentVolumeClaim", cycle.pod.namespace)[name] for name in cycle.pod.claims
+    ]
+
+
+def _bound_volumes(cycle: Cycle) -> list[JsonObject]:
+    volumes = cycle.snapshot.cache.objects("PersistentVolume")
+    return [volumes[_volume_name(claim)] for claim in _claims(cycle) if _is_bound(claim)]
+
+
+def _is_bound(claim: JsonObject) -> bool:
+    completed = _get(claim, "metadata", "annotations", "pv.kubernetes.io/bind-completed")
+    return bool(_volume_name(claim)) and completed is not None
+
+
+def _waits_for_pod(cycle: Cycle, claim: JsonObject) -> bool:
+    return not _volume_name(claim) and _storage_class(cycle, claim).get("volumeBindingMode") == "WaitForFirstConsumer"
+
+
+def _storage_class(cycle: Cycle, claim: JsonObject) -> JsonObject:
+    return cycle.snapshot.cache.objects("StorageClass").get(_class_name(claim), {})
+
+
+def _class_name(obj: JsonObject) -> str:
+    legacy = _get(obj, "metadata", "annotations", "volume.beta.kubernetes.io/storage-class")
+    return legacy or _get(obj, "spec", "storageClassName") or ""
+
+
+def _volume_name(claim: JsonObject) -> str:
+    return _get(claim, "spec", "volumeName") or ""
+
+
+def _requested_bytes(claim: JsonObject) -> int:
+    return parse_amounts(_get(claim, "spec", "resources", "requests") or {}).get("storage", 0)
+
+
+def _capacity_bytes(volume: JsonObject) -> int:
+    return parse_amounts(_get(volume, "spec", "capacity") or {}).get("storage", 0)
+
+
+def _get(value: Any, *path: str) -> Any:
+    for key in path:
+        value = (value or {}).get(key)
+    return value

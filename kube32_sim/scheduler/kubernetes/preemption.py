@@ -1,0 +1,126 @@
+"""The DefaultPreemption plugin: find the node on which evicting lower-priority pods does the least harm."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+from typing import NamedTuple
+
+import numpy as np
+
+from kube32_sim.apimachinery.selectors import label_selector
+from kube32_sim.scheduler.framework import Decision
+from kube32_sim.scheduler.kubernetes.model import KubernetesPod
+from kube32_sim.scheduler.kubernetes.pipeline import Diagnosis, format_reasons, refilter_node
+from kube32_sim.scheduler.kubernetes.snapshot import Cycle, PodChange, Rejection
+
+MIN_CANDIDATES = 100  # The search stops at this many candidates, or at a tenth of the nodes if that is more.
+NOT_STARTED = "~"  # sorts after every timestamp
+
+
+class Victim(NamedTuple):
+    """A pod that may be evicted. More important pods sort first."""
+
+    negated_priority: int
+    started: str
+    key: str
+    pod: KubernetesPod
+
+
+class Candidate(NamedTuple):
+    """A node with its sorted victims, and the number of them that violate a PodDisruptionBudget."""
+
+    node: str
+    victims: list[Victim]
+    violations: int
+
+    def preference(self) -> tuple[int, int, int, int, str]:
+        """Return a key that is highest for the best candidate."""
+        first = self.victims[0]
+        priorities = sum(victim.pod.priority + 2**31 for victim in self.victims)  # Every victim must add to the sum.
+        return -self.violations, first.negated_priority, -priorities, -len(self.victims), first.started
+
+
+def preempt(cycle: Cycle, diagnosis: Diagnosis, nominated: str) -> Decision:
+    """Return the decision for a pod that fits on no node. `nominated` is its current nomination, or ""."""
+    snapshot, pod, resolvable = cycle.snapshot, cycle.pod, diagnosis.resolvable_nodes()
+    message = diagnosis.message()
+    failure = f"{message} no new claims to deallocate, preemption:"
+    if not pod.preempts:
+        return Decision(None, f"{failure} not eligible due to preemptionPolicy=Never.", nominated=nominated)
+    if nominated and resolvable[snapshot.rows[nominated]] and _awaits_victims(cycle, nominated):
+        reason = "not eligible due to a terminating pod on the nominated node."
+        return Decision(None, f"{failure} {reason}", nominated=nominated)
+
+    has_victims = snapshot.sum_pods(_has_lower_priority, pod.priority) > 0
+    reasons = Counter[str]()
+    reasons["Preemption is not helpful for scheduling"] = int(np.count_nonzero(~resolvable))
+    reasons["No preemption victims found for incoming pod"] = int(np.count_nonzero(resolvable & ~has_victims))
+    candidates, enough = list[Candidate](), max(MIN_CANDIDATES, int(np.count_nonzero(resolvable)) // 10)
+    for row in np.flatnonzero(resolvable & has_victims).tolist():
+        victims = _potential_victims(cycle, snapshot.names[row])
+        if rejections := _filter_without(cycle, row, victims):
+            reasons.update(rejection.reason for rejection in rejections)
+            continue
+        candidates.append(_spare_victims(cycle, row, victims))
+        if len(candidates) >= enough and not all(candidate.violations for candidate in candidates):
+            break
+    if not candidates:
+        return Decision(None, f"{failure} {format_reasons(reasons, len(snapshot.names))}")
+    node, victims, _ = max(candidates, key=Candidate.preference)
+    displaced = tuple(entry.name for entry in snapshot.nominated.get(node, ()) if entry.spec.priority < pod.priority)
+    return Decision(None, message, nominated=node, victims=tuple(victim.key for victim in victims), displaced=displaced)
+
+
+def _awaits_victims(cycle: Cycle, node: str) -> bool:
+    return any(pod.preempted and pod.priority < cycle.pod.priority for pod in cycle.snapshot.bound[node].values())
+
+
+def _has_lower_priority(pod: KubernetesPod, priority: int) -> bool:
+    return pod.priority < priority
+
+
+def _potential_victims(cycle: Cycle, node: str) -> list[Victim]:
+    victims = []
+    for entry, pod in cycle.snapshot.bound[node].items():
+        if pod.priority < cycle.pod.priority:
+            stored = cycle.snapshot.cache.pods.get(entry.name)
+            victims.append(Victim(-pod.priority, (stored.started if stored else "") or NOT_STARTED, entry.name, pod))
+    return sorted(victims)
+
+
+def _filter_without(cycle: Cycle, row: int, victims: Iterable[Victim]) -> list[Rejection]:
+    removed = Counter(victim.pod for victim in victims)
+    changes = tuple(PodChange(row, pod, -count) for pod, count in removed.items())
+    return refilter_node(Cycle(cycle.snapshot, cycle.pod, changes), row)
+
+
+def _spare_victims(cycle: Cycle, row: int, victims: list[Victim]) -> Candidate:
+    """Put back every victim that leaves room for the pod: first those that a budget protects, then by importance."""
+    protected = _find_protected(cycle, victims)
+    for spared in sorted(victims, key=lambda victim: victim.key not in protected):
+        others = [victim for victim in victims if victim is not spared]
+        if others and not _filter_without(cycle, row, others):
+            victims = others
+    return Candidate(cycle.snapshot.names[row], victims, sum(victim.key in protected for victim in victims))
+
+
+def _find_protected(cycle: Cycle, victims: list[Victim]) -> set[str]:
+    """Return the keys of the victims that exceed a PodDisruptionBudget if all are evicted in order."""
+    protected: set[str] = set()
+    for namespace in {victim.pod.namespace for victim in victims}:
+        for budget in cycle.snapshot.cache.objects("PodDisruptionBudget", namespace).values():
+            # Unlike the Eviction API, kube-scheduler ignores empty selectors and pods without labels.
+            selector, status = label_selector((budget.get("spec") or {}).get("selector")), budget.get("status") or {}
+            if selector.matches_all:
+                continue
+            covered = [
+                key
+                for _, _, key, pod in victims
+                if pod.namespace == namespace
+                and pod.pod_labels
+                and selector.matches(pod.pod_labels)
+                and key.partition("/")[2] not in (status.get("disruptedPods") or ())
+            ]
+            protected.update(covered[status.get("disruptionsAllowed") or 0 :])
+    return protected

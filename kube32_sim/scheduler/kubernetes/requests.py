@@ -1,0 +1,62 @@
+"""Compute resource amounts as kube-scheduler does: CPU in millicores and everything else in whole units."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.requests import container_requests_or_limits, pod_totals
+
+MAX_AMOUNT = 2**53  # Larger amounts are capped, so that sums and percentages fit in 64 bits.
+SCORING_DEFAULTS = {"cpu": "100m", "memory": "200Mi"}
+"""Requests that NodeResourcesFit scores for a container that has none."""
+
+
+def parse_amounts(quantities: Mapping[str, object]) -> dict[str, int]:
+    return _round_up(_parse_nanos(quantities))
+
+
+def pod_requests(spec: JsonObject, defaults: Mapping[str, str] | None = None) -> dict[str, int]:
+    """Return a pod's effective requests. `defaults` apply to each container that omits the resource."""
+
+    def container_nanos(container: JsonObject) -> dict[str, int]:
+        requests = container_requests_or_limits(container)
+        # `pod_totals` also passes the overhead and the pod-level resources, which have no image.
+        return _parse_nanos({**defaults, **requests} if defaults and "image" in container else requests)
+
+    return _round_up(pod_totals(spec, container_nanos, {}))
+
+
+def resized_resources(container: JsonObject, status: JsonObject) -> JsonObject | None:
+    """Return a container's `resources`, raised to the amounts that it still holds during a resize."""
+    for entry in (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ())):
+        if entry.get("name") != container.get("name") or entry.get("resources") is None:
+            continue
+        desired = container_requests_or_limits(container)
+        sources = [entry["resources"].get("requests") or {}, entry.get("allocatedResources") or {}]
+        if sources[0] == desired and sources[1] in (desired, {}):
+            break
+        conditions = {(condition.get("type"), condition.get("reason")) for condition in status.get("conditions") or ()}
+        if ("PodResizePending", "Infeasible") not in conditions:
+            sources.append(desired)
+        ascending = sorted(item for source in sources for item in _parse_nanos(source).items())
+        return {"requests": {name: f"{nanos}n" for name, nanos in ascending}}
+    return container.get("resources")
+
+
+def _parse_nanos(quantities: Mapping[str, object]) -> dict[str, int]:
+    """Parse quantities into billionths, so that sums are rounded only once. An invalid quantity counts as 0."""
+    nanos = dict.fromkeys(quantities, 0)
+    for name, text in quantities.items():
+        with suppress(quantity.QuantityError):
+            nanos[name] = max(0, quantity.parse(str(text)).nanos)
+    return nanos
+
+
+def _round_up(nanos: Mapping[str, int]) -> dict[str, int]:
+    return {
+        name: min(MAX_AMOUNT, -(-amount * (1000 if name == "cpu" else 1) // quantity.NANO))
+        for name, amount in nanos.items()
+    }

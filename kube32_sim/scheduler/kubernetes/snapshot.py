@@ -1,0 +1,211 @@
+"""Present the scheduler cache as arrays with one row per node, in name order.
+
+A plugin describes one node or one pod with a plain function. The snapshot applies it to the whole cluster and caches
+the array under the function and its arguments, so the next replica pays only for the pods that changed in between.
+The functions must be pure, and callers must not modify the arrays.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Hashable
+from dataclasses import dataclass, replace
+from typing import Any, NamedTuple, TypeVar, cast
+
+import numpy as np
+from numpy.typing import NDArray
+
+from kube32_sim.kestrel.bindings import Pod
+from kube32_sim.scheduler.cache import SchedulerCache
+from kube32_sim.scheduler.kubernetes.constraints import PodTerm
+from kube32_sim.scheduler.kubernetes.model import KubernetesNode, KubernetesPod
+
+Mask = NDArray[np.bool_]
+Numbers = NDArray[np.int64]
+T = TypeVar("T")
+
+MAX_SCORE = 100
+MAX_CACHED_ARRAYS = 512
+MAX_LOG_LENGTH = 8192
+
+
+class PodChange(NamedTuple):
+    """A change in the number of replicas of a pod on the node in `row`."""
+
+    row: int
+    pod: KubernetesPod
+    delta: int
+
+
+class Rejection(NamedTuple):
+    """Nodes that a filter rejects for one reason. `resolvable` means that evicting pods might help."""
+
+    nodes: Mask
+    reason: str
+    resolvable: bool = False
+
+
+class Topology(NamedTuple):
+    """The domains of a topology key: which nodes have the label, and a number for each node's value."""
+
+    labeled: Mask
+    domains: Numbers
+
+    def totals(self, counts: Numbers) -> Numbers:
+        """Return the sum of `counts` over each node's domain, or 0 for a node without the label."""
+        sums = np.bincount(self.domains, weights=counts * self.labeled).astype(np.int64)
+        return sums[self.domains] * self.labeled
+
+    def count_domains(self, nodes: Mask) -> int:
+        return int(np.count_nonzero(np.bincount(self.domains[nodes])))
+
+
+class Snapshot:
+    """Array view of a scheduler cache. Call `update` after the cache changes.
+
+    Attributes:
+        bound: Bound and assumed pods by node name.
+        nominated: Nominated pods by node name, for the nodes that have any.
+        anti_affinity: The required anti-affinity terms of bound pods.
+        scored_terms: All other affinity terms of bound pods.
+    """
+
+    def __init__(self, cache: SchedulerCache) -> None:
+        self.cache = cache
+        self.names: list[str] = []
+        self.rows: dict[str, int] = {}
+        self.nodes: dict[str, KubernetesNode] = {}
+        self.bound: dict[str, dict[Pod, KubernetesPod]] = {}
+        self.nominated: dict[str, dict[Pod, KubernetesPod]] = {}
+        self.anti_affinity: Counter[PodTerm] = Counter()
+        self.scored_terms: Counter[PodTerm] = Counter()
+        self._replicas: dict[KubernetesPod, Counter[str]] = {}
+        self._node_results: dict[Hashable, Any] = {}
+        self._pod_sums: dict[Hashable, tuple[Numbers, int]] = {}  # with the number of log entries included
+        self._log: list[tuple[str, KubernetesPod, int]] = []
+        self._position = self._layout = -1
+
+    def update(self) -> None:
+        """Read the nodes that have changed since the last call."""
+        table = self.cache.table
+        changed = table.changed_since(self._position)
+        for name in {*self.nodes, *table.nodes} if changed is None else changed:
+            self._update_node(name)
+        if self._layout != table.layout or len(self._log) > MAX_LOG_LENGTH:
+            self.names = sorted(self.nodes)
+            self.rows = {name: row for row, name in enumerate(self.names)}
+            self._node_results, self._pod_sums, self._log = {}, {}, []
+        self._position, self._layout = table.position, table.layout
+
+    def _update_node(self, name: str) -> None:
+        old_node, old_pods = self.nodes.pop(name, None), self.bound.pop(name, {})
+        self.nominated.pop(name, None)
+        if node := self.cache.table.nodes.get(name):
+            self.nodes[name], self.bound[name] = replace(cast(KubernetesNode, node), free=()), {}
+            if self.nodes[name] != old_node:
+                self._node_results.clear()
+            for key, entry in self.cache.bindings.pods_on(name).items():
+                waiting = self.cache.waiting.get(key)
+                group = self.nominated if waiting and waiting.nominated == name else self.bound
+                group.setdefault(name, {})[entry] = cast(KubernetesPod, entry.spec)
+        pods = self.bound.get(name, {})
+        for entry in pods.keys() - old_pods.keys():
+            self._count_pod(name, pods[entry], 1)
+        for entry in old_pods.keys() - pods.keys():
+            self._count_pod(name, old_pods[entry], -1)
+
+    def _count_pod(self, node: str, pod: KubernetesPod, sign: int) -> None:
+        self._log.append((node, pod, sign))
+        _add(self._replicas.setdefault(pod, Counter()), node, sign)
+        if not self._replicas[pod]:
+            del self._replicas[pod]
+        for term in pod.anti_affinity:
+            _add(self.anti_affinity, term, sign)
+        for term in pod.affinity + pod.preferred_pods:
+            _add(self.scored_terms, term, sign)
+
+    def cached(self, compute: Callable[..., T], *args: Hashable) -> T:
+        """Return `compute(snapshot, *args)`, which is cached until a node changes and must not depend on pods."""
+        key = compute, args
+        result: T | None = self._node_results.pop(key, None)
+        if result is None:
+            result = compute(self, *args)
+        _store(self._node_results, key, result)
+        return result
+
+    def select_nodes(self, predicate: Callable[..., bool], *args: Hashable) -> Mask:
+        """Return `predicate(node, *args)` for each node."""
+        return self.cached(_map_nodes, np.bool_, predicate, args)
+
+    def map_nodes(self, function: Callable[..., int], *args: Hashable) -> Numbers:
+        """Return `function(node, *args)` for each node."""
+        return self.cached(_map_nodes, np.int64, function, args)
+
+    def topology(self, key: str) -> Topology:
+        return self.cached(_build_topology, key)
+
+    def sum_pods(self, function: Callable[..., int], *args: Hashable) -> Numbers:
+        """Return the sum of `function(pod, *args)` over the bound pods of each node."""
+        key = function, args
+        sums, position = self._pod_sums.pop(key, (None, 0))
+        if sums is None:
+            sums = self.zeros()
+            for pod, nodes in self._replicas.items():
+                if value := function(pod, *args):
+                    for name, count in nodes.items():
+                        sums[self.rows[name]] += value * count
+        else:
+            for name, pod, sign in self._log[position:]:
+                if value := function(pod, *args):
+                    sums[self.rows[name]] += value * sign
+        _store(self._pod_sums, key, (sums, len(self._log)))
+        return sums
+
+    def zeros(self) -> Numbers:
+        return np.zeros(len(self.names), np.int64)
+
+    def all_nodes(self) -> Mask:
+        return ~np.zeros(len(self.names), np.bool_)
+
+
+@dataclass(slots=True)
+class Cycle:
+    """Plugin input for one pod. `changes` are hypothetical: removed victims and added nominated pods."""
+
+    snapshot: Snapshot
+    pod: KubernetesPod
+    changes: tuple[PodChange, ...] = ()
+
+    def sum_pods(self, function: Callable[..., int], *args: Hashable) -> Numbers:
+        """Return `Snapshot.sum_pods` with the hypothetical changes applied."""
+        return self.apply_changes(self.snapshot.sum_pods(function, *args), function, *args)
+
+    def apply_changes(self, sums: Numbers, function: Callable[..., int], *args: Hashable) -> Numbers:
+        if self.changes:
+            sums = sums.copy()
+            for row, pod, delta in self.changes:
+                sums[row] += delta * function(pod, *args)
+        return sums
+
+
+def _map_nodes(snapshot: Snapshot, dtype: type, function: Callable[..., int], args: tuple[Hashable]) -> NDArray[Any]:
+    return np.array([function(snapshot.nodes[name], *args) for name in snapshot.names], dtype)
+
+
+def _build_topology(snapshot: Snapshot, key: str) -> Topology:
+    values, numbers = [snapshot.nodes[name].labels.get(key) for name in snapshot.names], dict[str, int]()
+    domains = [numbers.setdefault(value or "", len(numbers)) for value in values]
+    return Topology(np.array([value is not None for value in values], np.bool_), np.array(domains, np.int64))
+
+
+def _add(counts: Counter[T], key: T, amount: int) -> None:
+    counts[key] += amount
+    if not counts[key]:
+        del counts[key]
+
+
+def _store(cache: dict[Hashable, T], key: Hashable, value: T) -> None:
+    """Add an entry, evicting the least recently stored one if the cache is full."""
+    cache[key] = value
+    if len(cache) > MAX_CACHED_ARRAYS:
+        del cache[next(iter(cache))]

@@ -1,0 +1,1 @@
+"""Compare the `kubernetes` plugin set with kube-scheduler."""

@@ -1,0 +1,87 @@
+"""Load the recorded decisions of kube-scheduler, and describe the simulator's decisions in the same form.
+
+`cases.jsonl.gz` holds 150 synthetic clusters, each with one incoming pod and the result from kube-scheduler 1.34.3:
+
+- `outcome`: `scheduled`, `unschedulable` or `preempts`.
+- `feasible`: The sorted nodes that pass all filters.
+- `top`: The nodes with the highest total, or the nominated node.
+- `totals` and `plugins`: Weighted scores in the order of `feasible`, if at least two nodes are feasible.
+- `message`: The first FailedScheduling message, if no node is feasible.
+- `victims`: The sorted keys of the preempted pods.
+"""
+
+from __future__ import annotations
+
+import gzip
+from collections.abc import Iterable, Iterator
+from functools import cache
+from pathlib import Path
+
+import orjson
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.scheduler.framework import Framework
+from kube32_sim.scheduler.kubernetes import PLUGINS
+from tests.support.objects import with_kind
+
+RECORDED_CASES = 150
+
+
+@cache
+def _read_lines() -> list[bytes]:
+    return gzip.decompress(Path(__file__).with_name("cases.jsonl.gz").read_bytes()).splitlines()
+
+
+def load_case(number: int) -> JsonObject:
+    case: JsonObject = orjson.loads(_read_lines()[number])
+    return case
+
+
+def cluster_objects(case: JsonObject) -> Iterator[JsonObject]:
+    """Yield the objects of a recorded case that exist before its pod is created."""
+    yield from case["objects"]
+    for node in case["nodes"]:
+        status = {**node["status"], "conditions": [{"type": "Ready", "status": "True"}]}
+        status["capacity"] = status["allocatable"] | status["capacity"]
+        yield with_kind("Node", {**node, "status": status})
+    for group in case["bound"]:
+        for name, node, started in group["pods"]:
+            metadata, spec = {**group["metadata"], "name": name}, {**group["spec"], "nodeName": node}
+            status = {"phase": group.get("phase", "Running"), "startTime": started}
+            yield with_kind("Pod", {"metadata": metadata, "spec": spec, "status": status})
+
+
+def put_objects(framework: Framework, objects: Iterable[JsonObject]) -> None:
+    for obj in objects:
+        if obj["kind"] == "Node":
+            framework.cache.put_node(obj, 0)
+        elif obj["kind"] == "Pod":
+            framework.cache.put_pod(obj, 0)
+        else:
+            framework.cache.put_object(obj["kind"], obj)
+
+
+def build_framework(objects: Iterable[JsonObject]) -> Framework:
+    framework = PLUGINS.create_framework()
+    put_objects(framework, objects)
+    return framework
+
+
+def simulate(framework: Framework, pod: JsonObject) -> JsonObject:
+    """Return the simulator's result for a new pod."""
+    info = framework.cache.read_pod(pod)
+    spec, decision = info.requirements.spec, framework.schedule(info)
+    totals, _ = framework.evaluate(spec, framework.cache.table.nodes.values())
+    feasible = sorted(totals)
+    if decision.node is None:
+        result: JsonObject = {"outcome": "unschedulable", "feasible": feasible, "top": [], "message": decision.message}
+        if decision.nominated:
+            result |= {"outcome": "preempts", "top": [decision.nominated], "victims": sorted(decision.victims)}
+        return result
+    result = {"outcome": "scheduled", "feasible": feasible, "top": framework.nodes_with_score(spec, decision.score)}
+    assert decision.node == result["top"][0]
+    if len(feasible) > 1:
+        plugins = framework.plugin_scores(spec)
+        result["totals"] = [totals[name] for name in feasible]
+        result["plugins"] = {plugin: [scores[name] for name in feasible] for plugin, scores in plugins.items()}
+    return result
