@@ -106,12 +106,11 @@ def reconcile_daemonset(
             requeue_times.append(due)
         if budget and group.pod is None and not group.has_terminating and not group.finished:
             budget -= 1
-            pod, cause = build_daemon_pod(daemonset, group, current_hash, reference), _create_cause(owner, group.node)
+            pod, cause = build_daemon_pod(daemonset, group, current_hash, reference), create_cause(owner, group.node)
             actions.append(create_pod(pod, reference, COMPONENT, emit_success=True, cause=cause))
     to_delete += ((pod, "OldTemplate") for pod in _pods_to_replace(daemonset, groups, current_hash, now))
     for pod, reason in to_delete[:BURST]:
-        cause = Cause(COMPONENT, reason, _DELETE_MESSAGES[reason].format(name=owner.name), owner)
-        actions += delete_pod_with_event(pod, reference, COMPONENT, cause)
+        actions += delete_pod_with_event(pod, reference, COMPONENT, delete_cause(owner, reason))
     min_ready = daemonset["spec"].get("minReadySeconds", 0)
     requeue_times += [at for pod in owned if (at := available_at(pod, min_ready)) is not None]
     misscheduled = {str(node["metadata"]["name"]) for node in nodes} & {_target_node(pod) for pod in stray}
@@ -130,7 +129,11 @@ _DELETE_MESSAGES = {
 }
 
 
-def _create_cause(owner: ObjectRef, node: str) -> Cause:
+def delete_cause(owner: ObjectRef, reason: str) -> Cause:
+    return Cause(COMPONENT, reason, _DELETE_MESSAGES[reason].format(name=owner.name), owner)
+
+
+def create_cause(owner: ObjectRef, node: str) -> Cause:
     message = f"DaemonSet {owner.name} is missing a pod on node {node}"
     return Cause(COMPONENT, "Missing", message, owner, (ObjectRef("Node", "", node),))
 
@@ -291,6 +294,7 @@ class DaemonSetController(Controller):
 
     name = "daemonset"
     watches = (DAEMONSETS, PODS, NODES)
+    sync = staticmethod(reconcile_daemonset)
 
     def __init__(self) -> None:
         self._labels: dict[str, dict[str, str]] = {}  # last seen labels by node; other node changes are irrelevant
@@ -328,4 +332,4 @@ class DaemonSetController(Controller):
         if daemonset is None or is_namespace_terminating(lister, namespace):
             return ReconcileResult()
         pods = lister.owned(PODS, daemonset["metadata"]["uid"])
-        return reconcile_daemonset(daemonset, pods, lister.list(NODES), now)
+        return self.sync(daemonset, pods, lister.list(NODES), now)

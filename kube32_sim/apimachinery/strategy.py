@@ -18,6 +18,7 @@ from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
+from kube32_sim.apimachinery.util.ids import ALPHABET
 from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
 
 
@@ -81,6 +82,12 @@ class Strategy:
     orphans_by_default = False
     # The warning for a DELETE that orphans dependents by default.
     orphan_warning = ""
+    # A 422 that concerns only this field has a message but no details.
+    message_only_field: str | None = None
+
+    def name_alphabet(self, obj: JsonObject) -> str:
+        """Return the characters for the suffix of a generated name."""
+        return ALPHABET
 
     def grace_period(self, obj: JsonObject, requested: int | None) -> int | None:
         """Return the grace period in seconds, or None if the kind does not support graceful deletion."""

@@ -11,6 +11,7 @@ from functools import cache
 
 from kube32_sim.apimachinery.resources import ALL_VERBS, ResourceTable, ResourceType, Subresource
 from kube32_sim.apis import sim
+from kube32_sim.apis.kube32_strategies import KUBE32_STRATEGIES
 from kube32_sim.apis.printers import columns_for
 from kube32_sim.apis.strategies import strategy_for
 
@@ -321,7 +322,12 @@ def enable_leniency(table: ResourceTable) -> None:
 @cache
 def _lenient_resource_types() -> tuple[ResourceType, ...]:
     return tuple(
-        replace(entry, lenient=True, upload_subresource="log" if entry.kind == "Pod" else None)
+        replace(
+            entry,
+            lenient=True,
+            upload_subresource="log" if entry.kind == "Pod" else None,
+            strategy=KUBE32_STRATEGIES.get(entry.group_resource, entry.strategy),
+        )
         for entry in _builtin_resource_types()
         if entry.kind in _LENIENT_KINDS.get(entry.group, ())
     )

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from kube32_controllers.daemonset import DaemonSetController
-from kube32_controllers.deployment.controller import DeploymentController
 from kube32_controllers.disruption import DisruptionController
 from kube32_controllers.event_ttl import EventTTLController
 from kube32_controllers.garbage_collector import GarbageCollector
-from kube32_controllers.job.controller import JobController
 from kube32_controllers.namespace import NamespaceController
 from kube32_controllers.node_lifecycle.controller import NodeLifecycleController, NodeTimeouts
 from kube32_controllers.pod_garbage_collector import CHECK_PERIOD, PodGarbageCollector
@@ -184,9 +181,6 @@ class ControllerManager:
             return runner(controller, immediate, controller.source)
 
         factories: dict[str, Callable[[], ControllerRunner]] = {
-            "deployment": lambda: runner(DeploymentController(), periodic),
-            "daemonset": lambda: runner(DaemonSetController(), periodic),
-            "job": lambda: runner(JobController(), periodic),
             "node-lifecycle": lambda: runner(
                 NodeLifecycleController(clock.now, node_timeouts(options)), options.lease_check_interval
             ),
@@ -204,6 +198,8 @@ class ControllerManager:
             self._runners.append(runner(VolumeProtectionController(), immediate))
         if "serviceaccount" in profile.controllers:
             self._runners.append(runner(ServiceAccountTokenController(ca, key), immediate))
+        workloads = profile.controller_rules.load_workloads()
+        self._runners += [runner(workload, periodic) for workload in workloads if workload.name in profile.controllers]
         self._runners += [factory() for name, factory in factories.items() if name in profile.controllers]
 
     def start(self) -> None:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.options import CONTROLLER_NAMES, ServeOptions
 from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
 
@@ -36,6 +37,33 @@ class ApiRules:
 
 
 @dataclass(frozen=True, slots=True)
+class ControllerRules:
+    """Controller behavior that differs between profiles.
+
+    Attributes:
+        load_workloads: Imports and creates the controllers of Deployments, DaemonSets and Jobs.
+    """
+
+    load_workloads: Callable[[], tuple[Controller, ...]]
+
+
+def _load_kube32_workloads() -> tuple[Controller, ...]:
+    from kube32_controllers.workloads.daemonset import Kube32DaemonSetController
+    from kube32_controllers.workloads.deployment import Kube32DeploymentController
+    from kube32_controllers.workloads.job import Kube32JobController
+
+    return Kube32DeploymentController(), Kube32DaemonSetController(), Kube32JobController()
+
+
+def _load_upstream_workloads() -> tuple[Controller, ...]:
+    from kube32_controllers.daemonset import DaemonSetController
+    from kube32_controllers.deployment.controller import DeploymentController
+    from kube32_controllers.job.controller import JobController
+
+    return DeploymentController(), DaemonSetController(), JobController()
+
+
+@dataclass(frozen=True, slots=True)
 class Profile:
     """The API rules, controllers, scheduler plugins and node types of a cluster.
 
@@ -46,6 +74,7 @@ class Profile:
     """
 
     name: str
+    controller_rules: ControllerRules
     api: ApiRules
     controllers: frozenset[str]
     scheduler: str
@@ -65,6 +94,7 @@ def _load_builtin_node_types() -> Mapping[str, NodeType]:
 
 KUBE32 = Profile(
     name="kube32",
+    controller_rules=ControllerRules(_load_kube32_workloads),
     api=ApiRules(
         bind_on_create=True,
         computed_endpoints=True,
@@ -79,6 +109,7 @@ KUBE32 = Profile(
 
 KUBERNETES = Profile(
     name="kubernetes",
+    controller_rules=ControllerRules(_load_upstream_workloads),
     api=ApiRules(
         bind_on_create=True,
         computed_endpoints=True,

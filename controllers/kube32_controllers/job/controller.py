@@ -238,10 +238,10 @@ def _calculate_status(
     if outcome is None:
         conditions, events = _update_suspended_condition(job, reference, conditions, now)
     else:
-        conditions = _ensure_condition(conditions, outcome.kind, "True", outcome.reason, outcome.message, now)
+        conditions = ensure_condition(conditions, outcome.kind, "True", outcome.reason, outcome.message, now)
     if outcome is not None and not observed.active and not observed.terminating:
         final = "Failed" if outcome.kind == "FailureTarget" else "Complete"
-        conditions = _ensure_condition(conditions, final, "True", outcome.reason, outcome.message, now)
+        conditions = ensure_condition(conditions, final, "True", outcome.reason, outcome.message, now)
         events.append(_finished_event(reference, outcome))
         if final == "Complete":
             status["completionTime"] = rfc3339(now)
@@ -252,7 +252,7 @@ def _calculate_status(
     return status, events
 
 
-def _ensure_condition(
+def ensure_condition(
     conditions: list[JsonObject], kind: str, value: str, reason: str, message: str, now: float
 ) -> list[JsonObject]:
     """Set a condition, unless it already has the same status."""
@@ -281,7 +281,7 @@ def _update_suspended_condition(
         return conditions, []
     value, word = ("False", "resumed") if suspended else ("True", "suspended")
     event = Emit(reference, "Normal", word.capitalize(), f"Job {word}", COMPONENT)
-    return _ensure_condition(conditions, "Suspended", value, f"Job{word.capitalize()}", f"Job {word}", now), [event]
+    return ensure_condition(conditions, "Suspended", value, f"Job{word.capitalize()}", f"Job {word}", now), [event]
 
 
 def _finished_event(reference: JsonObject, outcome: JobOutcome) -> Emit:
@@ -295,6 +295,7 @@ class JobController(Controller):
 
     name = "job"
     watches = (JOBS, PODS)
+    sync = staticmethod(reconcile_job)
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == JOBS:
@@ -323,7 +324,7 @@ class JobController(Controller):
         if is_namespace_terminating(lister, namespace):
             tracked = (pod for pod in pods if has_tracking_finalizer(pod) and "deletionTimestamp" in pod["metadata"])
             return ReconcileResult(tuple(map(remove_finalizer_patch, tracked)))
-        return reconcile_job(job, pods, now)
+        return self.sync(job, pods, now)
 
     @staticmethod
     def _reconcile_orphan(pod: JsonObject | None) -> ReconcileResult:

@@ -43,8 +43,8 @@ class IdGenerator:
     def uid(self) -> str:
         return str(uuid.UUID(int=self._random.getrandbits(128), version=4))
 
-    def suffix(self, length: int = 5) -> str:
-        return "".join(self._random.choice(ALPHABET) for _ in range(length))
+    def suffix(self, length: int = 5, alphabet: str = ALPHABET) -> str:
+        return "".join(self._random.choice(alphabet) for _ in range(length))
 
     def integer(self, below: int) -> int:
         return self._random.randrange(below)

@@ -5,16 +5,16 @@ from __future__ import annotations
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.meta import parse_revision
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.ids import ALPHABET, IdGenerator
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.storage.interface import Store
 
 MAX_NAME_ATTEMPTS = 8  # attempts to generate an unused name, as upstream
 
 
-def generate_name(base: str, ids: IdGenerator) -> str:
+def generate_name(base: str, ids: IdGenerator, alphabet: str = ALPHABET) -> str:
     """Return `base` truncated to 58 characters, followed by five random characters."""
-    return base[: 63 - 5] + ids.suffix(5)
+    return base[: 63 - 5] + ids.suffix(5, alphabet)
 
 
 def generate_unique_name(request: WriteRequest, obj: JsonObject, ids: IdGenerator, store: Store) -> str:
@@ -23,7 +23,7 @@ def generate_unique_name(request: WriteRequest, obj: JsonObject, ids: IdGenerato
     if name and store.get(request.resource_type.group_resource, request._replace(name=name).key) is None:
         return name
     for _ in range(MAX_NAME_ATTEMPTS):
-        name = generate_name(prefix, ids)
+        name = generate_name(prefix, ids, request.resource_type.strategy.name_alphabet(obj))
         if store.get(request.resource_type.group_resource, request._replace(name=name).key) is None:
             break
     return name

@@ -88,7 +88,10 @@ class WritePipeline:
     def invalid(self, request: WriteRequest, field_errors: Sequence[errors.FieldError]) -> errors.ApiError:
         """Build a 422 that names the storage group and kind, regardless of the requested version."""
         stored = self._table.by_group_resource(request.resource_type.group_resource)
-        return errors.invalid(stored.group, stored.kind, request.name, field_errors)
+        error = errors.invalid(stored.group, stored.kind, request.name, field_errors)
+        if {entry.field for entry in field_errors} == {stored.strategy.message_only_field}:
+            return errors.ApiError(error.code, error.reason, error.message)
+        return error
 
     def begin_create(self, request: WriteRequest, obj: JsonObject, *, managed: bool) -> list[str]:
         """Apply defaults, set managedFields and run the built-in mutating plugins."""

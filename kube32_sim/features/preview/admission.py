@@ -12,7 +12,13 @@ from dataclasses import replace
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, limit_ranger, priority, tolerations
-from kube32_sim.features.preview.objects import POD, PRIORITY_CLASS, build_write_context, prepare_and_validate
+from kube32_sim.features.preview.objects import (
+    POD,
+    PRIORITY_CLASS,
+    build_write_context,
+    pod_strategy,
+    prepare_and_validate,
+)
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
 
 _CONFIG = AdmissionConfig()
@@ -86,9 +92,9 @@ def with_priority_class(state: ClusterState, obj: JsonObject, title: str) -> Clu
     return replace(state, priority_classes=[*others, obj])
 
 
-def admit(pod: JsonObject, cluster: StateLookup, title: str) -> None:
+def admit(pod: JsonObject, cluster: StateLookup, title: str, *, lenient: bool = True) -> None:
     """Apply defaults and admission to a pod in place. Raise PreviewError if the pod is rejected."""
-    POD.strategy.default(pod)
+    pod_strategy(lenient).default(pod)
     context = build_write_context(pod, POD, cluster)
     try:
         for mutate in (limit_ranger.mutate, priority.mutate, tolerations.mutate):

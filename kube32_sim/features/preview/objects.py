@@ -27,6 +27,7 @@ from kube32_sim.apis.core import config_strategy
 from kube32_sim.apis.core import strategy as core
 from kube32_sim.apis.core.pod import strategy as pods
 from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
+from kube32_sim.apis.kube32_strategies import KUBE32_STRATEGIES
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.placements import PreviewError
 
@@ -148,11 +149,16 @@ def accept_manifest(
         spec.pop("ephemeralContainers", None)
         if stored_uid:
             unmerge_label_keys(obj)
-    resource_type.strategy.default(obj)
+    (pod_strategy(lenient) if resource_type is POD else resource_type.strategy).default(obj)
     prepare_and_validate(
         deepcopy(obj) if resource_type is POD else obj, resource_type, cluster, manifest.title, lenient=lenient
     )
     return obj
+
+
+def pod_strategy(lenient: bool) -> Strategy:
+    """Return the strategy that defaults pods, with or without kube32's API rules."""
+    return KUBE32_STRATEGIES[POD.group_resource] if lenient else POD.strategy
 
 
 def decode_existing(manifest: Manifest, resource_type: ResourceType) -> tuple[JsonObject, list[str]]:
@@ -170,7 +176,8 @@ def decode_existing(manifest: Manifest, resource_type: ResourceType) -> tuple[Js
     field_errors = collect_field_errors(lambda: validate_metadata(identity, resource_type))
     if field_errors:
         raise _preview_error(manifest.title, map(str, field_errors))
-    resource_type.strategy.default(obj)
+    # A stored pod already has the requests that its server copied from limits.
+    (pod_strategy(lenient=True) if resource_type is POD else resource_type.strategy).default(obj)
     return obj, warnings + [f"{manifest.title}: {field_validation.unknown_field(field)}" for field in unknown]
 
 

@@ -9,16 +9,16 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from kube32_controllers.daemonset import NodePods, build_daemon_pod, eligible_nodes, get_hostname
-from kube32_controllers.deployment.controller import HASH_LABEL
-from kube32_controllers.job.pods import build_job_pod, completions, is_indexed
+from kube32_controllers.daemonset import eligible_nodes
+from kube32_controllers.job.pods import build_job_pod, is_indexed
 from kube32_controllers.job.policies import FAILURE_COUNT_ANNOTATION, has_backoff_limit_per_index
 from kube32_controllers.util.pod_control import pod_from_template, template_hash
+from kube32_controllers.workloads import daemonset, deployment, job
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.runtime.controller import object_reference
 
-TEMPLATE_LABEL = HASH_LABEL  # its value is also the name suffix of a Deployment's ReplicaSet
+TEMPLATE_LABEL = deployment.HASH_LABEL  # its value is also the name suffix of a Deployment's ReplicaSet
 REVISION_LABEL = "controller-revision-hash"
 POD_NAME_LABEL = "statefulset.kubernetes.io/pod-name"
 POD_INDEX_LABEL = "apps.kubernetes.io/pod-index"
@@ -60,7 +60,7 @@ class PodFactory:
 def create_pod_factory(obj: JsonObject, nodes: Sequence[JsonObject], *, upstream: bool = False) -> PodFactory:
     """Return the pod factory for a validated workload.
 
-    With `upstream`, DaemonSets and Jobs follow kube-controller-manager instead of kube32.
+    With `upstream`, Deployments, DaemonSets and Jobs follow kube-controller-manager instead of kube32.
     """
     builder = _FACTORIES[obj["kind"]]
     return (_UPSTREAM_FACTORIES.get(obj["kind"], builder) if upstream else builder)(obj, nodes)
@@ -80,6 +80,10 @@ def _single_pod_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFact
 
 
 def _deployment_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+    return _replicated_factory(obj, {TEMPLATE_LABEL: deployment.pod_template_hash(obj)})
+
+
+def _upstream_deployment_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     factory = _replicated_factory(obj, {TEMPLATE_LABEL: template_hash(obj["spec"]["template"])})
     return replace(factory, count=0, empty_reason="spec.paused is true") if obj["spec"].get("paused") else factory
 
@@ -144,14 +148,10 @@ def _volume_paths(spec: JsonObject) -> list[str]:
 
 
 def _daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    owner, revision = _reference_to(obj), template_hash(obj["spec"]["template"])
-    targets = [
-        NodePods(node["metadata"]["name"], get_hostname(node), None, False, (), ())
-        for node in eligible_nodes(obj, nodes)
-    ]
+    owner, targets = _reference_to(obj), daemonset.matching_nodes(obj, nodes)
 
     def build_pod(index: int) -> JsonObject:
-        return build_daemon_pod(obj, targets[index], revision, owner)
+        return daemonset.build_pod(obj, owner, targets[index])
 
     return PodFactory(len(targets), build_pod, "no node matches its nodeSelector", _name_prefix(obj), identical=False)
 
@@ -186,18 +186,15 @@ def _upstream_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -
 
 
 def _job_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    return _build_job_factory(obj, completions(obj))
+    owner, count = _reference_to(obj), job.desired_active(obj)
+    return PodFactory(count, lambda _: job.build_pod(obj, owner), "spec.parallelism is 0", _name_prefix(obj))
 
 
 def _upstream_job_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     """Follow upstream: a Job without `completions` is a work queue with `parallelism` pods."""
-    return _build_job_factory(obj, obj["spec"].get("completions", obj["spec"]["parallelism"]))
-
-
-def _build_job_factory(obj: JsonObject, completion_count: int) -> PodFactory:
     spec, owner, has_indexes = obj["spec"], _reference_to(obj), is_indexed(obj)
     annotations = {FAILURE_COUNT_ANNOTATION: "0"} if has_backoff_limit_per_index(obj) else {}
-    count = min(spec["parallelism"], completion_count)
+    count = min(spec["parallelism"], spec.get("completions", spec["parallelism"]))
     empty_reason = "spec.parallelism or spec.completions is 0"
     if spec.get("suspend"):
         count, empty_reason = 0, "spec.suspend is true"
@@ -209,6 +206,7 @@ def _build_job_factory(obj: JsonObject, completion_count: int) -> PodFactory:
 
 
 _UPSTREAM_FACTORIES: Mapping[str, Callable[[JsonObject, Sequence[JsonObject]], PodFactory]] = {
+    "Deployment": _upstream_deployment_factory,
     "DaemonSet": _upstream_daemon_set_factory,
     "Job": _upstream_job_factory,
 }

@@ -104,7 +104,7 @@ def expand_manifests(
         for workload, factory in zip(workloads, factories, strict=True)
         if not factory.count
     ]
-    pods = _build_pods(workloads, factories, state)
+    pods = _build_pods(workloads, factories, state, lenient)
     if not pods:
         reasons = [*skipped, *empty] or [f"no pods to place: the manifests must contain one of {_WORKLOAD_KINDS}"]
         raise PreviewError("\n".join(reasons))
@@ -258,7 +258,7 @@ class _NameAllocator:
 
 
 def _build_pods(
-    workloads: Sequence[_Workload], factories: Sequence[PodFactory], state: ClusterState
+    workloads: Sequence[_Workload], factories: Sequence[PodFactory], state: ClusterState, lenient: bool
 ) -> list[CandidatePod]:
     """Build the pods of all workloads, reserving fixed names before generating any."""
     names, cluster = _NameAllocator(state.pods), StateLookup(state)
@@ -274,7 +274,7 @@ def _build_pods(
     ):
         title = workload.manifest.title
         try:
-            objects = _build_workload_pods(workload, factory, names, cluster)
+            objects = _build_workload_pods(workload, factory, names, cluster, lenient)
             pods += [CandidatePod(pod, workload.owner, title, factory.volume_paths) for pod in objects]
         except PreviewError as error:
             problems.append(str(error))
@@ -284,7 +284,7 @@ def _build_pods(
 
 
 def _build_workload_pods(
-    workload: _Workload, factory: PodFactory, names: _NameAllocator, cluster: StateLookup
+    workload: _Workload, factory: PodFactory, names: _NameAllocator, cluster: StateLookup, lenient: bool
 ) -> Iterator[JsonObject]:
     """Yield a workload's named and admitted pods. Identical replicas go through admission only once."""
     first: JsonObject | None = None
@@ -295,5 +295,5 @@ def _build_workload_pods(
             continue
         pod = first = factory.build_pod(index)
         pod["metadata"]["name"] = name
-        admit(pod, cluster, workload.manifest.title)
+        admit(pod, cluster, workload.manifest.title, lenient=lenient)
         yield pod

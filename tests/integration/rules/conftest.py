@@ -39,6 +39,8 @@ async def make_env(request: pytest.FixtureRequest) -> AsyncIterator[MakeEnv]:
     async with AsyncExitStack() as stack:
 
         async def make(**options: Any) -> ClusterEnv:
+            if request.node.get_closest_marker("upstream"):
+                options = {"profile": "kubernetes", "scheduler_profile": "kube32", "board": "esp32-s3", **options}
             if servers is not None:
                 return await stack.enter_async_context(process_env(servers, options))
             return await _virtual_env(stack, options)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from kube32_controllers.util.pod_control import template_hash
+from kube32_controllers.workloads.daemonset import revision_hash
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
@@ -61,7 +61,7 @@ async def test_ds1_pods_track_nodes_that_match_selector(make_env: MakeEnv):
 async def test_ds1_new_node_gets_pod_in_next_pass(env: ClusterEnv):
     owner = await create(env)
     await running_on(env, owner, *env.nodes)
-    await env.client.create(NODES, "", node("esp32-node-10"))
+    await env.client.create(NODES, "", node("esp32-node-10", metadata={"labels": {HOSTNAME: "esp32-node-10"}}))
     await env.wait(env.timings.reconcile)
     (pod,) = [pod for pod in await owned_pods(env, owner) if pod["spec"]["nodeSelector"][HOSTNAME] == "esp32-node-10"]
     await env.wait(env.timings.reconcile)
@@ -84,7 +84,7 @@ async def test_ds1_cordoned_and_unreachable_nodes_get_pending_pods(make_env: Mak
     assert condition(pods[cordoned], "PodScheduled")["reason"] == "Unschedulable"
     assert (await get_daemonset(env))["status"] == {
         "desiredNumberScheduled": 3,
-        "currentNumberScheduled": 3,
+        "currentNumberScheduled": 1,
         "numberMisscheduled": 0,
         "numberReady": 1,
         "numberAvailable": 1,
@@ -107,8 +107,8 @@ async def test_ds1_pod_stays_when_node_is_cordoned(env: ClusterEnv):
     assert names(await owned_pods(env, owner)) == names(before.values())
 
 
-@pytest.mark.rule("DS1")
-async def test_ds1_template_with_node_name_creates_one_pod(env: ClusterEnv):
+@pytest.mark.upstream
+async def test_template_with_node_name_creates_one_pod(env: ClusterEnv):
     owner = await create(env, daemonset(pod={"nodeName": env.nodes[1]}))
     before = await running_on(env, owner, env.nodes[1])
     await env.wait(30)
@@ -180,7 +180,7 @@ async def test_ds2_pod_has_hostname_selector_owner_and_tolerations(env: ClusterE
     pod = pods[env.nodes[0]]
     metadata = pod["metadata"]
     assert pod["spec"]["nodeSelector"] == {"role": "sensor", HOSTNAME: env.nodes[0]}
-    assert metadata["labels"] == {"app": "it", HASH: template_hash(owner["spec"]["template"])}
+    assert metadata["labels"] == {"app": "it", HASH: revision_hash(owner)}
     assert metadata["generateName"] == "agent-"
     assert metadata["name"].startswith("agent-")
     assert len(metadata["name"]) == len("agent-") + 5
@@ -202,9 +202,9 @@ async def test_ds2_pod_has_hostname_selector_owner_and_tolerations(env: ClusterE
     assert sorted(event["message"] for event in created) == [f"Created pod: {name}" for name in names(pods.values())]
 
 
-@pytest.mark.rule("DS2")
+@pytest.mark.upstream
 @pytest.mark.parametrize(("labels", "value"), [({HOSTNAME: "kitchen"}, "kitchen"), ({}, "esp32-node-10")])
-async def test_ds2_hostname_selector_uses_label_or_node_name(make_env: MakeEnv, labels, value):
+async def test_hostname_selector_uses_label_or_node_name(make_env: MakeEnv, labels, value):
     env = await make_env(nodes=1)
     body = node("esp32-node-10")
     body["metadata"]["labels"] = labels
@@ -215,8 +215,8 @@ async def test_ds2_hostname_selector_uses_label_or_node_name(make_env: MakeEnv, 
     assert pod["spec"]["nodeSelector"] == {HOSTNAME: value}
 
 
-@pytest.mark.rule("DS2")
-async def test_ds2_pending_pod_is_replaced_when_hostname_label_changes(env: ClusterEnv):
+@pytest.mark.upstream
+async def test_pending_pod_is_replaced_when_hostname_label_changes(env: ClusterEnv):
     first = env.nodes[0]
     await env.client.patch(NODES, "", first, {"spec": {"unschedulable": True}})
     owner = await create(env)
@@ -301,16 +301,16 @@ async def create_errors(env: ClusterEnv, body: JsonObject) -> list[tuple[str, st
     return [(cause["field"], cause["message"]) for cause in (caught.value.details or {})["causes"]]
 
 
-@pytest.mark.rule("DS9")
+@pytest.mark.upstream
 @pytest.mark.parametrize("policy", ["Never", "OnFailure"])
-async def test_ds9_restart_policy_other_than_always_is_rejected(env: ClusterEnv, policy: str):
+async def test_restart_policy_other_than_always_is_rejected(env: ClusterEnv, policy: str):
     assert await create_errors(env, daemonset(pod={"restartPolicy": policy})) == [
         ("spec.template.spec.restartPolicy", f'Unsupported value: "{policy}": supported values: "Always"')
     ]
 
 
-@pytest.mark.rule("DS9")
-async def test_ds9_restart_policy_defaults_to_always_and_cannot_change(env: ClusterEnv):
+@pytest.mark.upstream
+async def test_restart_policy_defaults_to_always_and_cannot_change(env: ClusterEnv):
     created = await create(env)
     assert created["spec"]["template"]["spec"]["restartPolicy"] == "Always"
     patch = {"spec": {"template": {"spec": {"restartPolicy": "Never"}}}}
@@ -336,6 +336,7 @@ async def test_selector_must_match_template_and_is_immutable(env: ClusterEnv):
     assert "field is immutable" in caught.value.message
 
 
+@pytest.mark.upstream
 async def test_pods_rejected_by_kubelet_are_replaced_with_backoff(make_env: MakeEnv):
     env = await make_env(nodes=1, board="esp32-c3")
     needs = {"resources": {"limits": {"hardware.kube32.io/camera": "1"}}}

@@ -35,9 +35,8 @@ async def sample_images(env: ClusterEnv, seconds: int) -> list[list[str]]:
     return current
 
 
-@pytest.mark.rule("D5")
-@pytest.mark.all_environments
-async def test_d5_rollout_replaces_all_pods_within_max_unavailable(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_rollout_replaces_all_pods_within_max_unavailable(env: ClusterEnv) -> None:
     await create(env, deployment(4, annotations={READY_AFTER: "0.5"}))
     await rolled_out(env)
     old = await names(env)
@@ -55,8 +54,8 @@ async def test_d5_rollout_replaces_all_pods_within_max_unavailable(env: ClusterE
     await rolled_out(env)
 
 
-@pytest.mark.rule("D5")
-async def test_d5_each_pass_replaces_one_stale_pod(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_each_pass_replaces_one_stale_pod(env: ClusterEnv) -> None:
     await create(env, deployment(4, strategy=rolling("100%")))
     await rolled_out(env)
     await patch(env, new_image("i:2"))
@@ -68,8 +67,8 @@ async def test_d5_each_pass_replaces_one_stale_pod(env: ClusterEnv) -> None:
     ]
 
 
-@pytest.mark.rule("D5")
-async def test_d5_unready_stale_pods_are_replaced_regardless_of_budget(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_unready_stale_pods_are_replaced_regardless_of_budget(env: ClusterEnv) -> None:
     await create(env, deployment(3, resources=TOO_LARGE, strategy=rolling(1)))
     await env.wait(5)
     await patch(env, new_image("i:2"))
@@ -77,8 +76,8 @@ async def test_d5_unready_stale_pods_are_replaced_regardless_of_budget(env: Clus
     assert current == [["i:1", "i:1", "i:2"], ["i:1", "i:2", "i:2"], ["i:2"] * 3]
 
 
-@pytest.mark.rule("D5")
-async def test_d5_unready_stale_pod_is_replaced_first(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_unready_stale_pod_is_replaced_first(env: ClusterEnv) -> None:
     await create(env, deployment(3, strategy=rolling(1)))
     await rolled_out(env)
     await patch(env, new_image("i:2", NEVER))
@@ -90,7 +89,7 @@ async def test_d5_unready_stale_pod_is_replaced_first(env: ClusterEnv) -> None:
     await rolled_out(env)
 
 
-@pytest.mark.rule("D5", "D7")
+@pytest.mark.upstream
 @pytest.mark.parametrize(
     ("replicas", "unavailable", "stuck_at"),
     [
@@ -105,7 +104,7 @@ async def test_d5_unready_stale_pod_is_replaced_first(env: ClusterEnv) -> None:
         (2, 5, 2),
     ],
 )
-async def test_d7_max_unavailable_limits_stalled_rollout(env, replicas, unavailable, stuck_at) -> None:
+async def test_max_unavailable_limits_stalled_rollout(env, replicas, unavailable, stuck_at) -> None:
     extra = {} if unavailable is None else {"strategy": rolling(unavailable)}
     await create(env, deployment(replicas, **extra))
     await rolled_out(env)
@@ -115,8 +114,8 @@ async def test_d7_max_unavailable_limits_stalled_rollout(env, replicas, unavaila
     assert (current.count("i:2"), len(current)) == (stuck_at, replicas)
 
 
-@pytest.mark.rule("D5")
-async def test_d5_max_surge_is_ignored(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_max_surge_is_ignored(env: ClusterEnv) -> None:
     strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": 3}}
     await create(env, deployment(2, strategy=strategy))
     await rolled_out(env)
@@ -125,8 +124,8 @@ async def test_d5_max_surge_is_ignored(env: ClusterEnv) -> None:
     await rolled_out(env)
 
 
-@pytest.mark.rule("D5")
-async def test_d5_rollout_honors_min_ready_seconds(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_rollout_honors_min_ready_seconds(env: ClusterEnv) -> None:
     await create(env, deployment(2, minReadySeconds=60))
     await env.wait(20)
     status = (await get(env))["status"]
@@ -140,8 +139,8 @@ async def test_d5_rollout_honors_min_ready_seconds(env: ClusterEnv) -> None:
     assert await images(env) == ["i:2", "i:2"]
 
 
-@pytest.mark.rule("D5")
-async def test_d5_recreate_waits_until_old_pods_are_deleted(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_recreate_waits_until_old_pods_are_deleted(env: ClusterEnv) -> None:
     await create(env, deployment(3, strategy=RECREATE))
     await rolled_out(env)
     held, *_ = await names(env)
@@ -157,8 +156,8 @@ async def test_d5_recreate_waits_until_old_pods_are_deleted(env: ClusterEnv) -> 
     await rolled_out(env)
 
 
-@pytest.mark.rule("D5")
-async def test_d5_rollback_reuses_pods_of_original_template(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_rollback_reuses_pods_of_original_template(env: ClusterEnv) -> None:
     await create(env, deployment(4))
     await rolled_out(env)
     old = await names(env)
@@ -184,9 +183,8 @@ async def test_d5_pod_without_hash_label_is_replaced(env: ClusterEnv) -> None:
     assert second in remaining
 
 
-@pytest.mark.rule("D5")
-@pytest.mark.all_environments
-async def test_d5_paused_deployment_defers_rollout_until_resumed(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_paused_deployment_defers_rollout_until_resumed(env: ClusterEnv) -> None:
     await create(env, deployment(2))
     await rolled_out(env)
     await patch(env, {"spec": {"paused": True, **new_image("i:2")["spec"]}})
@@ -214,8 +212,8 @@ async def test_d5_paused_deployment_defers_rollout_until_resumed(env: ClusterEnv
     assert (await get(env))["metadata"]["annotations"][REVISION] == "2"
 
 
-@pytest.mark.rule("D5")
-async def test_d5_pause_during_rollout_creates_missing_pods_from_new_template(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_pause_during_rollout_creates_missing_pods_from_new_template(env: ClusterEnv) -> None:
     await create(env, deployment(4))
     await rolled_out(env)
     await patch(env, new_image("i:2", NEVER))
@@ -229,8 +227,8 @@ async def test_d5_pause_during_rollout_creates_missing_pods_from_new_template(en
     assert await images(env) == ["i:1"] * 2 + ["i:2"] * 3
 
 
-@pytest.mark.rule("D5")
-async def test_d5_deployment_created_paused_has_no_pods_until_resumed(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_deployment_created_paused_has_no_pods_until_resumed(env: ClusterEnv) -> None:
     await create(env, deployment(2, paused=True))
     await env.wait(10)
     assert await pods_of(env) == []
@@ -239,8 +237,8 @@ async def test_d5_deployment_created_paused_has_no_pods_until_resumed(env: Clust
     await rolled_out(env)
 
 
-@pytest.mark.rule("D5")
-async def test_d5_paused_deployment_cannot_scale_up_without_pod_of_old_template(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_paused_deployment_cannot_scale_up_without_pod_of_old_template(env: ClusterEnv) -> None:
     await create(env, deployment(2))
     await rolled_out(env)
     await patch(env, {"spec": {"paused": True, "replicas": 0, **new_image("i:2")["spec"]}})
@@ -253,8 +251,8 @@ async def test_d5_paused_deployment_cannot_scale_up_without_pod_of_old_template(
     assert await images(env) == ["i:2", "i:2"]
 
 
-@pytest.mark.rule("D5")
-async def test_d5_revision_increments_only_on_template_change(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_revision_increments_only_on_template_change(env: ClusterEnv) -> None:
     async def revision() -> str:
         await rolled_out(env)
         current: str = (await get(env))["metadata"]["annotations"][REVISION]
@@ -277,8 +275,8 @@ async def test_d5_revision_increments_only_on_template_change(env: ClusterEnv) -
     assert (await get(env, "copy"))["metadata"]["annotations"][REVISION] == "1"
 
 
-@pytest.mark.rule("D5")
-async def test_d5_rollout_emits_scaling_event_per_step(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_rollout_emits_scaling_event_per_step(env: ClusterEnv) -> None:
     await create(env, deployment(2))
     await rolled_out(env)
     await patch(env, new_image("i:2"))
@@ -299,8 +297,8 @@ async def test_d5_rollout_emits_scaling_event_per_step(env: ClusterEnv) -> None:
     ]
 
 
-@pytest.mark.rule("D2")
-async def test_d2_deployment_replaced_while_paused_scales_old_template(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_deployment_replaced_while_paused_scales_old_template(env: ClusterEnv) -> None:
     await create(env, deployment(1))
     await rolled_out(env)
     await env.client.update(DEPLOYMENTS, env.namespace, deployment(3, image="i:2", paused=True))

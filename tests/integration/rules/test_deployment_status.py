@@ -80,8 +80,8 @@ async def test_d6_observed_generation_updates_in_next_pass(env: ClusterEnv) -> N
     await env.until(seen, "the change is seen", env.timings.reconcile)
 
 
-@pytest.mark.rule("D7")
-async def test_d7_conditions_track_creation_rollout_and_pod_loss(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_conditions_track_creation_rollout_and_pod_loss(env: ClusterEnv) -> None:
     await env.wait(0.25)
     await create(env, deployment(4, annotations=SLOW_START))
     await env.wait(0.75)
@@ -140,8 +140,8 @@ async def test_d7_conditions_track_creation_rollout_and_pod_loss(env: ClusterEnv
     await rolled_out(env)
 
 
-@pytest.mark.rule("D7")
-async def test_d7_status_counts_replicas_during_rollout(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_status_counts_replicas_during_rollout(env: ClusterEnv) -> None:
     await create(env, deployment(4))
     await rolled_out(env)
     held = (await names(env))[0]
@@ -159,8 +159,8 @@ async def test_d7_status_counts_replicas_during_rollout(env: ClusterEnv) -> None
     }
 
 
-@pytest.mark.rule("D7")
-async def test_d7_stalled_rollout_exceeds_deadline_and_can_recover(env) -> None:
+@pytest.mark.upstream
+async def test_stalled_rollout_exceeds_deadline_and_can_recover(env) -> None:
     await create(env, deployment(2, resources=TOO_LARGE, progressDeadlineSeconds=30))
     await env.wait(2)
     since = parse_time(condition(await get(env), "Progressing")["lastUpdateTime"])
@@ -178,8 +178,8 @@ async def test_d7_stalled_rollout_exceeds_deadline_and_can_recover(env) -> None:
     assert condition_state(current, "Progressing") == PROGRESSED
 
 
-@pytest.mark.rule("D7")
-async def test_d7_progressing_condition_is_absent_without_deadline(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_progressing_condition_is_absent_without_deadline(env: ClusterEnv) -> None:
     await create(env, deployment(1, progressDeadlineSeconds=2_147_483_647))
     current = await rolled_out(env)
     assert [item["type"] for item in current["status"]["conditions"]] == ["Available"]
@@ -189,8 +189,8 @@ async def test_d7_progressing_condition_is_absent_without_deadline(env: ClusterE
     assert condition_state(current, "Progressing") == PROGRESSED
 
 
-@pytest.mark.rule("D7")
-async def test_d7_pause_suspends_progress_deadline(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_pause_suspends_progress_deadline(env: ClusterEnv) -> None:
     await create(env, deployment(1, resources=TOO_LARGE, progressDeadlineSeconds=60))
     await env.wait(5)
     await patch(env, {"spec": {"paused": True}})
@@ -238,8 +238,8 @@ async def test_d7_available_requires_replicas_minus_max_unavailable(env, replica
     assert (current["status"]["availableReplicas"], condition_state(current, "Available")) == (needed, AVAILABLE)
 
 
-@pytest.mark.rule("D7")
-async def test_d7_rejected_pods_set_replica_failure_and_retry_with_backoff(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_rejected_pods_set_replica_failure_and_retry_with_backoff(env: ClusterEnv) -> None:
     quota = {"metadata": {"name": "q"}, "spec": {"hard": {"pods": "1"}}}
     await env.client.create(QUOTAS, "default", quota)
     await env.wait(1)
@@ -259,8 +259,8 @@ async def test_d7_rejected_pods_set_replica_failure_and_retry_with_backoff(env: 
     assert condition_state(current, "Progressing") == PROGRESSED
 
 
-@pytest.mark.rule("D7")
-async def test_d7_zero_replicas_is_available_and_complete(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_zero_replicas_is_available_and_complete(env: ClusterEnv) -> None:
     await create(env, deployment(0))
     await env.wait(2)
     current = await get(env)
@@ -271,8 +271,8 @@ async def test_d7_zero_replicas_is_available_and_complete(env: ClusterEnv) -> No
     }
 
 
-@pytest.mark.rule("D7")
-async def test_d7_deployment_is_unavailable_while_only_node_is_down(make_env) -> None:
+@pytest.mark.upstream
+async def test_deployment_is_unavailable_while_only_node_is_down(make_env) -> None:
     env = await make_env(nodes=1)
     await create(env, deployment(2))
     await rolled_out(env)

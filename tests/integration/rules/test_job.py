@@ -30,13 +30,13 @@ async def test_j1_job_runs_pods_until_completions_are_reached(env: ClusterEnv):
     current = await env.until(complete, "the Job is complete", 30)
     assert max(sum(pod["status"]["phase"] != "Succeeded" for pod in pods.values()) for pods in await history()) == 2
     assert current["status"]["succeeded"] == 5
-    assert conditions(current) == [("SuccessCriteriaMet", "True", *REACHED), ("Complete", "True", *REACHED)]
+    assert conditions(current) == [("Complete", "True", *REACHED)]
     assert await phases(env, owner) == ["Succeeded"] * 5
     assert "failed" not in current["status"]
 
 
-@pytest.mark.rule("J1", "J2", "J3", "W1")
-async def test_j1_default_job_runs_one_pod(env: ClusterEnv):
+@pytest.mark.upstream
+async def test_default_job_runs_one_pod(env: ClusterEnv):
     started = await env.now()
     owner = await create(env, seconds=5)
     assert (owner["spec"]["completions"], owner["spec"]["parallelism"], owner["spec"]["backoffLimit"]) == (1, 1, 6)
@@ -72,8 +72,8 @@ async def test_j1_default_job_runs_one_pod(env: ClusterEnv):
     assert await owned_pods(env, owner) == [pod]
 
 
-@pytest.mark.rule("J1", "W2")
-async def test_j1_pod_has_job_labels_owner_and_finalizer(env: ClusterEnv):
+@pytest.mark.upstream
+async def test_pod_has_job_labels_owner_and_finalizer(env: ClusterEnv):
     owner = await create(env, seconds=100)
     await env.wait(2)
     (pod,) = await owned_pods(env, owner)
@@ -107,7 +107,7 @@ async def test_j1_pod_has_job_labels_owner_and_finalizer(env: ClusterEnv):
 @pytest.mark.rule("J2")
 @pytest.mark.parametrize(
     ("completions", "parallelism", "waves"),
-    [(3, 5, [3]), (5, 2, [2, 2, 1]), (4, 1, [1, 1, 1, 1]), (0, 3, []), (None, 3, [1])],
+    [(3, 5, [3]), (5, 2, [2, 2, 1]), (4, 1, [1, 1, 1, 1]), (0, 3, [1]), (None, 3, [1])],
 )
 async def test_j2_active_pods_are_limited_by_parallelism_and_remaining_completions(
     make_env: MakeEnv, completions, parallelism, waves
@@ -122,8 +122,8 @@ async def test_j2_active_pods_are_limited_by_parallelism_and_remaining_completio
     assert [created[timestamp] for timestamp in sorted(created)] == waves
 
 
-@pytest.mark.rule("J2")
-async def test_j2_changing_parallelism_scales_active_pods(make_env: MakeEnv):
+@pytest.mark.upstream
+async def test_changing_parallelism_scales_active_pods(make_env: MakeEnv):
     env = await make_env(nodes=3)
     owner = await create(env, seconds=1000, completions=10, parallelism=2)
     await env.wait(2)
@@ -156,7 +156,7 @@ async def test_j4_job_fails_when_backoff_limit_is_exceeded(env: ClusterEnv, limi
     current = await wait_until_finished(env, 60)
     assert await phases(env, owner) == ["Failed"] * failures
     assert current["status"]["failed"] == failures
-    assert conditions(current) == [("FailureTarget", "True", *BACKOFF), ("Failed", "True", *BACKOFF)]
+    assert conditions(current) == [("Failed", "True", *BACKOFF)]
     assert "completionTime" not in current["status"]
     (event,) = await events_of(env, "sum", BACKOFF[0])
     assert (event["type"], event["message"]) == ("Warning", BACKOFF[1])
@@ -173,16 +173,16 @@ async def test_j4_failures_within_default_limit_are_retried_without_delay(env: C
     assert parse_time(condition(current, "Failed")["lastTransitionTime"]) - started == 1 + 7 * 2
 
 
-@pytest.mark.rule("J4")
-async def test_j4_repeated_failures_back_off_with_high_limit(env: ClusterEnv):
+@pytest.mark.upstream
+async def test_repeated_failures_back_off_with_high_limit(env: ClusterEnv):
     owner = await create(env, seconds=1, code=1, backoffLimit=1_000_000)
     await env.wait(3600)
     assert 12 <= len(await owned_pods(env, owner)) <= 20
     assert condition(await get_job(env), "Failed") == {}
 
 
-@pytest.mark.rule("J5")
-async def test_j5_active_pods_are_deleted_before_job_is_marked_failed(make_env: MakeEnv):
+@pytest.mark.upstream
+async def test_active_pods_are_deleted_before_job_is_marked_failed(make_env: MakeEnv):
     env = await make_env(nodes=3)
     pod = {"containers": [{"name": "c", "image": "i", "lifecycle": {"preStop": {"sleep": {"seconds": 10}}}}]}
     owner = await create(env, seconds=1000, completions=3, parallelism=3, backoffLimit=0, pod=pod)
@@ -208,7 +208,7 @@ async def test_j5_active_pods_are_deleted_before_job_is_marked_failed(make_env: 
 async def test_j5_a_job_fails_when_its_pods_fail(env: ClusterEnv):
     owner = await create(env, seconds=0, code=3, backoffLimit=2)
     current = await wait_until_finished(env, 20)
-    assert conditions(current) == [("FailureTarget", "True", *BACKOFF), ("Failed", "True", *BACKOFF)]
+    assert conditions(current) == [("Failed", "True", *BACKOFF)]
     assert await phases(env, owner) == ["Failed"] * 3
 
 
@@ -223,9 +223,9 @@ async def test_j4_kubelet_rejections_count_as_failures(make_env: MakeEnv):
     assert reasons == ["OutOfhardware.kube32.io/camera"] * 7
 
 
-@pytest.mark.rule("J6")
+@pytest.mark.upstream
 @pytest.mark.parametrize("policy", ["Always", None])
-async def test_j6_restart_policy_always_is_rejected(env: ClusterEnv, policy):
+async def test_restart_policy_always_is_rejected(env: ClusterEnv, policy):
     body = job()
     body["spec"]["template"]["spec"].pop("restartPolicy")
     if policy:

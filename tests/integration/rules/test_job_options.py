@@ -14,6 +14,8 @@ from tests.integration.rules.environment import ClusterEnv, MakeEnv, condition, 
 from tests.integration.rules.jobs import REACHED, active, conditions, create, wait_until_finished
 from tests.integration.rules.workloads import EXIT_CODE, RUN_SECONDS, get_job, names, owned_pods
 
+pytestmark = pytest.mark.upstream
+
 INDEX = "batch.kubernetes.io/job-completion-index"
 
 
@@ -35,7 +37,6 @@ async def pods_by_index(env: ClusterEnv, owner: JsonObject) -> dict[int, JsonObj
     return indexed
 
 
-@pytest.mark.rule("J1", "J4")
 async def test_suspend_deletes_pods_and_resume_restarts_job(env: ClusterEnv):
     started = await env.now()
     owner = await create(env, seconds=20, completions=2, parallelism=2)
@@ -85,7 +86,6 @@ async def test_node_selector_is_mutable_before_suspended_job_starts(env: Cluster
     assert "spec.template" in caught.value.message
 
 
-@pytest.mark.rule("J5")
 async def test_job_fails_after_active_deadline(env: ClusterEnv):
     owner = await create(env, seconds=1000, completions=2, parallelism=2, activeDeadlineSeconds=60)
     current = await wait_until_finished(env, 80)
@@ -129,7 +129,6 @@ async def test_zero_ttl_set_after_completion_deletes_job(env: ClusterEnv):
     assert (await env.client.list(JOBS, env.namespace)).items == []
 
 
-@pytest.mark.rule("J1", "J2", "J3")
 async def test_each_index_of_an_indexed_job_succeeds_once(make_env: MakeEnv):
     env = await make_env(nodes=3)
     owner = await create(env, seconds=1000, completionMode="Indexed", completions=5, parallelism=3)
@@ -177,7 +176,6 @@ async def test_indexed_job_can_be_resized(make_env: MakeEnv):
     assert (current["status"]["completedIndexes"], current["status"].get("failed", 0)) == ("0", 0)
 
 
-@pytest.mark.rule("J4")
 async def test_backoff_limit_per_index_fails_only_that_index(make_env: MakeEnv):
     env = await make_env(nodes=3)
     indexed = {"completionMode": "Indexed", "completions": 3, "parallelism": 3, "backoffLimitPerIndex": 1}
@@ -198,7 +196,6 @@ async def test_backoff_limit_per_index_fails_only_that_index(make_env: MakeEnv):
     assert (current["status"]["completedIndexes"], current["status"]["failedIndexes"]) == ("0,2", "1")
 
 
-@pytest.mark.rule("J3")
 async def test_success_policy_completes_job_without_counting_stopped_pods_as_failed(make_env: MakeEnv):
     env = await make_env(nodes=3)
     policy = {"rules": [{"succeededIndexes": "3"}, {"succeededIndexes": "0-1", "succeededCount": 1}]}
@@ -224,7 +221,6 @@ def exit_code_rule(action: str, code: int) -> JsonObject:
     return {"action": action, "onExitCodes": {"operator": "In", "values": [code]}}
 
 
-@pytest.mark.rule("J4", "J5")
 async def test_pod_failure_policy_ignores_or_fails_by_exit_code(make_env: MakeEnv):
     env = await make_env(nodes=3)
     policy = {"rules": [exit_code_rule("FailJob", 42), exit_code_rule("Ignore", 7)]}
@@ -247,7 +243,6 @@ async def test_pod_failure_policy_ignores_or_fails_by_exit_code(make_env: MakeEn
     assert current["status"]["failed"] == 1
 
 
-@pytest.mark.rule("J4")
 async def test_ignored_failures_still_back_off(env: ClusterEnv):
     owner = await create(env, seconds=0, code=7, podFailurePolicy={"rules": [exit_code_rule("Ignore", 7)]})
     await env.wait(1800)

@@ -97,8 +97,8 @@ async def test_j1_evicted_pod_is_rescheduled_without_counting_as_failure(env: Cl
     await env.plug_in(lost)
 
 
-@pytest.mark.rule("J5", "N21")
-async def test_j5_failing_job_waits_for_terminating_pod_on_lost_node(env: ClusterEnv):
+@pytest.mark.upstream
+async def test_failing_job_waits_for_terminating_pod_on_lost_node(env: ClusterEnv):
     owner = await create(env, seconds=100_000, activeDeadlineSeconds=60)
     before = await wait_for_ready_pod(env, owner)
     started = await env.now()
@@ -139,8 +139,8 @@ async def test_j4_pod_on_deleted_node_is_replaced(env: ClusterEnv):
     assert (await get_job(env))["status"]["failed"] == 1
 
 
-@pytest.mark.rule("J1")
-async def test_j1_deleted_finished_pod_stays_counted(env: ClusterEnv):
+@pytest.mark.upstream
+async def test_deleted_finished_pod_stays_counted(env: ClusterEnv):
     owner = await create(env, seconds=4, completions=3)
     await env.wait(7)
     done = [pod for pod in await owned_pods(env, owner) if pod["status"]["phase"] == "Succeeded"]
@@ -151,8 +151,8 @@ async def test_j1_deleted_finished_pod_stays_counted(env: ClusterEnv):
     assert len(await owned_pods(env, owner)) == 2
 
 
-@pytest.mark.rule("J1")
-async def test_j1_finalizer_retains_deleted_pod_until_counted(env: ClusterEnv):
+@pytest.mark.upstream
+async def test_finalizer_retains_deleted_pod_until_counted(env: ClusterEnv):
     owner = await create(env, seconds=4, completions=2)
     await env.wait(5.5)
     (pod,) = [pod for pod in await owned_pods(env, owner) if pod["status"]["phase"] == "Succeeded"]
@@ -164,8 +164,8 @@ async def test_j1_finalizer_retains_deleted_pod_until_counted(env: ClusterEnv):
     assert len(await owned_pods(env, owner)) == 1
 
 
-@pytest.mark.rule("J4")
-async def test_j4_deleted_running_pod_counts_as_failure_and_is_replaced(env: ClusterEnv):
+@pytest.mark.upstream
+async def test_deleted_running_pod_counts_as_failure_and_is_replaced(env: ClusterEnv):
     owner = await create(env, seconds=100_000, backoffLimit=1)
     for failed in (1, 2):
         pod = await wait_for_ready_pod(env, owner)
@@ -176,8 +176,8 @@ async def test_j4_deleted_running_pod_counts_as_failure_and_is_replaced(env: Clu
     assert await pods_of(env) == []
 
 
-@pytest.mark.rule("J2")
-async def test_j2_replacement_policy_failed_waits_for_pod_termination(env: ClusterEnv):
+@pytest.mark.upstream
+async def test_replacement_policy_failed_waits_for_pod_termination(env: ClusterEnv):
     slow = {"containers": [{"name": "c", "image": "i", "lifecycle": {"preStop": {"sleep": {"seconds": 20}}}}]}
     owner = await create(env, seconds=100_000, podReplacementPolicy="Failed", pod=slow)
     before = await wait_for_ready_pod(env, owner)
@@ -230,8 +230,8 @@ async def test_w2_job_does_not_adopt_pod_with_matching_labels(env: ClusterEnv):
     assert names(await pods_of(env)) == ["mine"]
 
 
-@pytest.mark.rule("W2", "J2")
-async def test_w2_pod_with_owner_reference_counts_toward_job(env: ClusterEnv):
+@pytest.mark.upstream
+async def test_pod_with_owner_reference_counts_toward_job(env: ClusterEnv):
     owner = await create(env, seconds=100_000, parallelism=1, completions=3)
     before = await wait_for_ready_pod(env, owner)
     reference = before["metadata"]["ownerReferences"]

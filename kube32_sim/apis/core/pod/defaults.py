@@ -18,8 +18,11 @@ _DISABLED_PROJECTIONS = ("clusterTrustBundle", "podCertificate")
 _SOURCES_WITH_FILE_MODE = ("configMap", "secret", "downwardAPI", "projected")
 
 
-def default_pod(pod: JsonObject) -> None:
-    """Apply the pod spec defaults and those that apply only to Pods, such as requests copied from limits."""
+def default_pod(pod: JsonObject, explicit_requests: tuple[str, ...] = ()) -> None:
+    """Apply the pod spec defaults and those that apply only to Pods, such as requests copied from limits.
+
+    Resources with a prefix in `explicit_requests` are copied only if the container has no requests at all.
+    """
     spec = pod.setdefault("spec", {})
     default_pod_spec(spec)
     if spec["terminationGracePeriodSeconds"] < 0:
@@ -30,8 +33,10 @@ def default_pod(pod: JsonObject) -> None:
         resources = container["resources"]
         if limits := resources.get("limits"):
             requests = resources.setdefault("requests", {})
+            skipped = explicit_requests if requests else ()
             for name, quantity in limits.items():
-                requests.setdefault(name, quantity)
+                if not name.startswith(skipped):
+                    requests.setdefault(name, quantity)
     if spec.get("hostNetwork"):
         _default_host_ports(spec)
     if spec.get("resources"):

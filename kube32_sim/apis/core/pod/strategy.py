@@ -25,9 +25,10 @@ class PodStrategy(Strategy):
     """Write strategy for Pod objects."""
 
     returns_deleted = True
+    explicit_requests: tuple[str, ...] = ()  # see `default_pod`
 
     def default(self, obj: JsonObject) -> None:
-        default_pod(obj)
+        default_pod(obj, self.explicit_requests)
         status = obj.get("status")
         if status and "podIP" in status:
             sync_pod_ips(status)

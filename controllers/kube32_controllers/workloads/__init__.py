@@ -1,0 +1,1 @@
+"""The Deployment, DaemonSet and Job controllers of the kube32 profile."""

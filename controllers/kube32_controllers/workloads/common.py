@@ -1,0 +1,48 @@
+"""Provide the template hashes and status updates of kube32's workload controllers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from kube32_controllers.util.pod_control import create_merge_patch, filter_owned_pods
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.client import Resource
+from kube32_sim.client.runtime.controller import Patch
+
+
+def fit_hash(value: str, length: int) -> str:
+    """Pad or truncate a template hash to `length` characters."""
+    return value.rjust(length, "b")[-length:]
+
+
+def has_hash(pod: JsonObject, label: str, value: str) -> bool:
+    """Compare a pod's hash label with a fitted hash. Imported pods and those of older stores have the full hash."""
+    return fit_hash(pod["metadata"].get("labels", {}).get(label, ""), len(value)) == value
+
+
+def sorted_owned_pods(pods: Iterable[JsonObject], kind: str, owner: JsonObject) -> list[JsonObject]:
+    return sorted(filter_owned_pods(pods, kind, owner["metadata"]), key=lambda pod: pod["metadata"]["name"])
+
+
+def is_running_and_ready(pod: JsonObject) -> bool:
+    return is_ready(pod) and pod["status"].get("phase") == "Running"
+
+
+def nonzero(**counts: int) -> JsonObject:
+    """Drop zero counts, which the API omits from a status."""
+    return {name: count for name, count in counts.items() if count}
+
+
+def patch_status(
+    resource: Resource, owner: JsonObject, status: JsonObject, counter: str = "", created: int = 0
+) -> list[Patch]:
+    """Return the patch that sets a status. It adds `created` to `counter` unless the API rejects a new pod."""
+
+    def diff(new: JsonObject) -> JsonObject:
+        changes = create_merge_patch(owner.get("status", {}), new)
+        return {"status": changes} if changes else {}
+
+    namespace, name, observed = owner["metadata"]["namespace"], owner["metadata"]["name"], diff(status)
+    expected = diff(status | {counter: status.get(counter, 0) + created}) if created else observed
+    return [Patch(resource, namespace, name, expected, "status", observed)] if expected or observed else []

@@ -1,0 +1,109 @@
+"""Run one pod per matching node, pinned by a hostname selector that holds the node's name.
+
+A finished pod still occupies its node, so only a template change or a deletion replaces it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from kube32_controllers.daemonset import (
+    COMPONENT,
+    HASH_LABEL,
+    HOSTNAME_LABEL,
+    DaemonSetController,
+    NodePods,
+    build_daemon_pod,
+    create_cause,
+    delete_cause,
+    max_unavailable,
+)
+from kube32_controllers.util.pod_control import BURST, create_pod, delete_pod_with_event, template_hash
+from kube32_controllers.workloads.common import (
+    fit_hash,
+    has_hash,
+    is_running_and_ready,
+    nonzero,
+    patch_status,
+    sorted_owned_pods,
+)
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import object_ref
+from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.client import DAEMONSETS
+from kube32_sim.client.runtime.controller import Action, ReconcileResult, object_reference
+
+
+def revision_hash(daemonset: JsonObject) -> str:
+    return fit_hash(template_hash(daemonset["spec"]["template"]), 10)
+
+
+def matching_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> list[str]:
+    """Return the sorted names of the nodes that match the template's nodeSelector."""
+    selector = daemonset["spec"]["template"]["spec"].get("nodeSelector", {}).items()
+    return sorted(
+        node["metadata"]["name"] for node in nodes if selector <= (node["metadata"].get("labels") or {}).items()
+    )
+
+
+def build_pod(daemonset: JsonObject, reference: JsonObject, node: str) -> JsonObject:
+    """Build the pod for a node. A nodeName in the template is ignored."""
+    pod = build_daemon_pod(daemonset, NodePods(node, node, None, False, (), ()), revision_hash(daemonset), reference)
+    pod["spec"].pop("nodeName", None)
+    return pod
+
+
+def _target_node(pod: JsonObject) -> str:
+    return str(pod["spec"].get("nodeSelector", {}).get(HOSTNAME_LABEL) or pod["spec"].get("nodeName", ""))
+
+
+def reconcile_daemonset(
+    daemonset: JsonObject, pods: Iterable[JsonObject], nodes: Sequence[JsonObject], now: float
+) -> ReconcileResult:
+    """Compute the actions for a DaemonSet, given the pods that it owns and all nodes."""
+    if is_terminating(daemonset):
+        return ReconcileResult()
+    eligible, owned = set(matching_nodes(daemonset, nodes)), sorted_owned_pods(pods, "DaemonSet", daemonset)
+    by_node: dict[str, JsonObject] = {}
+    to_delete = []
+    for pod in (pod for pod in owned if not is_terminating(pod)):
+        if (node := _target_node(pod)) not in eligible:
+            to_delete.append((pod, "NotWanted"))
+        elif by_node.setdefault(node, pod) is not pod:
+            to_delete.append((pod, "TooMany"))
+    revision, ready = revision_hash(daemonset), sum(map(is_running_and_ready, by_node.values()))
+    stale = [pod for _, pod in sorted(by_node.items()) if not has_hash(pod, HASH_LABEL, revision)]
+    to_delete += ((pod, "OldTemplate") for pod in _pods_to_replace(daemonset["spec"], stale, len(eligible), ready))
+    reference, owner = object_reference("apps/v1", "DaemonSet", daemonset), object_ref("DaemonSet", daemonset)
+    actions: list[Action] = []
+    for node in sorted(eligible.difference(map(_target_node, owned)))[:BURST]:
+        pod = build_pod(daemonset, reference, node)
+        actions.append(create_pod(pod, reference, COMPONENT, emit_success=True, cause=create_cause(owner, node)))
+    for pod, reason in to_delete[:BURST]:
+        actions += delete_pod_with_event(pod, reference, COMPONENT, delete_cause(owner, reason))
+    status = {
+        "desiredNumberScheduled": len(eligible),
+        "currentNumberScheduled": sum(pod["spec"].get("nodeName") == node for node, pod in by_node.items()),
+        "numberMisscheduled": sum(reason == "NotWanted" and "nodeName" in pod["spec"] for pod, reason in to_delete),
+        "numberReady": ready,
+    } | nonzero(
+        observedGeneration=daemonset["metadata"].get("generation", 0),
+        updatedNumberScheduled=len(by_node) - len(stale),
+        numberAvailable=ready,
+        numberUnavailable=len(eligible) - ready,
+    )
+    return ReconcileResult((*actions, *patch_status(DAEMONSETS, daemonset, status)))
+
+
+def _pods_to_replace(spec: JsonObject, stale: Sequence[JsonObject], desired: int, ready: int) -> list[JsonObject]:
+    """Return all unready outdated pods, plus as many ready ones as maxUnavailable allows."""
+    if spec.get("updateStrategy", {}).get("type") == "OnDelete":
+        return []
+    budget = max(0, max_unavailable(spec, desired) - (desired - ready))
+    return [pod for pod in stale if not is_running_and_ready(pod)] + list(filter(is_running_and_ready, stale))[:budget]
+
+
+class Kube32DaemonSetController(DaemonSetController):
+    """Reconciles DaemonSets as kube32 does."""
+
+    sync = staticmethod(reconcile_daemonset)

@@ -1,0 +1,156 @@
+"""Scale Deployments and replace one outdated pod per pass, regardless of availability.
+
+A Deployment owns its pods directly. Every pod that is not terminating counts as a replica, even if it has failed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from kube32_controllers.util.pod_control import (
+    BURST,
+    create_pod,
+    creation_budget,
+    delete_orphaned_pods,
+    delete_pod,
+    delete_pod_with_event,
+    int_or_percent,
+    is_namespace_terminating,
+    object_key,
+    owned_pods_query,
+    owner_key,
+    pod_from_template,
+    template_hash,
+)
+from kube32_controllers.workloads.common import (
+    fit_hash,
+    has_hash,
+    is_running_and_ready,
+    nonzero,
+    patch_status,
+    sorted_owned_pods,
+)
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, object_ref
+from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.terminal import pluralize
+from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.client import DEPLOYMENTS, PODS, Resource
+from kube32_sim.client.runtime.controller import Action, Controller, Lister, ReconcileResult, object_reference
+
+COMPONENT = "deployment-controller"
+HASH_LABEL = "pod-template-hash"
+MAX_EVENTS = 64  # per pass; kube32 retains no more than this in the whole cluster
+
+
+def pod_template_hash(deployment: JsonObject) -> str:
+    return fit_hash(template_hash(deployment["spec"]["template"]), 8)
+
+
+def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now: float) -> ReconcileResult:
+    """Compute the actions for a Deployment, given the pods that it owns."""
+    current_hash = pod_template_hash(deployment)
+    active = [pod for pod in sorted_owned_pods(pods, "Deployment", deployment) if not is_terminating(pod)]
+    stale = [pod for pod in active if not has_hash(pod, HASH_LABEL, current_hash)]
+    status = _calculate_status(deployment, active, len(active) - len(stale), now)
+    if is_terminating(deployment):
+        return ReconcileResult(tuple(patch_status(DEPLOYMENTS, deployment, status)))
+    missing = deployment["spec"].get("replicas", 1) - len(active)
+    budget, resume_at = creation_budget(active, now) if missing > 0 else (0, None)
+    reference = object_reference("apps/v1", "Deployment", deployment)
+    name, cause = reference["name"], _scaling_cause(deployment, len(active), len(stale))
+    actions: list[Action] = []
+    for number in range(min(missing, budget)):
+        pod = pod_from_template(
+            deployment["spec"]["template"], reference, f"{name}-{current_hash}-", {HASH_LABEL: current_hash}
+        )
+        actions.append(create_pod(pod, reference, COMPONENT, emit_success=number < MAX_EVENTS, cause=cause))
+    created = len(actions)
+    if missing < 0:
+        order = active[::-1]  # The sort is stable, so the greatest name goes first in a tie.
+        order.sort(key=lambda pod: (is_running_and_ready(pod), has_hash(pod, HASH_LABEL, current_hash)))
+        for number, pod in enumerate(order[: min(-missing, BURST)]):
+            deletion, event = delete_pod_with_event(pod, reference, COMPONENT, cause)
+            actions += (deletion, event) if number < MAX_EVENTS else (deletion,)
+    elif stale:
+        message = f"the pod has an outdated template, and Deployment {name} is replacing it"
+        actions.append(delete_pod(stale[0], Cause(COMPONENT, "OldTemplate", message, cause.trigger)))
+    return ReconcileResult((*actions, *patch_status(DEPLOYMENTS, deployment, status, "replicas", created)), resume_at)
+
+
+def _scaling_cause(deployment: JsonObject, active: int, stale: int) -> Cause:
+    """Explain why missing pods are created or surplus pods are deleted."""
+    owner, desired = object_ref("Deployment", deployment), deployment["spec"].get("replicas", 1)
+    status = deployment.get("status", {})
+    message = f"Deployment {owner.name} wants {pluralize(desired, 'pod')} and has {active}"
+    if active > desired:
+        return Cause(COMPONENT, "ScaledDown", message, owner)
+    if stale:
+        message = f"Deployment {owner.name} is rolling out a new template: {stale} of {active} pods are outdated"
+        return Cause(COMPONENT, "RolledOut", message, owner)
+    return Cause(COMPONENT, "ScaledUp" if status.get("replicas", 0) < desired else "Missing", message, owner)
+
+
+def _minimum_available(spec: JsonObject) -> int:
+    desired: int = spec.get("replicas", 1)
+    strategy = spec.get("strategy", {})
+    if strategy.get("type") == "Recreate":
+        return desired
+    return desired - int_or_percent(strategy.get("rollingUpdate", {}).get("maxUnavailable", "25%"), desired, up=False)
+
+
+def _calculate_status(deployment: JsonObject, active: Sequence[JsonObject], updated: int, now: float) -> JsonObject:
+    name, desired = deployment["metadata"]["name"], deployment["spec"].get("replicas", 1)
+    ready = sum(map(is_running_and_ready, active))
+    transitions = {
+        (old["type"], old.get("status"), old.get("reason")): old.get("lastTransitionTime")
+        for old in deployment.get("status", {}).get("conditions", ())
+    }
+
+    def condition(kind: str, value: str, reason: str, message: str) -> JsonObject:
+        since = transitions.get((kind, value, reason)) or rfc3339(now)
+        times = {"lastUpdateTime": since, "lastTransitionTime": since}
+        return {"type": kind, "status": value, "reason": reason, "message": message, **times}
+
+    if ready >= _minimum_available(deployment["spec"]):
+        available = "True", "MinimumReplicasAvailable", "Deployment has minimum availability."
+    else:
+        available = "False", "MinimumReplicasUnavailable", "Deployment does not have minimum availability."
+    if len(active) == updated == ready == desired:
+        progress = "NewReplicaSetAvailable", f'Deployment "{name}" has successfully progressed.'
+    else:
+        counts = f"{updated} of {desired} pods updated, {ready} available"
+        progress = "PodsUpdating", f'Deployment "{name}" is progressing: {counts}'
+    return nonzero(
+        observedGeneration=deployment["metadata"].get("generation", 0),
+        replicas=len(active),
+        updatedReplicas=updated,
+        readyReplicas=ready,
+        availableReplicas=ready,
+        unavailableReplicas=max(0, desired - ready),
+    ) | {"conditions": [condition("Available", *available), condition("Progressing", "True", *progress)]}
+
+
+class Kube32DeploymentController(Controller):
+    """Reconciles Deployments when they or their pods change."""
+
+    name = "deployment"
+    watches = (DEPLOYMENTS, PODS)
+
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        if resource == DEPLOYMENTS:
+            return (object_key(obj, DEPLOYMENTS, lister),)
+        key = owner_key(obj, DEPLOYMENTS, "apps", "Deployment", lister)
+        return (key,) if key is not None else ()
+
+    def owned_by(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+        return owned_pods_query(DEPLOYMENTS, key, lister)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace, name, *deleted_uid = key.split("/")
+        if deleted_uid:
+            return delete_orphaned_pods(lister, "Deployment", key)
+        deployment = lister.get(DEPLOYMENTS, namespace, name)
+        if deployment is None or is_namespace_terminating(lister, namespace):
+            return ReconcileResult()
+        return reconcile_deployment(deployment, lister.owned(PODS, deployment["metadata"]["uid"]), now)

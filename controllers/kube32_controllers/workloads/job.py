@@ -1,0 +1,93 @@
+"""Run Jobs by `completions`, `parallelism` and `backoffLimit`, counting only the pods that still exist."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from kube32_controllers.job.completion import BACKOFF_LIMIT_EXCEEDED, COMPLETIONS_REACHED
+from kube32_controllers.job.controller import JobController, ensure_condition, finished_condition
+from kube32_controllers.job.pods import COMPONENT, has_tracking_finalizer, remove_finalizer_patch
+from kube32_controllers.util.pod_control import (
+    BURST,
+    create_pod,
+    creation_budget,
+    delete_pod,
+    filter_owned_pods,
+    pod_from_template,
+)
+from kube32_controllers.workloads.common import is_running_and_ready, nonzero, patch_status
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, object_ref
+from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.terminal import pluralize
+from kube32_sim.apis.core.pod.state import is_active, is_terminating
+from kube32_sim.client import JOBS
+from kube32_sim.client.runtime.controller import Action, Emit, ReconcileResult, object_reference
+
+
+def _completions(job: JsonObject) -> int:
+    return int(job["spec"].get("completions") or 1)
+
+
+def desired_active(job: JsonObject, succeeded: int = 0) -> int:
+    """Return the parallelism, capped at the number of remaining completions."""
+    return int(min(job["spec"].get("parallelism", 1), _completions(job) - succeeded))
+
+
+def build_pod(job: JsonObject, reference: JsonObject) -> JsonObject:
+    """Build a pod from the Job's template. A nodeName in the template is ignored."""
+    name = reference["name"]
+    labels = {"job-name": name, "batch.kubernetes.io/job-name": name, "controller-uid": reference["uid"]}
+    pod = pod_from_template(job["spec"]["template"], reference, f"{name}-", labels)
+    pod["spec"].pop("nodeName", None)
+    return pod
+
+
+def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> ReconcileResult:
+    """Compute the actions for a Job, given the pods that it owns."""
+    owned = filter_owned_pods(pods, "Job", job["metadata"])
+    active = list(filter(is_active, owned))
+    phases = [pod.get("status", {}).get("phase") for pod in owned if not is_terminating(pod)]
+    succeeded, failed = phases.count("Succeeded"), phases.count("Failed")
+    reference, owner = object_reference("batch/v1", "Job", job), object_ref("Job", job)
+    status = {
+        key: value for key, value in job.get("status", {}).items() if key not in ("active", "succeeded", "failed")
+    }
+    # Imported pods and those of older stores have upstream's finalizer.
+    actions: list[Action] = [remove_finalizer_patch(pod) for pod in owned if has_tracking_finalizer(pod)]
+    events = [] if finished_condition(job) else _update_outcome(job, status, succeeded, failed, now)
+    outcome, created, resume_at = finished_condition({"status": status}), 0, None
+    if outcome is None and not is_terminating(job):
+        desired, (budget, resume_at) = desired_active(job, succeeded), creation_budget(active, now)
+        created = max(0, min(desired - len(active), budget))
+        summary = f"Job {owner.name} wants {pluralize(desired, 'pod')} to run and has {len(active)}"
+        cause = Cause(COMPONENT, "Missing", f"{summary} ({succeeded} succeeded, {failed} failed)", owner)
+        for _ in range(created):
+            actions.append(create_pod(build_pod(job, reference), reference, COMPONENT, emit_success=True, cause=cause))
+    elif outcome is not None and outcome["type"] == "Failed":
+        cause = Cause(COMPONENT, "JobEnded", f"Job {owner.name} has failed ({outcome.get('reason', '')})", owner)
+        actions += (delete_pod(pod, cause) for pod in active[:BURST])
+        active = []
+    status |= nonzero(active=len(active), succeeded=succeeded, failed=failed)
+    status["ready"] = sum(map(is_running_and_ready, active))
+    return ReconcileResult((*actions, *patch_status(JOBS, job, status, "active", created), *events), resume_at)
+
+
+def _update_outcome(job: JsonObject, status: JsonObject, succeeded: int, failed: int, now: float) -> list[Emit]:
+    """Set the times and the final condition in an unfinished Job's `status`, and return the events to record."""
+    reference, conditions = object_reference("batch/v1", "Job", job), status.get("conditions", [])
+    status.setdefault("startTime", rfc3339(now))
+    if succeeded >= _completions(job):
+        status["conditions"] = ensure_condition(conditions, "Complete", "True", *COMPLETIONS_REACHED, now)
+        status["completionTime"] = rfc3339(now)
+        return [Emit(reference, "Normal", "Completed", "Job completed", COMPONENT)]
+    if failed > job["spec"].get("backoffLimit", 6):
+        status["conditions"] = ensure_condition(conditions, "Failed", "True", *BACKOFF_LIMIT_EXCEEDED, now)
+        return [Emit(reference, "Warning", *BACKOFF_LIMIT_EXCEEDED, COMPONENT)]
+    return []
+
+
+class Kube32JobController(JobController):
+    """Reconciles Jobs as kube32 does."""
+
+    sync = staticmethod(reconcile_job)

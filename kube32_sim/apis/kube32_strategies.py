@@ -1,0 +1,46 @@
+"""Write strategies that kube32's scheduler and workload controllers need in place of upstream's."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.errors import FieldError
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.apps.strategy import DaemonSetStrategy
+from kube32_sim.apis.batch.strategy import JobStrategy
+from kube32_sim.apis.core.pod.strategy import PodStrategy
+
+_RESTART_POLICY = "spec.template.spec.restartPolicy"
+_JOB_CONTROLLER = "system:serviceaccount:kube-system:job-controller"
+
+
+class Kube32PodStrategy(PodStrategy):
+    """Strategy for Pods. The scheduler ignores the limits of a container that has requests, so they are not copied."""
+
+    explicit_requests = ("memory", "esp32.io/", "esp.io/")
+
+    def name_alphabet(self, obj: JsonObject) -> str:
+        owners = obj["metadata"].get("ownerReferences") or ()
+        from_workload = any(owner.get("kind") in ("Deployment", "DaemonSet", "Job") for owner in owners)
+        return "0123456789abcdef" if from_workload else super().name_alphabet(obj)
+
+
+class Kube32DaemonSetStrategy(DaemonSetStrategy):
+    """Strategy for DaemonSets."""
+
+    message_only_field = _RESTART_POLICY
+
+
+class Kube32JobStrategy(JobStrategy):
+    """Strategy for Jobs, whose controller sets no interim conditions and lowers its counts when pods are deleted."""
+
+    message_only_field = _RESTART_POLICY
+
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
+        return [] if context.user.name == _JOB_CONTROLLER else super().validate_status_update(obj, old, context)
+
+
+KUBE32_STRATEGIES: dict[tuple[str, str], Strategy] = {
+    ("", "pods"): Kube32PodStrategy(),
+    ("apps", "daemonsets"): Kube32DaemonSetStrategy(),
+    ("batch", "jobs"): Kube32JobStrategy(),
+}
