@@ -104,6 +104,7 @@ class LocalKubelets:
                 heartbeat_config,
                 node_types,
                 control_plane=next((name for name, kind in options.boards if node_types[kind].chip), ""),
+                wasm_only=options.strict,
             )
         return self._kubelets
 

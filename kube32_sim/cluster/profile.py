@@ -24,12 +24,14 @@ class ApiRules:
     Attributes:
         lenient: Accept the requests of kube32's kubelet and client that Kubernetes rejects.
         bind_on_create: Schedule a pod during its create request, unless the plugin set is event-driven.
+        pin_annotations: Validate the annotations that assign pins to buses.
         computed_endpoints: Compute Endpoints and EndpointSlices when they are read or watched.
         taint_new_nodes: Add the not-ready taint to a node on creation.
         quota_in_admission: Admission, rather than a controller, updates the usage in a ResourceQuota's status.
     """
 
     lenient: bool
+    pin_annotations: bool
     bind_on_create: bool
     computed_endpoints: bool
     taint_new_nodes: bool
@@ -101,6 +103,7 @@ KUBE32 = Profile(
         taint_new_nodes=False,
         quota_in_admission=False,
         lenient=True,
+        pin_annotations=True,
     ),
     controllers=frozenset(CONTROLLER_NAMES),
     scheduler="kube32",
@@ -116,6 +119,7 @@ KUBERNETES = Profile(
         taint_new_nodes=False,
         quota_in_admission=False,
         lenient=False,
+        pin_annotations=False,
     ),
     controllers=frozenset(CONTROLLER_NAMES),
     scheduler="kubernetes",

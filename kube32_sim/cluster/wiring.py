@@ -78,6 +78,7 @@ def admission_config(options: ServeOptions) -> AdmissionConfig:
     return AdmissionConfig(
         default_toleration_seconds=options.default_toleration_seconds,
         taint_new_nodes=profile.api.taint_new_nodes,
+        pin_annotations=profile.api.pin_annotations,
         service_accounts="serviceaccount" in controllers,
         unreconciled_warnings=bool(controllers),
         annotation_warnings=bool(controllers),

@@ -1,171 +1,213 @@
-"""Account for pod resources on a node, and perform kubelet admission.
+"""Account for the resources that pods hold on a node, and decide whether another pod can start.
 
-The scheduler only compares counts. Admission also checks individual pins, hardware capabilities and manually bound
-pods, and rejects them with the real kubelet's messages.
+Kubelets and `preview` share this code. Boards follow kube32, and other nodes follow the upstream kubelet.
 """
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass
-from functools import lru_cache
-from typing import Any
+from typing import NamedTuple
 
-from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.meta import annotations_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts, container_requests_or_limits, pod_totals
-from kube32_sim.kubelet.node_types import COUNTED_RESOURCES, HARDWARE_PREFIX, KIB, PSRAM, NodeType
+from kube32_sim.kubelet.firewall import Claims, FirewallError, Unit, UnitAllocator, parse_amount, read_claims
+from kube32_sim.kubelet.node_types import KIB, PSRAM, SD, NodeType
 
-DeviceUnit = tuple[str, int]
-
-GPIO = "esp32.io/gpio"
-RMT = ("esp32.io/rmt-tx", "esp32.io/rmt-rx")
-KIB_RESOURCES = ("memory", PSRAM)
-ALIASES = {"esp.io/psram": PSRAM}
 IGNORED_RESOURCES = ("cpu", "ephemeral-storage", "pods")  # never cause a rejection
+WASM_PAGE = 64 * KIB  # linear memory of a pod that declares none
+
+CAPABILITY_FAILURE = "CapabilityAdmissionFailed"
+_FIREWALL_PREFIX = "Capability Admission Rejected: "
+CONFIG_ERROR = "CreateContainerConfigError"
+IMAGE_ERROR = "ErrImagePull"
+INSUFFICIENT_MEMORY = "InsufficientMemory"
+RETRY_SECONDS = {INSUFFICIENT_MEMORY: 5.0, CONFIG_ERROR: 10.0}
+"""The reasons that keep a pod waiting. All others fail it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Rejection:
-    """The `status.reason` and `status.message` of a pod that the kubelet fails."""
+    """The reason and message for a pod that cannot run. `container` is set if one container is the cause."""
 
     reason: str
     message: str
+    container: str = ""
+
+    @property
+    def summary(self) -> str:
+        """The reason, followed by the cause if the reason alone does not name it."""
+        cause = self.message.removeprefix(_FIREWALL_PREFIX)
+        return f"{self.reason} ({cause})" if self.reason == CAPABILITY_FAILURE else self.reason
 
 
-def pod_requests(pod: JsonObject) -> Amounts:
-    """Return a pod's total requests by resource name."""
-    return pod_totals(pod.get("spec") or {}, _container_requests)
+class Grant(NamedTuple):
+    """The resources of an admitted pod. `owner` is the pod's `namespace/name` if it holds units."""
+
+    amounts: Amounts
+    units: tuple[Unit, ...] = ()
+    owner: str = ""
 
 
-def _container_requests(container: JsonObject) -> Amounts:
-    requests = dict(container_requests_or_limits(container))
-    for alias, name in ALIASES.items():
-        if alias in requests:
-            requests.setdefault(name, requests.pop(alias))
-    return {name: _parse_amount(name, text) for name, text in requests.items()}
+class ResourceLedger:
+    """The resources that admitted pods hold on an ordinary node."""
+
+    def __init__(self, node_type: NodeType) -> None:
+        self._node_type = node_type
+        self._total = node_type.allocatable()
+        self._used: Amounts = {}
+        self._owners: dict[Unit, str] = {}
+
+    def add(self, grant: Grant) -> None:
+        for name, amount in grant.amounts.items():
+            self._used[name] = self._used.get(name, 0) + amount
+        for unit in grant.units:
+            self._owners[unit] = grant.owner
+
+    def remove(self, grant: Grant) -> None:
+        for name, amount in grant.amounts.items():
+            self._used[name] -= amount
+        for unit in grant.units:
+            del self._owners[unit]
+
+    def restore(self, pod: JsonObject) -> Grant:
+        """Return the grant of a pod that is already running, without checking or adding it."""
+        return Grant(pod_totals(pod["spec"], _container_requests, {}))
+
+    def check(self, pod: JsonObject, node: JsonObject | None = None) -> Grant | Rejection:
+        """Return the grant for a new pod without adding it, or a rejection. `node` advertises extended resources."""
+        grant = self.restore(pod)
+        for name, requested in sorted(grant.amounts.items()):
+            if requested > 0 and name not in IGNORED_RESOURCES:
+                used = self._used.get(name, 0)
+                capacity = self._total[name] if name in self._total else _advertised_amount(node or {}, name)
+                if requested + used > capacity:
+                    return _out_of(name, requested, used, capacity)
+        return grant
+
+    def allocatable(self, grants: Iterable[Grant]) -> Amounts:
+        """Return `status.allocatable` given the grants of the pods that the report includes."""
+        return dict(self._total)
 
 
-def _parse_amount(name: str, text: Any) -> int:
-    """Parse a quantity, rounding memory up to a multiple of 1 KiB. An invalid quantity counts as 0."""
-    try:
-        value = quantity.value(str(text))
-    except quantity.QuantityError:
-        return 0
-    return -(-value // KIB) * KIB if name in KIB_RESOURCES else value
+class BoardLedger(ResourceLedger):
+    """The memory, pins and buses that running pods hold on a board. Only counts are known for an imported board."""
+
+    def restore(self, pod: JsonObject) -> Grant:
+        return self._allocate(pod, self._memory(pod["spec"]), read_claims(pod["spec"]), running=True)
+
+    def check(self, pod: JsonObject, node: JsonObject | None = None) -> Grant | Rejection:
+        memory = self._memory(pod["spec"])
+        for name, needed in memory.items():
+            if needed > self._total.get(name, 0):
+                return _out_of("memory", needed, self._used.get(name, 0), self._total.get(name, 0))
+        for name, needed in memory.items():
+            if needed > self._free(name):
+                message = f"the container needs {-(-needed // KIB)}Ki of {name}, which is more than the node has free"
+                return Rejection(INSUFFICIENT_MEMORY, message)
+        claims = read_claims(pod["spec"])
+        try:
+            if claims.problem:
+                raise FirewallError(claims.problem)
+            grant = self._allocate(pod, memory, claims, running=False)
+        except FirewallError as error:
+            return Rejection(CAPABILITY_FAILURE, f"{_FIREWALL_PREFIX}{error}")
+        if claims.needs_card and SD not in self._total:
+            return Rejection(CAPABILITY_FAILURE, "the pod's volume needs a microSD card, but the node has none")
+        return grant
+
+    def allocatable(self, grants: Iterable[Grant]) -> Amounts:
+        free = dict(self._total)
+        for grant in grants:
+            for name, amount in grant.amounts.items():
+                if name in free:
+                    free[name] = max(0, free[name] - amount)
+        for name in free.keys() & ("memory", PSRAM):
+            free[name] -= free[name] % KIB
+        return free
+
+    def _free(self, name: str) -> int:
+        return self._total.get(name, 0) - self._used.get(name, 0)
+
+    def _memory(self, spec: JsonObject) -> Amounts:
+        """Return the bytes that a pod takes from memory and from PSRAM."""
+        memory, psram = _memory_requests(spec)
+        if PSRAM not in self._total:
+            return {"memory": max(memory, psram)}
+        if self._node_type.chip is not None and self._node_type.chip.shared_pool:
+            return dict.fromkeys(("memory", PSRAM), max(memory, psram))
+        return {"memory": memory, PSRAM: psram}
+
+    def _allocate(self, pod: JsonObject, memory: Amounts, claims: Claims, *, running: bool) -> Grant:
+        if not claims.named and not claims.counts:
+            return Grant(memory)
+        chip, metadata = self._node_type.chip, pod["metadata"]
+        if chip is None:
+            for name, count in () if running else claims.totals().items():
+                if count > self._free(name):
+                    raise FirewallError(f"Insufficient {name}: requested {count}, available {self._free(name)}")
+            return Grant({**memory, **claims.totals()})
+        allocator = UnitAllocator(self._node_type.name, chip, self._owners, running=running)
+        counts = allocator.allocate(claims, annotations_of(pod))
+        owner = f"{metadata.get('namespace', 'default')}/{metadata.get('name', '')}"
+        return Grant({**memory, **counts}, tuple(allocator.units), owner)
 
 
-@lru_cache(maxsize=1024)
-def parse_device_unit(resource: str) -> DeviceUnit | None:
-    """Parse a device name such as `esp32.io/gpio-5` into ("esp32.io/gpio", 5), or return None.
-
-    A bus may have a word before its number, as in `esp32.io/i2c-bus-0`. A malformed number is returned as -1.
-    """
-    for counted in COUNTED_RESOURCES:
-        if resource.startswith(f"{counted}-"):
-            infix = "" if counted == GPIO else "(?:[a-z]+-)?"
-            number = re.fullmatch(rf"{infix}(0|[1-9][0-9]{{0,3}})", resource[len(counted) + 1 :])
-            return counted, int(number[1]) if number else -1
-    return None
+def create_ledger(node_type: NodeType) -> ResourceLedger:
+    return BoardLedger(node_type) if node_type.reports_free else ResourceLedger(node_type)
 
 
-def sum_requests(requests: Iterable[Amounts]) -> Amounts:
-    """Sum the requests of several pods, converting named devices to counts.
+def restore_order(pod: JsonObject) -> tuple[bool, str]:
+    """Return a sort key for restoring grants. Counted claims come last, because their units are not recorded."""
+    counted = read_claims(pod["spec"]).counts
+    return "esp32.io/gpio" in counted or "esp32.io/adc" in counted, (pod.get("status") or {}).get("startTime") or ""
 
-    A named bus adds to the pod's requested bus count. Named pins are included in its requested pin count.
-    """
-    used: Amounts = {}
-    for amounts in requests:
-        for name, amount in _to_counts(amounts).items():
+
+def board_usage(pods: Iterable[JsonObject], node_type: NodeType | None = None) -> Amounts:
+    """Return the amounts that running pods take from a board's report. Without a type, bus pins are unknown."""
+    ledger, used = BoardLedger(node_type) if node_type is not None else None, Amounts()
+    for pod in pods:
+        if ledger is not None:
+            amounts = ledger.restore(pod).amounts
+        else:
+            memory, psram = _memory_requests(pod["spec"])
+            amounts = {"memory": memory, PSRAM: psram, **read_claims(pod["spec"]).totals()}
+        for name, amount in amounts.items():
             used[name] = used.get(name, 0) + amount
     return used
 
 
-def _to_counts(requests: Amounts) -> Amounts:
-    counts: Amounts = {}
-    pins = 0
-    for name, amount in requests.items():
-        unit = parse_device_unit(name)
-        if name.startswith(HARDWARE_PREFIX) or (unit and amount <= 0):
-            continue
-        if unit is None:
-            counts[name] = counts.get(name, 0) + amount
-        elif unit[0] == GPIO:
-            pins += 1
-        else:
-            counts[unit[0]] = counts.get(unit[0], 0) + 1
-    if pins:
-        counts[GPIO] = max(counts.get(GPIO, 0), pins)
-    return counts
-
-
-def compute_allocatable(node_type: NodeType, requests: Iterable[Amounts]) -> Amounts:
-    """Return `status.allocatable`: constant on an ordinary node, net of `requests` (at least 0) on a board."""
-    remaining = node_type.allocatable()
-    if not node_type.reports_free:
-        return remaining
-    used = sum_requests(requests)
-    for name in remaining:
-        if name not in IGNORED_RESOURCES and name in used:
-            remaining[name] = max(0, remaining[name] - used[name])
-    return remaining
-
-
-def admit(pod: JsonObject, node_type: NodeType, running: Iterable[Amounts]) -> Rejection | None:
-    """Return the reason to reject a pod given the requests of the running pods, or None to admit it.
-
-    Hardware capabilities and named devices are checked first, in name order, followed by counts and memory.
-    """
-    requests, others = pod_requests(pod), list(running)
-    for name in sorted(requests):
-        if requests[name] > 0:
-            if name.startswith(HARDWARE_PREFIX):
-                rejection = _check_capacity(name, requests[name], 0, node_type.capacity().get(name, 0))
-            elif (unit := parse_device_unit(name)) is not None:
-                rejection = _check_unit(name, unit, requests, node_type, others)
-            else:
-                rejection = None
-            if rejection is not None:
-                return rejection
-    return _check_counts(_to_counts(requests), node_type, sum_requests(others))
-
-
-def _check_unit(
-    name: str, unit: DeviceUnit, requests: Amounts, node_type: NodeType, others: Sequence[Amounts]
-) -> Rejection | None:
-    """Reject a device that the node lacks, or that another pod or container claims under any name."""
-    used = sum(1 for other in others if _requested_units(other, unit) > 0)
-    return _check_capacity(name, _requested_units(requests, unit), used, int(_has_unit(node_type, *unit)))
-
-
-def _requested_units(requests: Amounts, unit: DeviceUnit) -> int:
-    return sum(amount for name, amount in requests.items() if amount > 0 and parse_device_unit(name) == unit)
-
-
-def _check_counts(requests: Amounts, node_type: NodeType, used: Amounts) -> Rejection | None:
-    allocatable = node_type.allocatable()
-    for name in sorted(requests):
-        if requests[name] > 0 and name not in IGNORED_RESOURCES and not name.startswith(HARDWARE_PREFIX):
-            rejection = _check_capacity(name, requests[name], used.get(name, 0), allocatable.get(name, 0))
-            if rejection is not None:
-                return rejection
-    return None
-
-
-def _check_capacity(name: str, requested: int, used: int, capacity: int) -> Rejection | None:
-    if requested + used <= capacity:
+def check_image(pod: JsonObject) -> Rejection | None:
+    """Reject a pod whose image a board could not find, because it is neither `wasm://` nor inline."""
+    image = pod["spec"]["containers"][0].get("image", "")
+    if image.startswith("wasm://") or annotations_of(pod).keys() & ("kube32.io/wasm-sha256", "kube32.io/wasm-base64"):
         return None
+    remedy = "use a wasm:// image or the annotation kube32.io/wasm-base64"
+    return Rejection(IMAGE_ERROR, f"image {image}: not found, because boards cannot pull from a registry; {remedy}")
+
+
+def _memory_requests(spec: JsonObject) -> tuple[int, int]:
+    """Return a pod's memory (its limit, else its request, else one Wasm page) and its PSRAM request."""
+    limit = request = psram = 0
+    for container in spec.get("containers") or ():
+        resources = container.get("resources") or {}
+        requests = resources.get("requests") or resources.get("limits") or {}
+        limit += parse_amount((resources.get("limits") or {}).get("memory"))
+        request += parse_amount(requests.get("memory"))
+        psram += parse_amount(requests.get(PSRAM) or requests.get("esp.io/psram"))
+    return limit or request or WASM_PAGE, psram
+
+
+def _container_requests(container: JsonObject) -> Amounts:
+    return {name: parse_amount(text) for name, text in container_requests_or_limits(container).items()}
+
+
+def _advertised_amount(node: JsonObject, name: str) -> int:
+    status = node.get("status") or {}
+    return parse_amount((status.get("allocatable") or {}).get(name) or (status.get("capacity") or {}).get(name))
+
+
+def _out_of(name: str, requested: int, used: int, capacity: int) -> Rejection:
     numbers = f"requested: {requested}, used: {used}, capacity: {capacity}"
-    message = f"Pod was rejected: Node didn't have enough resource: {name}, {numbers}"
-    return Rejection(f"OutOf{name}", message)
-
-
-def _has_unit(node_type: NodeType, counted: str, number: int) -> bool:
-    """Return whether the node has a device. Numbering starts at 0, but UART0 is reserved for the console."""
-    if node_type.chip is None:
-        return False
-    if counted == GPIO:
-        return number in node_type.chip.pins
-    first = 1 if counted == "esp32.io/uart" else 0
-    return first <= number < first + node_type.capacity().get(counted, 0)
+    return Rejection(f"OutOf{name}", f"Pod was rejected: Node didn't have enough resource: {name}, {numbers}")

@@ -5,18 +5,28 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.annotations import EXIT_CODE, READY_AFTER_SECONDS, RUN_SECONDS, parse_exit_code, parse_seconds
+from kube32_sim.apis.sim.annotations import (
+    EXIT_CODE,
+    FOREVER,
+    READY_AFTER_SECONDS,
+    RUN_SECONDS,
+    is_task,
+    parse_exit_code,
+    parse_seconds,
+)
 
+TASK_SECONDS = 1.0  # lifetime of the containers of Job and Helm hook pods
 STDIN_ONCE_SECONDS = 2.0  # lifetime of a stdinOnce container; long enough for a client to try to attach
 
 
 @dataclass(frozen=True, slots=True)
 class PodBehavior:
-    """Simulated container behavior. Times are in seconds; containers never exit if `run_seconds` is None."""
+    """Simulated container behavior. Times are in seconds; `forever` disables the default run times."""
 
     run_seconds: float | None = None
     exit_code: int = 0
     ready_after: float = 0.0
+    forever: bool = False
 
 
 DEFAULT_BEHAVIOR = PodBehavior()
@@ -31,6 +41,7 @@ def parse_behavior(pod: JsonObject) -> PodBehavior:
         parse_seconds(annotations.get(RUN_SECONDS, "")),
         parse_exit_code(annotations.get(EXIT_CODE, "")) or 0,
         parse_seconds(annotations.get(READY_AFTER_SECONDS, "")) or 0.0,
+        annotations.get(RUN_SECONDS) == FOREVER,
     )
 
 
@@ -40,6 +51,10 @@ def run_duration(pod: JsonObject, container: JsonObject, behavior: PodBehavior) 
     `kubectl run -i --restart=Never` waits for a `stdinOnce` container to exit. Attaching is unsupported, so such a
     container exits by itself unless the restart policy is Always.
     """
-    if behavior.run_seconds is None and container.get("stdinOnce"):
-        return STDIN_ONCE_SECONDS if pod["spec"].get("restartPolicy", "Always") != "Always" else None
-    return behavior.run_seconds
+    if behavior.run_seconds is not None or behavior.forever:
+        return behavior.run_seconds
+    if is_task(pod["metadata"]):
+        return TASK_SECONDS
+    if container.get("stdinOnce") and pod["spec"].get("restartPolicy", "Always") != "Always":
+        return STDIN_ONCE_SECONDS
+    return None

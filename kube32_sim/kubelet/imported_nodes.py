@@ -17,7 +17,7 @@ from kube32_sim.apis.core.node_state import reports_free_resources, simulated_no
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.core.pod.state import is_finished, is_unsettled
 from kube32_sim.apis.sim.annotations import RUNS_AS
-from kube32_sim.kubelet.admission import IGNORED_RESOURCES, pod_requests, sum_requests
+from kube32_sim.kubelet.admission import IGNORED_RESOURCES, board_usage
 from kube32_sim.kubelet.node_types import NodeType, builtin_node_types, node_type_of
 
 
@@ -54,8 +54,8 @@ def format_runs_as(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
     allocatable = dict(status.get("allocatable") or capacity)
     if reports_free_resources(node):
         running = (pod for pod in pods if not is_finished(pod) and not is_unsettled(pod.get("status") or {}))
-        for name, used in sum_requests(map(pod_requests, running)).items():
-            if name in allocatable and name not in IGNORED_RESOURCES:
+        for name, used in board_usage(running).items():
+            if name in allocatable and used:
                 total = quantity.value(allocatable[name]) + used
                 allocatable[name] = str(min(total, quantity.value(capacity[name])) if name in capacity else total)
     return orjson.dumps(allocatable).decode()

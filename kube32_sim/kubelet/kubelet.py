@@ -91,6 +91,7 @@ class Kubelet:
         name: str,
         node_type: NodeType,
         heartbeat_config: HeartbeatConfig | None = None,
+        wasm_only: bool = False,
     ) -> None:
         self.name = name
         self._heartbeat = heartbeat_config or HeartbeatConfig()
@@ -104,7 +105,7 @@ class Kubelet:
         self._node = NodeStatusManager(
             client, clock, self._recorder, name, node_type, self._wake.set, self._heartbeat.lease_seconds
         )
-        self._pods = PodManager(client, clock, self._recorder, name, node_type)
+        self._pods = PodManager(client, clock, self._recorder, name, node_type, wasm_only)
         self._report_at, self._report_backoff = 0.0, INITIAL_RETRY_DELAY
         self._report_succeeded = False  # the last report succeeded or was unnecessary
         self._renew_at = 0.0
@@ -271,8 +272,8 @@ class Kubelet:
 
     async def _sync_pod(self, entry: PodEntry) -> None:
         await self._node.simulate_latency()
-        silent = self._node.silent
-        if await try_call(lambda: self._pods.sync(entry, silent=silent), f"syncing a pod on {self.name}"):
+        node, silent = self._node.node, self._node.silent
+        if await try_call(lambda: self._pods.sync(entry, node, silent=silent), f"syncing a pod on {self.name}"):
             entry.backoff = INITIAL_RETRY_DELAY
         else:
             entry.requeue(self._clock.now() + entry.backoff)

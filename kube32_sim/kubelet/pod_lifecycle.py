@@ -6,6 +6,8 @@ how often it is called. `pod_status` converts between this state and the pod's s
 Containers start and init containers complete immediately. Annotations control run time and exit code (see `behavior`).
 SIGTERM stops a container immediately after any preStop sleep. As with a real kubelet, the first restart is immediate,
 and the backoff then doubles from 10 seconds to 5 minutes.
+
+A board differs: it sees only `board_view` of a pod, and every restart waits for its backoff and for a new admission.
 """
 
 from __future__ import annotations
@@ -15,26 +17,31 @@ from dataclasses import dataclass, replace
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
-from kube32_sim.kubelet.admission import Rejection
+from kube32_sim.kubelet.admission import CAPABILITY_FAILURE, CONFIG_ERROR, IMAGE_ERROR, RETRY_SECONDS, Rejection
 from kube32_sim.kubelet.behavior import PodBehavior, parse_behavior, run_duration
 
 INITIAL_BACKOFF = 10.0
 MAX_BACKOFF = 300.0
 BACKOFF_RESET_SECONDS = 600.0  # a longer run resets the backoff
+EXIT_SIGKILL = 137
 EXIT_SIGTERM = 143
 EXIT_POWER_LOSS = 255  # reported when no kubelet observed the exit
 BROWNOUT_MESSAGE = "Brownout detector was triggered"  # printed by an ESP32 when low voltage resets it
 POWER_LOSS_FAILURE = Rejection("Terminated", "Pod was lost because the node was powered off")
 
+_BOARD_EXIT_REASONS = {128: "StartError", EXIT_SIGKILL: "OOMKilled"}
+_BOARD_CONTAINER_FIELDS = ("name", "image", "env", "envFrom", "stdinOnce")
+
 
 @dataclass(frozen=True, slots=True)
 class TerminatedState:
-    """The exit code, times and termination message of a finished container run."""
+    """The exit code, times and termination message of a finished run. `reason` overrides Completed or Error."""
 
     code: int
     started: float
     finished: float
     message: str = ""
+    reason: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +53,7 @@ class ContainerState:
         last_terminated: The run before the latest or pending restart.
         backoff: Delay of the latest restart in seconds, or None before the first.
         waiting_until: End of the current backoff, if any.
+        image: On a board, the image of the latest run, which a change of the spec does not affect.
     """
 
     name: str
@@ -55,13 +63,19 @@ class ContainerState:
     restarts: int = 0
     backoff: float | None = None
     waiting_until: float | None = None
+    image: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class PodState:
     """The kubelet's state for one pod, current as of `updated_at`.
 
-    `stopping_since` is when deletion started. `failure` is set after a rejection, an exceeded deadline or power loss.
+    Attributes:
+        stopping_since: When deletion started.
+        failure: Set after a final rejection, an exceeded deadline or power loss.
+        on_board: Follow kube32's rules.
+        admit_at: Time of the next admission attempt, if the containers wait for one.
+        blocked: The temporary rejection of the last attempt.
     """
 
     started: float
@@ -70,6 +84,9 @@ class PodState:
     containers: tuple[ContainerState, ...]
     stopping_since: float | None = None
     failure: Rejection | None = None
+    on_board: bool = False
+    admit_at: float | None = None
+    blocked: Rejection | None = None
 
     @property
     def is_terminal(self) -> bool:
@@ -97,6 +114,32 @@ class AdvanceResult:
     can_delete: bool = False
 
 
+def board_view(pod: JsonObject) -> JsonObject:
+    """Return a pod with only the parts of its spec that affect its lifecycle on a board."""
+    spec = pod["spec"]
+    first = spec["containers"][0]
+    container = {field: first[field] for field in _BOARD_CONTAINER_FIELDS if field in first}
+    return {**pod, "spec": {"containers": [container], "restartPolicy": spec.get("restartPolicy", "Always")}}
+
+
+def start_on_board(
+    pod: JsonObject, now: float, previous: PodState | None
+) -> tuple[PodState, tuple[PodLifecycleEvent, ...]]:
+    """Start or restart the container of a pod that a board has admitted."""
+    spec = pod["spec"]["containers"][0]
+    name, image = spec["name"], spec.get("image", "")
+    container, started = ContainerState(name, running_since=now, image=image), now
+    if previous is not None and (before := previous.containers[0]).last_terminated is not None:
+        container = replace(before, running_since=now, waiting_until=None, restarts=before.restarts + 1, image=image)
+        started = previous.started
+    events = (
+        PodLifecycleEvent("Normal", "Pulled", f'Container image "{image}" already present on machine'),
+        PodLifecycleEvent("Normal", "Created", f"Created container {name}"),
+        PodLifecycleEvent("Normal", "Started", f"Started container {name}"),
+    )
+    return PodState(started, now, (), (container,), on_board=True), events
+
+
 def start_pod(pod: JsonObject, now: float) -> tuple[PodState, tuple[PodLifecycleEvent, ...]]:
     """Return the state and events of an admitted pod, with init containers done and the others running."""
     spec = pod["spec"]
@@ -114,14 +157,23 @@ def start_pod(pod: JsonObject, now: float) -> tuple[PodState, tuple[PodLifecycle
     return PodState(now, now, tuple(init), containers), tuple(events)
 
 
-def reject_pod(pod: JsonObject, now: float, rejection: Rejection) -> tuple[PodState, tuple[PodLifecycleEvent, ...]]:
-    """Return the failed state and the warning event of a pod rejected at admission."""
-    spec = pod["spec"]
-    init = tuple(ContainerState(container["name"]) for container in spec.get("initContainers") or ())
-    containers = tuple(ContainerState(container["name"]) for container in spec["containers"])
-    message = rejection.message.removeprefix("Pod was rejected: ")
-    event = PodLifecycleEvent("Warning", rejection.reason, message)
-    return PodState(now, now, init, containers, failure=rejection), (event,)
+def reject_pod(
+    pod: JsonObject, now: float, rejection: Rejection, previous: PodState | None = None, *, on_board: bool = False
+) -> tuple[PodState, tuple[PodLifecycleEvent, ...]]:
+    """Return the failed or waiting state of a rejected pod, and a warning event unless the rejection is a repeat."""
+    spec, reason = pod["spec"], rejection.reason
+    if previous is None:
+        init = tuple(ContainerState(container["name"]) for container in spec.get("initContainers") or ())
+        containers = tuple(ContainerState(container["name"]) for container in spec["containers"])
+        previous = PodState(now, now, init, containers, on_board=on_board)
+    if reason in (CAPABILITY_FAILURE, CONFIG_ERROR, IMAGE_ERROR):
+        event = PodLifecycleEvent("Warning", "Failed", f"Error: {rejection.message}")
+    else:
+        event = PodLifecycleEvent("Warning", reason, rejection.message.removeprefix("Pod was rejected: "))
+    if reason not in RETRY_SECONDS:
+        return replace(previous, failure=rejection, blocked=None, admit_at=None), (event,)
+    repeated = previous.blocked is not None and previous.blocked.message == rejection.message
+    return replace(previous, blocked=rejection, admit_at=now + RETRY_SECONDS[reason]), () if repeated else (event,)
 
 
 def advance(pod: JsonObject, state: PodState, now: float) -> AdvanceResult:
@@ -136,7 +188,7 @@ def advance(pod: JsonObject, state: PodState, now: float) -> AdvanceResult:
     state = replace(state, updated_at=max(now, state.updated_at))
     if state.stopping_since is not None and state.is_terminal:
         return AdvanceResult(state, tuple(events), can_delete=True)
-    times = [time for time in (due, _next_ready_time(state, behavior)) if time is not None]
+    times = [time for time in (due, state.admit_at, _next_ready_time(state, behavior)) if time is not None]
     return AdvanceResult(state, tuple(events), min(times, default=None))
 
 
@@ -148,6 +200,8 @@ def fail_after_power_loss(state: PodState, stopped_at: float, now: float) -> tup
         containers=tuple(_power_off_container(container, stopped_at) for container in state.containers),
         stopping_since=now,
         failure=POWER_LOSS_FAILURE,
+        admit_at=None,
+        blocked=None,
         updated_at=now,
     )
     return lost, PodLifecycleEvent("Warning", POWER_LOSS_FAILURE.reason, POWER_LOSS_FAILURE.message)
@@ -160,6 +214,19 @@ def _power_off_container(container: ContainerState, stopped_at: float) -> Contai
     return replace(container, running_since=None, terminated=terminated)
 
 
+def reboot_board(state: PodState, stopped_at: float, now: float, message: str = "") -> PodState:
+    """Queue an unfinished pod for a new admission after its board has booted, regardless of its restart policy."""
+    if state.is_terminal:
+        return state
+    (container,) = state.containers
+    last = container.last_terminated
+    if (since := container.running_since) is not None:
+        last = TerminatedState(EXIT_POWER_LOSS, since, max(stopped_at, since), message)
+    if last is not None:
+        container = ContainerState(container.name, last_terminated=last, restarts=container.restarts, waiting_until=now)
+    return replace(state, containers=(container,), admit_at=now, updated_at=now)
+
+
 def restart_after_reset(
     pod: JsonObject, state: PodState, reset_at: float, now: float
 ) -> tuple[PodState, tuple[PodLifecycleEvent, ...]]:
@@ -167,7 +234,9 @@ def restart_after_reset(
 
     `state` must be advanced to `reset_at`. As after a real node reboot, the backoff is reset.
     """
-    if state.is_terminal:
+    if state.on_board:
+        return reboot_board(state, reset_at, now, BROWNOUT_MESSAGE), ()
+    if state.is_terminal or state.blocked is not None:
         return state, ()
     events = [PodLifecycleEvent("Normal", "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")]
     spec = pod["spec"]
@@ -203,12 +272,12 @@ def _next_transition_time(pod: JsonObject, state: PodState, behavior: PodBehavio
 
 def _transition_times(pod: JsonObject, state: PodState, behavior: PodBehavior) -> Iterator[float]:
     if state.stopping_since is not None:
-        yield state.stopping_since + _pre_stop_seconds(pod)
+        yield state.stopping_since + _pre_stop_seconds(pod, state)
     deadline = _deadline(pod, state)
     if deadline is not None:
         yield deadline
     for spec, container in zip(pod["spec"]["containers"], state.containers, strict=True):
-        if container.waiting_until is not None and state.stopping_since is None:
+        if container.waiting_until is not None and state.stopping_since is None and not state.on_board:
             yield container.waiting_until
         seconds = run_duration(pod, spec, behavior)
         if container.running_since is not None and seconds is not None:
@@ -225,8 +294,10 @@ def _deadline(pod: JsonObject, state: PodState) -> float | None:
     return None if seconds is None else state.started + float(seconds)
 
 
-def _pre_stop_seconds(pod: JsonObject) -> float:
+def _pre_stop_seconds(pod: JsonObject, state: PodState) -> float:
     """Return the longest preStop sleep of a pod's containers, limited to its grace period."""
+    if state.blocked is not None:
+        return 0.0
     grace = pod["metadata"].get("deletionGracePeriodSeconds", 30)
     sleeps = [0.0]
     for container in pod["spec"]["containers"]:
@@ -239,8 +310,10 @@ def _step_pod(
     pod: JsonObject, state: PodState, behavior: PodBehavior, now: float, events: list[PodLifecycleEvent]
 ) -> PodState:
     """Apply the transitions that are due at `now`."""
-    if state.stopping_since is not None and state.stopping_since + _pre_stop_seconds(pod) <= now:
+    if state.stopping_since is not None and state.stopping_since + _pre_stop_seconds(pod, state) <= now:
         return _stop_pod(state, now)
+    if state.on_board:
+        return _exit_on_board(pod, state, behavior.exit_code, now, events)
     deadline = _deadline(pod, state)
     if deadline is not None and deadline <= now:
         message = "Pod was active on the node longer than the specified deadline"
@@ -253,6 +326,20 @@ def _step_pod(
     )
     state = replace(state, containers=containers, updated_at=now)
     return _stop_pod(state, now) if state.is_terminal else state  # Sidecars stop with the main containers.
+
+
+def _exit_on_board(
+    pod: JsonObject, state: PodState, code: int, now: float, events: list[PodLifecycleEvent]
+) -> PodState:
+    (container,), (spec,) = state.containers, pod["spec"]["containers"]
+    terminated = TerminatedState(code, container.running_since or now, now, reason=_BOARD_EXIT_REASONS.get(code, ""))
+    if should_restart(pod, spec, code):
+        container = _restart(pod, spec, container, terminated, events, INITIAL_BACKOFF)
+    else:
+        event_type, reason = ("Warning", "Failed") if code else ("Normal", "Completed")
+        events.append(PodLifecycleEvent(event_type, reason, f"Container {container.name} exited with code {code}"))
+        container = replace(container, running_since=None, terminated=terminated)
+    return replace(state, containers=(container,), admit_at=container.waiting_until, updated_at=now)
 
 
 def _step_container(
@@ -299,9 +386,10 @@ def _restart(
     container: ContainerState,
     terminated: TerminatedState,
     events: list[PodLifecycleEvent],
+    first_delay: float = 0.0,
 ) -> ContainerState:
     """Restart a container immediately or start its backoff."""
-    delay = _next_backoff(container, terminated.finished - terminated.started)
+    delay = _next_backoff(container, terminated.finished - terminated.started) or first_delay
     container = replace(container, last_terminated=terminated, backoff=delay)
     if delay == 0.0:
         events.extend(_start_events(pod, spec))
@@ -312,28 +400,31 @@ def _restart(
 
 
 def _next_backoff(container: ContainerState, run_seconds: float) -> float:
-    if container.backoff is None or run_seconds > BACKOFF_RESET_SECONDS:
+    if container.backoff is None or run_seconds >= BACKOFF_RESET_SECONDS:
         return 0.0
     return min(MAX_BACKOFF, container.backoff * 2 or INITIAL_BACKOFF)
 
 
 def _stop_pod(state: PodState, now: float) -> PodState:
     """Terminate all running containers and cancel pending restarts."""
+    code = EXIT_SIGKILL if state.on_board else EXIT_SIGTERM
     return replace(
         state,
-        init=tuple(_stop_container(container, now) for container in state.init),
-        containers=tuple(_stop_container(container, now) for container in state.containers),
+        init=tuple(_stop_container(container, now, code) for container in state.init),
+        containers=tuple(_stop_container(container, now, code) for container in state.containers),
         updated_at=now,
+        admit_at=None,
+        blocked=None,
     )
 
 
-def _stop_container(container: ContainerState, now: float) -> ContainerState:
+def _stop_container(container: ContainerState, now: float, code: int = EXIT_SIGTERM) -> ContainerState:
     if container.running_since is not None:
-        return replace(
-            container, running_since=None, terminated=TerminatedState(EXIT_SIGTERM, container.running_since, now)
-        )
+        return replace(container, running_since=None, terminated=TerminatedState(code, container.running_since, now))
     if container.waiting_until is not None:
         return replace(container, waiting_until=None, terminated=container.last_terminated, last_terminated=None)
+    if container.terminated is None:  # The container never started.
+        return replace(container, terminated=TerminatedState(EXIT_SIGKILL, now, now, reason="ContainerStatusUnknown"))
     return container
 
 

@@ -9,25 +9,30 @@ from kube32_sim.apimachinery.meta import annotations_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.core.pod.requests import Amounts
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.sim.annotations import validate_sim_annotations
 from kube32_sim.client import PODS, Client, WatchEvent
 from kube32_sim.client.runtime.controller import Emit, object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.admission import admit, compute_allocatable, pod_requests
+from kube32_sim.kubelet.admission import Grant, Rejection, check_image, create_ledger, restore_order
+from kube32_sim.kubelet.environment import check_environment
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.pod_lifecycle import (
     AdvanceResult,
     PodLifecycleEvent,
     PodState,
     advance,
+    board_view,
     fail_after_power_loss,
     killing_events,
+    reboot_board,
     reject_pod,
     restart_after_reset,
+    start_on_board,
     start_pod,
 )
-from kube32_sim.kubelet.pod_status import generate_pod_status, restore_pod_state, status_patch
+from kube32_sim.kubelet.pod_status import generate_pod_status, restore_pod_state, status_inputs, status_patch
 
 COMPONENT = "kubelet"
 PodKey = tuple[str, str]
@@ -42,13 +47,16 @@ class PodEntry:
     """A pod tracked by the kubelet.
 
     Attributes:
+        grant: The resources that the pod holds.
+        published: On a board, the `status_inputs` of the last status write.
         due: Time of the next sync, or None to wait for a change.
         warnings: Annotation problems that were already reported.
         backoff: Seconds to wait before retrying a failed sync.
     """
 
     pod: JsonObject
-    requests: Amounts
+    grant: Grant | None = None
+    published: object = None
     due: float | None = 0.0
     state: PodState | None = None
     ip: str = ""
@@ -57,22 +65,6 @@ class PodEntry:
     deleted: bool = False
     backoff: float = INITIAL_RETRY_DELAY
 
-    @property
-    def holds_resources(self) -> bool:
-        """Whether the pod was admitted and has not terminated."""
-        return self.state is not None and not self.state.is_terminal
-
-    @property
-    def reported(self) -> bool:
-        """Whether the node report counts this pod: its stored phase is Running and no container is in backoff.
-
-        The scheduler subtracts all other pods itself.
-        """
-        if self.state is None or self.state.is_terminal:
-            return False
-        running = (self.pod.get("status") or {}).get("phase") == "Running"
-        return running and not any(container.waiting_until for container in self.state.containers)
-
     def requeue(self, at: float | None) -> None:
         """Schedule a sync at `at`, unless an earlier one is already scheduled."""
         if at is not None and (self.due is None or at < self.due):
@@ -80,22 +72,31 @@ class PodEntry:
 
 
 class PodManager:
-    """Manager of the pods bound to one node. Only `sync` calls the API server."""
+    """Manager of the pods bound to one node. Only `sync` calls the API server.
 
-    def __init__(self, client: Client, clock: Clock, recorder: EventRecorder, name: str, node_type: NodeType) -> None:
+    With `wasm_only`, a board fails pods whose image is neither `wasm://` nor inline.
+    """
+
+    def __init__(
+        self, client: Client, clock: Clock, recorder: EventRecorder, name: str, node_type: NodeType, wasm_only: bool
+    ) -> None:
         self._client = client
         self._clock = clock
         self._recorder = recorder
-        self._node_type = node_type
+        self._ledger = create_ledger(node_type)
+        self._on_board = node_type.reports_free
+        self._wasm_only = wasm_only and self._on_board
         self._cidr_index = addresses.node_cidr_index(name)
         self._host_ip = node_type.host_ip or addresses.node_ip(self._cidr_index)
         self._entries: dict[PodKey, PodEntry] = {}
         self._addresses: set[str] = set()
 
     def allocatable(self) -> Amounts:
-        """Return the allocatable resources to report for the node."""
-        return compute_allocatable(
-            self._node_type, (entry.requests for entry in self._entries.values() if entry.reported)
+        """Return the allocatable resources to report. The scheduler subtracts pods that are not stored as Running."""
+        return self._ledger.allocatable(
+            entry.grant
+            for entry in self._entries.values()
+            if entry.grant is not None and (entry.pod.get("status") or {}).get("phase") == "Running"
         )
 
     def next_due(self) -> float | None:
@@ -112,27 +113,31 @@ class PodManager:
             self._forget(key)
         for pod in pods:
             self._observe(pod)
+            self._entries[_key(pod)].published = None
 
     def resume_all(self) -> None:
         """Restore the state of pods that a previous kubelet started."""
-        for entry in self._entries.values():
-            if entry.state is None and restore_pod_state(entry.pod, self._clock.now()) is not None:
-                self._admit(entry)
+        for entry in sorted(self._entries.values(), key=lambda entry: restore_order(entry.pod)):
+            if entry.state is None:
+                self._restore(entry)
 
     def requeue_all(self) -> None:
         for entry in self._entries.values():
-            entry.due = 0.0
+            entry.due, entry.published = 0.0, None
 
     def power_cycle(self, stopped_at: float) -> None:
-        """Fail all unfinished pods and discard unsent events after a power loss at `stopped_at`.
+        """Handle a power loss at `stopped_at`: a board restarts its unfinished pods, and other nodes fail them.
 
-        Pods that were bound while the node was off are unaffected.
+        Unsent events are discarded. Pods that were bound while the node was off are unaffected.
         """
         for entry in self._entries.values():
             if entry.state is None:
                 continue
             entry.pending_events.clear()
-            if (entry.pod.get("status") or {}).get("phase") not in ("Succeeded", "Failed"):
+            if self._on_board:
+                entry.state = reboot_board(entry.state, stopped_at, self._clock.now())
+                self._set_grant(entry, None)
+            elif not is_finished(entry.pod):
                 entry.state, event = fail_after_power_loss(entry.state, stopped_at, self._clock.now())
                 entry.pending_events.append(event)
 
@@ -144,11 +149,13 @@ class PodManager:
                 entry.pending_events.clear()
 
     def reset(self, reset_at: float) -> None:
-        """Restart containers according to their policies after booting from a reset at `reset_at`."""
+        """Restart containers after booting from a reset at `reset_at`."""
         now = self._clock.now()
         for entry in self._entries.values():
             if entry.state is not None:
                 entry.state, events = restart_after_reset(entry.pod, entry.state, reset_at, now)
+                if self._on_board:
+                    self._set_grant(entry, None)
                 entry.pending_events.extend(events)
 
     def on_event(self, event: WatchEvent) -> None:
@@ -166,30 +173,53 @@ class PodManager:
             self._forget(_key(pod))
             entry = None
         if entry is None:
-            entry = self._entries[_key(pod)] = PodEntry(pod, pod_requests(pod))
-        elif entry.pod["metadata"].get("generation") != pod["metadata"].get("generation"):
-            entry.requests = pod_requests(pod)  # The pod may have been resized.
+            entry = self._entries[_key(pod)] = PodEntry(pod)
+        elif is_finished(pod) and entry.state is not None and not entry.state.is_terminal:
+            entry.state = None  # Another client finished the pod. The next sync adopts its status.
+            self._set_grant(entry, None)
+        elif entry.grant is not None and not self._on_board and entry.pod["spec"] != pod["spec"]:
+            self._set_grant(entry, self._ledger.restore(pod))  # The pod may have been resized.
         if entry.state is not None and annotations_of(entry.pod) != annotations_of(pod):
             self._advance(entry, entry.state)  # The old annotations apply up to now.
         entry.pod, entry.due = pod, 0.0
 
+    def _view(self, entry: PodEntry) -> JsonObject:
+        return board_view(entry.pod) if self._on_board else entry.pod
+
+    def _set_grant(self, entry: PodEntry, grant: Grant | None) -> None:
+        if entry.grant is not None:
+            self._ledger.remove(entry.grant)
+        if grant is not None:
+            self._ledger.add(grant)
+        entry.grant = grant
+
     def _advance(self, entry: PodEntry, state: PodState) -> AdvanceResult:
-        step = advance(entry.pod, state, self._clock.now())
+        step = advance(self._view(entry), state, self._clock.now())
         entry.state = step.state
         entry.pending_events.extend(step.events)
+        if not _holds_resources(step.state):
+            self._set_grant(entry, None)
         return step
 
     def _forget(self, key: PodKey) -> None:
-        self._addresses.discard(self._entries.pop(key).ip)
+        entry = self._entries.pop(key)
+        self._set_grant(entry, None)
+        self._addresses.discard(entry.ip)
 
-    async def sync(self, entry: PodEntry, *, silent: bool = False) -> None:
+    async def sync(self, entry: PodEntry, node: JsonObject | None, *, silent: bool = False) -> None:
         """Advance a pod and publish its status. If `silent`, defer all API writes."""
         if self._entries.get(_key(entry.pod)) is not entry:
             return  # The pod was deleted after it became due.
         entry.due = None
         if entry.state is None:
-            self._admit(entry)
-        if entry.state is None:
+            self._restore(entry)
+        admit_at = 0.0 if entry.state is None else entry.state.admit_at
+        if admit_at is not None and admit_at <= self._clock.now() and not is_terminating(entry.pod):
+            config_error = await check_environment(self._client, self._view(entry))
+            if self._entries.get(_key(entry.pod)) is not entry or is_finished(entry.pod):
+                return  # The pod changed during the requests.
+            self._admit(entry, node, config_error)
+        if entry.state is None:  # The pod was deleted before it started.
             if not silent:
                 await self._remove(entry)
             return
@@ -199,25 +229,38 @@ class PodManager:
         if not silent:
             await self._publish(entry, step.state, step.can_delete)
 
-    def _admit(self, entry: PodEntry) -> None:
-        """Restore, start or reject a newly seen pod. A terminating pod that never started gets no state."""
-        pod, now = entry.pod, self._clock.now()
-        entry.ip = self._allocate_ip(pod)
-        entry.state = restore_pod_state(pod, now)
-        if entry.state is not None:
-            entry.warnings = validate_sim_annotations("Pod", pod["metadata"])  # Reported by the previous kubelet.
-            entry.pending_events.extend(
-                killing_events(pod, entry.state) if entry.state.stopping_since is not None else ()
-            )
-        if entry.state is not None or pod["metadata"].get("deletionTimestamp"):
+    def _restore(self, entry: PodEntry) -> None:
+        """Adopt a pod's stored status, if it has one from a kubelet."""
+        pod = self._view(entry)
+        state = entry.state = restore_pod_state(pod, self._clock.now(), on_board=self._on_board)
+        if state is None:
             return
-        running = [other.requests for other in self._entries.values() if other is not entry and other.holds_resources]
-        rejection = admit(pod, self._node_type, running)
-        entry.state, events = start_pod(pod, now) if rejection is None else reject_pod(pod, now, rejection)
+        entry.warnings = validate_sim_annotations("Pod", pod["metadata"])  # Reported by the previous kubelet.
+        if state.blocked is None:
+            entry.ip = entry.ip or self._allocate_ip(pod)
+        if _holds_resources(state):
+            self._set_grant(entry, self._ledger.restore(entry.pod))
+        if state.stopping_since is not None:
+            entry.pending_events.extend(killing_events(pod, state))
+
+    def _admit(self, entry: PodEntry, node: JsonObject | None, config_error: Rejection | None) -> None:
+        """Start or reject a pod. Resources are checked first, then the environment, then the image."""
+        pod, now = self._view(entry), self._clock.now()
+        entry.ip = entry.ip or self._allocate_ip(pod)
+        result = entry.grant or self._ledger.check(entry.pod, node)
+        if isinstance(result, Grant):
+            self._set_grant(entry, result)
+            rejection = config_error or (check_image(pod) if self._wasm_only else None)
+        else:
+            rejection = result
+        if rejection is not None:
+            entry.state, events = reject_pod(pod, now, rejection, entry.state, on_board=self._on_board)
+        else:
+            entry.state, events = start_on_board(pod, now, entry.state) if self._on_board else start_pod(pod, now)
         entry.pending_events.extend(events)
 
     def _allocate_ip(self, pod: JsonObject) -> str:
-        if pod["spec"].get("hostNetwork"):
+        if self._on_board or pod["spec"].get("hostNetwork"):
             return self._host_ip
         ip = (pod.get("status") or {}).get("podIP") or addresses.allocate_pod_ip(self._cidr_index, self._addresses)
         self._addresses.add(ip)
@@ -228,7 +271,13 @@ class PodManager:
         if entry.deleted:
             return
         try:
-            await self._write_status(entry, state)
+            if not self._on_board:
+                await self._write_status(entry, state)
+            elif not can_delete or entry.pod["metadata"].get("finalizers"):
+                inputs = status_inputs(entry.pod, state)
+                if inputs != entry.published:  # A board reports transitions, and leaves other clients' edits alone.
+                    await self._write_status(entry, state)
+                    entry.published = inputs
             for event in entry.pending_events:
                 reference = object_reference("v1", "Pod", entry.pod, event.field)
                 self._recorder.record(Emit(reference, event.type, event.reason, event.message, COMPONENT))
@@ -241,8 +290,10 @@ class PodManager:
 
     async def _write_status(self, entry: PodEntry, state: PodState) -> None:
         pod, meta = entry.pod, entry.pod["metadata"]
+        if is_finished(pod):
+            return
         old = pod.get("status") or {}
-        changes = status_patch(old, generate_pod_status(pod, state, self._host_ip, entry.ip))
+        changes = status_patch(old, generate_pod_status(self._view(entry), state, self._host_ip, entry.ip))
         if not changes:
             return
         patch = {"metadata": {"uid": meta["uid"], "resourceVersion": meta["resourceVersion"]}, "status": changes}
@@ -260,6 +311,11 @@ class PodManager:
             if error.code != 404:
                 raise
         entry.deleted = True
+
+
+def _holds_resources(state: PodState) -> bool:
+    """Return whether a pod keeps its grant. On a board, only a running container does."""
+    return not state.is_terminal and not (state.on_board and state.admit_at is not None)
 
 
 def _warn_invalid_annotations(entry: PodEntry) -> None:

@@ -12,6 +12,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339
+from kube32_sim.kubelet.admission import CAPABILITY_FAILURE, IMAGE_ERROR, RETRY_SECONDS, Rejection
 from kube32_sim.kubelet.behavior import PodBehavior, parse_behavior
 from kube32_sim.kubelet.pod_lifecycle import (
     INITIAL_BACKOFF,
@@ -42,7 +43,13 @@ def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: 
     status: JsonObject = {**old, "phase": _phase(state), "startTime": rfc3339(state.started)}
     if state.failure is not None:
         status |= {"reason": state.failure.reason, "message": state.failure.message}
-    if not _has_started(state):
+    rejection = state.blocked or (state.failure if state.on_board else None)
+    if rejection is not None:
+        status |= _rejected_container_statuses(pod, state, rejection)
+        status["conditions"] = _merge_conditions(
+            pod, old.get("conditions") or [], _conditions(pod, state, behavior), state.updated_at
+        )
+    if rejection is not None or not _has_started(state):
         return _with_generation(pod, status)
     status |= {"hostIP": host_ip, "hostIPs": [{"ip": host_ip}], "podIP": pod_ip, "podIPs": [{"ip": pod_ip}]}
     if specs:
@@ -62,12 +69,44 @@ def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: 
     return _with_generation(pod, status)
 
 
+def _rejected_container_statuses(pod: JsonObject, state: PodState, rejection: Rejection) -> JsonObject:
+    """Return the container status lists of a pod that waits for admission, or that a board has rejected."""
+    cause: JsonObject = {"waiting": {"reason": rejection.reason, "message": rejection.message}}
+    if rejection.reason == CAPABILITY_FAILURE:
+        cause = {"terminated": {"exitCode": 1, "reason": rejection.reason}}
+    elif state.blocked is None and rejection.reason != IMAGE_ERROR:
+        return {}
+    waiting = {"waiting": {"reason": "PodInitializing" if _is_initializing(state) else "ContainerCreating"}}
+    lists: JsonObject = {}
+    reached = False
+    for kind, containers in (("initContainer", state.init), ("container", state.containers)):
+        for spec, container in zip(pod["spec"].get(f"{kind}s") or (), containers, strict=True):
+            status = _container_status(pod, spec, container, False) | {"imageID": "", "state": waiting}
+            del status["containerID"]
+            if rejection.container in ("", container.name):
+                status["state"], reached = cause, True
+            elif kind == "initContainer" and not reached:
+                done = replace(container, terminated=TerminatedState(0, state.started, state.started))
+                status = _container_status(pod, spec, done, True)
+            lists.setdefault(f"{kind}Statuses", []).append(status)
+    return lists
+
+
+def _is_initializing(state: PodState) -> bool:
+    return state.blocked is not None and any(container.name == state.blocked.container for container in state.init)
+
+
+def status_inputs(pod: JsonObject, state: PodState) -> object:
+    """Return a value that changes whenever a board would write the pod's status."""
+    return state.containers, state.failure, state.blocked, _is_ready(state.containers[0], parse_behavior(pod), state)
+
+
 def status_patch(old: JsonObject, new: JsonObject) -> JsonObject:
     """Return a merge patch with the top-level status fields that changed."""
     return {key: value for key, value in new.items() if old.get(key) != value}
 
 
-def restore_pod_state(pod: JsonObject, now: float) -> PodState | None:
+def restore_pod_state(pod: JsonObject, now: float, *, on_board: bool = False) -> PodState | None:
     """Rebuild a pod's state from its status, or return None if it never started.
 
     A terminating pod keeps its original grace period.
@@ -92,8 +131,33 @@ def restore_pod_state(pod: JsonObject, now: float) -> PodState | None:
             for container in spec["containers"]
         ),
         stopping_since=end - (meta.get("deletionGracePeriodSeconds") or 0) if "deletionTimestamp" in meta else None,
+        on_board=on_board,
     )
-    return _mark_finished(state, now) if phase in ("Succeeded", "Failed") else state
+    if phase in ("Succeeded", "Failed"):
+        return _mark_finished(state, now)
+    for name, container in (inits | statuses).items():
+        waiting = (container.get("state") or {}).get("waiting") or {}
+        if waiting.get("reason") in RETRY_SECONDS:
+            return replace(
+                state,
+                init=tuple(ContainerState(container.name) for container in state.init),
+                containers=tuple(replace(container, running_since=None) for container in state.containers),
+                blocked=Rejection(waiting["reason"], waiting.get("message", ""), name),
+                admit_at=now,
+            )
+    return _restore_on_board(state, statuses) if on_board else state
+
+
+def _restore_on_board(state: PodState, statuses: dict[str, JsonObject]) -> PodState:
+    """Restore the running image, and correct the backoff, because a board also delays the first restart."""
+    (container,) = state.containers
+    delay, until = _restart_backoff(container.restarts + 1), None
+    if container.waiting_until is not None and container.last_terminated is not None:
+        delay = _restart_backoff(container.restarts + 2)
+        until = container.last_terminated.finished + delay
+    image = statuses.get(container.name, {}).get("image", "")
+    container = replace(container, backoff=delay, waiting_until=until, image=image)
+    return replace(state, containers=(container,), admit_at=until)
 
 
 def _mark_finished(state: PodState, now: float) -> PodState:
@@ -111,7 +175,7 @@ def _phase(state: PodState) -> str:
     if state.failure is not None:
         return "Failed"
     if not state.is_terminal:
-        return "Running"
+        return "Running" if state.blocked is None else "Pending"
     return (
         "Failed" if any(c.terminated is not None and c.terminated.code != 0 for c in state.containers) else "Succeeded"
     )
@@ -136,7 +200,7 @@ def _with_generation(pod: JsonObject, status: JsonObject) -> JsonObject:
 
 
 def _container_status(pod: JsonObject, spec: JsonObject, container: ContainerState, ready: bool) -> JsonObject:
-    image = spec.get("image", "")
+    image = container.image or spec.get("image", "")
     status: JsonObject = {
         "name": container.name,
         "image": image,
@@ -165,7 +229,7 @@ def _container_state(pod: JsonObject, container: ContainerState, runs: int) -> J
 def _terminated_status(pod: JsonObject, name: str, terminated: TerminatedState, run: int) -> JsonObject:
     return {
         "exitCode": terminated.code,
-        "reason": "Completed" if terminated.code == 0 else "Error",
+        "reason": terminated.reason or ("Completed" if terminated.code == 0 else "Error"),
         **({"message": terminated.message} if terminated.message else {}),
         "startedAt": rfc3339(terminated.started),
         "finishedAt": rfc3339(terminated.finished),
@@ -190,7 +254,8 @@ def _conditions(pod: JsonObject, state: PodState, behavior: PodBehavior) -> Iter
         yield Condition("Ready", False, reason)
         yield Condition("ContainersReady", False, reason)
         return
-    yield Condition("Initialized", True)
+    initializing = _is_initializing(state)
+    yield Condition("Initialized", not initializing, "ContainersNotInitialized" if initializing else "")
     unready = [c.name for c in state.containers if not _is_ready(c, behavior, state)]
     message = f"containers with unready status: [{' '.join(unready)}]"
     containers = Condition("ContainersReady", not unready, *(("ContainersNotReady", message) if unready else ()))
@@ -282,7 +347,9 @@ def _parse_terminated(terminated: Any, now: float) -> TerminatedState | None:
         return None
     started = _parse_time_or(terminated.get("startedAt"), now)
     finished = _parse_time_or(terminated.get("finishedAt"), now)
-    return TerminatedState(int(terminated.get("exitCode") or 0), started, finished, terminated.get("message") or "")
+    message, reason = terminated.get("message") or "", terminated.get("reason") or ""
+    code = int(terminated.get("exitCode") or 0)
+    return TerminatedState(code, started, finished, message, "" if reason in ("Completed", "Error") else reason)
 
 
 def _restart_backoff(restart: int) -> float:

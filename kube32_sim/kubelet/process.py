@@ -41,12 +41,14 @@ class KubeletGroup:
         heartbeat_config: HeartbeatConfig | None = None,
         node_types: Mapping[str, NodeType] | None = None,
         control_plane: str = "",
+        wasm_only: bool = False,
     ) -> None:
         node_types = node_types or builtin_node_types()
         self._client_factory = client_factory
         self._clock = clock
         self._ids = ids
         self._heartbeat = heartbeat_config
+        self._wasm_only = wasm_only
         self._kubelets = [
             self._create_kubelet(
                 name, replace(node_types[kind], control_plane=True) if name == control_plane else node_types[kind]
@@ -55,7 +57,9 @@ class KubeletGroup:
         ]
 
     def _create_kubelet(self, name: str, node_type: NodeType) -> Kubelet:
-        return Kubelet(self._client_factory(name), self._clock, self._ids, name, node_type, self._heartbeat)
+        return Kubelet(
+            self._client_factory(name), self._clock, self._ids, name, node_type, self._heartbeat, self._wasm_only
+        )
 
     async def start(self) -> None:
         """Start all kubelets and wait for their first registration attempts. Failed ones keep retrying."""

@@ -24,6 +24,15 @@ FAULT = PREFIX + "fault"
 BOARD_DEFINITION = PREFIX + "board-definition"  # fields of a user-defined board type, as JSON
 RUNS_AS = PREFIX + "runs-as"  # node type used to simulate an imported node (see `kubelet/imported_nodes`)
 
+FOREVER = "forever"  # value of `run-seconds`
+
+
+def is_task(metadata: Mapping[str, Any]) -> bool:
+    """Return whether a pod exits without `run-seconds`, because it belongs to a Job or is a Helm hook."""
+    if "helm.sh/hook" in (metadata.get("annotations") or ()):
+        return True
+    return any(owner.get("kind") == "Job" for owner in metadata.get("ownerReferences") or ())
+
 
 class NodeFault(NamedTuple):
     """A fault injected into a node.
@@ -96,7 +105,7 @@ _USAGE_RULES = dict.fromkeys((CPU_USAGE, MEMORY_USAGE), ValueRule(is_usage, "not
 
 KNOWN_ANNOTATIONS: Mapping[str, Mapping[str, ValueRule]] = {
     "Pod": {
-        RUN_SECONDS: _SECONDS,
+        RUN_SECONDS: ValueRule(lambda text: text == FOREVER or _SECONDS.is_valid(text), _SECONDS.error_detail),
         EXIT_CODE: ValueRule(lambda text: parse_exit_code(text) is not None, "not an exit code between 0 and 255"),
         READY_AFTER_SECONDS: _SECONDS,
         LOG: ValueRule(lambda text: True, "not a string"),

@@ -24,7 +24,7 @@ DEFAULT_NAMESPACE = "default"
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """Run the requested preview. Return 0, or 1 if `--verify` finds a mismatch.
+    """Run the requested preview. Return 0, or 1 if a kubelet would reject a pod or `--verify` finds a mismatch.
 
     Raises ManifestError, PreviewError or KubeconfigError for unusable input, and OptionError for conflicting options.
     """
@@ -155,7 +155,10 @@ def run_preview(parsed: argparse.Namespace) -> int:
     for warning in dict.fromkeys((*state.warnings, *missing_controller_warnings(pods, profile), *placer.warnings)):
         print_stderr(f"Warning: {warning}")
     write_output(render(placements, placer.profile, output))
-    return verify(placements, state, profile) if parsed.verify else 0
+    code = verify(placements, state, profile) if parsed.verify else 0
+    if placer.rejected:
+        print_stderr(f"kube32-sim: {placer.rejected} of {len(pods)} pods would not pass kubelet admission")
+    return 1 if placer.rejected else code
 
 
 def read_state(parsed: argparse.Namespace) -> tuple[ClusterState, str]:

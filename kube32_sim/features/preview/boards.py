@@ -4,32 +4,25 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import replace
-from functools import cache
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import reports_free_resources, simulated_node_type
+from kube32_sim.apis.core.node_state import node_type_name, reports_free_resources, simulated_node_type
 from kube32_sim.apis.core.pod.state import is_finished, is_unsettled
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler.kube32 import node_resources
+from kube32_sim.scheduler.translation.affinity import namespaced_name
 
 if TYPE_CHECKING:
-    from kube32_sim.apis.core.pod.requests import Amounts
+    from kube32_sim.kubelet.admission import Grant, ResourceLedger
     from kube32_sim.kubelet.node_types import NodeType
-
-BOARD_LABEL = "kube32.io/board"
 
 
 def revision_of(obj: JsonObject) -> int:
     """Return an object's resourceVersion as an integer, or 0 if it is missing or not numeric."""
     version = str(obj["metadata"].get("resourceVersion") or "")
     return int(version) if version.isascii() and version.isdigit() else 0
-
-
-def node_type_name(node: JsonObject) -> str:
-    """Return the node type of a board or simulated machine, or "" for any other node."""
-    return str((node["metadata"].get("labels") or {}).get(BOARD_LABEL, "")) or simulated_node_type(node)
 
 
 def release_pods(state: ClusterState, pods: Iterable[JsonObject]) -> ClusterState:
@@ -64,13 +57,16 @@ def reported_by_node(pods: Iterable[JsonObject]) -> dict[str, list[JsonObject]]:
 
 def report_without_pods(node: JsonObject, pods: Iterable[JsonObject], revision: int) -> JsonObject:
     """Return a copy of a node at `revision`, with the requests of `pods` added back to its allocatable."""
-    from kube32_sim.kubelet.admission import pod_requests, sum_requests
+    from kube32_sim.kubelet.admission import board_usage
 
-    freed = sum_requests(map(pod_requests, pods))
+    freed = board_usage(pods, _node_type(node))
     before = zip(KUBE32.fitted, node_resources(node).free, strict=True)
     increased = {name: str(free + freed[name]) for name, free in before if freed.get(name)}
     status = node["status"]
     allocatable = {**(status.get("allocatable") or status.get("capacity") or {}), **increased}
+    for name, amount in increased.items():
+        if (alias := name.replace("esp32.io/", "esp.io/")) in allocatable:
+            allocatable[alias] = amount
     metadata = {**node["metadata"], "resourceVersion": str(revision)}
     return {**node, "metadata": metadata, "status": {**status, "allocatable": allocatable}}
 
@@ -88,9 +84,8 @@ class KubeletAdmission:
     ) -> None:
         self._get_node = get_node
         self._pods_on = pods_on
-        self._types_by_node: dict[str, NodeType | None] = {}
-        self._totals: dict[str, Amounts] = {}
-        self._device_claims: dict[str, list[Amounts]] = {}
+        self._ledgers: dict[str, ResourceLedger | None] = {}
+        self._grants: dict[tuple[str, str], list[Grant]] = {}  # by node and pod; replicas may share a name
 
     @classmethod
     def from_state(cls, state: ClusterState) -> KubeletAdmission:
@@ -100,60 +95,72 @@ class KubeletAdmission:
             pods.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
         return cls(nodes.get, lambda name: pods.get(name, ()))
 
-    def _get_node_type(self, name: str) -> NodeType | None:
-        """Return a node's type, or None if it is unknown. The first call also counts the node's existing pods."""
-        if name not in self._types_by_node:
-            node = self._get_node(name)
-            type_name = node_type_name(node) if node is not None else ""
-            node_type = self._types_by_node[name] = _node_types().get(type_name) if type_name else None
-            for pod in self._pods_on(name) if node_type is not None else ():
-                if not is_finished(pod):
+    def _get_ledger(self, name: str) -> ResourceLedger | None:
+        """Return a node's ledger, or None if its type is unknown. The first call adds the existing pods."""
+        if name not in self._ledgers:
+            self._ledgers[name] = None
+            if (node := self._get_node(name)) is not None and (node_type := _node_type(node)) is not None:
+                from kube32_sim.kubelet.admission import create_ledger, restore_order
+
+                self._ledgers[name] = create_ledger(node_type)
+                pods = [pod for pod in self._pods_on(name) if not is_finished(pod)]
+                for pod in sorted(filter(_is_running, pods), key=restore_order):
                     self.add(pod, name)
-        return self._types_by_node[name]
+                for pod in pods:
+                    if not _is_running(pod):
+                        self.add(pod, name)
+        return self._ledgers[name]
 
     def add(self, pod: JsonObject, node: str) -> None:
-        """Count a pod's requests against a node without checking admission."""
-        self._update_usage(pod, node, 1)
+        """Count a pod against a node. A pod that is not running counts only if it could start."""
+        if (ledger := self._get_ledger(node)) is None:
+            return
+        if _is_running(pod):
+            self._hold(ledger, pod, node, ledger.restore(pod))
+        else:
+            self.admit(pod, node)
+
+    def _hold(self, ledger: ResourceLedger, pod: JsonObject, node: str, grant: Grant) -> None:
+        ledger.add(grant)
+        self._grants.setdefault((node, namespaced_name(pod)), []).append(grant)
 
     def remove(self, pod: JsonObject, node: str) -> None:
-        """Release a pod's requests from a node."""
-        self._update_usage(pod, node, -1)
-
-    def _update_usage(self, pod: JsonObject, node: str, sign: int) -> None:
-        """Add or subtract a pod's requests. For speed, pods that claim no specific pin or bus share one total."""
-        if self._get_node_type(node) is None:
-            return
-        from kube32_sim.kubelet.admission import parse_device_unit, pod_requests
-
-        requests = pod_requests(pod)
-        if any(parse_device_unit(name) for name in requests):
-            claims = self._device_claims.setdefault(node, [])
-            claims.append(requests) if sign > 0 else claims.remove(requests)
-            return
-        totals = self._totals.setdefault(node, {})
-        for name, amount in requests.items():
-            totals[name] = totals.get(name, 0) + sign * amount
+        """Release a pod's resources on a node."""
+        if (ledger := self._get_ledger(node)) and (grants := self._grants.get((node, namespaced_name(pod)))):
+            ledger.remove(grants.pop())
 
     def rejection(self, pod: JsonObject, node: str) -> str:
-        """Return the reason why the kubelet would reject the pod, or "". Nodes of unknown type admit all pods."""
-        node_type = self._get_node_type(node)
-        if node_type is None:
-            return ""
-        from kube32_sim.kubelet.admission import admit
+        """Return the reason why the kubelet would not start the pod, or "". Nodes of unknown type admit all pods."""
+        return self.admit(pod, node, dry_run=True)
 
-        rejected = admit(pod, node_type, (self._totals.get(node, {}), *self._device_claims.get(node, ())))
-        return "" if rejected is None else f"{node} rejects the pod: {rejected.reason}"
-
-    def admit(self, pod: JsonObject, node: str) -> str:
+    def admit(self, pod: JsonObject, node: str, *, dry_run: bool = False) -> str:
         """Add the pod to the node if the kubelet admits it. Return the rejection message, or ""."""
-        rejected = self.rejection(pod, node)
-        if not rejected:
-            self.add(pod, node)
-        return rejected
+        if (ledger := self._get_ledger(node)) is None:
+            return ""
+        result = ledger.check(pod, self._get_node(node))
+        if not isinstance(result, tuple):
+            return f"{node} rejects the pod: {result.summary}"
+        if not dry_run:
+            self._hold(ledger, pod, node, result)
+        return ""
 
 
-@cache
-def _node_types() -> dict[str, NodeType]:
-    from kube32_sim.kubelet.node_types import builtin_node_types
+def _is_running(pod: JsonObject) -> bool:
+    return not is_unsettled(pod.get("status") or {})
 
-    return builtin_node_types()
+
+def _node_type(node: JsonObject) -> NodeType | None:
+    """Return a node's type. A real board's label determines its pins, but its memory and card are as reported."""
+    if not node_type_name(node):
+        return None
+    from kube32_sim.kubelet.firewall import parse_amount
+    from kube32_sim.kubelet.node_types import PSRAM, SD, node_type_of
+
+    node_type, status = node_type_of(node), node.get("status") or {}
+    if node_type is None or (chip := node_type.chip) is None or simulated_node_type(node):
+        return node_type
+    capacity = status.get("capacity") or status.get("allocatable") or {}
+    memory, psram, card = (parse_amount(capacity.get(name)) for name in ("memory", PSRAM, SD))
+    if memory != node_type.memory:
+        node_type = replace(node_type, memory=memory, reserved=0, control_plane_reserved=0)
+    return replace(node_type, chip=replace(chip, psram=psram, sd=card, shared_pool=memory == psram))

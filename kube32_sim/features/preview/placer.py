@@ -38,6 +38,7 @@ class Placer:
     def __init__(self, simulation: SchedulingSimulation) -> None:
         self.profile = simulation.framework.plugins.name
         self.warnings = simulation.warnings
+        self.rejected = 0  # pods that their kubelet would not start
         self._simulation, self._framework, self._cache = simulation, simulation.framework, simulation.cache
         self._evaluator = NodeEvaluator(self._framework)
         self._placed: list[Pod] = []
@@ -106,7 +107,9 @@ class Placer:
         """Assume the pod on the node, and return the kubelet's rejection or ""."""
         self._used_names.add(self._names[entry])
         self._cache.assume(entry, node)
-        return self._simulation.admission.admit(pod.obj, node)
+        rejection = self._simulation.admission.admit(pod.obj, node)
+        self.rejected += bool(rejection)
+        return rejection
 
     def _warn(self, text: str) -> None:
         if text not in self.warnings:

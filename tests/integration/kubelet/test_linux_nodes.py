@@ -14,7 +14,7 @@ from kube32_sim.features.preview.placements import CandidatePod, ClusterState
 from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.admission import admit, compute_allocatable
+from kube32_sim.kubelet.admission import Grant, Rejection, create_ledger
 from kube32_sim.kubelet.node_object import build_node
 from kube32_sim.kubelet.node_types import load_board_types, load_machine_types
 from kube32_sim.options import LINUX
@@ -86,14 +86,14 @@ def test_linux_pod_cidrs_use_separate_range() -> None:
     "resource", ["esp32.io/gpio", "esp32.io/gpio-5", "esp32.io/i2c-0", "esp32.io/rmt-tx", "hardware.kube32.io/wifi"]
 )
 def test_linux_node_rejects_board_resources(resource: str) -> None:
-    rejection = admit(pod("p", pod_spec({resource: "1"})), MACHINE, [])
-    assert rejection is not None
+    rejection = create_ledger(MACHINE).check(pod("p", pod_spec({resource: "1"})))
+    assert isinstance(rejection, Rejection)
     assert rejection.reason == f"OutOf{resource}"
     assert rejection.message.endswith("requested: 1, used: 0, capacity: 0")
 
 
 def test_allocatable_does_not_depend_on_running_pods() -> None:
-    allocatable = compute_allocatable(MACHINE, [{"memory": 100 * MI, "cpu": 2}])
+    allocatable = create_ledger(MACHINE).allocatable([Grant({"memory": 100 * MI, "cpu": 2})])
     assert allocatable == MACHINE.allocatable()
 
 

@@ -1,186 +1,168 @@
-"""Test resource accounting and kubelet admission on boards."""
+"""Test memory accounting and the capability firewall on boards."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
-from kube32_sim.kubelet.admission import Rejection, admit, compute_allocatable, pod_requests, sum_requests
-from kube32_sim.kubelet.node_types import KIB, builtin_node_types
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.kubelet.admission import Grant, Rejection, ResourceLedger, create_ledger, restore_order
+from kube32_sim.kubelet.imported_nodes import ImportedNodeType
+from kube32_sim.kubelet.node_types import KIB, PSRAM, SD, builtin_node_types
 from tests.support import objects
 
-S3 = builtin_node_types()["esp32-s3"]
-C3 = builtin_node_types()["esp32-c3"]
+
+def pod(claims: str = "", annotations: dict[str, str] | None = None, **spec: Any) -> JsonObject:
+    """Build a 1Ki pod from requests such as `gpio=2 uart-1`. The prefix defaults to `esp32.io/`."""
+    pairs = (claim.partition("=") for claim in claims.split())
+    requests = {name if "/" in name else f"esp32.io/{name}": amount or "1" for name, _, amount in pairs}
+    prefixed = {f"kube32.io/{name}": text for name, text in (annotations or {}).items()}
+    return objects.pod("p", namespace="n", requests={"memory": "1Ki", **requests}, spec=spec, annotations=prefixed)
 
 
-def pod(*containers: dict[str, str], init: tuple[dict[str, str], ...] = ()) -> dict[str, Any]:
-    spec = {
-        "containers": [{"name": f"c{n}", "resources": {"requests": requests}} for n, requests in enumerate(containers)],
-        "initContainers": [{"name": f"i{n}", "resources": {"requests": requests}} for n, requests in enumerate(init)],
-    }
-    return objects.pod("p", namespace="n", uid="u", spec=spec)
+def sized(*resources: JsonObject) -> JsonObject:
+    return pod(containers=[objects.container(resources=item) for item in resources])
 
 
-def requests_of(**requests: str) -> dict[str, int]:
-    return pod_requests(pod(requests))
+def volumes(*names: str) -> list[JsonObject]:
+    return [{"name": "v", "persistentVolumeClaim": {"claimName": name}} for name in names]
 
 
-def test_pod_request_is_max_of_container_sum_and_largest_init() -> None:
-    both = pod(
-        {"memory": "20Ki", "esp32.io/gpio": "1"}, {"memory": "10Ki"}, init=({"memory": "25Ki"}, {"memory": "40Ki"})
-    )
-    assert pod_requests(both) == {"memory": 40 * KIB, "esp32.io/gpio": 1}
+def board(name: str) -> ResourceLedger:
+    return create_ledger(replace(builtin_node_types()[name], control_plane=name == "generic"))
 
 
-def test_limit_is_used_when_request_is_missing() -> None:
-    resources = {"limits": {"memory": "64Ki", "esp32.io/adc": "2"}, "requests": {"memory": "32Ki"}}
-    assert pod_requests({"spec": {"containers": [{"resources": resources}]}}) == {"memory": 32 * KIB, "esp32.io/adc": 2}
+def admit(ledger: ResourceLedger, obj: JsonObject) -> Grant:
+    grant = ledger.check(obj)
+    assert isinstance(grant, Grant), grant
+    ledger.add(grant)
+    return grant
 
 
-@pytest.mark.parametrize(
-    ("requests", "memory"),
-    [
-        ({}, 16 * KIB),
-        ({"memory": "0"}, 0),
-        ({"memory": "1"}, KIB),
-        ({"memory": "1025"}, 2 * KIB),
-        ({"memory": "7Zi"}, 0),
-    ],
-)
-def test_memory_rounds_up_to_kib_and_defaults_to_16(requests: dict[str, str], memory: int) -> None:
-    assert pod_requests(pod(requests))["memory"] == memory
+def reject(ledger: ResourceLedger, obj: JsonObject, reason: str = "CapabilityAdmissionFailed") -> str:
+    rejection = ledger.check(obj)
+    assert isinstance(rejection, Rejection)
+    assert rejection.reason == reason
+    return rejection.message
 
 
-def test_psram_alias_is_resolved() -> None:
-    assert pod_requests(pod({"esp.io/psram": "1Ki"}))["esp32.io/psram"] == KIB
-
-
-def test_named_devices_count_toward_totals() -> None:
-    used = sum_requests(
-        [
-            requests_of(**{"esp32.io/i2c-bus-0": "1", "esp32.io/i2c": "1", "memory": "0"}),
-            requests_of(**{"esp32.io/uart-1": "1", "memory": "0"}),
-            requests_of(**{"esp32.io/gpio-4": "1", "esp32.io/gpio-5": "1", "memory": "0"}),
-            requests_of(**{"esp32.io/gpio": "3", "esp32.io/gpio-6": "1", "memory": "0"}),
-        ]
-    )
-    assert used == {"memory": 0, "esp32.io/i2c": 2, "esp32.io/uart": 1, "esp32.io/gpio": 5}
-
-
-def test_allocatable_shrinks_but_not_below_zero() -> None:
-    allocatable = compute_allocatable(
-        S3, [requests_of(memory="88Ki", **{"esp32.io/gpio": "4"}), requests_of(**{"esp32.io/rmt-tx": "9", "cpu": "7"})]
-    )
-    assert allocatable["memory"] == (288 - 88 - 16) * KIB
-    assert allocatable["esp32.io/gpio"] == 34 - 4
-    assert allocatable["esp32.io/rmt-tx"] == 0
-    assert allocatable["cpu"] == 2
-    assert allocatable["hardware.kube32.io/wifi"] == 1
+def units(grant: Grant) -> set[str]:
+    return {f"{resource.partition('/')[2]}{number}" for resource, number in grant.units}
 
 
 @pytest.mark.parametrize(
-    "requests",
+    ("resources", "kib"),
     [
-        {},
-        {"memory": "288Ki"},
-        {"cpu": "64", "ephemeral-storage": "1Ti"},
-        {"hardware.kube32.io/wifi": "1"},
-        {"hardware.kube32.io/dac": "0"},
-        {"esp32.io/gpio-4": "1"},
-        {"esp32.io/uart-1": "1"},
-        {"esp32.io/i2c-bus-1": "1"},
-        {"esp32.io/rmt-tx": "4"},
+        ([{}], 64),
+        ([{"requests": {"memory": "0"}}], 64),
+        ([{"requests": {"memory": "1025"}}], 2),
+        ([{"requests": {"memory": "8Ki"}, "limits": {"memory": "20Ki"}}], 20),
+        ([{"requests": {"memory": "8Ki"}}, {"requests": {"memory": "3Ki"}}], 11),
+        ([{"requests": {"memory": "32Ki", PSRAM: "768Ki"}}], 768),
+        ([{"requests": {"esp.io/psram": "100Ki"}}], 100),
+        ([{"requests": {"memory": "32Ki", PSRAM: "8Ki"}}], 32),
     ],
 )
-def test_pod_within_capacity_is_admitted(requests: dict[str, str]) -> None:
-    assert admit(pod(requests), S3, []) is None
+def test_linear_memory_is_taken_from_shared_pool(resources: list[JsonObject], kib: int) -> None:
+    ledger = board("generic")
+    free = ledger.allocatable([admit(ledger, sized(*resources))])
+    assert free["memory"] == free[PSRAM] == (1540 - kib) * KIB
+
+
+def test_separate_psram_does_not_reduce_memory() -> None:
+    assert admit(board("esp32-s3-psram8"), pod("psram=1Mi")).amounts == {"memory": KIB, PSRAM: 1024 * KIB}
+
+
+def test_memory_is_checked_before_claims() -> None:
+    ledger = board("cardputer")
+    reject(ledger, pod("psram=108Ki gpio-19"), "OutOfmemory")
+    grant = admit(ledger, sized({"limits": {"memory": "107Ki"}}))
+    reject(ledger, pod("gpio-19"), "InsufficientMemory")
+    ledger.remove(grant)
+    reject(ledger, pod("gpio-19"))
 
 
 @pytest.mark.parametrize(
-    ("requests", "reason", "numbers"),
+    ("name", "obj", "expected"),
     [
-        ({"memory": "289Ki"}, "memory", "requested: 295936, used: 0, capacity: 294912"),
-        ({"esp32.io/psram": "1"}, "esp32.io/psram", "requested: 1024, used: 0, capacity: 0"),
-        ({"esp32.io/gpio": "35"}, "esp32.io/gpio", "requested: 35, used: 0, capacity: 34"),
-        ({"hardware.kube32.io/dac": "1"}, "hardware.kube32.io/dac", "requested: 1, used: 0, capacity: 0"),
-        ({"esp32.io/gpio-27": "1"}, "esp32.io/gpio-27", "requested: 1, used: 0, capacity: 0"),
-        ({"esp32.io/gpio-04": "1"}, "esp32.io/gpio-04", "requested: 1, used: 0, capacity: 0"),
-        ({"esp32.io/gpio-pin-4": "1"}, "esp32.io/gpio-pin-4", "requested: 1, used: 0, capacity: 0"),
-        ({"esp32.io/gpio-99999": "1"}, "esp32.io/gpio-99999", "requested: 1, used: 0, capacity: 0"),
-        ({"esp32.io/gpio-43": "1"}, "esp32.io/gpio-43", "requested: 1, used: 0, capacity: 0"),
-        ({"esp32.io/gpio-4": "2"}, "esp32.io/gpio-4", "requested: 2, used: 0, capacity: 1"),
-        ({"esp32.io/uart-0": "1"}, "esp32.io/uart-0", "requested: 1, used: 0, capacity: 0"),
-        ({"esp32.io/i2c-bus-2": "1"}, "esp32.io/i2c-bus-2", "requested: 1, used: 0, capacity: 0"),
-        ({"esp32.io/i2c-bus": "1"}, "esp32.io/i2c-bus", "requested: 1, used: 0, capacity: 0"),
-        ({"example.com/laser": "1"}, "example.com/laser", "requested: 1, used: 0, capacity: 0"),
+        ("generic", pod("hardware.kube32.io/keyboard=5 example.com/laser i2c-0 rmt-tx=0"), ""),
+        ("generic", pod("gpio=2 esp.io/gpio-1 gpio-1"), "gpio1 gpio2 gpio3"),
+        ("generic", pod("gpio-input-0"), "gpio0"),
+        ("generic", pod("adc1-channel-0 adc"), "adc0 adc1"),
+        ("generic", pod("i2c uart"), "i2c0 gpio8 gpio9 uart1 gpio17 gpio18"),
+        ("generic", pod("i2c-bus-1", {"i2c-bus-1": " SDA = 4, scl=5,hz=400000,"}), "i2c1 gpio4 gpio5"),
+        ("generic", pod("rmt-rx", {"rmt-rx": "pin=7,active=high"}), "rmt-rx0 gpio7"),
+        ("generic", pod(volumes=volumes("a" * 32, "a" * 32)), ""),
+        ("generic", pod(initContainers=pod("gpio-19")["spec"]["containers"]), ""),
+        ("generic", sized({"requests": {"cpu": "9"}, "limits": {"esp32.io/gpio-19": "1"}}), ""),
+        ("generic", sized({"limits": {"esp32.io/gpio-4": "1"}}), "gpio4"),
+        ("cardputer", pod("gpio i2c"), "i2c0 gpio1 gpio2 gpio10"),
+        ("cardputer", pod("rmt-tx"), "rmt-tx0 gpio44"),
+        ("cardputer", pod(SD, volumes=volumes("a")), ""),
     ],
 )
-def test_unavailable_resource_is_rejected(requests: dict[str, str], reason: str, numbers: str) -> None:
-    message = f"Pod was rejected: Node didn't have enough resource: {reason}, {numbers}"
-    assert admit(pod(requests), S3, []) == Rejection(f"OutOf{reason}", message)
+def test_firewall_grants_units(name: str, obj: JsonObject, expected: str) -> None:
+    assert units(admit(board(name), obj)) == set(expected.split())
 
 
-def test_resources_held_by_other_pods_are_rejected() -> None:
-    others = [requests_of(memory="200Ki", **{"esp32.io/gpio-4": "1", "esp32.io/i2c-bus-0": "1"})]
-    assert admit(pod({"memory": "88Ki"}), S3, others) is None
-    assert admit(pod({"memory": "89Ki"}), S3, others) == Rejection(
-        "OutOfmemory",
-        "Pod was rejected: Node didn't have enough resource: memory, requested: 91136, used: 204800, capacity: 294912",
-    )
-    rejected = [admit(pod({name: "1"}), S3, others) for name in ("esp32.io/gpio-4", "esp32.io/i2c-bus-0")]
-    assert [rejection.reason for rejection in rejected if rejection] == [
-        "OutOfesp32.io/gpio-4",
-        "OutOfesp32.io/i2c-bus-0",
-    ]
-    assert admit(pod({"esp32.io/gpio-5": "1", "esp32.io/i2c-bus-1": "1"}), S3, others) is None
-
-
-def test_bus_aliases_refer_to_same_device() -> None:
-    others = [requests_of(**{"esp32.io/i2c-bus-0": "1"})]
-    rejected = admit(pod({"esp32.io/i2c-0": "1"}), S3, others)
-    assert rejected is not None
-    assert rejected.message.endswith("esp32.io/i2c-0, requested: 1, used: 1, capacity: 1")
-    twice = admit(pod({"esp32.io/uart-1": "1"}, {"esp32.io/uart-port-1": "1"}), S3, [])
-    assert twice is not None
-    assert twice.message.endswith("esp32.io/uart-1, requested: 2, used: 0, capacity: 1")
-
-
-def test_containers_cannot_share_pin() -> None:
-    rejected = admit(pod({"esp32.io/gpio-4": "1"}, {"esp32.io/gpio-4": "1"}), S3, [])
-    assert rejected is not None
-    assert rejected.message.endswith("esp32.io/gpio-4, requested: 2, used: 0, capacity: 1")
-
-
-def test_named_pin_is_rejected_when_pin_count_is_exhausted() -> None:
-    rejected = admit(pod({"esp32.io/gpio-4": "1"}), S3, [requests_of(**{"esp32.io/gpio": "34"})])
-    assert rejected is not None
-    assert rejected.reason == "OutOfesp32.io/gpio"
-
-
-def test_rmt_channels_are_shared_between_tx_and_rx() -> None:
-    """The ESP32's 8 channels work in either direction. Later chips have dedicated channels."""
-    esp32 = builtin_node_types()["esp32"]
-    six = [requests_of(**{"esp32.io/rmt-tx": "4", "esp32.io/rmt-rx": "2"})]
-    allocatable = compute_allocatable(esp32, six)
-    assert (allocatable["esp32.io/rmt-tx"], allocatable["esp32.io/rmt-rx"]) == (2, 2)
-    assert admit(pod({"esp32.io/rmt-rx": "2"}), esp32, six) is None
-    rejected = admit(pod({"esp32.io/rmt-rx": "2", "esp32.io/rmt-tx": "1"}), esp32, six)
-    assert rejected is not None
-    assert rejected.message.endswith("esp32.io/rmt-tx, requested: 3, used: 6, capacity: 8")
-    assert admit(pod({"esp32.io/rmt-rx": "4", "esp32.io/rmt-tx": "4"}), S3, []) is None
-    assert (compute_allocatable(S3, six)["esp32.io/rmt-tx"], compute_allocatable(S3, six)["esp32.io/rmt-rx"]) == (0, 2)
-
-
-@given(
-    st.lists(st.dictionaries(st.sampled_from(["memory", "esp32.io/psram"]), st.integers(0, 9 << 20)), max_size=5),
-    st.sampled_from(sorted(builtin_node_types())),
+@pytest.mark.parametrize(
+    ("name", "obj", "message"),
+    [
+        ("generic", pod("gpio-0"), "GPIO 0 is reserved"),
+        ("generic", pod("esp.io/gpio-19=0"), "GPIO 19 is reserved"),
+        ("generic", pod("gpio-x"), "must be followed by a number"),
+        ("generic", pod("gpio=33 gpio-1"), "requested 33, available 32"),
+        ("generic", pod("uart-0"), "UART 0 is reserved"),
+        ("generic", pod("uart-2"), 'kube32.io/uart-2 to "tx=<pin>,rx=<pin>"'),
+        ("generic", pod("i2c=2"), "no default pins for i2c-bus-1"),
+        ("generic", pod("i2c", {"i2c-bus-0": "sda=1"}), "kube32.io/i2c-bus-0 is invalid"),
+        ("generic", pod("rmt-tx"), "no default pins for rmt-tx"),
+        ("generic", pod("rmt-tx", {"rmt-tx": "pin=44"}), "GPIO 44 (rmt-tx) is reserved"),
+        ("generic", pod(SD, volumes=volumes("a")), "microSD"),
+        ("generic", pod(volumes=volumes("a", "b")), "only one volume claim"),
+        ("generic", pod(volumes=volumes("a.b")), "1 to 32"),
+        ("generic", pod(volumes=volumes("a" * 33)), "1 to 32"),
+        ("cardputer", pod(SD), "requires a persistentVolumeClaim"),
+        ("cardputer", pod(containers=[{"securityContext": {"capabilities": {"add": ["SD"]}}}]), "requires a"),
+        ("cardputer", pod("rmt-tx=2"), "only one channel"),
+        ("cardputer", pod("rmt-rx", {"rmt-rx": "pin=44"}), "GPIO 44 (rmt-rx) is reserved"),
+        ("cardputer", pod("adc1-channel-2"), "ADC1 channel 2 is reserved"),
+        ("cardputer", pod("i2c-bus-1"), "I2C bus 1 is reserved"),
+        ("cardputer", pod("i2c uart"), "GPIO 2 (uart-1) twice"),
+    ],
 )
-def test_allocatable_memory_is_multiple_of_kib(amounts: list[dict[str, int]], board: str) -> None:
-    requests = [pod_requests(pod({name: str(amount) for name, amount in item.items()})) for item in amounts]
-    allocatable = compute_allocatable(builtin_node_types()[board], requests)
-    assert all(allocatable.get(name, 0) % KIB == 0 for name in ("memory", "esp32.io/psram"))
+def test_firewall_rejects_invalid_claims(name: str, obj: JsonObject, message: str) -> None:
+    assert message in reject(board(name), obj)
 
 
-def test_esp32_c3_admits_uart_one() -> None:
-    assert admit(pod({"esp32.io/uart-1": "1"}), C3, []) is None
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [("gpio", "esp.io/gpio-1"), ("i2c", "i2c-bus-0"), ("i2c", "uart"), ("adc", "adc1-channel-0"), ("rmt-tx", "rmt-tx")],
+)
+def test_units_are_exclusive_until_released(first: str, second: str) -> None:
+    ledger = board("cardputer")
+    grant = admit(ledger, pod(first))
+    assert reject(ledger, pod(second)).endswith("already claimed by n/p")
+    ledger.remove(grant)
+    admit(ledger, pod(second))
+
+
+def test_allocatable_counts_bus_pins_but_not_infrared_led() -> None:
+    ledger = board("cardputer")
+    free = ledger.allocatable([admit(ledger, pod("i2c rmt-tx"))])
+    assert [free[f"esp32.io/{name}"] for name in ("gpio", "i2c", "uart", "rmt-tx")] == [9, 0, 1, 3]
+
+
+def test_restored_counted_claims_do_not_take_named_pins() -> None:
+    ledger, restored = board("generic"), []
+    for obj in sorted([pod("gpio"), pod("gpio-1")], key=restore_order):
+        ledger.add(grant := ledger.restore(obj))
+        restored.append((obj, units(grant)))
+    assert restored == [(pod("gpio-1"), {"gpio1"}), (pod("gpio"), {"gpio2"})]
+
+
+def test_imported_board_checks_only_counts() -> None:
+    amounts = {"memory": 9 * KIB, "esp32.io/gpio": 1}
+    ledger = create_ledger(ImportedNodeType("imported", is_board=True, allocatable_amounts=amounts))
+    admit(ledger, pod("gpio-19"))
+    assert reject(ledger, pod("gpio")).endswith("requested 1, available 0")

@@ -15,6 +15,7 @@ from kube32_sim.apiserver.admission.plugins import (
     lifecycle,
     limit_ranger,
     nodes,
+    pins,
     pod_security,
     pod_topology,
     priority,
@@ -87,6 +88,8 @@ def validate(
         if group_resource == _PODS and context.subresource == "ephemeralcontainers":
             _check_security(obj, old, context)
         return
+    if config.pin_annotations:
+        pins.validate(obj, old, context)
     if group_resource in (_PODS, _CLAIMS):
         limit_ranger.validate(verb, obj, context)
     if group_resource == _PODS:

@@ -14,6 +14,7 @@ class AdmissionConfig:
     Attributes:
         default_toleration_seconds: Duration of the default not-ready and unreachable tolerations.
         taint_new_nodes: Add the not-ready:NoSchedule taint to new nodes.
+        pin_annotations: Reject malformed `kube32.io/` pin annotations.
         service_accounts: Default a pod's service account, and require a named one to exist.
         unreconciled_warnings: Warn on the creation of objects that no controller acts on.
         annotation_warnings: Warn about invalid simulator annotations, and about containers that need one to exit.
@@ -24,6 +25,7 @@ class AdmissionConfig:
 
     default_toleration_seconds: int = 300
     taint_new_nodes: bool = True
+    pin_annotations: bool = False
     service_accounts: bool = False
     unreconciled_warnings: bool = False
     annotation_warnings: bool = False

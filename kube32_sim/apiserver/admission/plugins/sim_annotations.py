@@ -1,7 +1,7 @@
 """Warn about simulator annotations that are misspelled, malformed, misplaced or missing.
 
-Simulated containers do not exit by themselves, so Jobs and run-to-completion pods need `run-seconds`. The annotations
-are defined in `apis/sim/annotations.py`.
+Only Job and Helm hook pods exit by themselves, so other run-to-completion pods need `run-seconds`. The annotations are
+defined in `apis/sim/annotations.py`.
 """
 
 from __future__ import annotations
@@ -9,10 +9,10 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.annotations import KNOWN_ANNOTATIONS, RUN_SECONDS, validate_sim_annotations
+from kube32_sim.apis.sim.annotations import KNOWN_ANNOTATIONS, RUN_SECONDS, is_task, validate_sim_annotations
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 
-_PODS, _JOBS = ("", "pods"), ("batch", "jobs")
+_PODS = ("", "pods")
 _KINDS = {_PODS: "Pod", ("", "nodes"): "Node"}
 
 
@@ -48,21 +48,14 @@ def _check_annotations(group_resource: tuple[str, str], kind: str, obj: JsonObje
 
 
 def _check_completion(group_resource: tuple[str, str], obj: JsonObject) -> list[str]:
-    """Warn about a new Job or pod that will never complete. For owned objects, the owner got the warning."""
-    if group_resource not in (_PODS, _JOBS) or obj["metadata"].get("ownerReferences"):
+    """Warn about a new pod without an owner that will never complete."""
+    if group_resource != _PODS or obj["metadata"].get("ownerReferences") or is_task(obj["metadata"]):
         return []
-    spec = obj.get("spec") or {}
-    if group_resource == _PODS:
-        return (
-            [f"{RUN_SECONDS} is not set: the containers run until the pod is deleted"] if _never_completes(obj) else []
-        )
-    if spec.get("activeDeadlineSeconds") is not None or not _never_completes(spec.get("template") or {}):
-        return []
-    return [f"spec.template.metadata.annotations: {RUN_SECONDS} is not set: the Job's pods run until they are deleted"]
+    return [f"{RUN_SECONDS} is not set: the containers run until the pod is deleted"] if _never_completes(obj) else []
 
 
 def _never_completes(pod: JsonObject) -> bool:
-    """Return whether a run-to-completion pod or template will run forever (see `kubelet/behavior.py`)."""
+    """Return whether a run-to-completion pod will run forever (see `kubelet/behavior.py`)."""
     spec = pod.get("spec") or {}
     if spec.get("restartPolicy") not in ("Never", "OnFailure") or spec.get("activeDeadlineSeconds") is not None:
         return False

@@ -103,9 +103,6 @@ def test_pod_template_hash_annotation_causes_no_warning() -> None:
 
 
 POD_WARNING = f"{PREFIX}run-seconds is not set: the containers run until the pod is deleted"
-JOB_WARNING = (
-    f"spec.template.metadata.annotations: {PREFIX}run-seconds is not set: the Job's pods run until they are deleted"
-)
 
 
 def batch_pod(policy: str = "Never", container: JsonObject | None = None, **annotations: str) -> JsonObject:
@@ -115,7 +112,7 @@ def batch_pod(policy: str = "Never", container: JsonObject | None = None, **anno
 @pytest.mark.parametrize("policy", ["Never", "OnFailure"])
 def test_missing_run_seconds_warns_on_create_only(policy: str) -> None:
     assert warnings_for(PODS, batch_pod(policy)) == [POD_WARNING]
-    assert warnings_for(JOBS, job("j", batch_pod(policy))) == [JOB_WARNING]
+    assert warnings_for(JOBS, job("j", batch_pod(policy))) == []
     assert (
         warnings_for(PODS, batch_pod(policy), old=batch_pod(policy))
         == warnings_for(JOBS, job("j", batch_pod(policy)), old=job("j", batch_pod(policy)))
@@ -125,7 +122,13 @@ def test_missing_run_seconds_warns_on_create_only(policy: str) -> None:
 
 
 def test_no_run_seconds_warning_for_bounded_or_long_running_pods() -> None:
-    for obj in (batch_pod(run_seconds="1"), batch_pod("OnFailure", {"stdinOnce": True}), batch_pod("Always"), pod()):
+    for obj in (
+        batch_pod(run_seconds="1"),
+        batch_pod(run_seconds="forever"),
+        batch_pod("OnFailure", {"stdinOnce": True}),
+        batch_pod("Always"),
+        pod(),
+    ):
         assert warnings_for(PODS, obj) == warnings_for(JOBS, job("j", obj)) == []
     timed = batch_pod()
     timed["spec"]["activeDeadlineSeconds"] = 30

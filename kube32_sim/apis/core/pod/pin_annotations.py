@@ -1,0 +1,54 @@
+"""Parse the pod annotations that assign pins to a board's buses and RMT channels."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+
+class _Syntax(NamedTuple):
+    """The required pin settings of an annotation, and the valid words or ranges of its optional settings."""
+
+    pins: tuple[str, ...]
+    options: Mapping[str, tuple[str | tuple[int, int], ...]]
+
+
+_SYNTAX = {
+    "kube32.io/i2c-bus-": _Syntax(("sda", "scl"), {"hz": ((1000, 1_000_000),)}),
+    "kube32.io/uart-": _Syntax(("tx", "rx"), {"baud": ((300, 5_000_000),)}),
+    "kube32.io/rmt-tx": _Syntax(("pin",), {"carrier": ("0", (10_000, 500_000)), "duty": ((1, 99),)}),
+    "kube32.io/rmt-rx": _Syntax(("pin",), {"active": ("low", "high"), "idle_us": ((1000, 32_767),)}),
+}
+_DIGITS = "0123456789"
+
+
+def is_pin_annotation(name: str) -> bool:
+    return name.rstrip(_DIGITS) in _SYNTAX
+
+
+def describe_syntax(name: str) -> str:
+    """Return the required part of a pin annotation's value, such as `sda=<pin>,scl=<pin>`."""
+    return ",".join(f"{key}=<pin>" for key in _SYNTAX[name.rstrip(_DIGITS)].pins)
+
+
+def parse_number(text: str) -> int | None:
+    """Parse a decimal number of at most nine digits. Return None if it is invalid."""
+    return int(text) if text.isascii() and text.isdecimal() and len(text) <= 9 else None
+
+
+def parse_pins(name: str, text: str) -> tuple[int, ...]:
+    """Return the pins that an annotation assigns. Raise ValueError with a remedy if the value is malformed."""
+    syntax = _SYNTAX[name.rstrip(_DIGITS)]
+    items = (item.partition("=") for item in text.split(",") if item.strip())
+    settings = {key.strip().lower(): value.strip() for key, _, value in items}
+    pins = tuple(pin for key in syntax.pins if (pin := parse_number(settings.pop(key, ""))) is not None)
+    if len(pins) < len(syntax.pins) or not settings.keys() <= syntax.options.keys():
+        raise ValueError(f"must be {describe_syntax(name)}, optionally with {' and '.join(syntax.options)}")
+    if len(set(pins)) < len(pins):
+        raise ValueError(f"{' and '.join(syntax.pins)} must be different pins")
+    for key, value in settings.items():
+        valid, number = syntax.options[key], parse_number(value) or 0
+        if not any(value == item if isinstance(item, str) else item[0] <= number <= item[1] for item in valid):
+            choices = (item if isinstance(item, str) else f"between {item[0]} and {item[1]}" for item in valid)
+            raise ValueError(f"{key} must be {' or '.join(choices)}")
+    return pins

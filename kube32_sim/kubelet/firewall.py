@@ -1,0 +1,199 @@
+"""Model kube32's capability firewall, which gives pods exclusive use of pins, ADC channels and buses.
+
+`hardware.kube32.io/*` permissions are always granted, except for the SD card. Unknown resources are ignored.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field
+
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.pin_annotations import describe_syntax, parse_number, parse_pins
+from kube32_sim.kubelet.node_types import COUNTED_RESOURCES, SD, Chip
+
+Unit = tuple[str, int]
+"""A counted resource and the number of one of its pins, channels or buses."""
+
+GPIO, ADC, I2C, UART = "esp32.io/gpio", "esp32.io/adc", "esp32.io/i2c", "esp32.io/uart"
+RMT_TX, RMT_RX = "esp32.io/rmt-tx", "esp32.io/rmt-rx"
+SD_VOLUME = "kube32.io/sd"
+
+_INPUT_PREFIX = "esp32.io/gpio-input-"
+_BOOT_BUTTON = (GPIO, 0)  # can be claimed only as an input
+_NAMED_PREFIXES = {
+    _INPUT_PREFIX: GPIO,
+    "esp32.io/gpio-": GPIO,
+    "esp32.io/adc1-channel-": ADC,
+    "esp32.io/i2c-bus-": I2C,
+    "esp32.io/uart-": UART,
+}
+_LABELS = {GPIO: "GPIO", ADC: "ADC1 channel", I2C: "I2C bus", UART: "UART", RMT_TX: "RMT TX", RMT_RX: "RMT RX"}
+
+
+class FirewallError(Exception):
+    """The firewall rejects a pod."""
+
+
+@dataclass(slots=True)
+class Claims:
+    """A pod's hardware requests.
+
+    Attributes:
+        named: Specific units, each with whether the board has to list it as claimable.
+        counts: Number of additional units by resource.
+        problem: The reason why no board would grant the requests, or "".
+    """
+
+    named: dict[Unit, bool] = field(default_factory=dict)
+    counts: dict[str, int] = field(default_factory=dict)
+    needs_card: bool = False
+    problem: str = ""
+
+    def totals(self) -> Counter[str]:
+        """Count the requested units, without the pins of buses."""
+        return Counter(self.counts) + Counter(resource for resource, _ in self.named)
+
+
+def parse_amount(text: object) -> int:
+    """Parse a quantity. A missing or invalid one counts as 0."""
+    try:
+        return quantity.value(str(text)) if text else 0
+    except quantity.QuantityError:
+        return 0
+
+
+def read_claims(spec: JsonObject) -> Claims:
+    """Collect the requests of all containers. Limits count only for a container without requests."""
+    claims = Claims()
+    for container in spec.get("containers") or ():
+        resources = container.get("resources") or {}
+        for name, text in (resources.get("requests") or resources.get("limits") or {}).items():
+            if name.startswith(("esp32.io/", "esp.io/")):
+                _add_request(claims, "esp32.io/" + name.partition("/")[2], parse_amount(text))
+            elif name == SD and parse_amount(text):
+                claims.needs_card = True
+        added = ((container.get("securityContext") or {}).get("capabilities") or {}).get("add") or ()
+        claims.needs_card |= "SD" in added or "SD_CARD" in added
+    if claims.needs_card or spec.get("volumes"):
+        _add_volumes(claims, spec.get("volumes") or [])
+    return claims
+
+
+def _add_request(claims: Claims, name: str, amount: int) -> None:
+    if name in (RMT_TX, RMT_RX):
+        if amount > 1:
+            claims.problem = f"{name} is {amount}, but a pod can claim only one channel"
+        elif amount:
+            claims.counts[name] = 1
+    elif name in COUNTED_RESOURCES:
+        claims.counts[name] = claims.counts.get(name, 0) + amount
+    elif prefix := next((prefix for prefix in _NAMED_PREFIXES if name.startswith(prefix)), ""):
+        number = parse_number(name.removeprefix(prefix))
+        if number is None:
+            claims.problem = f"{name} is invalid: {prefix} must be followed by a number"
+        else:  # kube32 ignores the amount, even if it is 0.
+            unit = _NAMED_PREFIXES[prefix], number
+            claims.named[unit] = (prefix, unit) != (_INPUT_PREFIX, _BOOT_BUTTON)
+
+
+def _add_volumes(claims: Claims, volumes: list[JsonObject]) -> None:
+    names = sorted(set(_claim_names(volumes)))
+    claims.needs_card |= any(volume.get(SD_VOLUME) is not None for volume in volumes)
+    if len(names) > 1:
+        claims.problem = f"a pod can use only one volume claim, but this pod has {', '.join(names)}"
+    elif names and not re.fullmatch("[a-z0-9][a-z0-9-]{0,31}", names[0]):
+        claims.problem = f"volume claim '{names[0]}' must be 1 to 32 characters of a-z, 0-9 and non-leading '-'"
+    elif claims.needs_card and not names:
+        claims.problem = f"{SD} requires a persistentVolumeClaim or {SD_VOLUME} volume"
+
+
+def _claim_names(volumes: list[JsonObject]) -> Iterator[str]:
+    for volume in volumes:
+        for source, key in ((SD_VOLUME, "claim"), ("persistentVolumeClaim", "claimName")):
+            if volume.get(source) is not None:
+                yield volume[source].get(key) or volume.get("name", "")
+
+
+class UnitAllocator:
+    """Selects the units of one pod.
+
+    Args:
+        board: Name of the board type, for messages.
+        chip: The board's peripherals.
+        owners: The pod that holds each claimed unit.
+        running: The pod is already running, so skip whatever cannot be granted instead of raising.
+    """
+
+    def __init__(self, board: str, chip: Chip, owners: Mapping[Unit, str], *, running: bool) -> None:
+        self._board, self._chip, self._owners, self._running = board, chip, owners, running
+        self._offered: dict[str, Collection[int]] = {
+            GPIO: chip.pins,
+            ADC: chip.adc,
+            I2C: chip.i2c,
+            UART: chip.uart,
+            RMT_TX: range(chip.rmt_tx),
+            RMT_RX: range(chip.rmt_rx),
+        }
+        self.units: list[Unit] = []
+
+    def allocate(self, claims: Claims, annotations: Mapping[str, str]) -> Counter[str]:
+        """Fill `units`, and return how many of them count against allocatable. Raise FirewallError on failure."""
+        chip = self._chip
+        for unit, must_be_offered in claims.named.items():
+            self._claim(unit, must_be_offered=must_be_offered)
+        for resource in (I2C, UART, RMT_TX, RMT_RX):
+            self._claim_lowest(resource, claims.counts.get(resource, 0))
+        for resource, number in tuple(self.units):
+            if resource == I2C:
+                self._claim_pins(f"kube32.io/i2c-bus-{number}", chip.i2c[number], annotations)
+            elif resource == UART:
+                self._claim_pins(f"kube32.io/uart-{number}", chip.uart[number], annotations)
+            elif resource in (RMT_TX, RMT_RX):
+                pin = chip.rmt_tx_pin if resource == RMT_TX else chip.rmt_rx_pin
+                self._claim_pins(resource.replace("esp32", "kube32"), () if pin is None else (pin,), annotations)
+        for resource in (GPIO, ADC):  # Last, so that they cannot take the pins of the pod's own buses.
+            self._claim_lowest(resource, claims.counts.get(resource, 0))
+        return Counter(resource for resource, number in self.units if number in self._offered[resource])
+
+    def _claim(self, unit: Unit, purpose: str = "", *, must_be_offered: bool) -> None:
+        resource, number = unit
+        label = f"{_LABELS[resource]} {number}{purpose}"
+        if must_be_offered and number not in self._offered[resource]:
+            self._fail(f"Security Violation: {label} is reserved or absent on the {self._board} board")
+        elif unit in self.units:
+            self._fail(f"the pod claims {label} twice")
+        elif unit in self._owners:
+            self._fail(f"Hardware Collision: {label} already claimed by {self._owners[unit]}")
+            self._claim_lowest(resource, 1)  # A restored counted claim took this unit. Keep the total correct.
+        else:
+            self.units.append(unit)
+
+    def _claim_lowest(self, resource: str, count: int) -> None:
+        if count <= 0:
+            return
+        units = ((resource, number) for number in sorted(self._offered[resource]))
+        free = [unit for unit in units if unit not in self._owners and unit not in self.units]
+        if len(free) < count:
+            self._fail(f"Insufficient {resource}: requested {count}, available {len(free)}")
+        self.units += free[:count]
+
+    def _claim_pins(self, annotation: str, defaults: Collection[int], annotations: Mapping[str, str]) -> None:
+        pins, name = defaults, annotation.partition("/")[2]
+        if annotation in annotations:
+            try:
+                pins = parse_pins(annotation, annotations[annotation])
+            except ValueError as error:
+                self._fail(f"annotation {annotation} is invalid: {error}")
+        elif not defaults:
+            remedy = f'set the annotation {annotation} to "{describe_syntax(annotation)}"'
+            self._fail(f"the {self._board} board has no default pins for {name}; {remedy}")
+        for pin in pins:
+            self._claim((GPIO, pin), f" ({name})", must_be_offered=pin not in defaults)
+
+    def _fail(self, message: str) -> None:
+        if not self._running:
+            raise FirewallError(message)
