@@ -12,12 +12,13 @@ from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.kubelet import BOOT_SECONDS, HeartbeatConfig, Kubelet
 from kube32_sim.kubelet.node_types import builtin_node_types
+from tests.support import objects
 from tests.support.waiting import eventually
 
 FAULT = "sim.kube32.io/fault"
 
 
-async def annotate(cluster: Cluster, fault: str | None, node: str = "esp32-node-01") -> None:
+async def annotate(cluster: Cluster, fault: str | None, node: str = "linux-0") -> None:
     await cluster.client.patch(NODES, "", node, {"metadata": {"annotations": {FAULT: fault}}})
     if cluster.clock.mode == "Virtual":
         await cluster.settle()
@@ -25,7 +26,7 @@ async def annotate(cluster: Cluster, fault: str | None, node: str = "esp32-node-
 
 async def run_pod(cluster: Cluster, name: str, policy: str = "Always", **annotations: str) -> None:
     sim_annotations = {f"sim.kube32.io/{key.replace('_', '-')}": value for key, value in annotations.items()}
-    spec = {"restartPolicy": policy, "nodeName": "esp32-node-01", "containers": [{"name": "c", "image": "i"}]}
+    spec = {"restartPolicy": policy, "nodeName": "linux-0", "containers": [{"name": "c", "image": "i"}]}
     pod = {"metadata": {"name": name, "annotations": sim_annotations}, "spec": spec}
     await cluster.client.create(PODS, "default", pod)
     if cluster.clock.mode == "Virtual":
@@ -39,7 +40,7 @@ async def container(cluster: Cluster, name: str) -> JsonObject:
 
 
 async def boot_id(cluster: Cluster) -> str:
-    return str((await cluster.client.get(NODES, "", "esp32-node-01"))["status"]["nodeInfo"]["bootID"])
+    return str((await cluster.client.get(NODES, "", "linux-0"))["status"]["nodeInfo"]["bootID"])
 
 
 async def find_events(cluster: Cluster, name: str, reason: str) -> list[JsonObject]:
@@ -48,7 +49,7 @@ async def find_events(cluster: Cluster, name: str, reason: str) -> list[JsonObje
 
 
 async def test_brownout_restarts_containers_and_reports_reboot() -> None:
-    async with Cluster(nodes=1, clock="virtual") as cluster:
+    async with Cluster(nodes="linux=1", clock="virtual") as cluster:
         await run_pod(cluster, "p")
         await cluster.advance(20)
         before = await boot_id(cluster)
@@ -66,15 +67,15 @@ async def test_brownout_restarts_containers_and_reports_reboot() -> None:
         assert (await cluster.client.get(PODS, "default", "p"))["metadata"]["uid"] == uid
         after = await boot_id(cluster)
         assert after != before
-        (rebooted,) = await find_events(cluster, "esp32-node-01", "Rebooted")
+        (rebooted,) = await find_events(cluster, "linux-0", "Rebooted")
         assert (rebooted["type"], rebooted["source"]["component"]) == ("Warning", "kubelet")
-        assert rebooted["message"] == f"Node esp32-node-01 has been rebooted, boot id: {after}"
+        assert rebooted["message"] == f"Node linux-0 has been rebooted, boot id: {after}"
         assert await find_events(cluster, "p", "SandboxChanged")
 
 
 @pytest.mark.parametrize(("fault", "period"), [("brownout", 60), ("brownout:20s", 20)])
 async def test_brownout_repeats_until_fault_is_cleared(fault: str, period: int) -> None:
-    async with Cluster(nodes=1, clock="virtual") as cluster:
+    async with Cluster(nodes="linux=1", clock="virtual") as cluster:
         await run_pod(cluster, "p")
         await annotate(cluster, fault)
         boots = set()
@@ -90,13 +91,13 @@ async def test_brownout_repeats_until_fault_is_cleared(fault: str, period: int) 
 
 
 async def test_node_stays_ready_during_brownouts() -> None:
-    async with Cluster(nodes=1, clock="virtual") as cluster:
+    async with Cluster(nodes="linux=1", clock="virtual") as cluster:
         await annotate(cluster, "brownout:10s")
         for _ in range(120):
             await cluster.advance(1)
-            node = await cluster.client.get(NODES, "", "esp32-node-01")
+            node = await cluster.client.get(NODES, "", "linux-0")
             assert all(item["status"] == "True" for item in node["status"]["conditions"] if item["type"] == "Ready")
-        lease = await cluster.client.get(LEASES, "kube-node-lease", "esp32-node-01")
+        lease = await cluster.client.get(LEASES, "kube-node-lease", "linux-0")
         assert lease["spec"]["renewTime"] > "2026-01-01T00:01:50"
 
 
@@ -104,7 +105,7 @@ async def test_node_stays_ready_during_brownouts() -> None:
     ("policy", "phase", "restarts"), [("Always", "Running", 1), ("OnFailure", "Running", 1), ("Never", "Failed", 0)]
 )
 async def test_brownout_respects_restart_policy(policy: str, phase: str, restarts: int) -> None:
-    async with Cluster(nodes=1, clock="virtual") as cluster:
+    async with Cluster(nodes="linux=1", clock="virtual") as cluster:
         await run_pod(cluster, "p", policy)
         await annotate(cluster, "brownout")
         await cluster.advance(BOOT_SECONDS)
@@ -117,7 +118,7 @@ async def test_brownout_respects_restart_policy(policy: str, phase: str, restart
 
 
 async def test_brownout_resets_crash_loop_backoff() -> None:
-    async with Cluster(nodes=1, clock="virtual") as cluster:
+    async with Cluster(nodes="linux=1", clock="virtual") as cluster:
         await run_pod(cluster, "p", run_seconds="1", exit_code="7")
         await cluster.advance(30)
         waiting = await container(cluster, "p")
@@ -131,7 +132,7 @@ async def test_brownout_resets_crash_loop_backoff() -> None:
 
 
 async def test_reboot_keeps_finished_pods_and_removes_deleted_ones() -> None:
-    async with Cluster(nodes=1, clock="virtual") as cluster:
+    async with Cluster(nodes="linux=1", clock="virtual") as cluster:
         await run_pod(cluster, "done", "Never", run_seconds="1")
         await run_pod(cluster, "leaving")
         await cluster.advance(5)
@@ -145,7 +146,7 @@ async def test_reboot_keeps_finished_pods_and_removes_deleted_ones() -> None:
 
 
 async def test_pod_bound_during_boot_starts_afterwards() -> None:
-    async with Cluster(nodes=1, clock="virtual") as cluster:
+    async with Cluster(nodes="linux=1", clock="virtual") as cluster:
         await annotate(cluster, "brownout")
         await run_pod(cluster, "p")
         assert (await cluster.client.get(PODS, "default", "p"))["status"]["phase"] == "Pending"
@@ -154,7 +155,7 @@ async def test_pod_bound_during_boot_starts_afterwards() -> None:
 
 
 async def test_stopping_node_during_boot_cancels_the_reboot() -> None:
-    async with Cluster(nodes=1, clock="virtual") as cluster:
+    async with Cluster(nodes="linux=1", clock="virtual") as cluster:
         await run_pod(cluster, "p")
         boot = await boot_id(cluster)
         await annotate(cluster, "brownout")
@@ -171,7 +172,7 @@ async def test_stopping_node_during_boot_cancels_the_reboot() -> None:
 async def test_kubelet_restart_keeps_boot_id() -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster:
         kubelet = Kubelet(
-            cluster.client, cluster.clock, IdGenerator(1), "esp32-node-01", builtin_node_types()["esp32-s3"]
+            cluster.client, cluster.clock, IdGenerator(1), "linux-0", builtin_node_types()["linux"]
         )
         kubelet.start()
         await cluster.settle()
@@ -181,7 +182,7 @@ async def test_kubelet_restart_keeps_boot_id() -> None:
         boot = await boot_id(cluster)
         await kubelet.stop()
         restarted = Kubelet(
-            cluster.client, cluster.clock, IdGenerator(1), "esp32-node-01", builtin_node_types()["esp32-s3"]
+            cluster.client, cluster.clock, IdGenerator(1), "linux-0", builtin_node_types()["esp32-s3"]
         )
         restarted.start()
         await cluster.advance(30)
@@ -195,7 +196,7 @@ async def test_brownout_works_with_http_kubelet() -> None:
             client,
             cluster.clock,
             IdGenerator(1),
-            "esp32-node-01",
+            "linux-0",
             builtin_node_types()["esp32-s3"],
             HeartbeatConfig(report_interval=1.0),
         )
@@ -213,10 +214,21 @@ async def test_brownout_works_with_http_kubelet() -> None:
             return statuses[0]["restartCount"] if statuses else -1
 
         def rebooted() -> bool:
-            return bool(status("nodes", "esp32-node-01")["nodeInfo"]["bootID"] != boot)
+            return bool(status("nodes", "linux-0")["nodeInfo"]["bootID"] != boot)
 
         await eventually(lambda: restarts() == 0, "the pod runs")
         await annotate(cluster, "brownout")
         await eventually(lambda: restarts() == 1, "the pod restarts")
         await eventually(rebooted, "the Node reports a new boot ID")
         await kubelet.stop()
+
+
+async def test_board_restarts_pod_regardless_of_restart_policy() -> None:
+    async with Cluster(nodes=1, clock="virtual") as cluster:
+        await cluster.client.create(PODS, "default", objects.pod_manifest(restartPolicy="Never"))
+        await cluster.settle()
+        await annotate(cluster, "brownout", "esp32-node-01")
+        await cluster.advance(BOOT_SECONDS)
+        status = await container(cluster, "p")
+        assert (status["ready"], status["restartCount"]) == (True, 1)
+        assert status["lastState"]["terminated"]["message"] == "Brownout detector was triggered"

@@ -1,4 +1,4 @@
-"""Test that controllers replace the pods that a node loses in a power cycle."""
+"""Test that controllers replace the pods that a Linux node loses in a power cycle."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ WORKLOADS: list[tuple[Resource, str, dict[str, Any]]] = [
 
 async def annotate(cluster: Cluster, fault: str | None) -> None:
     await cluster.client.patch(
-        NODES, "", "esp32-node-01", {"metadata": {"annotations": {"sim.kube32.io/fault": fault}}}
+        NODES, "", "linux-0", {"metadata": {"annotations": {"sim.kube32.io/fault": fault}}}
     )
 
 
@@ -35,26 +35,26 @@ async def test_pods_are_replaced_after_node_power_cycle(
     downtime: int, resource: Resource, kind: str, spec: dict[str, Any]
 ) -> None:
     """A 5 s outage goes undetected. After 60 s the node is tainted, but its pods are not yet evicted."""
-    async with Cluster(nodes=2, clock="virtual") as cluster:
+    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
         restart = "OnFailure" if kind == "Job" else "Always"
         pod = {
-            "metadata": {"labels": {"app": "x"}},
+            "metadata": {"labels": {"app": "x"}, "annotations": {"sim.kube32.io/run-seconds": "forever"}},
             "spec": {"restartPolicy": restart, "containers": [{"name": "c", "image": "i"}]},
         }
         body = {"apiVersion": f"{resource.group}/v1", "kind": kind, "metadata": {"name": "x"}}
         await cluster.client.create(resource, "default", {**body, "spec": {**spec, "template": pod}})
         await cluster.advance(10)
         before = await running_pods(cluster)
-        assert sorted(before.values()) == ["esp32-node-01", "esp32-node-02"]
+        assert sorted(before.values()) == ["linux-0", "linux-1"]
 
         await annotate(cluster, "stopped")
         await cluster.advance(downtime)
         assert await running_pods(cluster) == before
         await annotate(cluster, None)
         await cluster.settle()
-        surviving = {uid for uid, node in before.items() if node == "esp32-node-02"}
+        surviving = {uid for uid, node in before.items() if node == "linux-1"}
         assert set(before) & set(await running_pods(cluster)) == surviving
         await cluster.advance(30)
         after = await running_pods(cluster)
-        assert sorted(after.values()) == ["esp32-node-01", "esp32-node-02"]
+        assert sorted(after.values()) == ["linux-0", "linux-1"]
         assert set(before) & set(after) == surviving

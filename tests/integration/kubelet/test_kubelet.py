@@ -3,6 +3,7 @@
 from collections.abc import AsyncIterator
 from typing import Any
 
+import pytest
 import pytest_asyncio
 
 from kube32_sim.apimachinery.util.clock import VirtualClock, parse_time
@@ -13,12 +14,14 @@ from kube32_sim.kubelet.node_types import builtin_node_types
 from kube32_sim.options import ServeOptions
 
 NODE = "bench-0"
+on_linux = pytest.mark.parametrize("harness", ["linux"], indirect=True)
 
 
 class KubeletHarness:
     """One kubelet on a cluster without controllers, with shortcuts for tests."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, node_type: str) -> None:
+        self.node_type = builtin_node_types()[node_type]
         assert isinstance(cluster.clock, VirtualClock)
         self.clock = cluster.clock
         self.client = cluster.client
@@ -26,7 +29,7 @@ class KubeletHarness:
         self.kubelet = self.new_kubelet()
 
     def new_kubelet(self) -> Kubelet:
-        return Kubelet(self.client, self.clock, self.ids, NODE, builtin_node_types()["esp32-s3"])
+        return Kubelet(self.client, self.clock, self.ids, NODE, self.node_type)
 
     async def run_pod(self, name: str, annotations: dict[str, str] | None = None, **spec: Any) -> None:
         """Create a pod on the node and let the cluster settle. Annotation keys omit their prefix."""
@@ -74,10 +77,10 @@ class KubeletHarness:
 
 
 @pytest_asyncio.fixture
-async def harness() -> AsyncIterator[KubeletHarness]:
+async def harness(request: pytest.FixtureRequest) -> AsyncIterator[KubeletHarness]:
     options = ServeOptions(port=0, clock="virtual", nodes=0, controllers="none")
     async with Cluster(options) as cluster:
-        harness = KubeletHarness(cluster)
+        harness = KubeletHarness(cluster, getattr(request, "param", "esp32-s3"))
         harness.kubelet.start()
         await harness.clock.settle()
         yield harness
@@ -120,7 +123,7 @@ async def test_running_pod_reduces_allocatable(harness: KubeletHarness) -> None:
     await harness.run_pod("a", requests={"memory": "32Ki", "esp32.io/gpio": "4"})
     status = (await harness.pod("a"))["status"]
     assert status["phase"] == "Running"
-    assert status["podIP"].startswith("10.")
+    assert status["podIP"] == status["hostIP"]
     assert status["hostIP"] == (await harness.node())["status"]["addresses"][0]["address"]
     assert await harness.allocatable() == "256Ki"
     assert await harness.allocatable("esp32.io/gpio") == "30"
@@ -140,6 +143,7 @@ async def test_idle_kubelet_does_not_rewrite_pod(harness: KubeletHarness) -> Non
     assert (await harness.pod("a"))["metadata"]["resourceVersion"] == before
 
 
+@on_linux
 async def test_pod_ips_are_unique_and_reused(harness: KubeletHarness) -> None:
     for name in ("a", "b"):
         await harness.run_pod(name)
@@ -176,6 +180,7 @@ async def test_annotations_control_readiness_and_exit(harness: KubeletHarness) -
     assert await harness.allocatable() == "288Ki"
 
 
+@on_linux
 async def test_run_seconds_added_later_does_not_apply_retroactively(harness: KubeletHarness) -> None:
     await harness.run_pod("a")
     await harness.clock.advance(100)
@@ -195,32 +200,34 @@ async def test_pod_in_backoff_does_not_reduce_allocatable(harness: KubeletHarnes
     (container,) = (await harness.pod("a"))["status"]["containerStatuses"]
     assert container["state"]["waiting"]["reason"] == "CrashLoopBackOff"
     assert await harness.allocatable() == "288Ki"
-    await harness.clock.advance(9.6)
+    await harness.clock.advance(9.1)
     (container,) = (await harness.pod("a"))["status"]["containerStatuses"]
-    assert container["restartCount"] == 2
+    assert container["restartCount"] == 1
     assert await harness.allocatable() == "256Ki"
-    assert await harness.events("a") == [("BackOff", 1), ("Created", 3), ("Pulled", 3), ("Started", 3)]
+    assert await harness.events("a") == [("BackOff", 1), ("Created", 2), ("Pulled", 2), ("Started", 2)]
 
 
+@on_linux
 async def test_pod_exceeding_free_memory_is_rejected(harness: KubeletHarness) -> None:
-    await harness.run_pod("a", requests={"memory": "200Ki"})
-    await harness.run_pod("b", requests={"memory": "200Ki"})
+    await harness.run_pod("a", requests={"memory": "10Gi"})
+    await harness.run_pod("b", requests={"memory": "10Gi"})
     status = (await harness.pod("b"))["status"]
     assert (status["phase"], status["reason"]) == ("Failed", "OutOfmemory")
     assert status["message"].startswith("Pod was rejected: Node didn't have enough resource: memory, ")
-    assert await harness.allocatable() == "88Ki"
     assert await harness.events("b") == [("OutOfmemory", 1)]
     await harness.delete("b")
     assert await harness.phase("b") == "gone"
 
 
-async def test_resize_updates_allocatable_without_restart(harness: KubeletHarness) -> None:
+@on_linux
+async def test_resize_counts_in_admission_without_restart(harness: KubeletHarness) -> None:
     await harness.run_pod("a", requests={"memory": "32Ki"})
-    resources = {"requests": {"memory": "48Ki"}, "limits": {"memory": "48Ki"}}
+    resources = {"requests": {"memory": "15Gi"}, "limits": {"memory": "15Gi"}}
     bigger = {"spec": {"containers": [{"name": "app", "resources": resources}]}}
     await harness.client.patch(PODS, "default", "a", bigger, subresource="resize", kind="strategic")
     await harness.clock.settle()
-    assert await harness.allocatable() == "240Ki"
+    await harness.run_pod("b")
+    assert await harness.phase("b") == "Failed"
     assert (await harness.pod("a"))["status"]["containerStatuses"][0]["restartCount"] == 0
 
 
@@ -321,6 +328,7 @@ async def test_pod_deleted_during_partition_is_removed_after_healing(harness: Ku
     assert await harness.phase("a") == "gone"
 
 
+@on_linux
 async def test_power_cycle_deletes_unfinished_pods(harness: KubeletHarness) -> None:
     await harness.run_pod("a")
     await harness.run_pod("once", {"run-seconds": "20"}, restartPolicy="Never")
@@ -336,7 +344,8 @@ async def test_power_cycle_deletes_unfinished_pods(harness: KubeletHarness) -> N
     await harness.set_fault(None)
     assert [await harness.phase(name) for name in ("a", "once", "crashing", "going")] == ["gone"] * 4
     assert ("Terminated", 1) in await harness.events("a")
-    assert await harness.allocatable() == "288Ki"
+    await harness.run_pod("large", requests={"memory": "15Gi"})
+    assert await harness.phase("large") == "Running"
 
 
 async def test_power_cycle_keeps_finished_pods_and_starts_new_ones(harness: KubeletHarness) -> None:
@@ -357,6 +366,7 @@ async def test_power_cycle_keeps_finished_pods_and_starts_new_ones(harness: Kube
     assert await harness.phase("new") == "Succeeded"
 
 
+@on_linux
 async def test_power_cycle_fails_pod_held_by_finalizer(harness: KubeletHarness) -> None:
     await harness.run_pod("a", metadata={"finalizers": ["example.com/hold"]})
     await harness.clock.advance(7.0)
@@ -369,9 +379,11 @@ async def test_power_cycle_fails_pod_held_by_finalizer(harness: KubeletHarness) 
     assert (pod["status"]["phase"], pod["status"]["reason"]) == ("Failed", "Terminated")
     terminated = pod["status"]["containerStatuses"][0]["state"]["terminated"]
     assert (terminated["exitCode"], parse_time(terminated["finishedAt"])) == (255, stopped_at)
-    assert await harness.allocatable() == "288Ki"
+    await harness.run_pod("large", requests={"memory": "15Gi"})
+    assert await harness.phase("large") == "Running"
 
 
+@on_linux
 async def test_partition_after_power_cycle_delays_pod_deletion(harness: KubeletHarness) -> None:
     await harness.run_pod("a")
     await harness.set_fault("stopped")

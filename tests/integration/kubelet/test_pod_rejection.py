@@ -47,45 +47,26 @@ async def phases(cluster: Cluster) -> list[str]:
     return sorted(pod["status"]["phase"] for pod in (await cluster.client.list(PODS, "default")).items)
 
 
-@pytest.mark.parametrize(
-    ("resource", "used", "capacity"),
-    [
-        ("hardware.kube32.io/dac", 0, 0),
-        ("esp32.io/gpio-11", 0, 0),  # wired to the flash's supply
-        ("esp32.io/gpio-21", 0, 0),  # the console
-        ("esp32.io/gpio-4", 1, 1),
-        ("esp32.io/uart-0", 0, 0),
-        ("example.com/laser", 0, 0),
-    ],
-)
-async def test_pod_requesting_unavailable_resource_is_rejected(
-    make_cluster: MakeCluster, resource: str, used: int, capacity: int
-) -> None:
-    cluster = await make_cluster("esp32-c3=1")
-    await run_pod(cluster, "first", {"esp32.io/gpio-4": "1"})
-    await run_pod(cluster, "asks", {resource: "1"})
-    status = await status_of(cluster, "asks")
-    message = f"Node didn't have enough resource: {resource}, requested: 1, used: {used}, capacity: {capacity}"
-    assert (status["phase"], status["reason"]) == ("Failed", f"OutOf{resource}")
+async def test_linux_node_rejects_unknown_resource(make_cluster: MakeCluster) -> None:
+    cluster = await make_cluster("linux=1")
+    await run_pod(cluster, "p", {"example.com/laser": "1"}, nodeName="linux-0")
+    status = await status_of(cluster, "p")
+    message = "Node didn't have enough resource: example.com/laser, requested: 1, used: 0, capacity: 0"
+    assert (status["phase"], status["reason"]) == ("Failed", "OutOfexample.com/laser")
     assert status["message"] == f"Pod was rejected: {message}"
     assert not {"containerStatuses", "podIP", "hostIP"} & status.keys()
-    await cluster.advance(5)
-    events = (await cluster.client.list(EVENTS, "default", field_selector="involvedObject.name=asks")).items
-    actual = [(event["type"], event["reason"], event["message"]) for event in events if event["reason"] != "Scheduled"]
-    assert actual == [("Warning", f"OutOf{resource}", message)]
-    assert (await status_of(cluster, "first"))["phase"] == "Running"
+    (event,) = (await cluster.client.list(EVENTS, "default", field_selector="involvedObject.name=p")).items
+    assert (event["type"], event["reason"], event["message"]) == ("Warning", status["reason"], message)
 
 
-async def test_manually_bound_pod_is_rejected_for_memory(
-    make_cluster: MakeCluster,
-) -> None:
+async def test_board_reports_firewall_rejection(make_cluster: MakeCluster) -> None:
     cluster = await make_cluster("esp32-c3=1")
-    for name in ("a", "b"):
-        await run_pod(cluster, name, {"memory": "150Ki"}, nodeName="esp32-c3-0")
-    assert (await status_of(cluster, "a"))["phase"] == "Running"
-    status = await status_of(cluster, "b")
-    assert (status["phase"], status["reason"]) == ("Failed", "OutOfmemory")
-    assert status["message"].endswith("memory, requested: 153600, used: 153600, capacity: 229376")
+    await run_pod(cluster, "p", {"esp32.io/gpio-11": "1"}, nodeName="esp32-c3-0")
+    status = await status_of(cluster, "p")
+    terminated = status["containerStatuses"][0]["state"]["terminated"]
+    assert (status["phase"], terminated["exitCode"], terminated["reason"]) == ("Failed", 1, "CapabilityAdmissionFailed")
+    (event,) = (await cluster.client.list(EVENTS, "default", field_selector="involvedObject.name=p")).items
+    assert (event["type"], event["reason"], event["message"]) == ("Warning", "Failed", f"Error: {status['message']}")
 
 
 async def test_pin_is_released_when_pod_is_deleted(make_cluster: MakeCluster) -> None:
@@ -98,7 +79,7 @@ async def test_pin_is_released_when_pod_is_deleted(make_cluster: MakeCluster) ->
 
 
 async def test_deployment_gets_pin_after_holder_is_deleted(make_cluster: MakeCluster) -> None:
-    cluster = await make_cluster(1)
+    cluster = await make_cluster("generic=1", profile="kubernetes", scheduler_profile="kube32")
     await run_pod(cluster, "holder", {"esp32.io/gpio-5": "1"})
     await create_workload(cluster, DEPLOYMENTS, {"esp32.io/gpio-5": "1"}, replicas=1)
     await cluster.advance(120)
@@ -142,8 +123,8 @@ async def test_rejected_pods_are_recreated_with_backoff(
     make_cluster: MakeCluster, resource: Resource, spec: JsonObject, first_minute: range, later: range
 ) -> None:
     """Count creations in the first minute, and from minute 11 until just before events expire."""
-    cluster = await make_cluster(1, controllers="*")
-    await create_workload(cluster, resource, {"hardware.kube32.io/laser": "1"}, **spec)
+    cluster = await make_cluster("generic=1", profile="kubernetes", scheduler_profile="kube32")
+    await create_workload(cluster, resource, {"esp32.io/gpio-19": "1"}, **spec)
     assert await count_creations_after(cluster, 60) in first_minute
     await cluster.advance(600)
     before = await count_creations_after(cluster, 0)
@@ -159,12 +140,12 @@ async def test_mixed_cluster_nodes_match_their_types(make_cluster: MakeCluster) 
         for node in nodes
     }
     assert actual == {
-        "esp32-node-01": ("esp32", "296Ki"),
+        "esp32-0": ("esp32", "296Ki"),
         "esp32-c3-0": ("esp32-c3", "320Ki"),
         "esp32-s3-0": ("esp32-s3", "384Ki"),
         "esp32-s3-1": ("esp32-s3", "384Ki"),
     }
     assert len({node["status"]["addresses"][0]["address"] for node in nodes}) == 4
-    await run_pod(cluster, "p", {}, nodeSelector={"hardware.kube32.io/dac": "true"})
+    await run_pod(cluster, "p", {}, nodeSelector={"kube32.io/board": "esp32"})
     pod = await cluster.client.get(PODS, "default", "p")
-    assert (pod["spec"]["nodeName"], pod["status"]["phase"]) == ("esp32-node-01", "Running")
+    assert (pod["spec"]["nodeName"], pod["status"]["phase"]) == ("esp32-0", "Running")
