@@ -76,6 +76,8 @@ class Strategy:
     status_is_report = False
     # A DELETE that only marks the object also increments its generation and sets its grace period.
     deletion_bumps_generation = True
+    # If false, a graceful DELETE sets `deletionTimestamp` to now, and a second one removes the object.
+    waits_for_grace_period = True
     # DELETE returns the deleted object instead of a Status (upstream: ReturnDeletedObject).
     returns_deleted = False
     # DELETE without a propagationPolicy orphans dependents (upstream's old default of some kinds).

@@ -17,6 +17,7 @@ class Kube32PodStrategy(PodStrategy):
     """Strategy for Pods. The scheduler ignores the limits of a container that has requests, so they are not copied."""
 
     explicit_requests = ("memory", "esp32.io/", "esp.io/")
+    waits_for_grace_period = False
 
     def name_alphabet(self, obj: JsonObject) -> str:
         owners = obj["metadata"].get("ownerReferences") or ()

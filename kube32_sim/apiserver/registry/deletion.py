@@ -65,7 +65,9 @@ def plan_deletion(
     if not graceful and not finalizers and strategy.can_delete(current):
         return current, True
     seconds = grace or 0
-    if "deletionTimestamp" in old:
+    if "deletionTimestamp" in old and not strategy.waits_for_grace_period:
+        seconds = 0
+    elif "deletionTimestamp" in old:
         old_seconds = old.get("deletionGracePeriodSeconds", 0)
         if options.grace is None or seconds >= old_seconds:
             seconds = old_seconds
@@ -74,7 +76,7 @@ def plan_deletion(
                 parse_time(old["deletionTimestamp"]) - old_seconds, seconds, now
             )
     else:
-        metadata["deletionTimestamp"] = _add_seconds(now, seconds, now)
+        metadata["deletionTimestamp"] = _add_seconds(now, seconds if strategy.waits_for_grace_period else 0, now)
         if "generation" in metadata and (resource_type.generation or graceful) and strategy.deletion_bumps_generation:
             metadata["generation"] += 1
     if strategy.deletion_bumps_generation:

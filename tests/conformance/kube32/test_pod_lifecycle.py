@@ -164,6 +164,23 @@ async def test_pod_restarts_after_reboot(cluster: Cluster, policy: str) -> None:
     assert (await run(cluster, objects.pod("other", requests=PIN), GENERIC))["phase"] == "Failed"
 
 
+async def test_second_delete_removes_pod_without_its_kubelet(cluster: Cluster) -> None:
+    await run(cluster, objects.pod("p"), GENERIC)
+    await set_fault(cluster, "partitioned")
+    await cluster.client.delete(PODS, "default", "p")
+    await cluster.advance(5)
+    assert (await cluster.client.get(PODS, "default", "p"))["metadata"]["deletionTimestamp"] == "2026-01-01T00:00:00Z"
+    await cluster.client.delete(PODS, "default", "p")
+    assert not (await cluster.client.list(PODS)).items
+
+
+async def test_board_ignores_pre_stop_hook(cluster: Cluster) -> None:
+    await run(cluster, objects.pod_manifest({"lifecycle": {"preStop": {"sleep": {"seconds": 20}}}}))
+    await cluster.client.delete(PODS, "default", "p")
+    await cluster.settle()
+    assert not (await cluster.client.list(PODS)).items
+
+
 async def test_pod_states_and_claims_survive_server_restart(tmp_path: Path) -> None:
     store = f"sqlite:{tmp_path}/state.db"
     async with Cluster(clock="virtual", store=store) as cluster:

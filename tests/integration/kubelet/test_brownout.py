@@ -171,9 +171,7 @@ async def test_stopping_node_during_boot_cancels_the_reboot() -> None:
 
 async def test_kubelet_restart_keeps_boot_id() -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster:
-        kubelet = Kubelet(
-            cluster.client, cluster.clock, IdGenerator(1), "linux-0", builtin_node_types()["linux"]
-        )
+        kubelet = Kubelet(cluster.client, cluster.clock, IdGenerator(1), "linux-0", builtin_node_types()["linux"])
         kubelet.start()
         await cluster.settle()
         await annotate(cluster, "brownout")
@@ -181,9 +179,7 @@ async def test_kubelet_restart_keeps_boot_id() -> None:
         await annotate(cluster, None)
         boot = await boot_id(cluster)
         await kubelet.stop()
-        restarted = Kubelet(
-            cluster.client, cluster.clock, IdGenerator(1), "linux-0", builtin_node_types()["esp32-s3"]
-        )
+        restarted = Kubelet(cluster.client, cluster.clock, IdGenerator(1), "linux-0", builtin_node_types()["esp32-s3"])
         restarted.start()
         await cluster.advance(30)
         assert await boot_id(cluster) == boot

@@ -17,9 +17,7 @@ WORKLOADS: list[tuple[Resource, str, dict[str, Any]]] = [
 
 
 async def annotate(cluster: Cluster, fault: str | None) -> None:
-    await cluster.client.patch(
-        NODES, "", "linux-0", {"metadata": {"annotations": {"sim.kube32.io/fault": fault}}}
-    )
+    await cluster.client.patch(NODES, "", "linux-0", {"metadata": {"annotations": {"sim.kube32.io/fault": fault}}})
 
 
 async def running_pods(cluster: Cluster) -> dict[str, str]:
