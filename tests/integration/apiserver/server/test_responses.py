@@ -334,7 +334,7 @@ async def test_absolute_form_request_target_is_accepted(bare: Cluster, wire: Raw
         b"GET /api HTTP/1.1\r\nHost: localhost\r\nX: " + b"y" * 100_000 + b"\r\n\r\n",
         b"GET /" + b"y" * 100_000 + b" HTTP/1.1\r\nHost: localhost\r\n\r\n",
         b"POST /api/v1/namespaces HTTP/1.1\r\nHost: localhost\r\nContent-Length: -1\r\n\r\n",
-        b"POST /api/v1/pods HTTP/1.1\r\nHost: [::1]\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
+        b"POST /api/v1/pods HTTP/1.1\r\nHost: [::1]\r\nContent-Length:1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
         b"POST /api/v1/namespaces HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n",
         b"POST /api/v1/namespaces HTTP/1.1\r\nHost: [::1]\r\nContent-Length: 3\r\nContent-Encoding: gzip\r\n\r\nabc",
         b"GET /api HTTP/1.1\r\nHost: localhost\r\nAccept: \xff\xfe\r\nAuthorization: Bearer \xff\r\n\r\n",
