@@ -44,7 +44,7 @@ def find_type(table: ResourceTable, text: str) -> ResourceType:
     for resource_type in resource_types:
         names = {resource_type.plural, resource_type.singular, resource_type.kind.lower(), *resource_type.short_names}
         word, dot, rest = query.partition(".")
-        if word in names and (
+        if word in names - {""} and (
             not dot
             or rest in (resource_type.group, f"{resource_type.version}.{resource_type.group}", resource_type.version)
         ):

@@ -1,0 +1,160 @@
+"""Join a cluster as an ESP32 board, using kube32's kubelet protocol and only the standard library.
+
+The board has no clock, so it sends no timestamps. It runs no code: each pod is reported as Running and logs one line.
+If the server requires a bearer token, set KUBE32_TOKEN.
+"""
+
+import argparse
+import json
+import os
+import re
+import sys
+import time
+from contextlib import closing, suppress
+from http.client import HTTPConnection, HTTPException
+
+ADDRESS = "192.168.4.2"
+MEMORY = 256 * 1024
+UNITS = {"": 1, "k": 10**3, "M": 10**6, "G": 10**9, "Ki": 2**10, "Mi": 2**20, "Gi": 2**30}
+SYNCS_PER_HEARTBEAT = 5
+
+
+def requested_memory(container):
+    """Return a container's memory request in bytes, or the 16Ki that the scheduler assumes."""
+    resources = container.get("resources", {})
+    amounts = resources.get("requests") or resources.get("limits", {})
+    number, suffix = re.fullmatch(r"\+?([0-9.]*)(.*)", amounts.get("memory", "0")).groups()
+    return int(float(number or 0) * UNITS.get(suffix, 0)) or 16 * 1024
+
+
+class Kubelet:
+    """The node agent of one board."""
+
+    def __init__(self, server, name):
+        self.server, self.name = server, name
+        self.epoch = int.from_bytes(os.urandom(6), "big")  # identifies this boot in log uploads
+        self.sequence = 0
+        self.running = {}  # usage by pod UID
+
+    def send(self, method, path, body=None, tolerate=()):
+        """Send a request and return the response, or None if its status code is in `tolerate`."""
+        headers = {
+            "Content-Type": "application/json",
+            "Accept": "application/json",
+            "User-Agent": "kubelet/v1.33.0",
+            "Connection": "close",
+        }
+        if token := os.environ.get("KUBE32_TOKEN"):
+            headers["Authorization"] = f"Bearer {token}"
+        with closing(HTTPConnection(self.server, timeout=3)) as connection:
+            connection.request(method, path, body and json.dumps(body, separators=(",", ":")) + "\n", headers)
+            response = connection.getresponse()
+            text = response.read().decode()
+        if response.status in tolerate:
+            return None
+        if response.status >= 300:
+            raise HTTPException(f"{method} {path}: {response.status} {text.strip()}")
+        return json.loads(text)
+
+    def register(self):
+        """Create the Node, or refresh it if it survived a reboot."""
+        labels = {
+            "kubernetes.io/hostname": self.name,
+            "kubernetes.io/arch": "xtensa",
+            "kube32.io/board": "example",
+            "node-role.kubernetes.io/worker": "",
+        }
+        resources = {"cpu": "2", "memory": str(MEMORY)}
+        status = {
+            "conditions": [{"type": "Ready", "status": "False", "reason": "KubeletNotReady"}],
+            "addresses": [{"type": "InternalIP", "address": ADDRESS}],
+            "nodeInfo": {"kubeletVersion": "v1.33.0-kube32"},
+            "capacity": resources,
+            "allocatable": resources,
+        }
+        node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": self.name, "labels": labels}, "status": status}
+        if self.send("POST", "/api/v1/nodes", node, tolerate=[409]) is None:
+            self.send("PATCH", f"/api/v1/nodes/{self.name}", node)
+        print(f"registered node {self.name}", flush=True)
+
+    def heartbeat(self):
+        """Renew the Lease, and report free memory and usage."""
+        spec = {"holderIdentity": self.name, "leaseDurationSeconds": 15}
+        lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": self.name}, "spec": spec}
+        self.send("PUT", f"/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{self.name}", lease)
+        pods = list(self.running.values())
+        used = sum(pod["containers"][0]["memory_bytes"] for pod in pods)
+        ready = {"type": "Ready", "status": "True", "reason": "KubeletReady"}
+        status = {"conditions": [ready], "allocatable": {"memory": str(max(0, MEMORY - used))}}
+        self.send("PATCH", f"/api/v1/nodes/{self.name}", {"status": status})
+        usage = {"cpu_nanocores": 50_000_000 * (len(pods) + 1), "memory_bytes": used}
+        sample = {"node": self.name, "window_ms": 5000, "usage": usage, "pods": pods}
+        self.send("POST", f"/apis/metrics.k8s.io/v1beta1/nodes/{self.name}", sample)
+
+    def sync(self):
+        """Start the pods that are bound to this node, and finish their deletions."""
+        running = {}
+        pods = self.send("GET", f"/api/v1/pods?fieldSelector=spec.nodeName%3D{self.name}&inlineImages=omit")
+        for pod in pods["items"]:
+            metadata, phase = pod["metadata"], pod["status"]["phase"]
+            path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}"
+            if "deletionTimestamp" in metadata:
+                self.send("DELETE", f"{path}?gracePeriodSeconds=0", tolerate=[404])
+            elif phase == "Running" and metadata["uid"] in self.running:
+                running[metadata["uid"]] = self.running[metadata["uid"]]
+            elif phase not in ("Succeeded", "Failed"):
+                running[metadata["uid"]] = self.start(path, metadata, pod["spec"]["containers"][0])
+        self.running = running
+
+    def start(self, path, metadata, container):
+        """Report a pod's log, event and status, and return its usage."""
+        name, pod = container["name"], {"namespace": metadata["namespace"], "name": metadata["name"]}
+        self.sequence += 1
+        line = {"epoch": self.epoch, "seq": self.sequence, "t": 0, "u": 0, "r": 0, "m": f"hello from {self.name}"}
+        self.send("POST", f"{path}/log", line, tolerate=[404])
+        event = {
+            "involvedObject": {"apiVersion": "v1", "kind": "Pod", "uid": metadata["uid"], **pod},
+            "reason": "Started",
+            "message": f"Started container {name}",
+            "source": {"component": "kubelet", "host": self.name},
+        }
+        self.send("POST", f"/api/v1/namespaces/{pod['namespace']}/events", event, tolerate=[403, 404])
+        status = {
+            "phase": "Running",
+            "podIP": ADDRESS,
+            "hostIP": ADDRESS,
+            "conditions": [{"type": kind, "status": "True"} for kind in ("PodScheduled", "ContainersReady", "Ready")],
+            "containerStatuses": [{"name": name, "image": container["image"], "ready": True, "state": {"running": {}}}],
+        }
+        self.send("PATCH", f"{path}/status", {"status": status}, tolerate=[404])
+        print(f"started pod {pod['namespace']}/{pod['name']}", flush=True)
+        usage = {"name": name, "cpu_nanocores": 50_000_000, "memory_bytes": requested_memory(container)}
+        return {**pod, "containers": [usage]}
+
+    def run(self, interval):
+        """Poll until the process is stopped, registering again after any error."""
+        syncs = 0
+        while True:
+            try:
+                if syncs == 0:
+                    self.register()
+                self.sync()
+                if syncs % SYNCS_PER_HEARTBEAT == 0:
+                    self.heartbeat()
+                syncs += 1
+            except (OSError, HTTPException) as error:
+                print(f"request to {self.server} failed, retrying: {error}", file=sys.stderr)
+                syncs = 0
+            time.sleep(interval)
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--server", default="http://127.0.0.1:6443", help="URL of the API server")
+    parser.add_argument("--name", default="esp32-a1b2c3", help="Name of the node")
+    parser.add_argument("--interval", type=float, default=1.0, help="Seconds between pod syncs")
+    args = parser.parse_args()
+    if args.server.startswith("https:"):
+        parser.error("--server must be an http:// URL, because kube32's kubelet does not use TLS")
+    with suppress(KeyboardInterrupt):
+        Kubelet(args.server.removeprefix("http://").rstrip("/"), args.name).run(args.interval)
