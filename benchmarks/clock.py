@@ -43,7 +43,7 @@ async def advance(server: Process, seconds: int) -> float:
 async def day(bench: Bench) -> list[Measurement]:
     """Measure a simulated day with 100 idle boards and 500 running pods."""
     seconds = bench.amount(DAY)
-    async with bench.server("--clock", "virtual", "--nodes", "100") as server:
+    async with bench.server("--clock", "virtual", "--board", "esp32-s3", "--nodes", "100") as server:
         await send_request(server.port, create(DEPLOYMENTS, deployment(500)))
         await advance(server, 700)  # fill the event history
         before = server.cpu()
@@ -59,7 +59,7 @@ async def failure(bench: Bench) -> list[Measurement]:
     times = []
     patch = json.dumps({"metadata": {"annotations": {"sim.kube32.io/fault": "partitioned"}}}).encode()
     for _ in range(bench.runs):
-        async with bench.server("--clock", "virtual", "--nodes", "10") as server:
+        async with bench.server("--clock", "virtual", "--board", "esp32-s3", "--nodes", "10") as server:
             await send_request(server.port, create(DEPLOYMENTS, deployment(50)))
             await advance(server, 60)
             await send_request(

@@ -40,7 +40,7 @@ async def _fork(server: Process, name: str) -> tuple[float, int]:
 
 
 async def _measure(bench: Bench, size: int) -> list[Measurement]:
-    async with bench.server("--clock", "virtual", "--nodes", str(BOARDS)) as server:
+    async with bench.server("--clock", "virtual", "--board", "esp32-s3", "--nodes", str(BOARDS)) as server:
         objects = await _fill(server, bench.amount(size))
         await _fork(server, "first")  # warm up lazy imports
         resident, used = server.memory()[0], server.cpu()

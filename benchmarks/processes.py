@@ -96,7 +96,7 @@ class Processes:
     async def boards(self, server: Process, count: int, name: str = "board") -> Process:
         """Start `count` simulated kubelets in a separate process."""
         url = f"http://127.0.0.1:{server.port}"
-        options = ("--server", url, "--name", name, "--count", str(count))
+        options = ("--server", url, "--board", "esp32-s3", "--name", name, "--count", str(count))
         return await self.start("kube32_sim", "kubelet", *options, address=False)
 
     async def stop(self, process: Process) -> None:

@@ -107,7 +107,7 @@ async def page(bench: Bench) -> list[Measurement]:
     from tests.support.browser import start_browser
 
     count = 20 if bench.quick else BOARDS
-    async with bench.server("--nodes", str(count)) as server:
+    async with bench.server("--board", "esp32-s3", "--nodes", str(count)) as server:
         await bench.settle(SETTLE_SECONDS)
         alone, _ = await measure_idle_cpu(bench, server, {})
         with tempfile.TemporaryDirectory() as folder, start_browser(Path(folder) / "profile", 1440, 1000) as browser:

@@ -1,8 +1,9 @@
-# A Deployment of three LED blinkers, each of which requests GPIO pins and a little memory.
+# A Deployment of three LED blinkers, each of which requests GPIO pins and a little memory. The image is a placeholder:
+# the echo server in kube32's firmware.
 #
 # Try:
-#   kubectl get pods -l app=blinky -o wide          Pods are spread by free memory and pins.
-#   kubectl describe node esp32-node-01                   Allocatable shrinks as pods start.
+#   kubectl get pods -l app=blinky -o wide          Nodes with more free memory and pins are preferred.
+#   kubectl describe node esp32-node-01             Allocatable shrinks as pods start.
 #   kubectl scale deployment blinky --replicas 30   Pods that do not fit stay Pending.
 #   kubectl get deployment blinky -o wide           The Deployment owns its pods directly, without a ReplicaSet.
 apiVersion: apps/v1
@@ -23,9 +24,9 @@ spec:
     spec:
       containers:
         - name: blinky
-          image: ghcr.io/example/blinky:1.4
+          image: wasm://embedded/echo
           ports:
-            - { name: status, containerPort: 8080 }
+            - { name: status, containerPort: 7000 }
           resources:
-            requests: { memory: 24Ki }
+            requests: { memory: 24Ki, esp32.io/gpio: "2" }
             limits: { memory: 24Ki, esp32.io/gpio: "2" }

@@ -2,7 +2,7 @@
 # and get the NoExecute taint 15 seconds later.
 #
 # Try:
-#   kubectl get nodes -L esp32.io/chip              The nodes change from Ready to NotReady.
+#   kubectl get nodes -L kube32.io/board            The nodes change from Ready to NotReady.
 #   kubectl get events --field-selector involvedObject.kind=Node
 #   kubectl describe node greenhouse-0              Shows conditions, taints and capacity.
 #
@@ -15,17 +15,16 @@ metadata:
   labels:
     kubernetes.io/hostname: greenhouse-0
     kubernetes.io/arch: riscv32
-    kubernetes.io/os: freertos
     kube32.io/board: esp32-c3
-    esp32.io/chip: esp32-c3
+    node-role.kubernetes.io/worker: ""
     site: greenhouse
 spec:
   unschedulable: true
 status:
   capacity:
-    { cpu: "1", memory: 320Ki, pods: "110", esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "6" }
+    { cpu: "1", memory: 320Ki, esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "5" }
   allocatable:
-    { cpu: "1", memory: 224Ki, pods: "110", esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "6" }
+    { cpu: "1", memory: 224Ki, esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "5" }
   conditions:
     - { type: Ready, status: "True", reason: KubeletReady, message: kubelet is posting ready status }
 ---
@@ -36,17 +35,16 @@ metadata:
   labels:
     kubernetes.io/hostname: greenhouse-1
     kubernetes.io/arch: riscv32
-    kubernetes.io/os: freertos
     kube32.io/board: esp32-c3
-    esp32.io/chip: esp32-c3
+    node-role.kubernetes.io/worker: ""
     site: greenhouse
 spec:
   unschedulable: true
 status:
   capacity:
-    { cpu: "1", memory: 320Ki, pods: "110", esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "6" }
+    { cpu: "1", memory: 320Ki, esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "5" }
   allocatable:
-    { cpu: "1", memory: 224Ki, pods: "110", esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "6" }
+    { cpu: "1", memory: 224Ki, esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "5" }
   conditions:
     - { type: Ready, status: "True", reason: KubeletReady, message: kubelet is posting ready status }
 ---
@@ -57,16 +55,15 @@ metadata:
   labels:
     kubernetes.io/hostname: greenhouse-2
     kubernetes.io/arch: riscv32
-    kubernetes.io/os: freertos
     kube32.io/board: esp32-c3
-    esp32.io/chip: esp32-c3
+    node-role.kubernetes.io/worker: ""
     site: greenhouse
 spec:
   unschedulable: true
 status:
   capacity:
-    { cpu: "1", memory: 320Ki, pods: "110", esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "6" }
+    { cpu: "1", memory: 320Ki, esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "5" }
   allocatable:
-    { cpu: "1", memory: 224Ki, pods: "110", esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "6" }
+    { cpu: "1", memory: 224Ki, esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "5" }
   conditions:
     - { type: Ready, status: "True", reason: KubeletReady, message: kubelet is posting ready status }

@@ -1,4 +1,4 @@
-# An unschedulable pod: it requests 4 MiB of PSRAM on esp32-node-01, which has none.
+# An unschedulable pod: it requests 4 MiB of PSRAM on esp32-node-01, which offers about 1.5 MiB.
 #
 # Try:
 #   kubectl get pod oversized-pod                   The pod is Pending.
@@ -8,7 +8,7 @@
 #                                                   Any nodes from fleet.yaml are counted too.
 #   kubectl describe pod oversized-pod              Repeated attempts increase the count of a single event.
 #
-# To make the pod fit, start the simulator with --board esp32-s3-psram8.
+# To make the pod fit, start the simulator with --board s31-coreboard.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -17,7 +17,7 @@ spec:
   nodeSelector: { kubernetes.io/hostname: esp32-node-01 }
   containers:
     - name: frame-buffer
-      image: ghcr.io/example/camera:3.1
+      image: wasm://embedded/echo
       resources:
-        requests: { memory: 64Ki }
+        requests: { memory: 64Ki, esp32.io/psram: 4Mi }
         limits: { memory: 64Ki, esp32.io/psram: 4Mi }

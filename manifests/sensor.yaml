@@ -1,10 +1,9 @@
-# A DaemonSet that reads a temperature sensor on the first I2C bus of every ESP32-S3.
+# A DaemonSet that reads the internal temperature sensor of every ESP32-S3.
 #
 # Try:
 #   kubectl get daemonset sensor                    Each matching node has one pod; those in fleet.yaml do not match.
 #   kubectl get pods -l app=sensor -o wide          Each pod selects its node by kubernetes.io/hostname.
-#   kubectl get node esp32-node-01 -o jsonpath='{.status.allocatable.esp32\.io/i2c}'
-#                                                   One of the two buses is still available.
+#   kubectl logs -l app=sensor                      In the simulator, the logs come from an annotation.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -19,12 +18,12 @@ spec:
       annotations:
         sim.kube32.io/log: "t=21.5 C\n"
     spec:
-      nodeSelector: { esp32.io/chip: esp32-s3 }
+      nodeSelector: { kubernetes.io/arch: xtensa }
       containers:
         - name: sensor
-          image: ghcr.io/example/bme280:2.0
+          image: wasm://embedded/driver-chip-temp
           ports:
-            - { name: status, containerPort: 9090 }
+            - { name: status, containerPort: 7000 }
           resources:
-            requests: { memory: 16Ki }
-            limits: { memory: 16Ki, esp32.io/i2c-bus-0: "1" }
+            requests: { memory: 3Ki, hardware.kube32.io/chip-temp: "1", hardware.kube32.io/ipc: "1" }
+            limits: { memory: 3Ki, hardware.kube32.io/chip-temp: "1", hardware.kube32.io/ipc: "1" }

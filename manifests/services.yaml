@@ -3,7 +3,7 @@
 # Try:
 #   kubectl get endpoints board-status              The port "status" is resolved separately for each pod.
 #   kubectl get endpointslices -l kubernetes.io/service-name=board-status
-#                                                   There is one slice for 8080 (blinky) and one for 9090 (sensor).
+#                                                   Each pod is reached at its board's address.
 #   kubectl delete pod -l app=blinky                The endpoints change as the pods are replaced.
 ---
 # Selects every pod that has a status page.
@@ -16,13 +16,12 @@ spec:
   ports:
     - { name: status, port: 80, targetPort: status }
 ---
-# Exposes only the blinky pods, on a node port.
+# Selects only the blinky pods.
 apiVersion: v1
 kind: Service
 metadata:
   name: blinky
 spec:
-  type: NodePort
   selector: { app: blinky }
   ports:
-    - { name: http, port: 80, targetPort: status, nodePort: 30080 }
+    - { name: http, port: 80, targetPort: status }

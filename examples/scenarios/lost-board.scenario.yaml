@@ -6,6 +6,7 @@ metadata:
 spec:
   cluster:
     nodes: 3
+    board: cardputer
   steps:
     - apply: ../../manifests/blinky.yaml
     - wait: {object: deployment/blinky, for: condition=Available}

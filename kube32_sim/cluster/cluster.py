@@ -110,6 +110,8 @@ class Cluster:
         """Create a cluster that is not yet running. `fields` override `options`; `fork_state` is set only for forks."""
         self.options = replace(options or ServeOptions(port=0), **fields)
         self.profile = resolve_profile(self.options)
+        if self.options.board_file is not None:
+            self.profile.load_node_types()  # Reject an invalid file before the store is opened.
         self._fork_state = fork_state
         self.port = 0
         self.candidate: LeaderCandidate | None = None
@@ -327,7 +329,9 @@ class Cluster:
             parts = options, scheduler, table, self.store, self.client, recorder, self.clock
             manager = ControllerManager(*parts, ca, key, self._metrics)
             is_fork = self._fork_state is not None
-            return manager, LocalKubelets(options, self.store, self.client, self.clock, self.ids, resume=is_fork)
+            return manager, LocalKubelets(
+                options, self.profile, self.store, self.client, self.clock, self.ids, resume=is_fork
+            )
 
         if options.leader_election_enabled:
             parts = self.store, self.client, self.clock, self.ids, self.recorder, self.port

@@ -25,11 +25,11 @@ from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.client.runtime.leader_election import BORROWER_SUFFIX, LeaderElectionConfig, LeaderElector
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.controller_manager import ControllerManager, create_recorder
-from kube32_sim.cluster.profile import resolve_profile
+from kube32_sim.cluster.profile import Profile
 from kube32_sim.kubelet.kubelet import HeartbeatConfig
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
-from kube32_sim.kubelet.resume import running_nodes
+from kube32_sim.kubelet.resume import local_nodes, running_nodes
 from kube32_sim.options import LeaderElectionOptions, ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -53,6 +53,7 @@ class LocalKubelets:
     def __init__(
         self,
         options: ServeOptions,
+        profile: Profile,
         store: Store,
         client: LocalClient,
         clock: Clock,
@@ -62,6 +63,7 @@ class LocalKubelets:
     ) -> None:
         """Set `resume` to take over all running nodes from their previous kubelets, as a fork does."""
         self._resuming = resume
+        self._profile = profile
         self._options, self._store, self._client, self._clock, self._ids = options, store, client, clock, ids
         self._kubelets: KubeletGroup | None = None
         self._pending: dict[str, None] = {}  # names of nodes that need a kubelet
@@ -95,16 +97,16 @@ class LocalKubelets:
             heartbeat_config = HeartbeatConfig(
                 options.node_lease_duration_seconds, options.node_status_update_frequency
             )
-            node_types = resolve_profile(options).load_node_types()
+            nodes, node_types = local_nodes(options, self._store), self._profile.load_node_types()
             self._kubelets = KubeletGroup(
                 lambda name: client.with_identity(KUBELET, node_user(name)),
                 self._clock,
                 self._ids,
-                options.boards,
+                nodes,
                 heartbeat_config,
                 node_types,
-                control_plane=next((name for name, kind in options.boards if node_types[kind].chip), ""),
                 wasm_only=options.strict,
+                control_plane=next((name for name, kind in nodes if node_types[kind].chip), ""),
             )
         return self._kubelets
 

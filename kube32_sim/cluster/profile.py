@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
+from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from kube32_sim.client.runtime.controller import Controller
@@ -141,5 +142,5 @@ def resolve_profile(options: ServeOptions) -> Profile:
     if options.board_file is not None:
         from kube32_sim.kubelet.node_types import load_node_types
 
-        base = replace(base, load_node_types=load_node_types(options.board_file).copy)
+        base = replace(base, load_node_types=cache(partial(load_node_types, options.board_file)))
     return replace(base, api=api, controllers=controllers, scheduler=options.scheduler_profile or base.scheduler)

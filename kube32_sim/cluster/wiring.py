@@ -33,6 +33,7 @@ from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.usage import simulate_usage
+from kube32_sim.kubelet.resume import local_nodes
 from kube32_sim.options import OptionError, ServeOptions
 
 if TYPE_CHECKING:
@@ -249,10 +250,10 @@ class _LazySnapshotResource:
 
             options, deps = self._dependencies.options, self._dependencies
             computed = COMPUTED_RESOURCES if resolve_profile(options).api.computed_endpoints else ()
-            local_nodes = [name for name, _ in options.boards]
+            names = [name for name, _ in local_nodes(options, deps.registry.store)]
             max_bytes = options.limits.max_object_bytes
             self._snapshots = SnapshotResource(
-                deps.registry, deps.hooks, deps.run_exclusive, computed, local_nodes, max_bytes
+                deps.registry, deps.hooks, deps.run_exclusive, computed, names, max_bytes
             )
         return await self._snapshots.post(request, obj)
 

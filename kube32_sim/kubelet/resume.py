@@ -1,4 +1,4 @@
-"""Find the nodes that need a simulated kubelet in a fork of a cluster."""
+"""Find the nodes that need a simulated kubelet after a restart or in a fork."""
 
 from __future__ import annotations
 
@@ -6,15 +6,34 @@ from collections.abc import Iterator
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
-from kube32_sim.apis.core.node_state import simulated_node_type
+from kube32_sim.apis.core.node_state import node_type_name, simulated_node_type
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.kubelet.imported_nodes import format_runs_as, parse_runs_as
 from kube32_sim.kubelet.node_object import LEASE_NAMESPACE
 from kube32_sim.kubelet.node_status import get_node_fault
 from kube32_sim.kubelet.node_types import NodeType, node_type_of
+from kube32_sim.options import BOARDS, NODE_PREFIX, ServeOptions
 from kube32_sim.storage.interface import Store
 
 NODES, PODS, LEASES = ("", "nodes"), ("", "pods"), ("coordination.k8s.io", "leases")
+
+
+def local_nodes(options: ServeOptions, store: Store) -> list[tuple[str, str]]:
+    """Return the name and type of each `--nodes` node.
+
+    Older stores have `esp32-0` instead of `esp32-node-01`. Such a node keeps its name, so that its pods keep running,
+    and also its type unless the options set one.
+    """
+    nodes = list(options.boards)
+    for index, (name, kind) in enumerate(nodes):
+        stored = store.get(NODES, f"esp32-{index}")
+        if stored is None or not name.startswith(NODE_PREFIX) or store.get(NODES, name) is not None:
+            continue
+        node = stored.object()
+        if simulated_node_type(node) and RUNS_AS not in (node["metadata"].get("annotations") or {}):
+            chosen = options.board or (index and options.worker_board) or node_type_name(node) not in BOARDS
+            nodes[index] = stored.name, kind if chosen else node_type_name(node)
+    return nodes
 
 
 def running_nodes(store: Store, now: float) -> Iterator[tuple[str, NodeType]]:

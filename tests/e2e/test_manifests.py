@@ -51,15 +51,15 @@ def test_all_examples_reach_expected_state(kubectl: Kubectl) -> None:
     expected = {
         "blinky": ["Running"] * 3,
         "sensor": ["Running"] * 2,
-        "calibration": ["Succeeded"] * 4,
+        "i2c": ["Succeeded"] * 2,
         "oversized": ["Pending"],
     }
     until(lambda: pod_phases(kubectl) == expected, "everything runs except the oversized pod")
     kubectl("wait", "--for=condition=Available", "deployment/blinky")
-    kubectl("wait", "--for=condition=Complete", "job/calibration")
+    kubectl("wait", "--for=condition=Complete", "job/i2c-scan")
     assert kubectl("logs", "-l", "app=sensor", "--tail=1") == "t=21.5 C\n" * 2
     slices = kubectl.json("get", "endpointslices", "-l", "kubernetes.io/service-name=board-status")["items"]
-    assert sorted(item["ports"][0]["port"] for item in slices) == [8080, 9090]
+    assert [(item["ports"][0]["port"], len(item["endpoints"])) for item in slices] == [(7000, 5)]
     nodes = {node["metadata"]["name"]: node["spec"] for node in kubectl.json("get", "nodes")["items"]}
     assert [name for name, spec in nodes.items() if spec.get("unschedulable")] == [
         "greenhouse-0",

@@ -74,7 +74,10 @@ def test_parse_controllers_follows_kube_controller_manager_syntax(selection: str
         ({"nodes": "linux=16385"}, 'invalid value "linux=16385" for --nodes: the linux count must be at most 16384'),
         ({"nodes": 16385, "board": "linux"}, 'invalid value "16385" for --nodes: must be between 0 and 16384'),
         ({"nodes": "esp32=1", "board": "esp32"}, "--board cannot be used when --nodes lists node types (esp32=1)"),
-        ({"board": "arduino"}, 'invalid value "arduino" for --board: must be one of esp32, '),
+        ({"board": "arduino"}, 'invalid value "arduino" for --board: must be one of generic, '),
+        ({"worker_board": "arduino"}, 'invalid value "arduino" for --worker-board: must be one of generic, '),
+        ({"nodes": "esp32=1", "worker_board": "esp32"}, "--worker-board cannot be used when --nodes lists node types"),
+        ({"board_file": Path("missing.toml")}, "--board-file missing.toml: No such file or directory"),
         ({"clock": "wall"}, 'invalid value "wall" for --clock: must be one of real, virtual'),
         (
             {"store": "sqlite::memory:"},
@@ -180,9 +183,11 @@ def test_valid_options_are_accepted(values: dict[str, Any]) -> None:
 @pytest.mark.parametrize(
     ("values", "boards"),
     [
-        ({"nodes": 2, "board": "esp32-c3"}, [("esp32-0", "esp32-c3"), ("esp32-1", "esp32-c3")]),
-        ({"nodes": "1", "board": "esp32"}, [("esp32-0", "esp32")]),
-        ({}, [("esp32-0", "esp32-s3"), ("esp32-1", "esp32-s3")]),
+        ({"nodes": 2, "board": "esp32-c3"}, [("esp32-node-01", "esp32-c3"), ("esp32-node-02", "esp32-c3")]),
+        ({"nodes": "1", "board": "esp32"}, [("esp32-node-01", "esp32")]),
+        ({}, [("esp32-node-01", "generic"), ("esp32-node-02", "cardputer")]),
+        ({"worker_board": "esp32"}, [("esp32-node-01", "generic"), ("esp32-node-02", "esp32")]),
+        ({"board": "esp32", "worker_board": "linux"}, [("esp32-node-01", "esp32"), ("linux-0", "linux")]),
         ({"nodes": "0"}, []),
         ({"nodes": 2, "board": "linux"}, [("linux-0", "linux"), ("linux-1", "linux")]),
         ({"nodes": "linux=1,esp32=1"}, [("linux-0", "linux"), ("esp32-0", "esp32")]),
@@ -202,7 +207,7 @@ def test_boards_are_named_in_order(values: dict[str, Any], boards: list[tuple[st
 
 
 def test_node_ips_and_pod_cidrs_are_unique_at_maximum_size() -> None:
-    share = MAX_BOARDS // (len(BOARDS) - 1)
+    share = MAX_BOARDS // len(BOARDS)
     mix = [f"{kind}={MAX_LINUX_NODES if kind == LINUX else share}" for kind in BOARDS]
     for options in (ServeOptions(nodes=MAX_BOARDS), ServeOptions(nodes=",".join(mix))):
         numbers = [node_cidr_index(name) for name, _ in options.boards]

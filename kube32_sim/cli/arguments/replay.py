@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 
+from kube32_sim.cli.arguments.boards import add_board_file_option
 from kube32_sim.cli.arguments.parser import Commands, add_command, add_output, duration
 
 
@@ -73,6 +74,8 @@ def _add_overrides(group: argparse._ArgumentGroup) -> None:
         help="Nodes to add to the initial state: a number, or counts by type such as esp32-s3=20,esp32-c3=5.",
     )
     group.add_argument("--board", metavar="NAME", help="Type of the added nodes, as for `serve`.")
+    group.add_argument("--worker-board", metavar="NAME", help="Type of all added nodes but the first.")
+    add_board_file_option(group)
     group.add_argument("--controllers", metavar="LIST", help="Controllers to run, as for `serve`.")
     group.add_argument("--scheduler-profile", metavar="NAME", help="Scheduler profile: kube32, kestrel or kubernetes.")
     group.add_argument(

@@ -25,6 +25,8 @@ from kube32_sim.options import CommandError, OptionError
 _OVERRIDE_OPTIONS = (
     "nodes",
     "board",
+    "worker_board",
+    "board_file",
     "controllers",
     "scheduler_profile",
     "eviction_timeout",

@@ -14,6 +14,7 @@ from kube32_sim.apis.sim.annotations import FAULT_SYNTAX, parse_fault
 from kube32_sim.client.documents import parse_documents
 from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.cluster.sync.wait import parse_condition
+from kube32_sim.kubelet.node_types import load_node_types
 from kube32_sim.options import CommandError, OptionError, ServeOptions
 from kube32_sim.testing.scenarios import steps
 from kube32_sim.testing.scenarios.steps import Action, Check, Scenario, Step
@@ -84,10 +85,12 @@ def parse_scenario(value: Any, path: Path) -> Scenario:
         raise ScenarioValidationError("spec.steps: must be a non-empty list of steps")
     parser = _StepParser(path.parent)
     parsed = [parser.step(item, f"spec.steps[{index}]") for index, item in enumerate(raw_steps)]
-    return Scenario(name, path, _parse_options(spec.get_object("cluster")), tuple(parsed), spec.text("description"))
+    return Scenario(
+        name, path, _parse_options(spec.get_object("cluster"), path.parent), tuple(parsed), spec.text("description")
+    )
 
 
-def _parse_options(cluster: Mapping[str, Any]) -> dict[str, Any]:
+def _parse_options(cluster: Mapping[str, Any], directory: Path) -> dict[str, Any]:
     option_names = {
         _to_camel_case(name): name for name in ServeOptions.__dataclass_fields__ if name not in RESERVED_OPTIONS
     }
@@ -99,7 +102,10 @@ def _parse_options(cluster: Mapping[str, Any]) -> dict[str, Any]:
             )
         kind = str(ServeOptions.__dataclass_fields__[option_names[field]].type)
         options[option_names[field]] = _parse_option(value, kind, f"spec.cluster.{field}")
+    if "board_file" in options:
+        options["board_file"] = directory / options["board_file"].expanduser()
     try:
+        load_node_types(options.get("board_file"))
         ServeOptions(**{"port": 0, "clock": "virtual", **options})
     except OptionError as error:
         raise ScenarioValidationError(f"spec.cluster: {error}") from None

@@ -10,7 +10,7 @@ import pytest
 from kube32_sim.apis.sim.annotations import FAULT_KINDS, KNOWN_ANNOTATIONS
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
 from kube32_sim.kubelet.node_object import format_amounts, node_labels
-from kube32_sim.kubelet.node_types import HARDWARE_PREFIX, KIB, load_board_types, load_machine_types
+from kube32_sim.kubelet.node_types import KIB, SD, load_board_types, load_machine_types
 from tests.conformance.compatibility import render_compatibility
 from tests.e2e.docs.generators import render_api_types, render_commands
 from tests.support.documents import Page
@@ -49,11 +49,16 @@ def test_board_tables_are_up_to_date() -> None:
         assert board.chip is not None
         assert board.memory % KIB == 0
         capacity, allocatable = format_amounts(board.capacity()), format_amounts(board.allocatable())
-        amounts = [capacity["cpu"], capacity["memory"], allocatable["memory"], capacity["ephemeral-storage"]]
+        amounts = [capacity["cpu"], capacity["memory"], allocatable["memory"], capacity.get(SD, "0")]
         resources.append([f"`{name}`", *amounts, *(capacity.get(f"esp32.io/{key}", "0") for key in peripherals)])
-        hardware.append([f"`{name}`", format_ranges(board.chip.pins), ", ".join(board.chip.hardware)])
-    NODES_PAGE.check_table(["Board", "CPU", "Memory", "Allocatable", "Flash", *map(str.upper, peripherals)], resources)
-    NODES_PAGE.check_table(["Board", "Pins", "Capabilities"], hardware)
+        chip = board.chip
+        defaults = {f"I2C {bus}": pins for bus, pins in chip.i2c.items()}
+        defaults |= {f"UART {bus}": pins for bus, pins in chip.uart.items()}
+        defaults["RMT TX"] = () if chip.rmt_tx_pin is None else (chip.rmt_tx_pin,)
+        text = "; ".join(f"{bus}: {', '.join(map(str, pins))}" for bus, pins in defaults.items() if pins)
+        hardware.append([f"`{name}`", format_ranges(chip.pins), text])
+    NODES_PAGE.check_table(["Board", "CPU", "Memory", "Allocatable", "SD", *map(str.upper, peripherals)], resources)
+    NODES_PAGE.check_table(["Board", "Pins", "Default pins"], hardware)
 
 
 def test_linux_node_table_is_up_to_date() -> None:
@@ -64,7 +69,7 @@ def test_linux_node_table_is_up_to_date() -> None:
 
 
 def test_label_table_is_up_to_date() -> None:
-    common = (HARDWARE_PREFIX, "kubernetes.io/hostname")
+    common = ("kube32.io/", "node-role.kubernetes.io/", "kubernetes.io/hostname")
     rows = []
     for name, node_type in {**load_board_types(), **load_machine_types()}.items():
         labels = [

@@ -16,7 +16,7 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.cli.main import run
-from kube32_sim.client import DEPLOYMENTS, PODS, Resource
+from kube32_sim.client import DEPLOYMENTS, NODES, PODS, Resource
 from tests.support.snapshots import load_files
 
 FIXTURES = Path(__file__).parent
@@ -56,6 +56,19 @@ async def test_restored_workloads_keep_their_pods_and_scale(restored: Cluster) -
     pods = await running_pods(restored)
     assert len(pods) == 5
     assert pods.items() > PLACEMENTS.items()
+
+
+async def test_restored_nodes_keep_their_names_and_types_and_report_like_kube32(restored: Cluster) -> None:
+    await restored.advance("60s")
+    nodes = (await restored.client.list(NODES)).items
+    assert [node["metadata"]["name"] for node in nodes] == ["esp32-0", "esp32-1"]
+    for node in nodes:
+        status = node["status"]
+        assert node["metadata"]["labels"]["kube32.io/board"] == "esp32-s3"
+        conditions = {item["type"]: item["status"] for item in status["conditions"]}
+        assert conditions == {"Ready": "True", "MemoryPressure": "False", "FirmwareUpdate": "False"}
+        assert [name for name in sorted(status["capacity"]) if not name.startswith("esp")] == ["cpu", "memory"]
+        assert len(status["addresses"]) == 1
 
 
 async def test_restored_objects_keep_their_content_and_schema(restored: Cluster) -> None:

@@ -10,12 +10,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.imported_nodes import format_runs_as
-from kube32_sim.kubelet.node_object import build_node, stale_resources_patch
+from kube32_sim.kubelet.node_object import build_node, full_status_patch
 from kube32_sim.kubelet.node_types import builtin_node_types
 from tests.support.objects import pod
 from tests.support.restart import RestartableCluster
 
-PAIRS = [("esp32-s3-psram8", "esp32-c3"), ("esp32-c3", "esp32-s3"), ("esp32-s3", "esp32")]
+PAIRS = [("esp32-s3-psram8", "esp32-c3"), ("esp32-c3", "generic"), ("cardputer", "esp32")]
 CUSTOM_RESOURCES = {"example.com/laser": "1"}
 NAME = "esp32-node-01"
 
@@ -31,14 +31,12 @@ async def test_node_reports_new_type_and_keeps_custom_fields(tmp_path: Path, bef
     async with Cluster(nodes=1, board=after, clock="virtual") as fresh:
         expected = await node_report(fresh)
     async with RestartableCluster(tmp_path, nodes=1, board=before) as server:
-        labels = {"team": "blue", "hardware.kube32.io/laser": "true", "hardware.kube32.io/ble": "broken"}
+        labels = {"team": "blue", "hardware.kube32.io/laser": "true"}
         client = server.cluster.client
         await client.patch(NODES, "", NAME, {"metadata": {"labels": labels}})
         status = {"status": {"capacity": CUSTOM_RESOURCES, "allocatable": CUSTOM_RESOURCES}}
         await client.patch(NODES, "", NAME, status, subresource="status", kind="strategic")
-        await client.patch(NODES, "", NAME, {"metadata": {"labels": {"hardware.kube32.io/ble": "true"}}})
         cluster = await server.restart(board=after)
-        labels.pop("hardware.kube32.io/ble")
         actual = await node_report(cluster)
         assert actual["labels"] == expected["labels"] | labels
         for field in ("capacity", "allocatable"):
@@ -51,11 +49,11 @@ async def test_node_reports_new_type_and_keeps_custom_fields(tmp_path: Path, bef
         assert await node_report(restarted) == actual
 
 
-async def test_removed_capability_affects_only_new_pods(tmp_path: Path) -> None:
+async def test_changed_label_affects_only_new_pods(tmp_path: Path) -> None:
     limits = {"limits": {"hardware.kube32.io/camera": "1"}}
     spec: JsonObject = {
         "containers": [{"name": "c", "image": "i", "resources": limits}],
-        "nodeSelector": {"hardware.kube32.io/camera": "true"},
+        "nodeSelector": {"kubernetes.io/arch": "xtensa"},
     }
     async with RestartableCluster(tmp_path, nodes=1, board="esp32-s3") as server:
         await server.cluster.client.create(PODS, "default", pod("looks", spec=spec))
@@ -67,8 +65,8 @@ async def test_removed_capability_affects_only_new_pods(tmp_path: Path) -> None:
         assert phases == {"looks": "Running", "cannot": "Pending"}
 
 
-def test_stale_resources_patch_removes_board_resources() -> None:
+def test_status_patch_removes_board_resources() -> None:
     board, linux = builtin_node_types()["esp32-s3-psram8"], builtin_node_types()["linux"]
     node = build_node("n", board, board.allocatable(), 0)
-    removed = stale_resources_patch(node, linux)["capacity"]
-    assert removed == dict.fromkeys(board.capacity().keys() - linux.capacity().keys())
+    patch = full_status_patch(node, linux, linux.allocatable(), 0)["capacity"]
+    assert {name for name in patch if patch[name] is None} == node["status"]["capacity"].keys() - {"cpu", "memory"}

@@ -1,0 +1,123 @@
+"""The default nodes match kube32's reference boards, so manifests that select them run."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.client import ApiError
+from kube32_sim.cluster.sync import BlockingCluster
+from tests.support.objects import pod, with_kind
+from tests.support.servers import CLONE
+
+MANIFESTS = Path(__file__).with_name("manifests")
+CONTROL_PLANE, WORKER = "esp32-node-01", "esp32-node-02"
+
+
+@pytest.fixture
+def cluster() -> Iterator[BlockingCluster]:
+    with Cluster(clock="virtual") as started:
+        yield started
+
+
+def peripherals(**amounts: object) -> dict[str, str]:
+    amounts |= {"rmt-tx": 4, "rmt-rx": 4}
+    return {f"{domain}/{name}": str(amount) for name, amount in amounts.items() for domain in ("esp32.io", "esp.io")}
+
+
+def conditions(cluster: BlockingCluster, name: str) -> dict[str, str]:
+    return {item["type"]: item["status"] for item in cluster.get("node", name)["status"]["conditions"]}
+
+
+@pytest.mark.parametrize(
+    ("name", "board", "role"), [(CONTROL_PLANE, "generic", "control-plane"), (WORKER, "cardputer", "worker")]
+)
+def test_node_has_kube32_metadata_and_status(cluster: BlockingCluster, name: str, board: str, role: str) -> None:
+    cluster.advance("1m")
+    node = cluster.get("node", name)
+    assert node["metadata"]["labels"] == {
+        "kubernetes.io/hostname": name,
+        "kubernetes.io/arch": "xtensa",
+        "kube32.io/board": board,
+        "kube32.io/simulator": "true",
+        f"node-role.kubernetes.io/{role}": "",
+    }
+    firmware = {f"kube32.io/firmware-{key}" for key in ("version", "sha256", "slot", "state")}
+    assert node["metadata"]["annotations"].keys() == firmware
+    assert "taints" not in node["spec"]
+    status = node["status"]
+    assert [address["type"] for address in status["addresses"]] == ["InternalIP"]
+    assert status["daemonEndpoints"] == {"kubeletEndpoint": {"Port": 7000}}
+    assert conditions(cluster, name) == {"Ready": "True", "MemoryPressure": "False", "FirmwareUpdate": "False"}
+    info = {key: value for key, value in status["nodeInfo"].items() if value}
+    assert info.keys() == {"kubeletVersion", "osImage", "kernelVersion", "containerRuntimeVersion"}
+    assert info["kubeletVersion"] == "v1.33.0-kube32"
+    assert info["containerRuntimeVersion"].startswith("wasm3://")
+
+
+def test_reference_boards_report_kube32_resources(cluster: BlockingCluster) -> None:
+    generic, cardputer = (node["status"] for node in cluster.list("nodes"))
+    for field, pool, heap in (("capacity", "1716Ki", "131Ki"), ("allocatable", "1540Ki", "107Ki")):
+        assert generic[field] == {"cpu": "2", "memory": pool, **peripherals(gpio=33, adc=10, i2c=2, uart=2, psram=pool)}
+        others = peripherals(gpio=11, adc=3, i2c=1, uart=1)
+        assert cardputer[field] == {"cpu": "2", "memory": heap, "hardware.kube32.io/sd": "8Gi", **others}
+
+
+def test_only_the_control_plane_reserves_memory_also_in_a_fork() -> None:
+    with Cluster(board="generic", clock="virtual") as cluster, cluster.fork() as fork:
+        for target in (cluster, fork):
+            target.advance("1m")
+            assert [node["status"]["allocatable"]["memory"] for node in target.list("nodes")] == ["1540Ki", "1716Ki"]
+
+
+@pytest.mark.parametrize(("memory", "pressure"), [("83Ki", "False"), ("84Ki", "True")])
+def test_memory_pressure_and_aliases_follow_usage(cluster: BlockingCluster, memory: str, pressure: str) -> None:
+    manifest = with_kind("Pod", pod("p", requests={"memory": memory, "esp32.io/gpio": "2"}))
+    manifest["spec"]["nodeName"] = WORKER
+    cluster.apply(manifest)
+    cluster.advance("30s")
+    assert conditions(cluster, WORKER)["MemoryPressure"] == pressure
+    assert cluster.get("node", WORKER)["status"]["allocatable"]["esp.io/gpio"] == "9"
+    cluster.delete("pod", "p")
+    cluster.advance("1m")
+    assert conditions(cluster, WORKER)["MemoryPressure"] == "False"
+
+
+@pytest.mark.parametrize(
+    ("file", "expected"),
+    [
+        ("01-node-labels.yaml", {"gatehouse": CONTROL_PLANE, "pager": WORKER}),
+        ("02-default-node-name.yaml", {"anchored": CONTROL_PLANE}),
+        ("10-not-supported.yaml", {"web-server": CONTROL_PLANE}),
+    ],
+)
+def test_manifest_runs_on_the_expected_nodes(cluster: BlockingCluster, file: str, expected: dict[str, str]) -> None:
+    cluster.apply(MANIFESTS / file)
+    cluster.advance("10s")
+    running = cluster.list("pods", fields="status.phase=Running")
+    assert {item["metadata"]["name"]: item["spec"]["nodeName"] for item in running} == expected
+
+
+def test_strict_mode_rejects_container_images_and_stateful_sets() -> None:
+    with Cluster(clock="virtual", strict=True) as cluster:
+        with pytest.raises(ApiError, match="StatefulSet"):
+            cluster.apply(MANIFESTS / "10-not-supported.yaml")
+        cluster.advance("10s")
+        status = cluster.get("pod", "web-server")["status"]
+        assert (status["phase"], status["reason"]) == ("Failed", "ErrImagePull")
+
+
+@pytest.mark.parametrize("strict", [False, True])
+def test_example_manifests_run_on_the_default_boards(strict: bool) -> None:
+    with Cluster(clock="virtual", strict=strict) as cluster:
+        for path in sorted((CLONE / "manifests").glob("*.yaml")):
+            cluster.apply(path)
+        cluster.advance("1m")
+        phases = [(item["spec"]["containers"][0]["name"], item["status"]["phase"]) for item in cluster.list("pods")]
+    assert phases == [
+        *[("blinky", "Running")] * 3,
+        *[("scan", "Succeeded")] * 2,
+        ("frame-buffer", "Pending"),
+        *[("sensor", "Running")] * 2,
+    ]
