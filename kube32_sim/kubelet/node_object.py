@@ -116,7 +116,7 @@ def build_node_status(
         "capacity": _format_resources(node_type, node_type.capacity()),
         "addresses": [{"type": "InternalIP", "address": addresses.node_ip(addresses.node_cidr_index(name))}],
         "daemonEndpoints": {"kubeletEndpoint": {"Port": 7000 if node_type.chip else 10250}},
-        "nodeInfo": dict(_BOARD_INFO) if node_type.chip else _preserve_boot_id(_linux_info(name, node_type), node),
+        "nodeInfo": _preserve_boot_id(_BOARD_INFO if node_type.chip else _linux_info(name, node_type), node),
         **heartbeat_patch(node_type, free, node, now),
     }
     if node_type.chip is None:
@@ -217,7 +217,7 @@ def _linux_info(name: str, node_type: NodeType) -> JsonObject:
 def _preserve_boot_id(info: JsonObject, node: JsonObject | None) -> JsonObject:
     """Keep the Node's boot ID if the machine is the same, since a kubelet restart is not a reboot."""
     reported = ((node or {}).get("status") or {}).get("nodeInfo") or {}
-    same = reported.get("bootID") and reported.get("machineID") == info["machineID"]
+    same = reported.get("bootID") and reported.get("machineID", "") == info.get("machineID", "")
     return info | ({"bootID": reported["bootID"]} if same else {})
 
 

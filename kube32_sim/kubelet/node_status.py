@@ -133,7 +133,7 @@ class NodeStatusManager:
 
     def _full_status(self, free: Amounts, node: JsonObject, now: float) -> JsonObject:
         """Build a complete status patch. An imported Node keeps its capacity, addresses and system info."""
-        boot = {"bootID": self._boot_id} if self._boot_id and not self.node_type.reports_free else {}
+        boot = {"bootID": self._boot_id} if self._boot_id else {}
         if self.node_type.fully_specified:
             status = full_status_patch(node, self.node_type, free, now)
             status["nodeInfo"] |= boot

@@ -61,8 +61,8 @@ def test_parse_controllers_follows_kube_controller_manager_syntax(selection: str
             {"nodes": "esp32-s3=2,3"},
             'invalid value "esp32-s3=2,3" for --nodes: must be a number or a list such as esp32-s3=20,esp32-c3=5',
         ),
-        ({"nodes": "arduino=2"}, 'invalid value "arduino=2" for --nodes: node type "arduino" must be one of esp32, '),
-        ({"nodes": "=2"}, 'invalid value "=2" for --nodes: node type "" must be one of esp32, '),
+        ({"nodes": "arduino=2"}, 'invalid value "arduino=2" for --nodes: node type "arduino" must be one of generic, '),
+        ({"nodes": "=2"}, 'invalid value "=2" for --nodes: node type "" must be one of generic, '),
         ({"nodes": "esp32=2,esp32=3"}, 'invalid value "esp32=2,esp32=3" for --nodes: esp32 must be listed only once'),
         (
             {"nodes": "esp32=2,esp32-c3=x"},
@@ -70,7 +70,10 @@ def test_parse_controllers_follows_kube_controller_manager_syntax(selection: str
         ),
         ({"nodes": "esp32=-2"}, 'invalid value "esp32=-2" for --nodes: the esp32 count must be a non-negative integer'),
         ({"nodes": "esp32="}, 'invalid value "esp32=" for --nodes: the esp32 count must be a non-negative integer'),
-        ({"nodes": "esp32=6554"}, 'invalid value "esp32=6554" for --nodes: the esp32 count must be at most 6553'),
+        (
+            {"nodes": "esp32=3277,generic=1"},
+            'invalid value "esp32=3277,generic=1" for --nodes: the esp32 count must be at most 3276',
+        ),
         ({"nodes": "linux=16385"}, 'invalid value "linux=16385" for --nodes: the linux count must be at most 16384'),
         ({"nodes": 16385, "board": "linux"}, 'invalid value "16385" for --nodes: must be between 0 and 16384'),
         ({"nodes": "esp32=1", "board": "esp32"}, "--board cannot be used when --nodes lists node types (esp32=1)"),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 
+from kube32_sim.cli.arguments.boards import add_board_file_option
 from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_server
 
 
@@ -51,6 +52,7 @@ def add(commands: Commands) -> None:
     source.add_argument(
         "--nodes", default="", metavar="FILE", help="Read the nodes and existing pods from a file instead of a server."
     )
+    add_board_file_option(parser)
     _add_scheduling_options(parser)
 
 

@@ -57,6 +57,7 @@ def _check_operations_options(parsed: argparse.Namespace) -> None:
         ("--kubeconfig", parsed.kubeconfig, empty),
         ("--context", parsed.context, empty),
         ("--nodes", parsed.nodes, empty),
+        ("--board-file", parsed.board_file, empty),
         ("--limit", parsed.limit, "there are no per-node results"),
         ("--verify", parsed.verify, "only manifest previews can be verified"),
         ("--profile kube32", parsed.profile == "kube32", "operations always use the kestrel profile"),
@@ -163,6 +164,15 @@ def run_preview(parsed: argparse.Namespace) -> int:
 
 def read_state(parsed: argparse.Namespace) -> tuple[ClusterState, str]:
     """Return the cluster state and the default namespace for manifests."""
+    state, namespace = _read_objects(parsed)
+    if parsed.board_file is None:
+        return state, namespace
+    from kube32_sim.features.preview.node_changes import add_board_types
+
+    return add_board_types(state, parsed.board_file), namespace
+
+
+def _read_objects(parsed: argparse.Namespace) -> tuple[ClusterState, str]:
     if parsed.nodes and parsed.context:
         raise OptionError("--context cannot be used with --nodes, which reads the cluster from a file")
     if parsed.nodes:

@@ -5,10 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import islice
+from pathlib import Path
 
 from kube32_controllers.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import node_type_name
+from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.features.preview.boards import KubeletAdmission
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.features.preview.pod_changes import Change, Edit, propose_pod_changes
@@ -139,13 +142,31 @@ def _build_deletion(victim: JsonObject) -> Change:
     return Change("delete", f"pod/{name}", "", victim["metadata"]["name"], None, text, edit)
 
 
+def add_board_types(state: ClusterState, board_file: Path) -> ClusterState:
+    """Add a file's board types to the state, and apply them to the nodes that are labeled with their names."""
+    from kube32_sim.kubelet.node_types import load_node_types
+
+    defined = {name: board for name, board in load_node_types(board_file).items() if board.definition}
+
+    def annotate(node: JsonObject) -> JsonObject:
+        board = defined.get(node_type_name(node))
+        if board is None:
+            return node
+        annotations = {**(node["metadata"].get("annotations") or {}), BOARD_DEFINITION: board.definition}
+        return {**node, "metadata": {**node["metadata"], "annotations": annotations}}
+
+    return replace(state, nodes=[*map(annotate, state.nodes)], board_types=[*defined.values()])
+
+
 def propose_node_additions(state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """Yield additions of a node that the pod fits on, smallest first. kube32 considers only boards."""
     from kube32_sim.kubelet.node_object import build_node
-    from kube32_sim.kubelet.node_types import load_board_types, load_machine_types
+    from kube32_sim.kubelet.node_types import load_board_types, load_machine_types, node_type_of
 
     models_boards = PROFILES[simulation.framework.plugins.name].models_boards
     node_types = {**load_board_types(), **({} if models_boards else load_machine_types())}
+    known = (*map(node_type_of, state.nodes), *state.board_types)
+    node_types |= {board.name: replace(board, control_plane=False) for board in known if board and board.definition}
     for node_type in sorted(node_types.values(), key=lambda item: _size_key(item.allocatable())):
         name = _unique_name(f"{node_type.name}-new", simulation.table.nodes)
         node = build_node(name, node_type, node_type.allocatable(), 0.0)

@@ -5,9 +5,13 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from heapq import nsmallest
+from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.options import CommandError
+
+if TYPE_CHECKING:
+    from kube32_sim.kubelet.node_types import NodeType
 
 MAX_NAMES = 5  # names listed in a message before "and N more"
 
@@ -47,6 +51,7 @@ class ClusterState:
     Attributes:
         replaced: Pods that were removed from `pods` because candidate pods replace them.
         namespaces: The names of all namespaces, or None if unknown.
+        board_types: The user-defined types from `--board-file`.
     """
 
     nodes: Sequence[JsonObject]
@@ -56,6 +61,7 @@ class ClusterState:
     warnings: Sequence[str] = ()
     replaced: Sequence[JsonObject] = ()
     namespaces: Sequence[str] | None = None
+    board_types: Sequence[NodeType] = ()
 
 
 @dataclass(frozen=True, slots=True)

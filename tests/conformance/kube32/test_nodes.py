@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.client import ApiError
+from kube32_sim.client import NODES, ApiError
 from kube32_sim.cluster.sync import BlockingCluster
 from tests.support.objects import pod, with_kind
 from tests.support.servers import CLONE
@@ -27,7 +27,7 @@ def peripherals(**amounts: object) -> dict[str, str]:
 
 
 def conditions(cluster: BlockingCluster, name: str) -> dict[str, str]:
-    return {item["type"]: item["status"] for item in cluster.get("node", name)["status"]["conditions"]}
+    return {item["type"]: item["status"] for item in cluster.get(f"node/{name}")["status"]["conditions"]}
 
 
 @pytest.mark.parametrize(
@@ -35,7 +35,7 @@ def conditions(cluster: BlockingCluster, name: str) -> dict[str, str]:
 )
 def test_node_has_kube32_metadata_and_status(cluster: BlockingCluster, name: str, board: str, role: str) -> None:
     cluster.advance("1m")
-    node = cluster.get("node", name)
+    node = cluster.get(f"node/{name}")
     assert node["metadata"]["labels"] == {
         "kubernetes.io/hostname": name,
         "kubernetes.io/arch": "xtensa",
@@ -64,11 +64,12 @@ def test_reference_boards_report_kube32_resources(cluster: BlockingCluster) -> N
         assert cardputer[field] == {"cpu": "2", "memory": heap, "hardware.kube32.io/sd": "8Gi", **others}
 
 
-def test_only_the_control_plane_reserves_memory_also_in_a_fork() -> None:
-    with Cluster(board="generic", clock="virtual") as cluster, cluster.fork() as fork:
+async def test_only_the_control_plane_reserves_memory_also_in_a_fork() -> None:
+    async with Cluster(board="generic", clock="virtual") as cluster, cluster.fork() as fork:
         for target in (cluster, fork):
-            target.advance("1m")
-            assert [node["status"]["allocatable"]["memory"] for node in target.list("nodes")] == ["1540Ki", "1716Ki"]
+            await target.advance("1m")
+            nodes = (await target.client.list(NODES)).items
+            assert [node["status"]["allocatable"]["memory"] for node in nodes] == ["1540Ki", "1716Ki"]
 
 
 @pytest.mark.parametrize(("memory", "pressure"), [("83Ki", "False"), ("84Ki", "True")])
@@ -78,8 +79,8 @@ def test_memory_pressure_and_aliases_follow_usage(cluster: BlockingCluster, memo
     cluster.apply(manifest)
     cluster.advance("30s")
     assert conditions(cluster, WORKER)["MemoryPressure"] == pressure
-    assert cluster.get("node", WORKER)["status"]["allocatable"]["esp.io/gpio"] == "9"
-    cluster.delete("pod", "p")
+    assert cluster.get(f"node/{WORKER}")["status"]["allocatable"]["esp.io/gpio"] == "9"
+    cluster.delete("pod/p")
     cluster.advance("1m")
     assert conditions(cluster, WORKER)["MemoryPressure"] == "False"
 
@@ -104,7 +105,7 @@ def test_strict_mode_rejects_container_images_and_stateful_sets() -> None:
         with pytest.raises(ApiError, match="StatefulSet"):
             cluster.apply(MANIFESTS / "10-not-supported.yaml")
         cluster.advance("10s")
-        status = cluster.get("pod", "web-server")["status"]
+        status = cluster.get("pod/web-server")["status"]
         assert (status["phase"], status["reason"]) == ("Failed", "ErrImagePull")
 
 

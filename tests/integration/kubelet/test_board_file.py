@@ -8,7 +8,7 @@ import yaml
 from kube32_sim import Cluster
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.cli.main import run
-from kube32_sim.client import NODES
+from kube32_sim.client import NODES, PODS
 from kube32_sim.kubelet.imported_nodes import format_runs_as, parse_runs_as
 from kube32_sim.kubelet.node_types import load_node_types, node_type_of
 from kube32_sim.options import OptionError
@@ -57,17 +57,18 @@ def test_invalid_file_is_rejected_before_startup(tmp_path: Path, text: str, mess
     assert str(raised.value).startswith(f"--board-file {path}: {message}")
 
 
-def test_fork_enforces_the_definition_after_the_file_is_deleted(tmp_path: Path) -> None:
+async def test_fork_enforces_the_definition_after_the_file_is_deleted(tmp_path: Path) -> None:
     path = tmp_path / "boards.toml"
     path.write_text(EXAMPLE.read_text())
-    with Cluster(nodes=f"{NAME}=1", board_file=path, clock="virtual") as cluster:
+    async with Cluster(nodes=f"{NAME}=1", board_file=path, clock="virtual") as cluster:
         path.unlink()
-        with cluster.fork() as fork:
+        async with cluster.fork() as fork:
             for pin in (7, 8):
-                fork.apply(with_kind("Pod", pod(f"pin-{pin}", requests={"memory": "8Ki", f"esp32.io/gpio-{pin}": "1"})))
-            fork.advance("1m")
-            assert [item["status"]["phase"] for item in fork.list("pods")] == ["Running", "Failed"]
-            assert fork.get("node", f"{NAME}-0")["status"]["allocatable"]["memory"] == "168Ki"
+                requests = {"memory": "8Ki", f"esp32.io/gpio-{pin}": "1"}
+                await fork.client.create(PODS, "default", pod(f"pin-{pin}", requests=requests))
+            await fork.advance("1m")
+            assert [item["status"]["phase"] for item in (await fork.client.list(PODS)).items] == ["Running", "Failed"]
+            assert (await fork.client.get(NODES, "", f"{NAME}-0"))["status"]["allocatable"]["memory"] == "168Ki"
 
 
 async def test_node_stores_its_definition_until_its_type_changes(tmp_path: Path) -> None:
@@ -85,7 +86,7 @@ async def test_node_stores_its_definition_until_its_type_changes(tmp_path: Path)
 @pytest.mark.parametrize("definition", ["{", "[]", '{"memory": null}'])
 def test_invalid_stored_definition_gives_no_type(definition: str) -> None:
     metadata = {"labels": {"kube32.io/board": NAME}, "annotations": {BOARD_DEFINITION: definition}}
-    assert node_type_of(node("n", metadata=metadata)) is None
+    assert node_type_of(node("a", metadata=metadata)) is None
 
 
 @pytest.mark.parametrize(
@@ -98,7 +99,7 @@ def test_preview_uses_the_file(
     manifest = with_kind("Pod", pod("p", requests={f"esp32.io/gpio-{pin}": "1"}))
     manifest["spec"]["nodeSelector"] = {"kube32.io/board": NAME}
     nodes, pods = tmp_path / "nodes.yaml", tmp_path / "pods.yaml"
-    nodes.write_text(yaml.dump(with_kind("Node", node("n", metadata={"labels": {"kube32.io/board": board}}))))
+    nodes.write_text(yaml.dump(with_kind("Node", node("a", metadata={"labels": {"kube32.io/board": board}}))))
     pods.write_text(yaml.dump(manifest))
     for extra in ([], ["--board-file", str(EXAMPLE)]):
         run(["preview", "--nodes", str(nodes), "-f", str(pods), *options, *extra])
