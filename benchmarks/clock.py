@@ -19,7 +19,7 @@ EVICTION_SECONDS = 331  # from the last lease renewal to eviction, plus one
 
 def deployment(replicas: int) -> dict[str, object]:
     labels = {"app": "web"}
-    container = {"name": "web", "image": "web:1"}
+    container = {"name": "web", "image": "web:1", "resources": {"requests": {"memory": "16Ki"}}}
     spec = {
         "replicas": replicas,
         "selector": {"matchLabels": labels},

@@ -32,8 +32,8 @@ from kube32_sim.features.faults import resource
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.why.journal import Journal
-from kube32_sim.kubelet.usage import simulate_usage
 from kube32_sim.kubelet.resume import local_nodes
+from kube32_sim.kubelet.usage import simulate_usage
 from kube32_sim.options import OptionError, ServeOptions
 
 if TYPE_CHECKING:

@@ -24,7 +24,7 @@ PODS = "/api/v1/namespaces/default/pods"
 
 @pytest.fixture(scope="module")
 def virtual_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    with running_server(tmp_path_factory.mktemp("top"), "--nodes", "2", "--clock", "virtual") as server:
+    with running_server(tmp_path_factory.mktemp("top"), "--board", "esp32-s3", "--clock", "virtual") as server:
         yield server
 
 

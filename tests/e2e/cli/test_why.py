@@ -20,7 +20,7 @@ PODS = "/api/v1/namespaces/default/pods"
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     """Start a server with two nodes, a virtual clock and a pod named `one`."""
-    with running_server(tmp_path_factory.mktemp("why"), "--clock", "virtual", "--nodes", "2") as server:
+    with running_server(tmp_path_factory.mktemp("why"), "--clock", "virtual", "--board", "esp32-s3") as server:
         spec = {"containers": [{"name": "c", "image": "i"}]}
         http = server.http()
         http.post(PODS, {"metadata": {"name": "one"}, "spec": spec})

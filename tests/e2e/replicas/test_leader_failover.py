@@ -51,7 +51,7 @@ def images(client: Http, app: str = "web") -> list[str]:
 
 @pytest.mark.slow
 def test_rollout_and_job_complete_exactly_once_after_leader_is_killed(tmp_path: Path, etcd: Etcd) -> None:
-    with running_replicas(tmp_path, f"{etcd.url}/killed", 3, *STABLE, "--nodes", "4") as replicas:
+    with running_replicas(tmp_path, f"{etcd.url}/killed", 3, *STABLE, "--nodes", "4", "--board", "generic") as replicas:
         first = replicas.leader()
         client, other = (replica.http() for replica in replicas.others(first))
         recorder = PodWatchRecorder(replicas.others(first)[0].url, "default")

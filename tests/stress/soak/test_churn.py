@@ -39,7 +39,9 @@ def refreeze_gc() -> Iterator[None]:
 
 
 def cluster(store: str, folder: Path) -> Cluster:
-    return Cluster(nodes=4, clock="virtual", store=store if store == "memory" else f"{store}:{folder / 'state'}")
+    return Cluster(
+        nodes=4, board="esp32-s3", clock="virtual", store=store if store == "memory" else f"{store}:{folder / 'state'}"
+    )
 
 
 async def churn(cluster: Cluster, numbers: range, pause: str) -> None:

@@ -56,7 +56,7 @@ def change_types(first: ClusterSnapshot, second: ClusterSnapshot) -> dict[str, s
 
 
 async def test_idle_fork_stays_equal_to_parent() -> None:
-    async with Cluster(nodes=3, clock="virtual") as cluster:
+    async with Cluster(nodes=3, board="esp32-s3", clock="virtual") as cluster:
         await cluster.client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=3))
         await cluster.advance("30s")
         async with cluster.fork() as fork:
@@ -67,7 +67,7 @@ async def test_idle_fork_stays_equal_to_parent() -> None:
 
 
 async def test_node_failure_is_reported_as_moved_pod_and_node_change() -> None:
-    async with Cluster(nodes=3, clock="virtual") as cluster:
+    async with Cluster(nodes=3, board="esp32-s3", clock="virtual") as cluster:
         await cluster.client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=3))
         await cluster.advance("30s")
         async with cluster.fork() as fork:
@@ -111,7 +111,7 @@ async def test_reports_restarts_and_added_removed_and_changed_objects() -> None:
 
 
 async def test_daemonset_pods_are_paired_by_node() -> None:
-    async with Cluster(nodes=2, clock="virtual") as cluster:
+    async with Cluster(nodes=2, board="esp32-s3", clock="virtual") as cluster:
         await cluster.client.create(DAEMONSETS, "default", workload("agent", template("agent")))
         await cluster.advance("30s")
         async with cluster.fork() as fork:

@@ -40,7 +40,7 @@ def keys_written_since(cluster: Cluster, since: int) -> list[str]:
 
 
 async def test_node_failure_in_fork_does_not_affect_parent() -> None:
-    async with Cluster(nodes=4, clock="virtual") as cluster:
+    async with Cluster(nodes=4, board="esp32-s3", clock="virtual") as cluster:
         await cluster.client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=6))
         await cluster.advance("33s")
         before = await get_placements(cluster.client)
@@ -57,7 +57,7 @@ async def test_node_failure_in_fork_does_not_affect_parent() -> None:
 
 
 async def test_resuming_components_writes_nothing() -> None:
-    async with Cluster(nodes=3, clock="virtual") as cluster:
+    async with Cluster(nodes=3, board="esp32-s3", clock="virtual") as cluster:
         for number in range(9):
             await cluster.client.create(PODS, "default", pod(f"p{number}"))
         crashes = {"sim.kube32.io/run-seconds": "7", "sim.kube32.io/exit-code": "1"}
@@ -77,7 +77,7 @@ async def test_fork_keeps_timing_of_heartbeats_restarts_and_deletions(duration: 
         leases = (await cluster.client.list(LEASES, "kube-node-lease")).items
         return pods | {item["metadata"]["name"]: item["spec"]["renewTime"] for item in leases}
 
-    async with Cluster(nodes=2, clock="virtual") as cluster:
+    async with Cluster(nodes=2, board="esp32-s3", clock="virtual") as cluster:
         crashes = {"sim.kube32.io/run-seconds": "7", "sim.kube32.io/exit-code": "1"}
         await cluster.client.create(PODS, "default", pod("crashes", annotations=crashes))
         await cluster.client.create(PODS, "default", pod("runs"))
@@ -91,7 +91,7 @@ async def test_fork_keeps_timing_of_heartbeats_restarts_and_deletions(duration: 
 
 
 async def test_fork_inherits_node_faults() -> None:
-    async with Cluster(nodes=2, clock="virtual") as cluster:
+    async with Cluster(nodes=2, board="esp32-s3", clock="virtual") as cluster:
         await cluster.client.create(PODS, "default", pod("p"))
         await cluster.advance("20s")
         node_name = (await get_placements(cluster.client))["p"]
@@ -166,7 +166,7 @@ async def test_fork_of_sqlite_cluster_is_not_persisted(tmp_path: Path) -> None:
 
 
 async def test_fork_does_not_repeat_parent_events() -> None:
-    async with Cluster(nodes=2, clock="virtual") as cluster:
+    async with Cluster(nodes=2, board="esp32-s3", clock="virtual") as cluster:
         await cluster.client.create(PODS, "default", pod("p"))
         await cluster.advance("30s")
         async with cluster.fork() as fork:

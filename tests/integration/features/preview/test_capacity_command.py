@@ -139,7 +139,7 @@ def test_explain_handles_cordoned_and_unready_node(files: Path, capsys: pytest.C
     write(files / "nodes.yaml", dead)
     write(files / "huge.yaml", pod("huge", "90Ki", nodeSelector={"topology.kubernetes.io/zone": "left"}))
     (change,) = preview_json(capsys, "-f", "huge.yaml", "--explain", "huge")["status"]["changes"]
-    assert change["text"] == "add one esp32 board in zone left"
+    assert change["text"] == "add one atoms3-lite board in zone left"
     write(files / "huge.yaml", pod("huge", "90Ki", nodeSelector={"kubernetes.io/hostname": "a"}))
     pair = preview_json(capsys, "-f", "huge.yaml", "--explain", "huge")["status"]["pair"]
     assert [(change["kind"], change["object"]) for change in pair] == [("uncordon", "node/a"), ("ready", "node/a")]

@@ -308,7 +308,7 @@ def command(*arguments: str, directory: Path) -> subprocess.CompletedProcess[str
 
 
 def test_preview_against_server_creates_no_pods(files: Path) -> None:
-    with running_server(files, "--nodes", "2") as server:
+    with running_server(files, "--board", "esp32-s3") as server:
         http = server.http()
         before = http.get("/api/v1/pods")["items"]
         process = command("-f", "app.yaml", "--server", server.url, "--verify", directory=files)

@@ -42,7 +42,10 @@ def path(tmp_path: Path) -> Path:
 @pytest.mark.parametrize("seed", [1, 2, 3])
 async def test_rollout_replays_with_same_pod_names_and_placements(seed: int, path: Path) -> None:
     """Generated names decide which of several identical pods is deleted first."""
-    async with Cluster(nodes=3, clock="virtual", seed=seed) as cluster, record_to(cluster, path) as client:
+    async with (
+        Cluster(nodes=3, board="esp32-s3", clock="virtual", seed=seed) as cluster,
+        record_to(cluster, path) as client,
+    ):
         await client.create(DEPLOYMENTS, "default", deployment("web", 5))
         await cluster.advance("10s")
         for image in ("web:2", "web:3"):
@@ -122,7 +125,7 @@ async def run_command(arguments: list[str]) -> int:
 
 
 async def test_replay_steps_include_reasons(path: Path) -> None:
-    async with Cluster(nodes=2, clock="virtual") as cluster, record_to(cluster, path) as client:
+    async with Cluster(nodes=2, board="esp32-s3", clock="virtual") as cluster, record_to(cluster, path) as client:
         await client.create(PODS, "default", pod("first"))
         await client.create(
             PODS, "default", {"metadata": SHORT_LIVED_METADATA, "spec": pod_spec(restartPolicy="Never")}
@@ -140,7 +143,7 @@ async def test_replay_steps_include_reasons(path: Path) -> None:
 
 
 async def test_difference_explains_new_placement(path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    async with Cluster(nodes=2, clock="virtual") as cluster, record_to(cluster, path) as client:
+    async with Cluster(nodes=2, board="esp32-s3", clock="virtual") as cluster, record_to(cluster, path) as client:
         await run_scenario(cluster, client)
     lines = read_file(str(path)).splitlines()
     moved = [line.replace(b'"node":"esp32-node-02"', b'"node":"esp32-node-08"') for line in lines]
@@ -154,7 +157,7 @@ async def test_difference_explains_new_placement(path: Path, capsys: pytest.Capt
 
 
 async def test_missing_step_report_includes_last_step(path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    async with Cluster(nodes=2, clock="virtual") as cluster, record_to(cluster, path) as client:
+    async with Cluster(nodes=2, board="esp32-s3", clock="virtual") as cluster, record_to(cluster, path) as client:
         await client.create(PODS, "default", pod("one"))
         await cluster.advance("5s")
         await client.patch(NODES, "", "esp32-node-01", {"metadata": {"annotations": {FAULT: "stopped"}}})

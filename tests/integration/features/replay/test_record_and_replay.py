@@ -40,7 +40,7 @@ def path(tmp_path: Path) -> Path:
 
 
 async def test_replay_reproduces_placements_and_pod_names(path: Path) -> None:
-    async with Cluster(nodes=3, clock="virtual", seed=7) as cluster:
+    async with Cluster(nodes=3, board="esp32-s3", clock="virtual", seed=7) as cluster:
         await cluster.client.create(PODS, "default", pod("before"))
         await cluster.advance("10s")
         async with record_to(cluster, path) as client:
@@ -58,7 +58,7 @@ async def test_replay_reproduces_placements_and_pod_names(path: Path) -> None:
 
 
 async def test_replay_with_different_controllers_reports_differences(path: Path) -> None:
-    async with Cluster(nodes=3, clock="virtual") as cluster, record_to(cluster, path) as client:
+    async with Cluster(nodes=3, board="esp32-s3", clock="virtual") as cluster, record_to(cluster, path) as client:
         await run_scenario(cluster, client)
     recording, result = await replay_file(path, controllers="*,-node-lifecycle")
     differences = compare(recording.steps, result.steps)
@@ -67,14 +67,14 @@ async def test_replay_with_different_controllers_reports_differences(path: Path)
 
 
 async def test_replay_is_deterministic(path: Path) -> None:
-    async with Cluster(nodes=3, clock="virtual") as cluster, record_to(cluster, path) as client:
+    async with Cluster(nodes=3, board="esp32-s3", clock="virtual") as cluster, record_to(cluster, path) as client:
         await run_scenario(cluster, client)
     (_, first), (_, second) = await replay_file(path), await replay_file(path)
     assert first.steps == second.steps
 
 
 async def test_replay_supports_create_patch_apply_scale_and_delete_collection(path: Path) -> None:
-    async with Cluster(nodes=2, clock="virtual") as cluster, record_to(cluster, path) as client:
+    async with Cluster(nodes=2, board="esp32-s3", clock="virtual") as cluster, record_to(cluster, path) as client:
         await client.create(MAPS, "default", {"metadata": {"generateName": "made-"}, "data": {"a": "1"}})
         (created,) = [
             item for item in (await client.list(MAPS, "default")).items if "made-" in item["metadata"]["name"]
@@ -317,7 +317,7 @@ def replay(capsys: pytest.CaptureFixture[str]) -> Replay:
 
 @pytest.fixture
 async def recording_file(path: Path) -> Path:
-    async with Cluster(nodes=3, clock="virtual") as cluster, record_to(cluster, path) as client:
+    async with Cluster(nodes=3, board="esp32-s3", clock="virtual") as cluster, record_to(cluster, path) as client:
         await run_scenario(cluster, client)
     return path
 

@@ -21,7 +21,7 @@ LOADED: JsonObject = {"metadata": {"name": "loaded", "annotations": {RUNS_AS: "e
 
 
 def create_kubelets(cluster: Cluster) -> LocalKubelets:
-    return LocalKubelets(cluster.options, cluster.store, cluster.client, cluster.clock, cluster.ids)
+    return LocalKubelets(cluster.options, cluster.profile, cluster.store, cluster.client, cluster.clock, cluster.ids)
 
 
 def kubelet_task_names() -> list[str]:

@@ -17,7 +17,7 @@ from tests.support.scenario import FAULT, FINISHES, template, workload
 
 @pytest.fixture
 async def cluster() -> AsyncIterator[Cluster]:
-    async with Cluster(nodes=3, clock="virtual") as cluster:
+    async with Cluster(nodes=3, board="esp32-s3", clock="virtual") as cluster:
         yield cluster
 
 

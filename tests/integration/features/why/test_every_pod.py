@@ -15,7 +15,7 @@ from tests.support.churn import ChurnRound
 
 async def collect_chains(seed: int) -> list[str]:
     """Run a round of churn, assert that every pod's chain is complete, and return the chains as text."""
-    async with Cluster(nodes=4, clock="virtual", seed=seed) as cluster:
+    async with Cluster(nodes=4, board="esp32-s3", clock="virtual", seed=seed) as cluster:
         nodes: dict[str, str] = {}
 
         def record_node(event: object) -> None:

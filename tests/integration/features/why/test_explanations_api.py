@@ -23,7 +23,7 @@ UNSCHEDULABLE = {"nodeSelector": {"no": "where"}}
 
 @pytest_asyncio.fixture
 async def cluster() -> AsyncIterator[Cluster]:
-    async with Cluster(nodes=2, clock="virtual") as cluster:
+    async with Cluster(nodes=2, board="esp32-s3", clock="virtual") as cluster:
         yield cluster
 
 
