@@ -11,12 +11,14 @@ from typing import Any, NamedTuple
 
 from kube32_controllers.util.pod_control import int_or_percent
 from kube32_sim.apimachinery.errors import qualified_resource
+from kube32_sim.apimachinery.meta import annotations_of
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.selectors import label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
 from kube32_sim.apis.autoscaling.scale import to_scale
 from kube32_sim.apis.core.pod.state import is_ready, is_terminating
+from kube32_sim.apis.kube32 import RESTORE_FROM
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
 from kube32_sim.client.runtime.controller import Controller, Emit, Lister, ReconcileResult, Update, object_reference
 
@@ -85,11 +87,11 @@ def reconcile_budget(budget: JsonObject, pods: Sequence[JsonObject], scales: Sca
 def build_disrupted_pod_map(
     pods: Iterable[JsonObject], recorded: Mapping[str, str], now: float
 ) -> tuple[dict[str, str], float | None]:
-    """Return the evicted pods that are not terminating yet, and the time when the first entry expires."""
+    """Return the evicted pods that have not terminated or moved yet, and the time when the first entry expires."""
     disrupted, due = {}, []
     for pod in pods:
         name = pod["metadata"]["name"]
-        if name not in recorded or is_terminating(pod):
+        if name not in recorded or is_terminating(pod) or RESTORE_FROM in annotations_of(pod):
             continue
         until = parse_time(recorded[name]) + DELETION_TIMEOUT
         if until > now:

@@ -92,6 +92,7 @@ class ResourceType:
             share it serve the same objects, as core and events.k8s.io Events do.
         fields: Selectable fields other than metadata.name and metadata.namespace.
         indexed: The selectable fields that the store indexes.
+        unlisted: An endpoint that is routed, but is left out of iteration and therefore of discovery and OpenAPI.
         custom: The CRD version's schema, for custom resources.
         lenient: Accept the input that kube32's kubelet and client rely on (see `leniency`).
         upload_subresource: The subresource to which kube32's kubelet can POST data, or "" for the object itself.
@@ -115,6 +116,7 @@ class ResourceType:
     strategy: Strategy = field(default=None)  # type: ignore[assignment]  # filled by builtin.py
     columns: Columns | None = None
     unstructured: bool = False  # custom resources carry apiVersion and kind in list items
+    unlisted: bool = False
     list_kind: str = ""
     custom: CustomSchema | None = None
     lenient: bool = False
@@ -227,4 +229,4 @@ class ResourceTable:
         return [r for r in self if (group is None or r.group == group) and (version is None or r.version == version)]
 
     def __iter__(self) -> Iterator[ResourceType]:
-        return iter(self._by_path.values())
+        return (resource_type for resource_type in self._by_path.values() if not resource_type.unlisted)

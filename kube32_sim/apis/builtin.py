@@ -1,4 +1,4 @@
-"""Define the built-in resource types: all GA types of Kubernetes 1.36, plus those of the simulator.
+"""Define the built-in resource types: all GA types of Kubernetes 1.36, plus those of kube32 and the simulator.
 
 Groups are listed in kube-apiserver's discovery order. To add a type, add a `_Kind` entry. Write behavior is defined in
 `strategies`, and table output in `apis.printers`.
@@ -9,11 +9,15 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from functools import cache
 
+from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.resources import ALL_VERBS, ResourceTable, ResourceType, Subresource
-from kube32_sim.apis import sim
+from kube32_sim.apis import kube32, sim
+from kube32_sim.apis.kube32.schemas import definitions as kube32_definitions
 from kube32_sim.apis.kube32_strategies import KUBE32_STRATEGIES
 from kube32_sim.apis.printers import columns_for
 from kube32_sim.apis.strategies import strategy_for
+
+schema.register(kube32_definitions)
 
 READ_WRITE = ("get", "patch", "update")
 CREATE = ("create",)
@@ -186,7 +190,14 @@ _FLOW_CONTROL = (
     _Kind("FlowSchema", namespaced=False, subs=_STATUS, generation=True),
     _Kind("PriorityLevelConfiguration", namespaced=False, subs=_STATUS, generation=True),
 )
+_KUBE32 = (
+    _Kind("Checkpoint", "ckpt", subs=(_Subresource("data", ("get", "update")), *_STATUS), generation=True),
+    _Kind("Device", "dev", subs=(_Subresource("activate", CREATE), *_STATUS), generation=True),
+    _Kind("FirmwareRollout", "fwr", namespaced=False, subs=_STATUS, generation=True),
+)
+_KUBE32_ENDPOINTS = {"images": ("get",), "firmware": ("deletecollection", "get", "list", "update")}
 _SIM = (
+    _Kind("Blob", namespaced=False, verbs=("get", "list", "watch")),
     _Kind(
         "Clock",
         namespaced=False,
@@ -236,6 +247,7 @@ _GROUP_VERSIONS = (
     _GroupVersion("discovery.k8s.io", "v1", (_Kind("EndpointSlice", generation=True),)),
     _GroupVersion("flowcontrol.apiserver.k8s.io", "v1", _FLOW_CONTROL),
     _GroupVersion("resource.k8s.io", "v1", _RESOURCE),
+    _GroupVersion(kube32.GROUP, kube32.VERSION, _KUBE32),
     _GroupVersion(sim.GROUP, sim.VERSION, _SIM),
 )
 
@@ -247,6 +259,7 @@ _SCHEMA_PREFIXES = {
     "": "io.k8s.api.core.v1",
     "apiregistration.k8s.io": "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1",
     "apiextensions.k8s.io": "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1",
+    kube32.GROUP: kube32.PREFIX,
     sim.GROUP: sim.PREFIX,
 }
 _LENIENT_KINDS = {
@@ -305,7 +318,19 @@ def _build_resource_type(version: _GroupVersion, kind: _Kind) -> ResourceType:
 
 @cache
 def _builtin_resource_types() -> tuple[ResourceType, ...]:
-    return tuple(_build_resource_type(version, kind) for version in _GROUP_VERSIONS for kind in version.kinds)
+    types = [_build_resource_type(version, kind) for version in _GROUP_VERSIONS for kind in version.kinds]
+    for plural, verbs in _KUBE32_ENDPOINTS.items():
+        kind = _Kind(plural.title(), namespaced=False, verbs=verbs, stored=False)
+        endpoint = _build_resource_type(_GroupVersion(kube32.GROUP, kube32.VERSION, ()), kind)
+        types.append(replace(endpoint, plural=plural, unlisted=True))
+    return tuple(types)
+
+
+def remove_kube32_types(table: ResourceTable) -> None:
+    """Stop serving the `kube32.io` group and the Blobs that hold its data."""
+    for resource_type in _builtin_resource_types():
+        if resource_type.group == kube32.GROUP or resource_type.group_resource == (sim.GROUP, "blobs"):
+            table.remove(resource_type)
 
 
 def builtin_table() -> ResourceTable:

@@ -26,6 +26,7 @@ _MODULES = (
     "core.volume.strategy",
     "discovery.strategy",
     "flowcontrol",
+    "kube32.strategy",
     "networking",
     "node",
     "policy",

@@ -21,11 +21,15 @@ from kube32_sim.storage.interface import HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat
 
 __all__ = [
+    "BLOBS",
+    "CHECKPOINTS",
     "CLOCKS",
     "DAEMONSETS",
     "DEPLOYMENTS",
+    "DEVICES",
     "EVENTS",
     "EXPLANATIONS",
+    "FIRMWARE_ROLLOUTS",
     "FORKS",
     "JOBS",
     "LEASES",
@@ -67,6 +71,10 @@ LEASES = Resource("coordination.k8s.io", "v1", "leases")
 DEPLOYMENTS = Resource("apps", "v1", "deployments")
 DAEMONSETS = Resource("apps", "v1", "daemonsets")
 JOBS = Resource("batch", "v1", "jobs")
+CHECKPOINTS = Resource("kube32.io", "v1", "checkpoints")
+DEVICES = Resource("kube32.io", "v1", "devices")
+FIRMWARE_ROLLOUTS = Resource("kube32.io", "v1", "firmwarerollouts")
+BLOBS = Resource(GROUP, VERSION, "blobs")
 CLOCKS = Resource(GROUP, VERSION, "clocks")
 EXPLANATIONS = Resource(GROUP, VERSION, "explanations")
 FORKS = Resource(GROUP, VERSION, "forks")

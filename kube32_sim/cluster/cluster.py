@@ -21,7 +21,7 @@ from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
 from kube32_sim.apimachinery.util.hosts import client_host, format_url_host
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
-from kube32_sim.apis.builtin import enable_leniency
+from kube32_sim.apis.builtin import enable_leniency, remove_kube32_types
 from kube32_sim.apiserver.admission.webhook.dispatcher import Dispatcher
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
 from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator
@@ -141,6 +141,8 @@ class Cluster:
         deps = await build_dependencies(options) if fork_state is None else fork_dependencies(fork_state)
         self._stop_stack += deps.closers
         self.clock, self.store, self.ids, table = deps.clock, deps.store, deps.ids, deps.table
+        if not self.profile.api.kube32_group:
+            remove_kube32_types(table)
         self._users_by_token, self._token = deps.users_by_token, deps.token
         if self.profile.api.lenient:
             enable_leniency(table)
@@ -184,6 +186,7 @@ class Cluster:
             hooks,
             collects_garbage="garbage-collector" in self.profile.controllers,
             force_status_writes=scheduler is not None,
+            moves_evicted_pods=self.profile.api.kube32_group and scheduler is not None,
             computed=computed,
             authorizer=self._build_authorizer(),
         )

@@ -27,6 +27,7 @@ from kube32_sim.client.runtime.controller import Controller, Create
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.client.runtime.runner import ControllerRunner, Informer
+from kube32_sim.cluster.on_demand_controllers import OnDemandControllers
 from kube32_sim.cluster.profile import Profile, resolve_profile
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store
@@ -189,13 +190,15 @@ class ControllerManager:
             "namespace": lambda: sweeping_runner(NamespaceController(store, table, computed)),
             "garbage-collector": lambda: sweeping_runner(GarbageCollector(store, table, computed)),
         }
-        self._runners = [runner(EventTTLController(), EVENT_TTL_INTERVAL)]
+        self._runners: list[ControllerRunner | OnDemandControllers] = [runner(EventTTLController(), EVENT_TTL_INTERVAL)]
         if scheduler is not None:
             self._runners.append(runner(scheduler, immediate if scheduler.framework.plugins.event_driven else periodic))
         if profile.controllers:  # these auxiliary controllers run whenever any controller is enabled
             self._runners.append(runner(DisruptionController(table), immediate))
             self._runners.append(sweeping_runner(ResourceQuotaController(store, table)))
             self._runners.append(runner(VolumeProtectionController(), immediate))
+        if profile.controllers and profile.api.kube32_group:
+            self._runners.append(OnDemandControllers(store, clock, scheduler, lambda new: runner(new, immediate)))
         if "serviceaccount" in profile.controllers:
             self._runners.append(runner(ServiceAccountTokenController(ca, key), immediate))
         workloads = profile.controller_rules.load_workloads()

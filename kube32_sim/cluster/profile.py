@@ -26,6 +26,7 @@ class ApiRules:
         lenient: Accept the requests of kube32's kubelet and client that Kubernetes rejects.
         bind_on_create: Schedule a pod during its create request, unless the plugin set is event-driven.
         pin_annotations: Validate the annotations that assign pins to buses.
+        kube32_group: Serve `kube32.io`, store inline modules by digest, and move evicted Wasm pods.
         computed_endpoints: Compute Endpoints and EndpointSlices when they are read or watched.
         taint_new_nodes: Add the not-ready taint to a node on creation.
         quota_in_admission: Admission, rather than a controller, updates the usage in a ResourceQuota's status.
@@ -37,6 +38,7 @@ class ApiRules:
     computed_endpoints: bool
     taint_new_nodes: bool
     quota_in_admission: bool
+    kube32_group: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,6 +107,7 @@ KUBE32 = Profile(
         quota_in_admission=False,
         lenient=True,
         pin_annotations=True,
+        kube32_group=True,
     ),
     controllers=frozenset(CONTROLLER_NAMES),
     scheduler="kube32",

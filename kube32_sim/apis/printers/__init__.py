@@ -10,7 +10,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Cell, ColumnDefinition, Columns
-from kube32_sim.apis.printers import access, autoscaling, config, network, nodes, pods, sim, storage, workloads
+from kube32_sim.apis.printers import access, autoscaling, config, kube32, network, nodes, pods, sim, storage, workloads
 from kube32_sim.apis.printers.helpers import NAME
 
 
@@ -31,6 +31,7 @@ _BY_KIND: dict[tuple[str, str], Columns] = {
     **config.COLUMNS,
     **storage.COLUMNS,
     **access.COLUMNS,
+    **kube32.COLUMNS,
     **sim.COLUMNS,
 }
 

@@ -5,12 +5,12 @@ The resource types are listed in `apis/builtin.py`, and their handlers are regis
 
 from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim import clocks, explanations, faults, forks, previews, recordings, snapshots
+from kube32_sim.apis.sim import blobs, clocks, explanations, faults, forks, previews, recordings, snapshots
 from kube32_sim.apis.sim.schema_helpers import API_VERSION, GROUP, PREFIX, VERSION
 
 __all__ = ["API_VERSION", "GROUP", "PREFIX", "VERSION", "definitions"]
 
-_TYPES = (clocks, explanations, faults, forks, previews, recordings, snapshots)
+_TYPES = (blobs, clocks, explanations, faults, forks, previews, recordings, snapshots)
 
 
 def definitions() -> dict[str, JsonObject]:

@@ -36,21 +36,22 @@ def object_schema(description: str, properties: JsonObject) -> JsonObject:
     return {"description": description, "properties": properties, "type": ["object", "null"]}
 
 
-def kind_schema(name: str, description: str, **properties: JsonObject) -> JsonObject:
+def kind_schema(name: str, description: str, api_version: str = API_VERSION, /, **properties: JsonObject) -> JsonObject:
     """Build the schema of a kind from its properties, adding apiVersion, kind and metadata."""
     identity = {
-        "apiVersion": {**string("API group and version of the object."), "enum": [API_VERSION]},
+        "apiVersion": {**string("API group and version of the object."), "enum": [api_version]},
         "kind": {**string("Kind of the object."), "enum": [name]},
         "metadata": reference(f"{META}.ObjectMeta", "Standard metadata."),
     }
-    gvks = [{"group": GROUP, "kind": name, "version": VERSION}]
+    group, _, version = api_version.partition("/")
+    gvks = [{"group": group, "kind": name, "version": version}]
     return {**object_schema(description, {**identity, **properties}), "x-kubernetes-group-version-kind": gvks}
 
 
-def list_schema(name: str) -> JsonObject:
+def list_schema(name: str, api_version: str = API_VERSION, prefix: str = PREFIX) -> JsonObject:
     """Build the schema of the list type for the kind `name`."""
-    items = {"description": "The objects.", "items": {"$ref": f"#/$defs/{PREFIX}.{name}"}, "type": "array"}
-    schema = kind_schema(f"{name}List", f"A list of objects of kind {name}.", items=items)
+    items = {"description": "The objects.", "items": {"$ref": f"#/$defs/{prefix}.{name}"}, "type": "array"}
+    schema = kind_schema(f"{name}List", f"A list of objects of kind {name}.", api_version, items=items)
     schema["properties"]["metadata"] = reference(f"{META}.ListMeta", "Standard list metadata.")
     return {**schema, "required": ["items"]}
 

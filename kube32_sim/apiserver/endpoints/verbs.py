@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
+from functools import cached_property
 
 import orjson
 from aiohttp import HttpVersion11, web
@@ -79,6 +80,8 @@ class ResourceHandler:
         await self._registry.clock.wait_until_idle()
         if paths.is_upload(context.resource_type, context.info):
             return await board_requests.upload(self._registry, context)
+        if context.resource_type.unlisted or context.info.subresource in ("activate", "data"):
+            return await self._kube32_handler(context)
         if context.subresource is not None:
             return await self._subresource(context, accept)
         verb = context.info.verb
@@ -88,6 +91,12 @@ class ResourceHandler:
             accept, context.resource_type, watch=verb == "watch", collection=verb == "list"
         )
         return await self._verbs[verb](context)
+
+    @cached_property
+    def _kube32_handler(self) -> Callable[[RequestContext], Awaitable[web.Response]]:
+        from kube32_sim.apiserver.endpoints.kube32 import Kube32Handler
+
+        return Kube32Handler(self._registry)
 
     async def wait_for_durable_response(self, context: RequestContext, response: web.StreamResponse) -> bool:
         """Wait until all state that a response exposes is durable.

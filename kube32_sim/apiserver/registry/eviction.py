@@ -9,11 +9,14 @@ from __future__ import annotations
 from dataclasses import replace
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.meta import annotations_of
 from kube32_sim.apimachinery.options import DeleteOptions, parse_delete_options
 from kube32_sim.apimachinery.selectors import label_selector
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis import kube32
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.registry.deletion import check_preconditions
+from kube32_sim.apiserver.registry.inline_images import BLOBS
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 
@@ -29,7 +32,7 @@ TOO_MANY_DISRUPTED_MESSAGE = "DisruptedPods map too big - too many evictions not
 
 
 async def evict(registry: Registry, request: WriteRequest, eviction: JsonObject) -> None:
-    """Delete a pod if its PodDisruptionBudget allows it.
+    """Delete or move a pod if its PodDisruptionBudget allows it.
 
     Raises:
         ApiError: 429 if the budget allows no disruption, or 400 if several budgets match the pod. Upstream returns 500
@@ -45,7 +48,32 @@ async def evict(registry: Registry, request: WriteRequest, eviction: JsonObject)
         await _consume_budget(registry, request, pod, options.dry_run)
     if not options.dry_run:
         options = await _mark_disruption_target(registry, request, options)
+        if registry.moves_evicted_pods and await _request_move(registry, request, pod):
+            return
     await registry.delete(request, options)
+
+
+async def _request_move(registry: Registry, request: WriteRequest, pod: JsonObject) -> bool:
+    """Create a Checkpoint that moves a running Wasm pod. Return false if the pod must be deleted instead."""
+    from kube32_sim.apis.kube32 import migration
+
+    digest = annotations_of(pod).get(kube32.WASM_SHA256, "")
+    is_wasm = digest or pod["spec"]["containers"][0].get("image", "").startswith("wasm://")
+    if (
+        not is_wasm
+        or not migration.is_running(pod)
+        or migration.find_blockers(pod, registry.lookup.get(BLOBS, "", digest))
+    ):
+        return False
+    name = f"{request.name[:40].rstrip('.')}-evict-{pod['metadata']['uid'][:8]}"  # A repeated eviction has no effect.
+    metadata = {"name": name, "labels": {migration.TRIGGER_LABEL: migration.EVICTION}}
+    checkpoint = {"metadata": metadata, "spec": {"podName": request.name, "action": "Move"}}
+    resource_type = registry.table.by_group_resource((kube32.GROUP, "checkpoints"))
+    try:
+        await registry.create(request._replace(resource_type=resource_type, name="", subresource=""), checkpoint)
+    except errors.ApiError as error:
+        return error.reason == "AlreadyExists"
+    return True
 
 
 def _counts_as_disruption(pod: JsonObject) -> bool:

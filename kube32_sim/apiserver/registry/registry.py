@@ -39,6 +39,7 @@ from kube32_sim.apiserver.registry.admission_runner import (
 from kube32_sim.apiserver.registry.deletion import check_preconditions, default_to_background, plan_deletion
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission, SubresourceView
 from kube32_sim.apiserver.registry.field_manager import ManagerInfo
+from kube32_sim.apiserver.registry.inline_images import BLOBS, BlobStore, InlineImages, Modules
 from kube32_sim.apiserver.registry.interfaces import ComputedResources, RegistryHooks, WriteRequest, WriteResult
 from kube32_sim.apiserver.registry.log_store import LogStore
 from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
@@ -125,6 +126,7 @@ class Registry:
         *,
         collects_garbage: bool = True,
         force_status_writes: bool = False,
+        moves_evicted_pods: bool = False,
         computed: ComputedResources | None = None,
         authorizer: Authorizer = ALWAYS_ALLOW,
     ) -> None:
@@ -147,6 +149,9 @@ class Registry:
         self._collects_garbage = collects_garbage
         self._force_status_writes = force_status_writes
         self._computed = computed
+        self.moves_evicted_pods = moves_evicted_pods
+        self.blobs = BlobStore(store, clock, ids)
+        self._images = InlineImages(store, self.blobs, config.max_object_bytes, enabled=table.serves(BLOBS))
 
     def manager_info(self, request: WriteRequest) -> ManagerInfo:
         return self.pipeline.manager_info(request)
@@ -173,8 +178,15 @@ class Registry:
             raise errors.not_found(request.resource_type.group, request.resource_type.plural, request.name)
         return stored
 
-    async def create(self, request: WriteRequest, obj: JsonObject, *, managed: bool = False) -> WriteResult:
-        """Admit, validate and store a new object. Set `managed` if its managedFields are already up to date."""
+    async def create(
+        self, request: WriteRequest, obj: JsonObject, *, managed: bool = False, modules: Modules | None = None
+    ) -> WriteResult:
+        """Admit, validate and store a new object.
+
+        Args:
+            managed: The object's managedFields are already up to date.
+            modules: Inline modules that have already been extracted from the object.
+        """
         resource_type = request.resource_type
         self.reject_if_computed(resource_type, "create")
         metadata = obj.setdefault("metadata", {})
@@ -182,6 +194,8 @@ class Registry:
         if request.name and "name" in metadata:
             identity.check_name(metadata, request.name)
         request = request._replace(name=metadata.get("name", "") or request.name)
+        modules = modules or {}
+        self._images.extract(request, obj, modules)
         warnings = self.pipeline.begin_create(request, obj, managed=managed)
         attempt = None
         if self.dynamic_admission.handles(resource_type, request.subresource, CREATE):
@@ -196,7 +210,7 @@ class Registry:
             warnings += await attempt.validate(request.name, obj)
             self.pipeline.readmit(request, obj, None)
         identity.check_unversioned(request, obj["metadata"])
-        stored, obj, new_warnings = await self._persist_new(request, obj)
+        stored, obj, new_warnings = await self._persist_new(request, obj, modules)
         warnings += new_warnings
         if stored is None:
             return WriteResult(None, obj, created=True, warnings=warnings)
@@ -205,7 +219,7 @@ class Registry:
         return WriteResult(stored, created=True, warnings=warnings)
 
     async def _persist_new(
-        self, request: WriteRequest, obj: JsonObject
+        self, request: WriteRequest, obj: JsonObject, modules: Modules
     ) -> tuple[StoredObject | None, JsonObject, Sequence[str]]:
         """Run the create steps that depend on cluster state and store the object, retrying on conflicts.
 
@@ -224,6 +238,8 @@ class Registry:
                 if request.dry_run:
                     return None, obj, warnings
                 try:
+                    if modules:
+                        await self._images.persist(modules)
                     await self._hooks.reserve(resource_type, obj, None, self.clock.timestamp())
                     return (await store.create(resource_type.group_resource, request.key, obj)).stored, obj, warnings
                 except (KeyExistsError, TransactionConflictError) as error:
@@ -266,13 +282,15 @@ class Registry:
         """Perform a server-side apply, creating the object if it does not exist."""
         group_resource = request.resource_type.group_resource
         writer, config = self.manager_info(request), configuration.value
+        modules: Modules = {}
+        self._images.extract(request, config, modules)  # The manager must own the digest, not the payload.
 
         def transform(current: JsonObject | None) -> JsonObject:
             merged = configuration.decode(self.fields.apply(writer, config, current, force=force))
             return conversion.to_storage_version(request.resource_type, merged)
 
         try:
-            return await self._update(request, transform, UpdateMode(patch=True, managed=True))
+            return await self._update(request, transform, UpdateMode(patch=True, managed=True), modules=modules)
         except errors.ApiError as error:
             if error.code != 404 or request.subresource or self.store.get(group_resource, request.key) is not None:
                 raise
@@ -284,14 +302,25 @@ class Registry:
                 f"uid mismatch: the provided object specified uid {metadata['uid']}, and no existing object was found"
             )
             raise errors.conflict(request.resource_type.group, request.resource_type.plural, request.name, reason)
-        return await self.create(request, identity.prepare_upsert(request, obj), managed=True)
+        return await self.create(request, identity.prepare_upsert(request, obj), managed=True, modules=modules)
 
     async def _update(
-        self, request: WriteRequest, transform: TransformFunc, mode: UpdateMode, view: SubresourceView | None = None
+        self,
+        request: WriteRequest,
+        build: TransformFunc,
+        mode: UpdateMode,
+        view: SubresourceView | None = None,
+        modules: Modules | None = None,
     ) -> WriteResult:
         resource_type, outcome = request.resource_type, _UpdateOutcome()
         self.reject_if_computed(resource_type, "patch" if mode.patch else "update")
         subresource = view.subresource if view is not None else request.subresource
+        modules = modules or {}
+
+        def transform(current: JsonObject) -> JsonObject:
+            obj = build(current)
+            self._images.extract(request, obj, modules)
+            return obj
 
         def updater(current: StoredObject) -> JsonObject | Remove | None:
             old = current.object()
@@ -313,6 +342,8 @@ class Registry:
             if change.changed and change.previous is not None and not outcome.removed:
                 await self._hooks.reserve(resource_type, outcome.obj, change.previous.object(), self.clock.timestamp())
             self._hooks.changed(request, change, removed=outcome.removed)
+            if modules and not request.dry_run:
+                await self._images.persist(modules)
             return change.stored
 
         async def admit_and_write() -> StoredObject:
@@ -389,6 +420,31 @@ class Registry:
         removed = change.changed and change.stored.deleting and self._should_delete(resource_type, outcome.obj)
         self._hooks.changed(request, change, removed=removed)
         return WriteResult(None, outcome.obj) if request.dry_run else WriteResult(change.stored)
+
+    async def recreate(self, request: WriteRequest, obj: JsonObject) -> StoredObject:
+        """Replace the object that has the UID of `obj` with `obj` under a new UID.
+
+        Admission is skipped, because a rejection after the deletion would lose the object.
+        """
+        resource_type, options = request.resource_type, DeleteOptions(uid=obj["metadata"]["uid"])
+        new = orjson.loads(orjson.dumps(obj))
+        del new["metadata"]["resourceVersion"]
+        new["metadata"].update(uid=self.ids.uid(), creationTimestamp=self.clock.timestamp())
+
+        def check(current: StoredObject) -> None:
+            check_preconditions(resource_type, request.name, current.object()["metadata"], options)
+
+        try:
+            with self.store.atomic():
+                deleted = await self.store.delete(resource_type.group_resource, request.key, check)
+                self._hooks.changed(request, deleted, removed=True)
+                stored = (await self.store.create(resource_type.group_resource, request.key, new)).stored
+        except (KeyExistsError, KeyNotFoundError):
+            raise errors.conflict(
+                resource_type.group, resource_type.plural, request.name, errors.OPTIMISTIC_LOCK_MSG
+            ) from None
+        await self._hooks.after_create(request, stored)
+        return stored
 
     async def admit(self, request: WriteRequest, operation: str, obj: JsonObject, body: ResourceType) -> JsonObject:
         """Run dynamic admission on the body of a subresource POST and return the mutated body. Store nothing.

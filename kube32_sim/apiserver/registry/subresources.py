@@ -15,6 +15,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.options import WriteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import rfc3339_micro
 from kube32_sim.apis.autoscaling import scale
 from kube32_sim.apiserver.admission.request import CREATE
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
@@ -33,6 +34,8 @@ async def create(registry: Registry, request: WriteRequest, body: JsonObject) ->
     """Handle a POST to a subresource such as pods/binding, and return the response with apiVersion and kind."""
     if not request.resource_type.stored:
         return await registry.virtual.post(request, body)
+    if request.subresource == "activate":
+        return await activate(registry, request)
     ensure_namespace_matches(request, body.setdefault("metadata", {}))
     body = await _admit(registry, request, body)
     if request.subresource == "binding":
@@ -43,6 +46,13 @@ async def create(registry: Registry, request: WriteRequest, body: JsonObject) ->
     if request.subresource == "token":
         return create_token(registry, request, body)
     raise errors.method_not_allowed()
+
+
+async def activate(registry: Registry, request: WriteRequest) -> JsonObject:
+    """Record a use of a Device. The time is stored, so that it reaches the leader and any forks."""
+    used = {"lastUsedAt": rfc3339_micro(registry.clock.now())}
+    await registry.update_without_strategy(request, lambda device: device | {"status": device["status"] | used})
+    return SUCCESS | {"code": 200}
 
 
 async def _admit(registry: Registry, request: WriteRequest, body: JsonObject) -> JsonObject:
@@ -60,6 +70,8 @@ async def update(registry: Registry, request: WriteRequest, body: JsonObject) ->
     """Handle a PUT to a subresource, and return the response with apiVersion and kind."""
     if request.subresource == "scale":
         return await put_scale(registry, request, lambda _: body)
+    if request.subresource == "recreate":  # Like `unbind`, this is available only in process.
+        return (await registry.recreate(request, body)).copy()
     if request.subresource == "unbind":
         return await unbind(registry, request, body)
     result = await registry.update(request, body)

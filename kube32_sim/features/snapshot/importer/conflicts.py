@@ -12,7 +12,9 @@ import orjson
 
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
+from kube32_sim.apis.kube32 import is_sha256
 from kube32_sim.apiserver.bootstrap import SYSTEM_NAMESPACES
+from kube32_sim.apiserver.registry.inline_images import BLOBS
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 from kube32_sim.storage.objects import StoredObject
 
@@ -60,6 +62,8 @@ def resolve_conflict(
 ) -> ConflictResolution:
     """Decide whether an imported object replaces the existing one, is skipped, or fails the import."""
     if new.resource_type.group_resource == CRD_RESOURCE and _same_spec(new, existing):
+        return ConflictResolution.SAME
+    if existing.group_resource == BLOBS and is_sha256(existing.name):
         return ConflictResolution.SAME
     if _is_replaceable(existing, simulated_nodes):
         return ConflictResolution.REPLACE

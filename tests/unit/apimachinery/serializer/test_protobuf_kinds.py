@@ -175,7 +175,7 @@ def body(api_version: str, kind: str, raw: bytes) -> bytes:
 
 
 KINDS = sorted(
-    {(row.group, row.version, row.kind) for row in builtin_table() if row.group != "sim.kube32.io"}
+    {(row.group, row.version, row.kind) for row in builtin_table() if not row.group.endswith("kube32.io")}
     | {("autoscaling", "v1", "Scale"), ("policy", "v1", "Eviction"), ("authentication.k8s.io", "v1", "TokenRequest")}
 )
 

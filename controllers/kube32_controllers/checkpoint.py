@@ -1,0 +1,199 @@
+"""Carry out Checkpoints. Simulated pods have no memory, so a save records only its time and node."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+
+from kube32_controllers.scheduler import build_scheduled_condition
+from kube32_controllers.util.status import patch_status
+from kube32_sim.apimachinery.meta import annotations_of, conditions_of, name_of
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, object_ref
+from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating
+from kube32_sim.apis.kube32 import RESTORE_FROM, WASM_SHA256
+from kube32_sim.apis.kube32.migration import EVICTION, FINISHED_PHASES, TRIGGER_LABEL, find_blockers, is_running
+from kube32_sim.apis.printers.helpers import condition_status
+from kube32_sim.client import BLOBS, CHECKPOINTS, NODES, PODS, Resource
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Controller,
+    Delete,
+    Emit,
+    Lister,
+    Patch,
+    ReconcileResult,
+    Update,
+    object_reference,
+)
+from kube32_sim.kestrel.filters import format_fit_error
+from kube32_sim.scheduler.framework import Framework
+
+COMPONENT = "checkpoint-controller"
+MOVE_TIMEOUT, RETENTION = 60, 3600  # seconds
+
+
+class CheckpointController(Controller):
+    """Saves and moves pods, and deletes old Checkpoints. `framework` is None if the scheduler is disabled."""
+
+    name = "checkpoint"
+    watches = (CHECKPOINTS, PODS)
+
+    def __init__(self, framework: Framework | None) -> None:
+        self._framework = framework
+
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        name = name_of(obj) if resource == CHECKPOINTS else annotations_of(obj).get(RESTORE_FROM)
+        return (f"{obj['metadata']['namespace']}/{name}",) if name else ()
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace, _, name = key.partition("/")
+        checkpoint = lister.get(CHECKPOINTS, namespace, name)
+        if checkpoint is None:
+            return ReconcileResult()
+        if checkpoint["status"].get("phase") in FINISHED_PHASES:
+            expiry = _time_of(checkpoint, "finishedAt") + RETENTION
+            if now < expiry:
+                return ReconcileResult(requeue_at=expiry)
+            return ReconcileResult((Delete(CHECKPOINTS, namespace, name, checkpoint["metadata"]["uid"]),))
+        pod_name = checkpoint["spec"].get("podName", "")
+        pod = lister.get(PODS, namespace, pod_name)
+        if pod is None:
+            return ReconcileResult((_finish(checkpoint, "Failed", f"pod {pod_name} not found", now),))
+        if checkpoint["status"].get("phase") == "Moving":
+            return _track_move(checkpoint, pod, lister, now)
+        other = lister.get(CHECKPOINTS, namespace, annotations_of(pod).get(RESTORE_FROM, ""))
+        if other is not None and other["status"].get("phase") == "Moving":
+            return ReconcileResult(requeue_at=now + 1)
+        return ReconcileResult(self._start(checkpoint, pod, lister, now))
+
+    def _start(self, checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: float) -> tuple[Action, ...]:
+        spec, digest = checkpoint["spec"], annotations_of(pod).get(WASM_SHA256, "")
+        if problem := _check_source(spec, pod, lister):
+            return _reject(checkpoint, pod, problem, now)
+        if blockers := find_blockers(pod, lister.get(BLOBS, "", digest)):
+            return _reject(checkpoint, pod, f"the pod cannot be {spec['action'].lower()}d", now, blockers)
+        source = pod["spec"]["nodeName"]
+        facts = {"nodeName": source, "takenAt": rfc3339(now), "imageSha256": digest}
+        saving = patch_status(CHECKPOINTS, checkpoint, phase="Saving", **facts)
+        if spec["action"] == "Save":
+            saved = _event(checkpoint, pod, "Checkpointed", f"saved on node {source}")
+            return saving, _finish(checkpoint, "Saved", "", now), saved
+        target, problem = self._select_target(spec.get("target", {}), pod)
+        if not target:
+            return _reject(checkpoint, pod, f"no node fits: {problem}", now)
+        message = f"moving from node {source} to node {target}"
+        outcome = {"targetNode": target, "newPodName": name_of(pod), "message": message}
+        return (
+            saving,
+            patch_status(CHECKPOINTS, checkpoint, phase="Moving", **outcome),
+            _recreate(checkpoint, pod, target, now, restore=True),
+            _event(checkpoint, pod, "Moving", message),
+        )
+
+    def _select_target(self, target: JsonObject, pod: JsonObject) -> tuple[str, str]:
+        """Return the best node other than the pod's own, or "" and the reason why there is none."""
+        if self._framework is None:
+            return "", "the scheduler is disabled"
+        cache, spec, wanted = self._framework.cache, dict(pod["spec"]), target.get("nodeName")
+        source = spec.pop("nodeName")
+        nodes = [node for name, node in cache.table.nodes.items() if name != source and wanted in (None, name)]
+        if wanted and not nodes:
+            return "", f"the pod is already on node {source}" if wanted == source else f"node {wanted} not found"
+        own, added = spec.get("nodeSelector", {}), target.get("nodeSelector", {})
+        if own | added != added | own:
+            return "", "spec.target.nodeSelector contradicts the pod's nodeSelector"
+        unbound = {"metadata": pod["metadata"], "spec": spec | {"nodeSelector": own | added}}
+        scores, rejected = self._framework.evaluate(cache.read_pod(unbound).requirements.spec, nodes)
+        if not scores:
+            return "", format_fit_error(Counter(rejected.values()), len(nodes))
+        return min(scores, key=lambda name: (-scores[name], name)), ""
+
+
+def _check_source(spec: JsonObject, pod: JsonObject, lister: Lister) -> str:
+    """Return the reason why the pod's kubelet could not save it, or ""."""
+    if not is_running(pod):
+        return f"pod {name_of(pod)} is not running"
+    names = [container["name"] for container in pod["spec"]["containers"]]
+    if spec.get("containerName", names[0] if len(names) == 1 else "") not in names:
+        return f"spec.containerName must be one of {', '.join(names)}"
+    node = pod["spec"]["nodeName"]
+    return "" if _is_node_ready(node, lister) else f"node {node} is not ready"
+
+
+def _is_node_ready(name: str, lister: Lister) -> bool:
+    return condition_status(conditions_of(lister.get(NODES, "", name) or {}), "Ready") == "True"
+
+
+def _track_move(checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: float) -> ReconcileResult:
+    """Complete a move once the replacement runs. If it fails or times out, return the pod to its original node."""
+    if annotations_of(pod).get(RESTORE_FROM) != name_of(checkpoint) or is_terminating(pod):
+        return ReconcileResult(_reject(checkpoint, pod, "the pod was changed or deleted while moving", now))
+    source, target = checkpoint["status"].get("nodeName", ""), checkpoint["status"].get("targetNode", "")
+    if is_running(pod):
+        message = f"moved from node {source} to node {target}"
+        patch = {"metadata": {"annotations": {RESTORE_FROM: None}}}
+        unmark = Patch(PODS, pod["metadata"]["namespace"], name_of(pod), patch)
+        moved = _event(checkpoint, pod, "Moved", message)
+        return ReconcileResult((_finish(checkpoint, "Completed", message, now), unmark, moved))
+    deadline = _time_of(checkpoint, "takenAt") + MOVE_TIMEOUT
+    if not is_finished(pod) and now < deadline:
+        return ReconcileResult(requeue_at=deadline)
+    reason = pod["status"].get("reason", "it exited") if is_finished(pod) else f"timed out after {MOVE_TIMEOUT}s"
+    message = f"the pod did not run on node {target}: {reason}"
+    back = _recreate(checkpoint, pod, source if _is_node_ready(source, lister) else "", now, restore=False)
+    failed = _event(checkpoint, pod, "MoveFailed", message)
+    return ReconcileResult((back, _finish(checkpoint, "Failed", message, now), failed))
+
+
+def _recreate(checkpoint: JsonObject, pod: JsonObject, node: str, now: float, *, restore: bool) -> Update:
+    """Return the action that replaces a pod with a new one on `node`, or with an unbound one if `node` is ""."""
+    metadata = {key: value for key, value in pod["metadata"].items() if key != "annotations"}
+    annotations = {key: value for key, value in annotations_of(pod).items() if key != RESTORE_FROM}
+    if restore:
+        annotations[RESTORE_FROM] = name_of(checkpoint)
+    if annotations:
+        metadata["annotations"] = annotations
+    spec = {key: value for key, value in pod["spec"].items() if key != "nodeName"}
+    status = {"phase": "Pending", "qosClass": pod["status"].get("qosClass", "BestEffort")}
+    if node:
+        spec["nodeName"], status["conditions"] = node, [build_scheduled_condition(rfc3339(now))]
+    outcome = f"moved it from {pod['spec']['nodeName']} to {node}" if restore else "failed and was rolled back"
+    text = f"Checkpoint {name_of(checkpoint)} {outcome}"
+    cause = Cause(COMPONENT, "Moved" if restore else "MoveFailed", text, object_ref("Checkpoint", checkpoint))
+    return Update(
+        PODS, metadata["namespace"], {"metadata": metadata, "spec": spec, "status": status}, "recreate", cause
+    )
+
+
+def _reject(
+    checkpoint: JsonObject, pod: JsonObject, message: str, now: float, blockers: Sequence[str] = ()
+) -> tuple[Action, ...]:
+    """Fail a Checkpoint. If an eviction requested it, delete the pod instead of moving it."""
+    reason = "MoveFailed" if checkpoint["spec"]["action"] == "Move" else "CheckpointFailed"
+    event = _event(checkpoint, pod, reason, "; ".join((message, *blockers)))
+    actions = _finish(checkpoint, "Failed", message, now, blockers), event
+    if checkpoint["metadata"].get("labels", {}).get(TRIGGER_LABEL) != EVICTION or not _was_evicted(pod):
+        return actions
+    cause = Cause(COMPONENT, "Evicted", "it was evicted and could not move", object_ref("Checkpoint", checkpoint))
+    return Delete(PODS, pod["metadata"]["namespace"], name_of(pod), pod["metadata"]["uid"], cause=cause), *actions
+
+
+def _was_evicted(pod: JsonObject) -> bool:
+    """Check the pod's own condition, so that permission to create Checkpoints is not enough to delete pods."""
+    return not is_terminating(pod) and condition_status(conditions_of(pod), "DisruptionTarget") == "True"
+
+
+def _finish(checkpoint: JsonObject, phase: str, message: str, now: float, blockers: Sequence[str] = ()) -> Patch:
+    fields = {"phase": phase, "message": message, "finishedAt": rfc3339(now), "blockers": list(blockers) or None}
+    return patch_status(CHECKPOINTS, checkpoint, **fields)
+
+
+def _time_of(checkpoint: JsonObject, field: str) -> float:
+    return parse_optional_time(checkpoint["status"].get(field) or checkpoint["metadata"]["creationTimestamp"]) or 0.0
+
+
+def _event(checkpoint: JsonObject, pod: JsonObject, reason: str, message: str) -> Emit:
+    kind, text = "Warning" if reason.endswith("Failed") else "Normal", f"Checkpoint {name_of(checkpoint)}: {message}"
+    return Emit(object_reference("v1", "Pod", pod), kind, reason, text, COMPONENT)

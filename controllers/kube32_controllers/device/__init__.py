@@ -1,0 +1,1 @@
+"""Discover Devices, and run their driver pods and Services."""

@@ -1,0 +1,246 @@
+"""Maintain the Service of each Device, and its driver pod while the Device is in use."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field, replace
+from math import inf
+
+from kube32_controllers.device.discovery import DISCOVERED_LABEL, list_chips
+from kube32_controllers.device.objects import HASH_ANNOTATION, build_pod, build_service
+from kube32_controllers.util.pod_control import get_controller_ref, is_namespace_terminating
+from kube32_controllers.util.status import patch_status
+from kube32_sim.apimachinery.meta import annotations_of, conditions_of, get_nested, name_of
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, object_ref
+from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339_micro
+from kube32_sim.apis.core.pod.state import is_active, is_finished, is_terminating, is_unsettled
+from kube32_sim.apis.kube32 import API_VERSION
+from kube32_sim.apis.kube32.strategy import validate_device_spec
+from kube32_sim.apis.printers.helpers import condition_status
+from kube32_sim.client import DEVICES, NODES, PODS, SERVICES, Resource
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Controller,
+    Create,
+    Delete,
+    Emit,
+    Lister,
+    Patch,
+    ReconcileResult,
+    object_reference,
+)
+
+COMPONENT = "device-controller"
+INITIAL_BACKOFF, MAX_BACKOFF = 60.0, 600.0  # seconds until a failed driver pod is replaced
+
+
+@dataclass(slots=True)
+class _DeviceState:
+    """In-memory state of one Device.
+
+    Attributes:
+        subscribed: Whether a pod subscribed to the Device at the last reconciliation.
+        replace_at: The time at which to replace the failed driver pod, by its UID.
+    """
+
+    subscribed: bool = False
+    backoff: float = INITIAL_BACKOFF
+    replace_at: dict[str, float] = field(default_factory=dict)
+
+
+@dataclass(slots=True)
+class _DriverResult:
+    """A Device's phase and message, with the actions for its driver pod."""
+
+    phase: str
+    message: str = ""
+    actions: tuple[Action, ...] = ()
+    requeue_at: float = inf
+
+
+class DeviceController(Controller):
+    """Reconciles Devices."""
+
+    name = "device"
+    watches = (DEVICES, PODS, SERVICES, NODES)
+
+    def __init__(self) -> None:
+        self._states: dict[str, _DeviceState] = {}
+        self._subscribers: dict[str, set[str]] = {}  # Device key -> names of pods that may subscribe to it
+
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        name, namespace = name_of(obj), obj["metadata"].get("namespace")
+        if resource == NODES:
+            devices = (device for device in lister.list(DEVICES) if device["spec"].get("nodeName", name) == name)
+            return [f"{device['metadata']['namespace']}/{name_of(device)}" for device in devices]
+        if resource != PODS:
+            return (f"{namespace}/{name}",)
+        keys = [f"{namespace}/{device}" for device in _list_subscriptions(obj)]
+        for key in keys:
+            self._subscribers.setdefault(key, set()).add(name)
+        return [*keys, f"{namespace}/{name.removesuffix('-driver')}"] if name.endswith("-driver") else keys
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace, _, name = key.partition("/")
+        device, subscribed = lister.get(DEVICES, namespace, name), self._has_subscribers(key, lister)
+        pod, service = lister.get(PODS, namespace, f"{name}-driver"), lister.get(SERVICES, namespace, name)
+        uid = device["metadata"]["uid"] if device else ""
+        cause = Cause(COMPONENT, "OwnerGone", f"its owner, Device {name}, was deleted")
+        actions: list[Action] = []
+        for resource, obj in ((PODS, pod), (SERVICES, service)):
+            if obj is not None and _owner_uid(obj, name) not in ("", uid):
+                actions += _delete(resource, obj, cause)
+        if device is None or is_terminating(device) or is_namespace_terminating(lister, namespace):
+            self._states.pop(key, None)
+            return ReconcileResult(tuple(actions))
+        if error := next(validate_device_spec(device["spec"]), None):  # Snapshots are loaded without validation.
+            return ReconcileResult((patch_status(DEVICES, device, phase="Failed", message=str(error)),))
+        state = self._states.setdefault(key, _DeviceState())
+        if state.subscribed and not subscribed:  # The idle period starts when the last subscriber stops.
+            state.subscribed = False
+            return ReconcileResult((patch_status(DEVICES, device, lastUsedAt=rfc3339_micro(now)),), now)
+        state.subscribed = subscribed
+
+        node = _select_node(device, lister)
+        chips = list_chips(node) if node else ()
+        chip = next((chip.name for chip in chips if chip.i2c == device["spec"].get("i2c")), "")
+        if pod is not None and _owner_uid(pod, name) != uid:
+            result, pod = _DriverResult("Pending", f"pod {name}-driver exists and belongs to another owner"), None
+        else:
+            result = _reconcile_driver(device, node, chip, pod, state, now)
+        if service is None:
+            actions.append(Create(SERVICES, namespace, build_service(device)))
+        elif _owner_uid(service, name) != uid:
+            result.message = f"Service {name} exists and belongs to another owner"
+        observed = {"nodeName": node and name_of(node), "podName": pod and name_of(pod), "chip": chip}
+        patch = patch_status(DEVICES, device, phase=result.phase, message=result.message, **observed)
+        patch = replace(patch, failure_patch={"status": {"phase": "Pending", "message": "{error}"}})
+        actions += (*result.actions, patch, *_phase_events(device, result))
+        return ReconcileResult(tuple(actions), None if result.requeue_at == inf else result.requeue_at)
+
+    def _has_subscribers(self, key: str, lister: Lister) -> bool:
+        namespace, _, name = key.partition("/")
+        pods = (lister.get(PODS, namespace, pod) for pod in self._subscribers.pop(key, ()))
+        if names := {name_of(pod) for pod in pods if pod and is_active(pod) and name in _list_subscriptions(pod)}:
+            self._subscribers[key] = names
+        return bool(names)
+
+
+def _list_subscriptions(pod: JsonObject) -> list[str]:
+    topics = annotations_of(pod).get("kube32.io/event-topics", "").replace(",", " ").split()
+    return [topic.removeprefix("device.") for topic in topics if topic.startswith("device.")]
+
+
+def _owner_uid(obj: JsonObject, name: str) -> str:
+    """Return the UID of an object's owner if that is a Device with the given name, and "" otherwise."""
+    owner = get_controller_ref(obj)
+    if owner is None or (owner["apiVersion"], owner["kind"], owner["name"]) != (API_VERSION, "Device", name):
+        return ""
+    return str(owner["uid"])
+
+
+def _is_discovered(device: JsonObject) -> bool:
+    return bool(device["metadata"].get("labels", {}).get(DISCOVERED_LABEL) == "true")
+
+
+def _select_node(device: JsonObject, lister: Lister) -> JsonObject | None:
+    """Return the named node, the current one while it matches, or the first ready match, preferring real boards."""
+    if "nodeName" in device["spec"]:
+        return lister.get(NODES, "", device["spec"]["nodeName"])
+
+    def matches(node: JsonObject) -> bool:
+        return bool(device["spec"]["nodeSelector"].items() <= node["metadata"].get("labels", {}).items())
+
+    current = lister.get(NODES, "", device["status"].get("nodeName", ""))
+    if current is not None and matches(current):
+        return current
+    ready = (node for node in lister.list(NODES) if condition_status(conditions_of(node), "Ready") == "True")
+    return min(
+        filter(matches, ready), key=lambda node: "kube32.io/simulator" in node["metadata"]["labels"], default=None
+    )
+
+
+def _reconcile_driver(
+    device: JsonObject, node: JsonObject | None, chip: str, pod: JsonObject | None, state: _DeviceState, now: float
+) -> _DriverResult:
+    spec, idle_at = device["spec"], inf
+    if spec["activation"] == "OnDemand" and not state.subscribed:
+        idle_at = (parse_optional_time(device["status"].get("lastUsedAt")) or -inf) + spec["idleSeconds"]
+    if _is_discovered(device) and not chip:
+        phase, message = "Absent", "the node no longer detects the chip"
+    elif node is None:
+        phase = "Pending"
+        message = f"node {spec['nodeName']} not found" if "nodeName" in spec else "no ready node matches nodeSelector"
+    elif now >= idle_at:
+        phase, message = "Idle", "idle: the driver starts on the next use"
+    else:
+        result = _run_driver(device, build_pod(device, node), pod, state, now)
+        return replace(result, requeue_at=min(result.requeue_at, idle_at))
+    return _DriverResult(phase, message, _delete(PODS, pod, _cause(device, phase, f"is {phase}")) if pod else ())
+
+
+def _run_driver(
+    device: JsonObject, desired: JsonObject, pod: JsonObject | None, state: _DeviceState, now: float
+) -> _DriverResult:
+    namespace = device["metadata"]["namespace"]
+    if pod is None:
+        created = _event(device, "SuccessfulCreate", "Created pod: {name}")
+        cause = _cause(device, "DriverNeeded", "needs a driver")
+        return _DriverResult("Pending", actions=(Create(PODS, namespace, desired, created, cause=cause),))
+    if is_terminating(pod):
+        return _DriverResult("Pending", "the previous driver pod is terminating")
+    outdated = annotations_of(pod).get(HASH_ANNOTATION) != annotations_of(desired)[HASH_ANNOTATION]
+    if is_finished(pod) and not outdated:
+        uid = pod["metadata"]["uid"]
+        if uid not in state.replace_at:
+            state.replace_at, state.backoff = {uid: now + state.backoff}, min(state.backoff * 2, MAX_BACKOFF)
+        if now < state.replace_at[uid]:
+            return _DriverResult("Failed", _describe_problem(pod), requeue_at=state.replace_at[uid])
+    if outdated or is_finished(pod):
+        cause = _cause(device, "Replacing", "has changed" if outdated else "has a failed driver")
+        return _DriverResult("Pending", "", (*_delete(PODS, pod, cause), _event(device, "Replacing", cause.message)))
+    labels, current = desired["metadata"]["labels"], pod["metadata"].get("labels", {})
+    patch = {} if labels == current else {"metadata": {"labels": dict.fromkeys(current) | labels}}
+    relabel = (Patch(PODS, namespace, name_of(pod), patch),)
+    if is_unsettled(pod["status"]):
+        return _DriverResult("Pending", _describe_problem(pod), relabel)
+    state.backoff = INITIAL_BACKOFF
+    return _DriverResult("Running", "", relabel)
+
+
+def _describe_problem(pod: JsonObject) -> str:
+    waiting = (get_nested(container, "state.waiting") or {} for container in pod["status"].get("containerStatuses", ()))
+    for source in (pod["status"], *waiting, *conditions_of(pod)):
+        if "reason" in source:
+            return ": ".join(filter(None, (source["reason"], source.get("message"))))
+    return ""
+
+
+def _phase_events(device: JsonObject, result: _DriverResult) -> list[Emit]:
+    before, reason = device["status"].get("phase"), ""
+    if before is None:
+        reason = "Discovered" if _is_discovered(device) else ""
+    elif before == result.phase:
+        return []
+    elif before == "Absent":
+        reason = "Present"
+    elif result.phase in ("Absent", "Idle"):
+        reason = result.phase
+    elif before == "Idle" and result.actions:
+        reason = "Activated"
+    return [_event(device, reason, f"The Device is now {result.phase}")] if reason else []
+
+
+def _event(device: JsonObject, reason: str, message: str) -> Emit:
+    return Emit(object_reference(API_VERSION, "Device", device), "Normal", reason, message, COMPONENT)
+
+
+def _cause(device: JsonObject, reason: str, predicate: str) -> Cause:
+    return Cause(COMPONENT, reason, f"Device {name_of(device)} {predicate}", object_ref("Device", device))
+
+
+def _delete(resource: Resource, obj: JsonObject, cause: Cause) -> tuple[Action, ...]:
+    metadata = obj["metadata"]
+    delete = Delete(resource, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause)
+    return () if is_terminating(obj) else (delete,)

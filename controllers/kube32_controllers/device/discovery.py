@@ -1,0 +1,86 @@
+"""Create a Device for each known I2C chip that a node reports."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from hashlib import sha256
+from typing import NamedTuple
+
+import orjson
+
+from kube32_sim.apimachinery.meta import annotations_of, name_of
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32 import I2C_DEVICES, I2C_LABEL_PREFIX
+from kube32_sim.apis.kube32.strategy import DRIVERS, validate_device_spec
+from kube32_sim.client import DEVICES, NODES, Resource
+from kube32_sim.client.runtime.controller import Controller, Create, Lister, ReconcileResult
+
+DISCOVERED_LABEL, DRIVER_LABEL = "kube32.io/discovered", "kube32.io/driver"
+_LABEL_VALUE = re.compile(r"bus-([01])(?:\.mux-(7[0-7])\.([0-7]))?")
+
+
+class DetectedChip(NamedTuple):
+    """A chip that has a driver. `i2c` has the format of a Device's `spec.i2c`."""
+
+    driver: str
+    name: str
+    i2c: JsonObject
+
+
+def list_chips(node: JsonObject) -> Iterator[DetectedChip]:
+    """Yield the chips in a node's annotation or, if it has none, in its labels. Skip malformed entries."""
+    try:
+        entries = list(orjson.loads(annotations_of(node)[I2C_DEVICES]))
+    except (KeyError, TypeError, ValueError):
+        entries = list(_read_labels(node["metadata"].get("labels", {})))
+    for entry in entries:
+        with suppress(KeyError, TypeError, ValueError):
+            i2c: JsonObject = {"bus": int(entry["bus"]), "address": f"0x{int(entry['address'], 16):02x}"}
+            if entry.get("mux"):
+                i2c["mux"] = {"address": f"0x{int(entry['mux'], 16):02x}", "channel": int(entry["channel"])}
+            if not any(validate_device_spec({"driver": entry["driver"], "nodeName": name_of(node), "i2c": i2c})):
+                yield DetectedChip(entry["driver"], str(entry.get("chip") or DRIVERS[entry["driver"]].chip), i2c)
+
+
+def _read_labels(labels: dict[str, str]) -> Iterator[JsonObject]:
+    for name, driver in DRIVERS.items():
+        for address in driver.addresses:
+            if match := _LABEL_VALUE.fullmatch(labels.get(I2C_LABEL_PREFIX + address, "")):
+                yield {"driver": name, "address": address, "bus": match[1], "mux": match[2], "channel": match[3]}
+
+
+def _build_device(node: str, chip: DetectedChip) -> JsonObject:
+    mux = chip.i2c.get("mux")
+    channel = f"-m{mux['address'][2:]}c{mux['channel']}" if mux else ""
+    name = f"{chip.driver}-{node.replace('.', '-')}-b{chip.i2c['bus']}{channel}-{chip.i2c['address'][2:]}"
+    if len(name) > 63:
+        name = f"{name[:54]}-{sha256(name.encode()).hexdigest()[:8]}"
+    return {
+        "metadata": {"name": name, "labels": {DISCOVERED_LABEL: "true", DRIVER_LABEL: chip.driver}},
+        "spec": {"driver": chip.driver, "nodeName": node, "i2c": chip.i2c},
+    }
+
+
+def _node_of(device: JsonObject) -> str:
+    return str(device["spec"].get("nodeName") or device["status"].get("nodeName", ""))
+
+
+class DeviceDiscoveryController(Controller):
+    """Creates Devices in the default namespace for chips that have none. Keys are node names."""
+
+    name = "device-discovery"
+    watches = (NODES, DEVICES)
+
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        return (name_of(obj) if resource == NODES else _node_of(obj),)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        node = lister.get(NODES, "", key)
+        if node is None or not (chips := list(list_chips(node))):
+            return ReconcileResult()
+        claimed = [device["spec"].get("i2c") for device in lister.list(DEVICES) if _node_of(device) == key]
+        devices = (_build_device(key, chip) for chip in chips if chip.i2c not in claimed)
+        missing = (device for device in devices if lister.get(DEVICES, "default", name_of(device)) is None)
+        return ReconcileResult(tuple(Create(DEVICES, "default", device) for device in missing))

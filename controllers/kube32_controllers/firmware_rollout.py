@@ -1,0 +1,122 @@
+"""Update nodes to the staged firmware one at a time: workers by name, and then the control plane."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from kube32_controllers.util.status import patch_status
+from kube32_sim.apimachinery.meta import annotations_of, conditions_of, name_of
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis import kube32
+from kube32_sim.apis.kube32.strategy import is_rollout_active
+from kube32_sim.client import BLOBS, FIRMWARE_ROLLOUTS, NODES, Resource
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Controller,
+    Emit,
+    Lister,
+    Patch,
+    ReconcileResult,
+    object_reference,
+)
+
+COMPONENT = "firmware-controller"
+
+
+class FirmwareRolloutController(Controller):
+    """Runs one FirmwareRollout at a time, so all of them share one key."""
+
+    name = "firmware-rollout"
+    watches = (FIRMWARE_ROLLOUTS, NODES)
+
+    def __init__(self) -> None:
+        self._digests: set[str] = set()  # of the rollouts that existed at the last reconciliation
+        self._started_at: dict[tuple[str, str], float] = {}  # for the current rollout UID and node
+
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        relevant = resource == FIRMWARE_ROLLOUTS or any(map(is_rollout_active, lister.list(FIRMWARE_ROLLOUTS)))
+        return ("rollouts",) if relevant else ()
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        rollouts = lister.list(FIRMWARE_ROLLOUTS)
+        active = sorted(filter(is_rollout_active, rollouts), key=lambda rollout: "phase" not in rollout["status"])
+        nodes = sorted(lister.list(NODES), key=lambda n: kube32.CONTROL_PLANE_LABEL in n["metadata"].get("labels", ()))
+        abandoned = self._digests - set(map(_digest_of, active[:1] or rollouts))
+        if stale := [node for node in nodes if _pending_target(node) in abandoned]:
+            return ReconcileResult(tuple(_set_target(node, None) for node in stale), now)
+        self._digests = set(map(_digest_of, rollouts))
+        if not active:
+            return ReconcileResult()
+        rollout, actions = active[0], list[Action]()
+        for other in active[1:]:
+            actions += _finish(other, "Failed", f"FirmwareRollout {name_of(rollout)} is already in progress")
+        if "phase" not in rollout["status"]:
+            actions.append(_event(rollout, "Started", f"Updating {len(nodes)} node(s) to {_digest_of(rollout)[:12]}"))
+        result = self._advance(rollout, nodes, lister, now)
+        return replace(result, actions=(*actions, *result.actions))
+
+    def _advance(self, rollout: JsonObject, nodes: Sequence[JsonObject], lister: Lister, now: float) -> ReconcileResult:
+        digest, current = _digest_of(rollout), rollout["status"].get("node")
+        image = (lister.get(BLOBS, "", kube32.FIRMWARE_BLOB) or {}).get("status", {})
+        staged = (image.get("phase"), image.get("sha256")) == ("Staged", digest)
+        confirmed = {kube32.FIRMWARE_SHA256: digest, kube32.FIRMWARE_STATE: "Confirmed"}
+        remaining = [node for node in nodes if not confirmed.items() <= annotations_of(node).items()]
+        status: JsonObject = {"updatedNodes": len(nodes) - len(remaining), "totalNodes": len(nodes)}
+        if staged:
+            status["version"] = image.get("version")
+        if not remaining:
+            return ReconcileResult(_finish(rollout, "Complete", f"updated {len(nodes)} node(s)", node="", **status))
+        node = next((node for node in remaining if name_of(node) == current), remaining[0])
+        name, annotations, timeout = name_of(node), annotations_of(node), rollout["spec"]["nodeTimeoutSeconds"]
+        attempt = rollout["metadata"]["uid"], name
+        self._started_at = {attempt: self._started_at.get(attempt, now)}
+        deadline, failed = self._started_at[attempt] + timeout, annotations.get(kube32.FIRMWARE_FAILED) == digest
+        problem = ""
+        if failed and name == current:
+            problem = f"node {name} failed to update{_describe_update(node)}"
+        elif now >= deadline:
+            problem = f"node {name} did not confirm the image within {timeout}s{_describe_update(node)}"
+        elif not staged and annotations.get(kube32.FIRMWARE_SHA256) != digest:
+            problem = f"image {digest[:12]} is not staged; upload it and create the rollout again"
+        if problem:
+            return ReconcileResult(_finish(rollout, "Failed", problem, **status))
+        actions: tuple[Action, ...] = ()
+        if failed:  # The failure is from an earlier rollout. The node clears it when its target is removed.
+            actions = (_set_target(node, None),)
+        elif annotations.get(kube32.FIRMWARE_TARGET) != digest:
+            reference, text = object_reference("v1", "Node", node), f"Updating to image {digest[:12]}"
+            actions = _set_target(node, digest), Emit(reference, "Normal", "FirmwareUpdateStarted", text, COMPONENT)
+        status |= {"node": "" if failed else name, "message": f"updating node {name}{_describe_update(node)}"}
+        progress = patch_status(FIRMWARE_ROLLOUTS, rollout, phase="Progressing", **status)
+        return ReconcileResult((progress, *actions), deadline)
+
+
+def _digest_of(rollout: JsonObject) -> str:
+    return str(rollout["spec"].get("sha256", "")).lower()
+
+
+def _pending_target(node: JsonObject) -> str | None:
+    target: str | None = annotations_of(node).get(kube32.FIRMWARE_TARGET)
+    return None if target == annotations_of(node).get(kube32.FIRMWARE_SHA256) else target
+
+
+def _set_target(node: JsonObject, digest: str | None) -> Patch:
+    return Patch(NODES, "", name_of(node), {"metadata": {"annotations": {kube32.FIRMWARE_TARGET: digest}}})
+
+
+def _describe_update(node: JsonObject) -> str:
+    """Return the message of the node's update condition as a suffix, unless the node is idle."""
+    conditions = (item for item in conditions_of(node) if item["type"] == kube32.FIRMWARE_CONDITION)
+    return "".join(f": {item.get('message', '')}" for item in conditions if item.get("reason") != "UpToDate")
+
+
+def _finish(rollout: JsonObject, phase: str, message: str, **status: object) -> tuple[Action, ...]:
+    patch = patch_status(FIRMWARE_ROLLOUTS, rollout, phase=phase, message=message, **status)
+    return patch, _event(rollout, phase, message)
+
+
+def _event(rollout: JsonObject, outcome: str, message: str) -> Emit:
+    reference = object_reference(kube32.API_VERSION, "FirmwareRollout", rollout)
+    kind = "Warning" if outcome == "Failed" else "Normal"
+    return Emit(reference, kind, f"FirmwareRollout{outcome}", message, COMPONENT)

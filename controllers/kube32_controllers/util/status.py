@@ -1,0 +1,18 @@
+"""Build status updates."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import Resource
+from kube32_sim.client.runtime.controller import Patch
+
+
+def patch_status(resource: Resource, obj: JsonObject, **fields: Any) -> Patch:
+    """Return a patch for the status fields that differ. None or "" removes a field."""
+    metadata, status = obj["metadata"], obj.get("status") or {}
+    desired = {name: None if value == "" else value for name, value in fields.items()}
+    changes = {name: value for name, value in desired.items() if status.get(name) != value}
+    patch = {"status": changes} if changes else {}
+    return Patch(resource, metadata.get("namespace", ""), metadata["name"], patch, "status")

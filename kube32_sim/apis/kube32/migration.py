@@ -1,0 +1,80 @@
+"""Determine whether a pod can be saved or moved to another node."""
+
+from __future__ import annotations
+
+from base64 import b64decode
+from collections.abc import Iterator
+from contextlib import suppress
+from io import BytesIO
+
+from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.types import JsonObject
+
+TRIGGER_LABEL, EVICTION = "kube32.io/trigger", "eviction"
+FINISHED_PHASES = ("Saved", "Completed", "Failed")
+
+_HARDWARE_PREFIXES = ("hardware.kube32.io/", "esp32.io/", "esp.io/")
+_PORTABLE_RESOURCES = ("hardware.kube32.io/ipc", "esp32.io/psram", "esp.io/psram")
+_HARDWARE_CAPABILITIES = ("DISPLAY", "KEYBOARD", "SPEAKER", "SD", "CHIP_TEMP")
+_ENTRY_POINTS = (b"_start", b"app_main", b"main")
+_WASM_HEADER, _EXPORT_SECTION, _FUNCTION_EXPORT = b"\0asm\1\0\0\0", 7, 0
+
+
+def is_running(pod: JsonObject) -> bool:
+    """Return whether a pod is Running on a node and is not being deleted."""
+    running = pod.get("status", {}).get("phase") == "Running"
+    return running and "nodeName" in pod["spec"] and "deletionTimestamp" not in pod["metadata"]
+
+
+def find_blockers(pod: JsonObject, blob: JsonObject | None) -> list[str]:
+    """Return the entries of a Checkpoint's `status.blockers`. `blob` holds the pod's inline module, if any."""
+    annotations = annotations_of(pod)
+    blockers = [f"grant {name}" for container in pod["spec"]["containers"] for name in _list_grants(container)]
+    if annotations.get("kube32.io/i2c-device"):
+        blockers.append("grant kube32.io/i2c-device")
+    for volume in pod["spec"].get("volumes", ()):
+        if source := volume.get("persistentVolumeClaim") or volume.get("kube32.io/sd"):
+            blockers.append(f"volume claim {source.get('claimName') or source.get('claim')} on node storage")
+    if annotations.get("kube32.io/migration") == "Never":
+        blockers.append("annotation kube32.io/migration: Never")
+    owners = pod["metadata"].get("ownerReferences", ())
+    blockers += [f"{owner['kind']} pod" for owner in owners if owner["kind"] in ("DaemonSet", "Job")]
+    if blob is not None and (entry_point := find_entry_point(b64decode(blob.get("data", "")))):
+        blockers.append(f"entry point {entry_point} runs on its own thread")
+    return list(dict.fromkeys(blockers))
+
+
+def _list_grants(container: JsonObject) -> Iterator[str]:
+    resources = container.get("resources", {})
+    for name in (*resources.get("requests", ()), *resources.get("limits", ())):
+        if name.startswith(_HARDWARE_PREFIXES) and name not in _PORTABLE_RESOURCES:
+            yield name
+    for name in container.get("securityContext", {}).get("capabilities", {}).get("add", ()):
+        if name in _HARDWARE_CAPABILITIES:
+            yield f"capability {name}"
+
+
+def find_entry_point(module: bytes) -> str:
+    """Return the entry point that a Wasm module exports, or "" if it has none or is malformed."""
+    stream = BytesIO(module)
+    if stream.read(len(_WASM_HEADER)) != _WASM_HEADER:
+        return ""
+    with suppress(IndexError):  # the end of the module
+        while _read_leb128(stream) != _EXPORT_SECTION:
+            stream.read(_read_leb128(stream))
+        _read_leb128(stream)  # the size of the section
+        for _ in range(_read_leb128(stream)):
+            name, kind, _index = stream.read(_read_leb128(stream)), _read_leb128(stream), _read_leb128(stream)
+            if kind == _FUNCTION_EXPORT and name in _ENTRY_POINTS:
+                return name.decode()
+    return ""
+
+
+def _read_leb128(stream: BytesIO) -> int:
+    value = 0
+    for shift in range(0, 32, 7):
+        byte = stream.read(1)[0]
+        value |= (byte & 0x7F) << shift
+        if byte < 0x80:
+            break
+    return value

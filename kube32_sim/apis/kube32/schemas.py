@@ -1,0 +1,119 @@
+"""Schemas of the `kube32.io` kinds."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32 import API_VERSION, PREFIX
+from kube32_sim.apis.sim.schema_helpers import (
+    META,
+    integer,
+    kind_schema,
+    list_schema,
+    object_schema,
+    reference,
+    string,
+    string_array,
+)
+
+_INT_OR_STRING = "io.k8s.apimachinery.pkg.util.intstr.IntOrString"
+_ANY_VALUE = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSON"
+
+
+def definitions() -> dict[str, JsonObject]:
+    """Return the group's schemas by qualified name."""
+    return {f"{PREFIX}.{name}": entry for name, entry in (_device() | _checkpoint() | _rollout()).items()}
+
+
+def _map(description: str, values: JsonObject) -> JsonObject:
+    return {"description": description, "additionalProperties": values, "type": ["object", "null"]}
+
+
+def _kind(name: str, description: str, spec: JsonObject, status: JsonObject) -> dict[str, JsonObject]:
+    fields = {
+        "spec": reference(f"{PREFIX}.{name}Spec", "The desired state."),
+        "status": reference(f"{PREFIX}.{name}Status", "The observed state."),
+    }
+    return {
+        name: kind_schema(name, description, API_VERSION, **fields),
+        f"{name}List": list_schema(name, API_VERSION, PREFIX),
+        f"{name}Spec": object_schema(f"The desired state of a {name}.", spec),
+        f"{name}Status": object_schema(f"The observed state of a {name}.", status),
+    }
+
+
+def _device() -> dict[str, JsonObject]:
+    spec = {
+        "driver": string("One of bme688, button, chip-temp, miniscale, rfid and switch. Required."),
+        "nodeName": string("The node that has the hardware. Either this or nodeSelector is required."),
+        "nodeSelector": _map("Labels of the node that has the hardware.", {"type": "string"}),
+        "i2c": reference(f"{PREFIX}.DeviceI2C", "The location of an I2C device."),
+        "pins": _map("GPIO numbers by name. button and switch require `pin`.", integer("A GPIO number.")),
+        "intervalMs": integer("Milliseconds between readings, 50 to 3600000. The default depends on the driver."),
+        "config": _map("Strings, numbers or booleans for the driver.", {"$ref": f"#/$defs/{_ANY_VALUE}"}),
+        "image": string("A wasm:// image that overrides the built-in driver."),
+        "activation": string("OnDemand (default) runs the driver only after a use. Always never stops it."),
+        "idleSeconds": integer("Seconds until an unused OnDemand driver stops, 10 to 86400. Defaults to 300."),
+    }
+    status = {
+        "phase": string("Pending, Running, Idle, Failed or Absent."),
+        "nodeName": string("The selected node."),
+        "podName": string("The name of the driver pod, if it exists."),
+        "chip": string("The chip that the node detected."),
+        "message": string("Details about the phase."),
+        "lastUsedAt": reference(f"{META}.MicroTime", "Time of the last use. Only the simulator sets this field."),
+    }
+    i2c = {
+        "bus": integer("0 (default) or 1."),
+        "address": reference(_INT_OR_STRING, "0x08 to 0x77. The default depends on the driver."),
+        "mux": reference(f"{PREFIX}.DeviceMux", "The multiplexer between the bus and the device."),
+    }
+    mux = {"address": reference(_INT_OR_STRING, "0x70 (default) to 0x77."), "channel": integer("0 to 7. Required.")}
+    return {
+        **_kind("Device", "A sensor or actuator on a node, exposed by a driver pod and a Service.", spec, status),
+        "DeviceI2C": object_schema("An I2C bus and address.", i2c),
+        "DeviceMux": object_schema("A channel of an I2C multiplexer.", mux),
+    }
+
+
+def _checkpoint() -> dict[str, JsonObject]:
+    spec = {
+        "podName": string("A running pod in the same namespace. Required."),
+        "containerName": string("Required if the pod has several containers."),
+        "action": string("Save (default) or Move."),
+        "target": reference(f"{PREFIX}.CheckpointTarget", "The destination of a move. Defaults to any other node."),
+    }
+    status = {
+        "phase": string("Pending, Saving, Saved, Moving, Completed or Failed."),
+        "nodeName": string("The pod's original node."),
+        "takenAt": reference(f"{META}.Time", "Time at which the pod was saved."),
+        "finishedAt": reference(f"{META}.Time", "Time at which the phase became Saved, Completed or Failed."),
+        "sizeBytes": integer("Size of the saved state. The simulator does not set this field."),
+        "snapshotSha256": string("Digest of the saved state. The simulator does not set this field."),
+        "podTimeMs": {**integer("The pod's clock. The simulator does not set this field."), "format": "int64"},
+        "imageSha256": string("Digest of the pod's module."),
+        "targetNode": string("The selected destination."),
+        "newPodName": string("The name of the replacement pod."),
+        "message": string("Details about the phase."),
+        "blockers": string_array("The reasons why the pod cannot be saved or moved."),
+    }
+    target = {"nodeName": string("A node name."), "nodeSelector": _map("Required node labels.", {"type": "string"})}
+    return {
+        **_kind("Checkpoint", "A request to save a running pod, or to move it to another node.", spec, status),
+        "CheckpointTarget": object_schema("Constraints on the destination node.", target),
+    }
+
+
+def _rollout() -> dict[str, JsonObject]:
+    spec = {
+        "sha256": string("Hex digest of the staged firmware image. Required."),
+        "nodeTimeoutSeconds": integer("Time limit for updating one node. Defaults to 900."),
+    }
+    status = {
+        "phase": string("Progressing, Complete or Failed."),
+        "version": string("The version in the image."),
+        "node": string("The node that is being updated, or that failed."),
+        "updatedNodes": integer("Number of nodes that have confirmed the image."),
+        "totalNodes": integer("Number of nodes."),
+        "message": string("Details about the phase."),
+    }
+    return _kind("FirmwareRollout", "An update of all nodes, one at a time, to the staged firmware.", spec, status)

@@ -1,0 +1,85 @@
+"""Table columns for the `kube32.io` kinds."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from kube32_sim.apimachinery.meta import get_nested, name_of
+from kube32_sim.apimachinery.tables import Cell
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32 import GROUP
+from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, build_table, nested_map, string_column
+
+_PHASE = string_column("Phase", "The current phase.")
+_MESSAGE = string_column("Message", "Details about the phase.", wide=True)
+
+
+def _cells(obj: JsonObject, *paths: str) -> list[str]:
+    return [str(get_nested(obj, path) or "<none>") for path in paths]
+
+
+def _format_address(spec: JsonObject) -> str:
+    if i2c := spec.get("i2c"):
+        mux = f"{i2c['mux'].get('address')}:{i2c['mux'].get('channel')}/" if "mux" in i2c else ""
+        return f"i2c{i2c.get('bus')}/{mux}{i2c.get('address')}"
+    return ",".join(f"gpio{pin}" for pin in nested_map(spec, "pins").values()) or "<none>"
+
+
+def _print_device(obj: JsonObject) -> Sequence[Cell]:
+    driver, node, phase = _cells(obj, "spec.driver", "status.nodeName", "status.phase")
+    wide = _cells(obj, "status.chip", "status.podName", "spec.activation", "status.message")
+    return name_of(obj), driver, node, _format_address(nested_map(obj, "spec")), phase, age_of(obj), *wide
+
+
+def _print_checkpoint(obj: JsonObject) -> Sequence[Cell]:
+    cells = _cells(obj, "spec.podName", "spec.action", "status.phase", "status.nodeName", "status.sizeBytes")
+    return name_of(obj), *cells, age_of(obj), *_cells(obj, "status.targetNode", "status.newPodName", "status.message")
+
+
+def _print_rollout(obj: JsonObject) -> Sequence[Cell]:
+    status = nested_map(obj, "status")
+    version, phase, node, message = _cells(status, "version", "phase", "node", "message")
+    image = nested_map(obj, "spec").get("sha256", "")[:12]
+    updated = f"{status.get('updatedNodes', 0)}/{status.get('totalNodes', 0)}"
+    return name_of(obj), version, image, phase, node, updated, age_of(obj), message
+
+
+COLUMNS = {
+    (GROUP, "Device"): build_table(
+        _print_device,
+        NAME,
+        string_column("Driver", "The name of the driver."),
+        string_column("Node", "The selected node."),
+        string_column("Address", "The I2C location or GPIO pin."),
+        _PHASE,
+        AGE,
+        string_column("Chip", "The detected chip.", wide=True),
+        string_column("Pod", "The driver pod.", wide=True),
+        string_column("Activation", "OnDemand or Always.", wide=True),
+        _MESSAGE,
+    ),
+    (GROUP, "Checkpoint"): build_table(
+        _print_checkpoint,
+        NAME,
+        string_column("Pod", "The pod to save or move."),
+        string_column("Action", "Save or Move."),
+        _PHASE,
+        string_column("Node", "The pod's original node."),
+        string_column("Size", "The size of the saved state in bytes."),
+        AGE,
+        string_column("Target", "The destination node.", wide=True),
+        string_column("New Pod", "The replacement pod.", wide=True),
+        _MESSAGE,
+    ),
+    (GROUP, "FirmwareRollout"): build_table(
+        _print_rollout,
+        NAME,
+        string_column("Version", "The firmware version."),
+        string_column("Image", "The start of the image's digest."),
+        _PHASE,
+        string_column("Node", "The node that is being updated."),
+        string_column("Updated", "Updated nodes out of all nodes."),
+        AGE,
+        _MESSAGE,
+    ),
+}

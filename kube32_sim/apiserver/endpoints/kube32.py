@@ -1,0 +1,150 @@
+"""Serve the `kube32.io` endpoints whose bodies are not API objects: images, firmware, `activate` and `data`."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from hashlib import sha256
+
+import orjson
+from aiohttp import web
+
+from kube32_sim.apimachinery import errors, options
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import annotations_of, name_of
+from kube32_sim.apimachinery.paths import Query
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32 import API_VERSION, CONTROL_PLANE_LABEL, FIRMWARE_BLOB, FIRMWARE_SLOT, GROUP, is_sha256
+from kube32_sim.apis.kube32.strategy import is_rollout_active
+from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
+from kube32_sim.apiserver.endpoints.responses import build_response
+from kube32_sim.apiserver.registry import subresources
+from kube32_sim.apiserver.registry.inline_images import BLOBS
+from kube32_sim.apiserver.registry.registry import Registry
+
+SLOT_BYTES = 0x340000  # a board's app partition
+MAX_RANGE_BYTES = 256 << 10
+PART_BYTES = 32 << 10  # firmware per Blob
+
+_EMPTY = {"phase": "Empty", "sha256": "", "size": 0, "received": 0, "version": "", "message": ""}
+_VERSION = re.compile(rb"kube32-version:([-+._a-zA-Z0-9]{1,31})\0")
+
+
+class Kube32Handler:
+    """Handler for authorized requests to the endpoints of this module."""
+
+    def __init__(self, registry: Registry) -> None:
+        self._registry, self._blobs = registry, registry.blobs
+        self._firmware_lock = asyncio.Lock()
+
+    async def __call__(self, context: RequestContext) -> web.Response:
+        info = context.info
+        if info.plural == "firmware":
+            return await self._handle_firmware(context)
+        if info.plural == "images":
+            if not is_sha256(info.name) or not (module := self._blobs.read(info.name)):
+                raise errors.not_found(GROUP, info.plural, info.name)
+            return build_response(module, 200, "application/wasm")
+        request = context.to_write_request(options.parse_create_options(context.query))
+        if info.subresource == "activate":
+            return build_response(orjson.dumps(await subresources.activate(self._registry, request)))
+        self._registry.get(request)
+        raise errors.not_implemented("checkpoint data is not supported: simulated pods run no code and have no memory")
+
+    async def _handle_firmware(self, context: RequestContext) -> web.Response:
+        verb, query = context.info.verb, context.query
+        if context.info.name not in ("", "image"):
+            raise errors.path_not_found()
+        if verb == "get":
+            return build_response(self._download(query), 200, "application/octet-stream")
+        if verb != "list":
+            if "dryRun" in query:
+                raise errors.bad_request("dryRun is not supported for firmware")
+            data = await read_body(context.request)
+            async with self._firmware_lock:
+                await (self._upload(query, data) if verb == "update" else self._discard())
+        status = self._get_status() | {"slot": self._find_passive_slot(), "slotSize": SLOT_BYTES}
+        image = {"kind": "FirmwareImage", "apiVersion": API_VERSION, "metadata": {"name": "staged"}, "status": status}
+        return build_response(orjson.dumps(image))
+
+    def _get_status(self) -> JsonObject:
+        return {**_EMPTY, **(self._registry.lookup.get(BLOBS, "", FIRMWARE_BLOB) or {}).get("status", {})}
+
+    def _find_passive_slot(self) -> str:
+        nodes = (
+            node.object() for node in self._registry.store.list(("", "nodes")) if CONTROL_PLANE_LABEL in node.labels
+        )
+        return "ota_0" if any(annotations_of(node).get(FIRMWARE_SLOT) == "ota_1" for node in nodes) else "ota_1"
+
+    def _read(self, start: int, end: int) -> bytes:
+        first = start - start % PART_BYTES
+        data = b"".join(self._blobs.read(_part_name(offset)) for offset in range(first, end, PART_BYTES))
+        return data[start - first : end - first]
+
+    def _download(self, query: Query) -> bytes:
+        digest, offset, status = _parse_digest(query), _parse_bytes(query, "offset"), self._get_status()
+        length = _parse_bytes(query, "length") if "length" in query else MAX_RANGE_BYTES
+        if (status["phase"], status["sha256"]) != ("Staged", digest):
+            raise ApiError(409, "Conflict", f"firmware image {digest} is not staged")
+        if offset >= status["size"]:
+            raise ApiError(416, "RequestedRangeNotSatisfiable", f"offset must be less than {status['size']}")
+        return self._read(offset, offset + min(length, MAX_RANGE_BYTES))
+
+    async def _upload(self, query: Query, data: bytes) -> None:
+        """Append a range to the image. Offset 0 starts a new image, and the last range verifies it."""
+        digest, offset, size = _parse_digest(query), _parse_bytes(query, "offset"), _parse_bytes(query, "size")
+        if not 0 < size <= SLOT_BYTES:
+            raise errors.too_large(f"size must be between 1 and {SLOT_BYTES} bytes, the size of a firmware slot")
+        if offset + len(data) > size:
+            raise errors.bad_request(f"offset {offset} plus {len(data)} bytes of data exceeds size {size}")
+        status: JsonObject = {"phase": "Receiving", "sha256": digest, "size": size}
+        current = self._get_status()
+        expected = current["received"] if status.items() <= current.items() else 0
+        if offset == 0:
+            await self._discard()
+        elif offset != expected:
+            raise ApiError(409, "Conflict", f"the upload continues at offset {expected}")
+        status["received"] = offset + len(data)
+        if status["received"] == size:
+            status |= await self._verify(self._read(0, offset) + data, status)
+        first = offset - offset % PART_BYTES
+        data = self._read(first, offset) + data
+        for start in range(0, len(data), PART_BYTES):
+            await self._blobs.write(_part_name(first + start), data[start : start + PART_BYTES])
+        await self._blobs.write(FIRMWARE_BLOB, **status)
+
+    async def _verify(self, image: bytes, status: JsonObject) -> JsonObject:
+        """Return the status fields of a complete image, or discard it and raise a 422."""
+        if (actual := sha256(image).hexdigest()) != status["sha256"]:
+            message = f"sha256 is {status['sha256']}, but the uploaded image has the digest {actual}"
+            await self._delete_blobs()
+            await self._blobs.write(FIRMWARE_BLOB, **status | {"phase": "Failed", "message": message})
+            raise ApiError(422, "Invalid", message)
+        version = _VERSION.search(image)
+        return {"phase": "Staged", **({"version": version[1].decode()} if version else {})}
+
+    async def _discard(self) -> None:
+        for rollout in filter(is_rollout_active, self._registry.lookup.list((GROUP, "firmwarerollouts"))):
+            message = f"FirmwareRollout {name_of(rollout)} is in progress; wait for it to finish, or delete it"
+            raise ApiError(409, "Conflict", message)
+        await self._delete_blobs()
+
+    async def _delete_blobs(self) -> None:
+        for name in [blob.name for blob in self._registry.store.list(BLOBS) if blob.name.startswith(FIRMWARE_BLOB)]:
+            await self._blobs.delete(name)
+
+
+def _part_name(offset: int) -> str:
+    return f"{FIRMWARE_BLOB}-{offset // PART_BYTES:03}"
+
+
+def _parse_digest(query: Query) -> str:
+    if not is_sha256(digest := query.get("sha256", ("",))[0].lower()):
+        raise errors.bad_request("the sha256 parameter must be 64 hexadecimal digits")
+    return digest
+
+
+def _parse_bytes(query: Query, name: str) -> int:
+    if not re.fullmatch("[0-9]{1,18}", text := query.get(name, ("",))[0]):
+        raise errors.bad_request(f"the {name} parameter must be a non-negative number of bytes")
+    return int(text)

@@ -1,0 +1,140 @@
+"""Replace the Wasm modules in pods and pod templates with digests, and store each module once as a Blob."""
+
+from __future__ import annotations
+
+import re
+from base64 import b64decode, b64encode
+from contextlib import suppress
+from hashlib import sha256
+
+import orjson
+
+from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apis import sim
+from kube32_sim.apis.kube32 import WASM_BASE64, WASM_SHA256, WASM_SIZE, is_sha256
+from kube32_sim.apiserver.registry.field_manager import LAST_APPLIED
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.options import flag_name
+from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Store
+
+BLOBS = (sim.GROUP, "blobs")
+MAX_UNREFERENCED = 8  # Recent modules stay available to `sha256:` references and to writes in flight.
+
+Modules = dict[str, bytes]
+"""The modules of one request, by digest."""
+
+_BLOB_OVERHEAD = 512  # bytes of metadata
+_OWN, _TEMPLATE = "metadata.annotations", "spec.template.metadata.annotations"
+_ANNOTATION_PATHS = {
+    ("", "pods"): (_OWN,),
+    **{("apps", plural): (_OWN, _TEMPLATE) for plural in ("daemonsets", "deployments", "replicasets", "statefulsets")},
+    ("batch", "jobs"): (_OWN, _TEMPLATE),
+    ("batch", "cronjobs"): (_OWN, f"spec.jobTemplate.{_TEMPLATE}"),
+}
+_TO_STANDARD_BASE64 = str.maketrans("-_", "+/", " \t\r\n")
+
+
+class BlobStore:
+    """Binary data in the object store."""
+
+    def __init__(self, store: Store, clock: Clock, ids: IdGenerator) -> None:
+        self._store, self._clock, self._ids = store, clock, ids
+
+    def read(self, name: str) -> bytes:
+        """Return a Blob's data, which is empty if the Blob does not exist."""
+        stored = self._store.get(BLOBS, name)
+        return b"" if stored is None else b64decode(stored.copy().get("data", ""))
+
+    async def write(self, name: str, data: bytes = b"", **status: str | int) -> None:
+        """Create or replace a Blob."""
+        content = {**({"data": b64encode(data).decode()} if data else {}), "status": status}
+        metadata = {"name": name, "uid": self._ids.uid(), "creationTimestamp": self._clock.timestamp()}
+        try:
+            await self._store.update(BLOBS, name, lambda current: current.copy() | content)
+        except KeyNotFoundError:
+            with suppress(KeyExistsError):
+                await self._store.create(BLOBS, name, {"metadata": metadata, **content})
+
+    async def delete(self, name: str) -> None:
+        with suppress(KeyNotFoundError):
+            await self._store.delete(BLOBS, name, lambda current: None)
+
+
+class InlineImages:
+    """The write steps for inline modules. `extract` runs before admission, and `persist` once a write is accepted."""
+
+    def __init__(self, store: Store, blobs: BlobStore, max_object_bytes: int, *, enabled: bool) -> None:
+        self._paths = _ANNOTATION_PATHS if enabled else {}
+        self._store, self._blobs = store, blobs
+        self._max_bytes = (max_object_bytes - _BLOB_OVERHEAD) // 4 * 3
+
+    def extract(self, request: WriteRequest, obj: JsonObject, modules: Modules) -> None:
+        """Move the modules of `obj` into `modules`, leaving their digests and sizes.
+
+        Raises:
+            ApiError: 422 for invalid base64 or an unknown digest, or 413 for a module that is too large.
+        """
+        for path in () if request.subresource else self._paths.get(request.resource_type.group_resource, ()):
+            annotations = get_nested(obj, path)
+            if not isinstance(annotations, dict):  # An apply configuration has not been decoded yet.
+                continue
+            if isinstance(annotations.get(WASM_BASE64), str) and (text := annotations.pop(WASM_BASE64)):
+                module = self._resolve(request, f"{path}[{WASM_BASE64}]", text)
+                digest = sha256(module).hexdigest()
+                modules[digest] = module
+                annotations.update({WASM_SHA256: digest, WASM_SIZE: str(len(module))})
+            if isinstance(applied := annotations.get(LAST_APPLIED), str) and WASM_BASE64 in applied:
+                annotations[LAST_APPLIED] = re.sub(rf'("{WASM_BASE64}":\s*)("[^"]+")', _replace_with_digest, applied)
+
+    def _resolve(self, request: WriteRequest, field: str, text: str) -> bytes:
+        if text.startswith("sha256:"):
+            module = self._blobs.read(digest) if is_sha256(digest := text.removeprefix("sha256:")) else b""
+            problem = "no module with this digest is stored; set the base64-encoded module instead"
+        else:
+            module, problem = _decode(text), "must be a base64-encoded module, or sha256: and the digest of one"
+        if not module:
+            error = errors.invalid_value(field, text if len(text) <= 80 else f"{text[:40]}...", problem)
+            raise errors.invalid(request.resource_type.group, request.resource_type.kind, request.name, [error])
+        if len(module) > self._max_bytes:
+            option = flag_name("max_object_bytes")
+            reason = f"the module in {field} has {len(module)} bytes, limit is {self._max_bytes} ({option})"
+            raise errors.too_large(f"Request entity too large: {reason}", option)
+        return module
+
+    async def persist(self, modules: Modules) -> None:
+        """Store the modules that are new, and delete the oldest unreferenced ones."""
+        for digest, module in modules.items():
+            if self._store.get(BLOBS, digest) is None:
+                await self._collect_garbage()
+                await self._blobs.write(digest, module)
+
+    async def _collect_garbage(self) -> None:
+        images = [blob for blob in self._store.list(BLOBS) if is_sha256(blob.name)]
+        if len(images) <= MAX_UNREFERENCED:
+            return
+        find_digests = re.compile(f'"{WASM_SHA256}":"([0-9a-f]+)"'.encode()).findall
+        objects = (stored for resource in _ANNOTATION_PATHS for stored in self._store.list_unordered(resource))
+        referenced = {digest.decode() for stored in objects for digest in find_digests(stored.raw)}
+        unreferenced = sorted((blob.revision, blob.name) for blob in images if blob.name not in referenced)
+        for _, name in unreferenced[:-MAX_UNREFERENCED]:
+            await self._blobs.delete(name)
+
+
+def _decode(text: str) -> bytes:
+    """Decode either base64 alphabet, with optional padding and whitespace. Return nothing if `text` is invalid."""
+    digits = text.translate(_TO_STANDARD_BASE64).rstrip("=")
+    try:
+        return b64decode(digits + "=" * (-len(digits) % 4), validate=True)
+    except ValueError:
+        return b""
+
+
+def _replace_with_digest(member: re.Match[str]) -> str:
+    with suppress(orjson.JSONDecodeError):
+        if module := _decode(orjson.loads(member[2])):
+            return f'{member[1]}"sha256:{sha256(module).hexdigest()}"'
+    return member[0]

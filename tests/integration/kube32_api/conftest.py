@@ -1,0 +1,19 @@
+"""Fixtures for the `kube32.io` tests."""
+
+import pytest
+
+from kube32_sim import Cluster
+from tests.support.wire import connected
+
+
+@pytest.fixture
+async def cluster(request):
+    """The two reference boards on a virtual clock. An indirect parameter sets `strict`."""
+    async with Cluster(clock="virtual", strict=getattr(request, "param", False)) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+async def api(cluster):
+    async with connected(cluster.port) as connection:
+        yield connection

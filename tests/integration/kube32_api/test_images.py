@@ -1,0 +1,151 @@
+"""Inline Wasm modules are stored by digest."""
+
+import json
+from base64 import b64encode, encodebytes, urlsafe_b64encode
+from hashlib import sha256
+
+from kube32_sim import Cluster
+from kube32_sim.client import BLOBS, DEPLOYMENTS, PODS
+from tests.integration.kube32_api.helpers import GROUP, also_strict, names, read_manifest, wasm_pod
+from tests.support import objects
+from tests.support.snapshots import load_objects, save_all
+from tests.support.wire import connected
+
+BASE64, LAST_APPLIED = "kube32.io/wasm-base64", "kubectl.kubernetes.io/last-applied-configuration"
+POD_PATH, DEPLOYMENT_PATH = "/api/v1/namespaces/default/pods", "/apis/apps/v1/namespaces/default/deployments"
+MODULE = bytes(range(256))
+MERGE = {"Content_Type": "application/strategic-merge-patch+json"}
+
+
+def digest(module):
+    return sha256(module).hexdigest()
+
+
+def inline(module):
+    return {BASE64: b64encode(module).decode()}
+
+
+def reference(module):
+    return {"kube32.io/wasm-sha256": digest(module), "kube32.io/wasm-size": str(len(module))}
+
+
+def deployment(module, name="web", replicas=1):
+    template = wasm_pod("", labels={"app": name}, annotations=inline(module))
+    return objects.with_kind("Deployment", objects.deployment(name, replicas, template=template))
+
+
+async def download(cluster, module):
+    async with connected(cluster.port) as api:
+        return (await api("GET", f"{GROUP}/images/{digest(module)}")).body
+
+
+@also_strict
+async def test_inline_module_manifest_runs_and_is_served_by_digest(cluster, api):
+    expected = "136014c31fbcf3ccdba4b7ace2c8bbfd6833e3f9e72edec06c96ba40ecd00525"
+    assert (await api("GET", f"{GROUP}/images/{expected}")).status == 404
+    await api("POST", POD_PATH, read_manifest("08-inline-module.yaml"))
+    await cluster.advance(5)
+    (pod,) = (await api("GET", "/api/v1/pods?inlineImages=omit")).json()["items"]
+    assert pod["metadata"]["annotations"] == {"kube32.io/wasm-sha256": expected, "kube32.io/wasm-size": "41"}
+    assert pod["status"]["phase"] == "Running"
+    image = await api("GET", f"{GROUP}/images/{expected}")
+    assert (image.header("content-type"), digest(image.body)) == ("application/wasm", expected)
+
+
+@also_strict
+async def test_client_side_apply_of_large_module_is_idempotent(cluster, api):
+    module = MODULE * 1200
+    body = deployment(module)
+    body["metadata"]["annotations"] = {LAST_APPLIED: json.dumps(body)}
+    assert (await api("POST", DEPLOYMENT_PATH, body)).status == 201
+    await cluster.advance(5)
+    before = (await api("GET", f"{DEPLOYMENT_PATH}/web")).json()
+    applied = json.loads(before["metadata"]["annotations"][LAST_APPLIED])
+    assert applied["spec"]["template"]["metadata"]["annotations"] == {BASE64: f"sha256:{digest(module)}"}
+    for patch in (body, applied):
+        assert (await api("PATCH", f"{DEPLOYMENT_PATH}/web", patch, **MERGE)).json() == before
+    (pod,) = (await cluster.client.list(PODS)).items
+    assert pod["metadata"]["annotations"] == reference(module)
+    assert await download(cluster, module) == module
+
+
+async def test_server_side_apply_stores_modules_and_is_idempotent(cluster, api):
+    path, media = f"{DEPLOYMENT_PATH}/web?fieldManager=test", "application/apply-patch+yaml"
+    for module in (MODULE, b"second"):
+        first = (await api("PATCH", path, deployment(module), Content_Type=media)).json()
+        assert first["spec"]["template"]["metadata"]["annotations"] == reference(module)
+        assert await download(cluster, module) == module
+    assert (await api("PATCH", path, deployment(module), Content_Type=media)).json() == first
+
+
+async def test_wrapped_unpadded_and_url_safe_base64_is_accepted(api):
+    for text in (encodebytes(MODULE), urlsafe_b64encode(MODULE).rstrip(b"=")):
+        pod = (await api("POST", f"{POD_PATH}?dryRun=All", wasm_pod(annotations={BASE64: text.decode()}))).json()
+        assert pod["metadata"]["annotations"] == reference(MODULE)
+
+
+async def test_invalid_module_error_names_the_annotation(cluster, api):
+    invalid = dict.fromkeys(("not base64!", "é", "==", "AA=A", "sha256:firmware", f"sha256:{'0' * 64}"), 422)
+    for text, code in (invalid | {"A" * 1_600_000: 413}).items():
+        status = (await api("POST", POD_PATH, wasm_pod(annotations={BASE64: text}))).json()
+        assert status["code"] == code
+        assert f"metadata.annotations[{BASE64}]" in status["message"]
+    assert await names(cluster, BLOBS) == await names(cluster, PODS) == []
+
+
+async def test_dry_runs_and_rejected_writes_store_no_module(cluster, api):
+    await api("POST", POD_PATH, wasm_pod())
+    module = {"annotations": inline(MODULE)}
+    responses = [
+        await api("POST", f"{POD_PATH}?dryRun=All", wasm_pod("q", **module)),
+        await api("POST", POD_PATH, wasm_pod("p", **module)),
+        await api("POST", POD_PATH, wasm_pod("Q", **module)),
+        await api("PATCH", f"{POD_PATH}/p?dryRun=All", {"metadata": module}, **MERGE),
+        await api("PATCH", f"{POD_PATH}/p", {"metadata": {**module, "labels": {"?": ""}}}, **MERGE),
+    ]
+    assert [response.status for response in responses] == [201, 409, 422, 200, 422]
+    assert await names(cluster, BLOBS) == []
+
+
+async def test_only_referenced_and_recent_modules_are_retained(cluster):
+    await cluster.client.create(DEPLOYMENTS, "default", deployment(MODULE, replicas=0))
+    await cluster.client.create(PODS, "default", wasm_pod())
+    modules = [bytes([number]) for number in range(20)]
+    for module in modules:
+        await cluster.client.patch(PODS, "default", "p", {"metadata": {"annotations": inline(module)}})
+    assert await names(cluster, BLOBS) == sorted(map(digest, [MODULE, *modules[-9:]]))
+
+
+async def test_module_survives_restart_fork_and_snapshot(cluster, tmp_path):
+    options = {"clock": "virtual", "store": f"sqlite:{tmp_path}/state.db"}
+    async with Cluster(**options) as first:
+        for name, module in (("a", MODULE), ("b", b"shared")):
+            await first.client.create(PODS, "default", wasm_pod(name, annotations=inline(module)))
+    async with Cluster(**options) as second, second.fork() as fork:
+        assert await download(second, MODULE) == await download(fork, MODULE) == MODULE
+        header, *saved = await save_all(second)
+    await cluster.client.create(PODS, "default", wasm_pod(annotations=inline(b"shared")))
+    await load_objects(cluster, saved, header)
+    assert await download(cluster, MODULE) == MODULE
+
+
+async def test_kubernetes_profile_has_no_kube32_group():
+    async with Cluster(profile="kubernetes", clock="virtual") as cluster, connected(cluster.port) as api:
+        pod = await cluster.client.create(PODS, "default", wasm_pod(annotations=inline(MODULE)))
+        assert pod["metadata"]["annotations"] == inline(MODULE)
+        for path in ("", "/devices", "/firmware"):
+            assert (await api("GET", GROUP + path)).status == 404
+
+
+@also_strict
+async def test_discovery_and_openapi_list_the_three_kinds(api):
+    resources = (await api("GET", GROUP)).json()["resources"]
+    short_names = {entry["name"]: entry["shortNames"] for entry in resources if "/" not in entry["name"]}
+    assert short_names == {"checkpoints": ["ckpt"], "devices": ["dev"], "firmwarerollouts": ["fwr"]}
+    assert f"{GROUP}/firmwarerollouts/{{name}}" in (await api("GET", f"/openapi/v3{GROUP}")).json()["paths"]
+
+
+@also_strict
+async def test_node_storage_upload_is_not_supported(api):
+    status = (await api("PUT", "/api/v1/nodes/esp32-node-01/proxy/storage/a.wasm", MODULE)).json()
+    assert (status["code"], "not supported" in status["message"]) == (501, True)
