@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import ipaddress
+import math
 import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, fields, replace
@@ -236,6 +237,8 @@ NODE_PREFIX = "esp32-node-"
 MAX_BOARDS = 32768  # limited by pod subnets; divided equally among board types in a mixed cluster
 MAX_LINUX_NODES = 16384  # limited by pod subnets
 
+RENEWALS_PER_LEASE = 3
+
 AUTHORIZATION_MODES = ("AlwaysAllow", "RBAC", "AlwaysDeny")  # values of --authorization-mode
 ETCD_PREFIX = "kube32-sim"  # default key prefix
 
@@ -393,8 +396,12 @@ class ServeOptions:
     """TOML file that defines additional board types."""
     reconcile_interval: float = 1.0
     lease_check_interval: float = 0.5
-    not_ready_timeout: float | None = None
-    eviction_timeout: float = 15.0
+    lease_interval: float | None = None
+    """Interval between Lease renewals: 5 by default, or a third of `node_lease_duration_seconds` if that is set."""
+    not_ready_timeout: float = 15.0
+    """Time until a node is marked Unknown if its Lease is missing or has no duration."""
+    eviction_timeout: float = 30.0
+    """The NoExecute taint follows Unknown after this time minus `not_ready_timeout`."""
     default_toleration_seconds: int = 300
     controllers: str = "*"
     scheduler_profile: str | None = None
@@ -415,7 +422,8 @@ class ServeOptions:
 
     If empty, users are administrators, and RBAC applies only to ServiceAccounts and impersonated users.
     """
-    node_lease_duration_seconds: int = 15
+    node_lease_duration_seconds: int | None = None
+    """Duration of a node's Lease. The default is three renewal intervals, and at least 15."""
     node_status_update_frequency: float = 10.0
     service_cluster_ip_range: str = "10.96.0.0/16"
     service_node_port_range: str = "30000-32767"
@@ -433,11 +441,17 @@ class ServeOptions:
     def __post_init__(self) -> None:
         _check_numbers(self)
         _check_boards(self)
-        check_heartbeat_intervals(self.node_lease_duration_seconds, self.node_status_update_frequency)
+        _ = self.heartbeat
         _check_choices(self)
         _check_access(self)
         _check_replicas(self)
         _ = self.enabled_controllers, self.service_network, self.node_ports, self.authorization_modes, self.store_config
+
+    @property
+    def heartbeat(self) -> HeartbeatConfig:
+        return resolve_heartbeat(
+            self.node_lease_duration_seconds, self.node_status_update_frequency, self.lease_interval
+        )
 
     @property
     def enabled_controllers(self) -> frozenset[str]:
@@ -544,12 +558,25 @@ def _check_boards(options: ServeOptions) -> None:
             raise OptionError(invalid_value("--nodes", count, f"the {kind} count must be at most {maximum}"))
 
 
-def check_heartbeat_intervals(lease: int, report: float) -> None:
-    """Validate the node Lease duration and the status report interval, both in seconds."""
-    if lease < 1:
+@dataclass(frozen=True, slots=True)
+class HeartbeatConfig:
+    """A node's Lease duration, and the intervals between unchanged status reports and renewals, in seconds."""
+
+    lease_seconds: int = 15
+    report_interval: float = 10.0
+    renew_interval: float = 5.0
+
+
+def resolve_heartbeat(lease: int | None, report: float, renew: float | None) -> HeartbeatConfig:
+    """Validate the heartbeat options, and derive the Lease duration and renewal interval from each other."""
+    if renew is not None and not 0.01 <= renew <= 10_000 * 3600:  # The Lease duration is a 32-bit integer.
+        raise OptionError(invalid_value("--lease-interval", f"{renew:g}s", "must be between 10ms and 10000h"))
+    if lease is not None and lease < 1:
         raise OptionError(invalid_value("--node-lease-duration-seconds", lease, "must be at least 1"))
     if report < 0.1:
         raise OptionError(invalid_value("--node-status-update-frequency", f"{report:g}s", "must be at least 100ms"))
+    lease = lease or max(15, math.ceil(RENEWALS_PER_LEASE * (renew or 0)))
+    return HeartbeatConfig(lease, report, renew or lease / RENEWALS_PER_LEASE)
 
 
 def _check_choices(options: ServeOptions) -> None:

@@ -10,9 +10,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Protocol
 
+from kube32_controllers.node_lifecycle.taint_eviction import UNBIND, build_unbound_pod, is_daemon_pod
 from kube32_controllers.util.pod_conditions import disruption_target, with_condition
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, Placement, object_ref, record_placement
+from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, Placement, object_ref, record_placement
 from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import NODES, PODS, Resource
@@ -86,10 +87,12 @@ def build_unschedulable_condition(message: str, now: str, generation: int | None
     return {**condition, "observedGeneration": generation} if generation else condition
 
 
-def bind_actions(pod: JsonObject, node: str, placement: Placement | None = None) -> tuple[Action, ...]:
+def bind_actions(
+    pod: JsonObject, node: str, placement: Placement | None = None, reset: bool = False
+) -> tuple[Action, ...]:
     """Return the actions that bind a pod, first clearing any status reason and message from an eviction.
 
-    `placement` holds the scoring details that `why` reports.
+    `placement` holds the scoring details that `why` reports. With `reset`, PodScheduled replaces all conditions.
     """
     metadata, status = pod["metadata"], pod.get("status") or {}
     namespace, name = metadata["namespace"], metadata["name"]
@@ -101,9 +104,10 @@ def bind_actions(pod: JsonObject, node: str, placement: Placement | None = None)
     }
     event, cause = scheduled_event(pod, node), Cause(COMPONENT, "Scheduled", placement=placement or Placement(node))
     bind = Create(PODS, namespace, binding, succeeded=event, subresource="binding", name=name, cause=cause)
-    if status.get("reason") or status.get("message"):
-        return Patch(PODS, namespace, name, {"status": {"reason": None, "message": None}}, "status"), bind
-    return (bind,)
+    cleared = dict.fromkeys(("reason", "message") if status.get("reason") or status.get("message") else ())
+    if reset and any(condition.get("type") != "PodScheduled" for condition in status.get("conditions") or ()):
+        cleared["conditions"] = None
+    return (Patch(PODS, namespace, name, {"status": cleared}, "status"), bind) if cleared else (bind,)
 
 
 def unschedulable_actions(pod: JsonObject, message: str, now: str) -> tuple[Action, ...]:
@@ -144,17 +148,22 @@ class Scheduler(SweepingController):
         self._last_sweep_position = -1
         self._last_reported: tuple[int, str, int] | tuple[()] = ()
         self._has_backlog = False
+        self._known_nodes: set[str] = set()
 
     def load(self, store: Store) -> None:
         """Load the stored nodes and pods. The caller must subscribe `cache.observe` before yielding."""
         self.cache.load(store.list(("", "nodes")), store.list(("", "pods")))
+
+    def handles(self, pod: JsonObject) -> bool:
+        """Return whether the pod is waiting for this scheduler."""
+        return needs_scheduling(pod, self.cache.model.any_scheduler_name)
 
     def bind_on_create(self, pod: JsonObject, now: str) -> list[Emit]:
         """Schedule a new pod in place, and return the events to record after it is stored.
 
         The caller must store the pod without yielding, because the cache learns of the binding from that write.
         """
-        if not needs_scheduling(pod):
+        if not self.handles(pod):
             return []
         decision = self.framework.schedule(self.cache.read_incoming_pod(pod))
         if decision.node is None:
@@ -207,6 +216,27 @@ class Scheduler(SweepingController):
             elif pod.attempt not in self._attempt_counts or decision.message != pod.message:
                 rejected.append(pod)
         yield from self._limit_failures(rejected)
+        if self.framework.plugins.reclaims_pods:
+            yield from self._pods_of_missing_nodes(lister)
+
+    def _pods_of_missing_nodes(self, lister: Lister) -> list[str]:
+        """Return their keys. The previous pass's nodes are checked too, because the cache omits finished pods."""
+        previous, self._known_nodes = self._known_nodes, self.cache.referenced_nodes()
+        missing = sorted((previous | self._known_nodes).difference(self.cache.table.nodes))
+        return [pod_key(pod) for node in missing for pod in lister.by_field(PODS, "spec.nodeName", node)]
+
+    def _unbind_if_node_is_missing(self, pod: JsonObject, now: str) -> tuple[Action, ...]:
+        """Unbind a pod after one last attempt that only its missing node could satisfy."""
+        node = pod["spec"]["nodeName"]
+        if node in self.cache.table.nodes or is_terminating(pod) or is_daemon_pod(pod):
+            return ()
+        spec = self.cache.read_pod(pod).requirements.spec
+        message = self.framework.decide(replace(spec, request=spec.request._replace(node_name=node))).message
+        unbound = build_unbound_pod(pod)
+        condition = build_unschedulable_condition(message, now, pod["metadata"].get("generation"))
+        unbound["status"] = with_condition(unbound["status"], condition)
+        cause = Cause(COMPONENT, "NodeGone", f"its node {node} does not exist", ObjectRef("Node", "", node))
+        return Update(PODS, pod["metadata"]["namespace"], unbound, UNBIND, cause), failed_event(pod, message)
 
     def _limit_failures(self, rejected: list[PodInfo]) -> list[str]:
         """Select up to `MAX_FAILURES_PER_PASS` rejected pods, continuing where the last pass stopped.
@@ -225,11 +255,15 @@ class Scheduler(SweepingController):
         record = self.cache.waiting.get(key)
         namespace, _, name = key.partition("/")
         pod = lister.get(PODS, namespace, name)
+        if pod is not None and pod["spec"].get("nodeName") and self.framework.plugins.reclaims_pods:
+            return ReconcileResult(self._unbind_if_node_is_missing(pod, rfc3339(now)))
         if record is None or pod is None or pod["metadata"].get("uid", "") != record.uid:
             return ReconcileResult()
         decision = self.framework.schedule(record)
         if decision.node is not None:
-            bind = bind_actions(pod, decision.node, decision.placement(self.framework.runner_up()))
+            bind = bind_actions(
+                pod, decision.node, decision.placement(self.framework.runner_up()), self.framework.plugins.reclaims_pods
+            )
             return ReconcileResult((*self._reserve_volumes(namespace, decision), *bind))
         tries = self._attempt_counts[record.attempt] = self._attempt_counts.get(record.attempt, 0) + 1
         requeue_at = now + retry_period(tries, len(self.cache.waiting), self._retry_interval)

@@ -104,7 +104,8 @@ def create_recorder(client: LocalClient, clock: Clock) -> EventRecorder:
 
 
 def node_timeouts(options: ServeOptions) -> NodeTimeouts:
-    return NodeTimeouts(options.not_ready_timeout, options.eviction_timeout, options.lease_check_interval)
+    delay = max(0.0, options.eviction_timeout - options.not_ready_timeout)
+    return NodeTimeouts(options.not_ready_timeout, delay, options.lease_check_interval)
 
 
 class MeteredBinder:
@@ -183,7 +184,8 @@ class ControllerManager:
 
         factories: dict[str, Callable[[], ControllerRunner]] = {
             "node-lifecycle": lambda: runner(
-                NodeLifecycleController(clock.now, node_timeouts(options)), options.lease_check_interval
+                NodeLifecycleController(clock.now, node_timeouts(options), profile.controller_rules.node_lifecycle),
+                options.lease_check_interval,
             ),
             "serviceaccount": lambda: runner(ServiceAccountController(), immediate),
             "pod-garbage-collector": lambda: runner(PodGarbageCollector(), CHECK_PERIOD),
@@ -193,6 +195,7 @@ class ControllerManager:
         self._runners: list[ControllerRunner | OnDemandControllers] = [runner(EventTTLController(), EVENT_TTL_INTERVAL)]
         if scheduler is not None:
             self._runners.append(runner(scheduler, immediate if scheduler.framework.plugins.event_driven else periodic))
+            self._runners[-1].skip_first_pass()
         if profile.controllers:  # these auxiliary controllers run whenever any controller is enabled
             self._runners.append(runner(DisruptionController(table), immediate))
             self._runners.append(sweeping_runner(ResourceQuotaController(store, table)))

@@ -26,7 +26,6 @@ from kube32_sim.client.runtime.leader_election import BORROWER_SUFFIX, LeaderEle
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.controller_manager import ControllerManager, create_recorder
 from kube32_sim.cluster.profile import Profile
-from kube32_sim.kubelet.kubelet import HeartbeatConfig
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
 from kube32_sim.kubelet.resume import local_nodes, running_nodes
@@ -94,16 +93,13 @@ class LocalKubelets:
     def _ensure_group(self) -> KubeletGroup:
         if self._kubelets is None:
             options, client = self._options, self._client
-            heartbeat_config = HeartbeatConfig(
-                options.node_lease_duration_seconds, options.node_status_update_frequency
-            )
             nodes, node_types = local_nodes(options, self._store), self._profile.load_node_types()
             self._kubelets = KubeletGroup(
                 lambda name: client.with_identity(KUBELET, node_user(name)),
                 self._clock,
                 self._ids,
                 nodes,
-                heartbeat_config,
+                options.heartbeat,
                 node_types,
                 wasm_only=options.strict,
                 control_plane=next((name for name, kind in nodes if node_types[kind].chip), ""),

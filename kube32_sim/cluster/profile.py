@@ -10,6 +10,8 @@ from dataclasses import dataclass, replace
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
+from kube32_controllers.node_lifecycle.rules import KUBE32_NODE_RULES, UPSTREAM_NODE_RULES, NodeLifecycleRules
+
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.options import CONTROLLER_NAMES, ServeOptions
 from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
@@ -50,6 +52,7 @@ class ControllerRules:
     """
 
     load_workloads: Callable[[], tuple[Controller, ...]]
+    node_lifecycle: NodeLifecycleRules
 
 
 def _load_kube32_workloads() -> tuple[Controller, ...]:
@@ -99,7 +102,7 @@ def _load_builtin_node_types() -> Mapping[str, NodeType]:
 
 KUBE32 = Profile(
     name="kube32",
-    controller_rules=ControllerRules(_load_kube32_workloads),
+    controller_rules=ControllerRules(_load_kube32_workloads, KUBE32_NODE_RULES),
     api=ApiRules(
         bind_on_create=True,
         computed_endpoints=True,
@@ -116,7 +119,7 @@ KUBE32 = Profile(
 
 KUBERNETES = Profile(
     name="kubernetes",
-    controller_rules=ControllerRules(_load_upstream_workloads),
+    controller_rules=ControllerRules(_load_upstream_workloads, UPSTREAM_NODE_RULES),
     api=ApiRules(
         bind_on_create=True,
         computed_endpoints=True,

@@ -43,11 +43,17 @@ def in_safe_range(amounts: Iterable[int]) -> bool:
     return all(-MAX_SAFE_AMOUNT <= amount <= MAX_SAFE_AMOUNT for amount in amounts)
 
 
+def _percent_of_allocatable(free: IntArray, allocatable: IntArray) -> IntArray:
+    """Apply `score.percent_of_allocatable` to each row."""
+    return np.where(allocatable > 0, percent_of(np.maximum(free, 0), np.maximum(allocatable, 1)), 100)
+
+
 class NodeColumns:
     """A columnar copy of a node table. `free` has one array for each fitted resource."""
 
     _zone_ids: NDArray[np.intp]
     _capacity: list[IntArray]
+    _allocatable: list[IntArray]
     _unschedulable: Mask
     _taint_ids: NDArray[np.intp]
     _label_masks: dict[tuple[str, str], Mask]
@@ -92,6 +98,7 @@ class NodeColumns:
         self._zone_ids = np.insert(self._zone_ids, positions, zones)
         self.free = [np.insert(column, positions, 0) for column in self.free]
         self._capacity = [np.insert(column, positions, 1) for column in self._capacity]
+        self._allocatable = [np.insert(column, positions, 0) for column in self._allocatable]
         self._unschedulable = np.insert(self._unschedulable, positions, False)
         self._taint_ids = np.insert(self._taint_ids, positions, 0)
         self._label_masks = {item: np.insert(mask, positions, False) for item, mask in self._label_masks.items()}
@@ -113,6 +120,7 @@ class NodeColumns:
         self._zone_ids = np.array([self._zones[node.zone] for node in nodes], np.intp)
         self.free = [np.zeros(len(nodes), np.int64) for _ in self._policy.fitted]
         self._capacity = [np.ones(len(nodes), np.int64) for _ in self._policy.scored]
+        self._allocatable = [np.zeros(len(nodes), np.int64) for _ in self._policy.scored]
         self._zero_capacity: dict[str, Node] = {}
         self._unschedulable = np.zeros(len(nodes), np.bool_)
         self._taints: dict[tuple[Taint, ...], int] = {}
@@ -124,12 +132,15 @@ class NodeColumns:
             self._write_row(row, node)
 
     def _write_row(self, row: int, node: Node) -> None:
-        if not (in_safe_range(node.free) and in_safe_range(node.capacity)):
+        if not (in_safe_range(node.free) and in_safe_range(node.capacity + node.allocatable)):
             self._overflowing.add(node.name)
             return
         self._overflowing.discard(node.name)
         for column, amount in zip(self.free, node.free, strict=True):
             column[row] = amount
+        if node.allocatable:
+            for column, index in zip(self._allocatable, self._policy.scored_indexes, strict=True):
+                column[row] = node.allocatable[index]
         attributes = (node.unschedulable_reason, node.labels, node.taints, node.capacity)
         if attributes != self._attributes[row]:
             self._attributes[row] = attributes
@@ -183,9 +194,11 @@ class NodeColumns:
     def _scores(self, request: Request) -> IntArray:
         (first, second), amounts = self._policy.scored_indexes, request.amounts
         remaining = self.free[first] - amounts[first], self.free[second] - amounts[second]
-        scores: IntArray = mean(
-            percent_of(remaining[0], self._capacity[0]), percent_of(remaining[1], self._capacity[1])
-        )
+        scores: IntArray
+        if self._policy.scores_by_allocatable:
+            scores = mean(*map(_percent_of_allocatable, remaining, self._allocatable))
+            return scores
+        scores = mean(percent_of(remaining[0], self._capacity[0]), percent_of(remaining[1], self._capacity[1]))
         for name, node in self._zero_capacity.items():
             scores[self.rows[name]] = mean(*free_percentages(self._policy, request, node))
         return scores

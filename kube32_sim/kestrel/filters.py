@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 
 from kube32_sim.kestrel.models import Labels, Node, Request, Taint, Toleration
 from kube32_sim.kestrel.policies import SchedulingPolicy
-from kube32_sim.kestrel.score import mean, percent
+from kube32_sim.kestrel.score import mean, percent, percent_of_allocatable
 
 REASON_NODE_NAME = "node(s) didn't match the requested node name"
 REASON_NODE_SELECTOR = "node(s) didn't match Pod's node affinity/selector"
@@ -71,10 +71,11 @@ def evaluate(policy: SchedulingPolicy, request: Request, node: Node) -> int | st
 def free_percentages(policy: SchedulingPolicy, request: Request, node: Node) -> tuple[int, int]:
     """Return the percentages of the two scored resources that would remain free after binding."""
     first, second = policy.scored_indexes
-    free, requested, capacity = node.free, request.amounts, node.capacity
-    return percent(free[first] - requested[first], capacity[first]), percent(
-        free[second] - requested[second], capacity[second]
+    free, requested = node.free, request.amounts
+    share, total = (
+        (percent_of_allocatable, node.allocatable) if policy.scores_by_allocatable else (percent, node.capacity)
     )
+    return share(free[first] - requested[first], total[first]), share(free[second] - requested[second], total[second])
 
 
 def format_fit_error(reasons: Mapping[str, int], nodes: int) -> str:

@@ -79,6 +79,7 @@ class Node:
     capacity: Amounts
     free: Amounts
     unschedulable_reason: str = ""
+    allocatable: Amounts = ()  # as last reported; see `SchedulingPolicy.scores_by_allocatable`
 
 
 @dataclass(frozen=True, slots=True)

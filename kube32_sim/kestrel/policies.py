@@ -20,6 +20,7 @@ class SchedulingPolicy:
         fitted: Resources that must fit, in the order of the checks and of every `Amounts` tuple.
         scored: The two resources whose free percentages determine the score.
         defaults: Amounts to assume for resources that a pod does not request.
+        scores_by_allocatable: Compute the percentages with `score.percent_of_allocatable` instead of from capacity.
     """
 
     name: str
@@ -29,6 +30,7 @@ class SchedulingPolicy:
     affinity: bool = False
     preemption: bool = False
     defaults: Mapping[str, int] = field(default_factory=lambda: MappingProxyType({}))
+    scores_by_allocatable: bool = False
 
     @cached_property
     def scored_indexes(self) -> tuple[int, int]:
@@ -53,4 +55,5 @@ KUBE32 = SchedulingPolicy(
     ),
     ("memory", "esp32.io/gpio"),
     defaults=MappingProxyType({"memory": 16 * 1024}),
+    scores_by_allocatable=True,
 )

@@ -24,6 +24,13 @@ def percent(free: int, capacity: int) -> int:
     return share
 
 
+def percent_of_allocatable(free: int, allocatable: int) -> int:
+    """Return kube32's percentage, which is never negative, and is 100 if nothing is allocatable."""
+    if allocatable <= 0:
+        return 100
+    return free * 100 // allocatable if free > 0 else 0
+
+
 def rank_key(name: str, score: int) -> tuple[int, str]:
     """Return a sort key that orders nodes by highest score, then by name."""
     return (-score, name)

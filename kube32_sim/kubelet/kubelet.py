@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine
-from dataclasses import dataclass
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -22,8 +21,13 @@ from kube32_sim.kubelet.node_status import NodeStatusManager
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.pod_manager import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, PodEntry, PodManager
 from kube32_sim.kubelet.retry import list_and_watch, try_call
+from kube32_sim.options import HeartbeatConfig
 
-RENEWALS_PER_LEASE = 3
+USAGE_REPORT_DELAY = 1.5
+"""Seconds until a board reports newly used resources.
+
+Scores depend on the last report. As on real boards, pods that are applied together must all see the same one.
+"""
 YIELD_EVERY = 8  # pods synced before yielding to the event loop; thousands may be due at once
 
 BOOT_SECONDS = 3.0  # time from reset to first request: ESP-IDF startup, Wi-Fi, DHCP and TLS
@@ -66,14 +70,6 @@ class BrownoutSchedule:
         return True
 
 
-@dataclass(frozen=True, slots=True)
-class HeartbeatConfig:
-    """The node Lease duration and the interval between unchanged status reports, both in seconds."""
-
-    lease_seconds: int = 15
-    report_interval: float = 10.0
-
-
 class Kubelet:
     """A simulated kubelet. Routine heartbeats run in timer callbacks if the client supports that.
 
@@ -95,7 +91,7 @@ class Kubelet:
     ) -> None:
         self.name = name
         self._heartbeat = heartbeat_config or HeartbeatConfig()
-        self._renew_interval = self._heartbeat.lease_seconds / RENEWALS_PER_LEASE
+        self._renew_interval = self._heartbeat.renew_interval
         self._pod_selector = f"spec.nodeName={name}"
         self._recorder = EventRecorder(client, clock, host=name)
         self._client = client
@@ -283,8 +279,15 @@ class Kubelet:
         free, now = self._pods.allocatable(), self._clock.now()
         # The deadline is more than one interval away only if the clock was set back.
         not_due = now < self._report_at <= now + self._heartbeat.report_interval
-        if not_due and free == self._node.reported:
+        reported = self._node.reported
+        if not_due and free == reported:
             return
+        if not_due and reported and all(amount <= reported.get(name, 0) for name, amount in free.items()):
+            if not self._node.report_deferred:
+                self._node.report_deferred, self._report_succeeded = True, False
+                self._report_at = now + min(USAGE_REPORT_DELAY, self._heartbeat.report_interval)
+            return
+        self._node.report_deferred = False
         self._report_succeeded = await try_call(
             lambda: self._node.report(free), f"reporting the status of node {self.name}"
         )

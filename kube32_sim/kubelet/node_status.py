@@ -64,6 +64,7 @@ class NodeStatusManager:
         self._last_revision = 0  # of the last watch event
         self._lease: JsonObject | None = None  # private copy, as last written
         self.fault = NO_FAULT  # from the Node's annotation
+        self.report_deferred = False  # some used resources are not reported yet
         self.booting = False  # nothing is sent while booting
         self._boot_id = ""  # set from a reboot until it is reported
         self._node_heartbeat: HeartbeatWriter | None = None
@@ -267,6 +268,9 @@ class NodeStatusManager:
         same_node = self.node is not None and self.node["metadata"]["uid"] == node["metadata"]["uid"]
         if same_node and not rolled_back and _revision(node) < _revision(self.node):
             return  # The watch already delivered a newer version.
+        if self.report_deferred and _revision(node) > _revision(self.node):
+            self.reported = None  # The scheduler takes any write for a report, so send a real one at once.
+            self._on_change()
         fault = self.fault
         self._set_node(node)
         if not same_node:

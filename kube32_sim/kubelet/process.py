@@ -15,8 +15,9 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import CLOCKS, Client, UnreachableError
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.kubelet.imported_nodes import annotated_node_type
-from kube32_sim.kubelet.kubelet import RENEWALS_PER_LEASE, HeartbeatConfig, Kubelet
+from kube32_sim.kubelet.kubelet import Kubelet
 from kube32_sim.kubelet.node_types import NodeType, builtin_node_types
+from kube32_sim.options import RENEWALS_PER_LEASE, HeartbeatConfig
 
 START_INTERVAL = 0.003  # seconds between kubelet starts, to spread out registrations
 

@@ -45,6 +45,7 @@ class Requirements:
         unsupported: Reason why the plugins cannot schedule the pod, if any.
         uncountable: Field that makes the pod's resource usage unknown, if any. Its node accepts no more pods.
         unsupported_terms: Anti-affinity terms that are missing from `spec`.
+        ordinary_spec: Replaces `spec` once the pod is bound to a node that is not a board, if it uses more there.
     """
 
     spec: PodSpec
@@ -52,6 +53,7 @@ class Requirements:
     unsupported: str = ""
     uncountable: str = ""
     unsupported_terms: tuple[UnsupportedTerm, ...] = ()
+    ordinary_spec: PodSpec | None = None
 
 
 @dataclass(slots=True)
@@ -107,6 +109,7 @@ class ResourceModel:
     Attributes:
         resources: Kubernetes resource names, in the order of every `Amounts` tuple.
         read_pod: Takes a pod and, if its generation is unchanged, its previous record.
+        any_scheduler_name: Schedule pods regardless of their `spec.schedulerName`.
         capacity_is_allocatable: Scores are relative to allocatable, so crediting a pod also raises the capacity.
         load_order: Sort key that recovers the binding order of stored pods, if the order matters.
         related_kinds: The kinds besides Node and Pod that the plugins read.
@@ -116,6 +119,7 @@ class ResourceModel:
     resources: tuple[str, ...]
     read_node: Callable[[JsonObject], Node]
     read_pod: Callable[[JsonObject, PodInfo | None], Requirements]
+    any_scheduler_name: bool = False
     capacity_is_allocatable: bool = False
     load_order: Callable[[JsonObject], tuple[str, str]] | None = None
     related_kinds: Mapping[GroupResource, str] = field(default_factory=dict)
@@ -125,13 +129,13 @@ def pod_key(pod: JsonObject) -> str:
     return f"{pod['metadata'].get('namespace', '')}/{pod['metadata']['name']}"
 
 
-def needs_scheduling(pod: JsonObject) -> bool:
+def needs_scheduling(pod: JsonObject, any_scheduler_name: bool = False) -> bool:
     """Return whether the pod is waiting for this scheduler to assign a node."""
     spec = pod.get("spec") or {}
     return (
         not spec.get("nodeName")
         and not spec.get("schedulingGates")
-        and spec.get("schedulerName", "") in SCHEDULER_NAMES
+        and (any_scheduler_name or spec.get("schedulerName", "") in SCHEDULER_NAMES)
         and "deletionTimestamp" not in pod["metadata"]
         and not is_finished(pod)
     )
@@ -301,6 +305,10 @@ class SchedulerCache:
             self.position += 1
             self.on_rollback(self.set_node, old)
 
+    def referenced_nodes(self) -> set[str]:
+        """Return the names of all nodes, including missing ones that still have unfinished pods."""
+        return self._nodes.keys() | self._assigned.keys()
+
     def topology_domains(self, label: str) -> dict[str | None, list[str]]:
         """Group sorted node names by a label's value. A missing hostname defaults to the node name."""
         if label not in self._domains:
@@ -332,7 +340,7 @@ class SchedulerCache:
     def read_pod(self, obj: JsonObject, revision: int = 0, previous: PodInfo | None = None) -> PodInfo:
         """Convert a pod without adding it. `previous` is an earlier record of the same pod."""
         metadata, status = obj["metadata"], obj.get("status") or {}
-        generation, pending = metadata.get("generation"), needs_scheduling(obj)
+        generation, pending = metadata.get("generation"), needs_scheduling(obj, self.model.any_scheduler_name)
         same_spec = previous is not None and generation is not None and previous.generation == generation
         requirements = self.model.read_pod(obj, previous if same_spec else None)
         arrival = previous.order[2] if previous else next(self._sequence)
@@ -430,7 +438,8 @@ class SchedulerCache:
             self._outdated.add(info.node.name)
 
     def _bind_stored(self, pod: PodInfo, node: Node) -> None:
-        spec = effective_spec(pod.requirements.spec, node)
+        ordinary = None if self._nodes[node.name].reports_free else pod.requirements.ordinary_spec
+        spec = effective_spec(ordinary or pod.requirements.spec, node)
         self._bind(Pod(pod.key, spec, self.bindings.affinity.get_info(spec), pod.seq), node.name)
 
     def _bind(self, pod: Pod, node: str) -> None:

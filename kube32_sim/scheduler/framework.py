@@ -47,6 +47,7 @@ class PluginSet:
 
     Attributes:
         scores: Score plugins with their weights.
+        reclaims_pods: Unbind the pods of missing nodes, and discard a pod's earlier conditions when binding it.
         post_filters: Factories, called once per framework.
         vectorized: Select nodes with Kestrel's vectorized, incremental evaluator. Set this only if the filters and
             scores are exactly equivalent to `model.policy`. Per-node results always come from the plugins.
@@ -58,6 +59,7 @@ class PluginSet:
     model: ResourceModel
     filters: tuple[FilterPlugin, ...]
     scores: tuple[tuple[ScorePlugin, int], ...]
+    reclaims_pods: bool = False
     pre_filters: tuple[PreFilterPlugin, ...] = ()
     post_filters: tuple[Callable[[Framework], PostFilterPlugin], ...] = ()
     vectorized: bool = False

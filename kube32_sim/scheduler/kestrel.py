@@ -10,12 +10,12 @@ from dataclasses import dataclass, replace
 
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import container_requests_or_limits, pod_totals
+from kube32_sim.apis.core.pod.requests import pod_totals
 from kube32_sim.kestrel.models import Node, PodSpec, Request, Taint, Term, Toleration, build_request
 from kube32_sim.kestrel.policies import KESTREL
 from kube32_sim.scheduler.cache import ZONE_LABEL, PodInfo, Requirements, ResourceModel, SchedulerCache
 from kube32_sim.scheduler.framework import PluginSet
-from kube32_sim.scheduler.kube32 import parse_amount
+from kube32_sim.scheduler.kube32 import container_memory
 from kube32_sim.scheduler.plugins.inter_pod_affinity import check_topology, filter_inter_pod_affinity
 from kube32_sim.scheduler.plugins.node_constraints import (
     filter_node_name,
@@ -244,7 +244,7 @@ def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
     result = translate_pod(pod)
     return Requirements(
         result.spec,
-        usage=(0, pod_totals(pod["spec"], _board_memory).get("memory", 0)),
+        usage=(0, pod_totals(pod["spec"], container_memory).get("memory", 0)),
         unsupported="; ".join(map(str, validate_new_pod(pod, result))),
         uncountable=result.accounting_problems[0].field if result.accounting_problems else "",
         unsupported_terms=result.unsupported_terms,
@@ -261,12 +261,6 @@ def _is_reusable(previous: PodInfo, pod: JsonObject) -> bool:
         or status.get("nodeAllocatableResourceClaimStatuses")
         or any(container.get("resources") or container.get("allocatedResources") for container in containers)
     )
-
-
-def _board_memory(container: JsonObject) -> dict[str, int]:
-    """Round a container's memory up to whole KiB, as boards do."""
-    memory = container_requests_or_limits(container).get("memory")
-    return {} if memory is None else {"memory": -(-parse_amount(memory) // 1024) * 1024}
 
 
 def check_supported(cache: SchedulerCache, pod: PodInfo) -> str:

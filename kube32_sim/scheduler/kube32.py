@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections import Counter
+from dataclasses import replace
 from functools import lru_cache
-from typing import Any
 
 import orjson
 
@@ -13,20 +13,18 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import container_requests_or_limits, pod_totals
 from kube32_sim.kestrel.models import Amounts, Node, PodSpec, Request, ResourceCheck
 from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.cache import HOSTNAME_LABEL, PodInfo, Requirements, ResourceModel
+from kube32_sim.scheduler.cache import PodInfo, Requirements, ResourceModel
 from kube32_sim.scheduler.framework import PluginSet
-from kube32_sim.scheduler.plugins.gpio import NAMED_BUS, filter_gpio, filter_peripherals
+from kube32_sim.scheduler.plugins.gpio import NAMED_BUSES, filter_gpio, filter_peripherals
 from kube32_sim.scheduler.plugins.node_constraints import filter_node_name, filter_node_selector, filter_unschedulable
 from kube32_sim.scheduler.plugins.node_resources import NodeResourcesFit, score_least_allocated
 
 PSRAM = "esp32.io/psram"
-ALIASES = {"esp.io/psram": PSRAM}
-
-
+_PREFIX, _ALIAS_PREFIX = "esp32.io/", "esp.io/"
 UNSCHEDULABLE = "node(s) were unschedulable"
 NOT_READY = "node(s) were not ready"
 
-_INDEX = {name: index for index, name in enumerate(KUBE32.fitted)}
+_NAMES = [(name.replace(_PREFIX, _ALIAS_PREFIX), name) for name in KUBE32.fitted]
 
 
 def parse_amount(text: object) -> int:
@@ -37,63 +35,36 @@ def parse_amount(text: object) -> int:
         return 0
 
 
-@lru_cache(maxsize=1024)
-def _resource_index(name: str) -> tuple[int, bool] | None:
-    """Return the index in `KUBE32.fitted` and whether `name` is a specific bus, or None if it is not tracked."""
-    index = _INDEX.get(name)
-    if index is not None:
-        return index, False
-    bus = NAMED_BUS.fullmatch(name)
-    return (_INDEX[bus[1]], True) if bus else None
-
-
-def _container_requests(container: JsonObject) -> dict[str, int]:
-    """Return a container's tracked requests by canonical name, falling back to its limits."""
-    named = _resolve_aliases(container_requests_or_limits(container))
-    return {name: parse_amount(value) for name, value in named.items() if _resource_index(name) is not None}
-
-
-def _aliases_used(containers: Iterable[JsonObject]) -> dict[str, str]:
-    """Map canonical names to aliases for the resources that the pod names only by alias."""
-    named = {name for container in containers for name in container_requests_or_limits(container)}
-    return {canonical: alias for alias, canonical in ALIASES.items() if alias in named and canonical not in named}
-
-
-def _check_order(name: str) -> tuple[int, bool, int, str]:
-    """Return the sort key for resource checks. Named buses follow their base resource in numeric order."""
-    index, named = _resource_index(name) or (len(KUBE32.fitted), False)
-    return index, named, len(name), name
-
-
 def pod_request(spec: JsonObject, node_name: str = "") -> Request:
     """Compute the resource request of a pod spec. A named bus counts as one unit, whatever its quantity.
 
+    Init containers are ignored, and so are the limits of a container that has any request.
     `node_name` restricts the pod to one node. `spec.nodeName` is ignored because it records a binding.
     """
-    relevant: JsonObject = {key: spec[key] for key in ("nodeSelector", "resources", "overhead") if key in spec}
-    for key in ("containers", "initContainers"):
-        relevant[key] = [
-            {"resources": container.get("resources"), "restartPolicy": container.get("restartPolicy")}
-            for container in spec.get(key) or ()
-        ]
+    resources = [container.get("resources") or {} for container in spec.get("containers") or ()]
+    declared = [entry.get("requests") or entry.get("limits") or {} for entry in resources]
+    relevant = declared, spec.get("overhead"), spec.get("nodeSelector")
     return _request(orjson.dumps(relevant), node_name)
 
 
 @lru_cache(maxsize=4096)
 def _request(encoded: bytes, node_name: str) -> Request:
     """Build a request from a JSON-encoded partial spec. Most pods have equal requests, so cache the result."""
-    spec = orjson.loads(encoded)
-    totals = pod_totals(spec, _container_requests, KUBE32.defaults)
-    aliases = _aliases_used(spec["containers"] + spec["initContainers"])
-    amounts = [0] * len(KUBE32.fitted)
-    checks = []
-    for name in sorted(totals, key=_check_order):
-        index, named, _, _ = _check_order(name)
-        if totals[name] > 0:
-            amounts[index] += 1 if named else totals[name]
-            checks.append(ResourceCheck(index, amounts[index], f"Insufficient {aliases.get(name, name)}"))
-    selector = tuple(sorted((spec.get("nodeSelector") or {}).items()))
-    return _requirements(Request(tuple(amounts), tuple(checks), selector, node_name=node_name)).spec.request
+    declared, overhead, node_selector = orjson.loads(encoded)
+    totals = Counter[str]()
+    for quantities in declared:
+        totals.update(amounts_by_name(_amounts(quantities)))
+        names = [name.replace(_ALIAS_PREFIX, _PREFIX) for name in quantities]
+        totals.update(counted for name in names for prefix, counted in NAMED_BUSES.items() if name.startswith(prefix))
+    totals["memory"] = (totals["memory"] or KUBE32.defaults["memory"]) + parse_amount((overhead or {}).get("memory", 0))
+    amounts = tuple(totals[name] for name in KUBE32.fitted)
+    checks = tuple(
+        ResourceCheck(index, totals[name], f"Insufficient {name}")
+        for index, name in enumerate(KUBE32.fitted)
+        if totals[name] > 0
+    )
+    selector = tuple(sorted((node_selector or {}).items()))
+    return _requirements(Request(amounts, checks, selector, node_name=node_name)).spec.request
 
 
 @lru_cache(maxsize=4096)
@@ -103,21 +74,26 @@ def _requirements(request: Request) -> Requirements:
 
 
 def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
-    return previous.requirements if previous else _requirements(pod_request(pod.get("spec") or {}))
+    if previous:
+        return previous.requirements
+    spec = pod.get("spec") or {}
+    request = pod_request(spec)
+    if "initContainers" not in spec and "resources" not in spec:
+        return _requirements(request)
+    # An ordinary kubelet also reserves memory for init containers and pod-level resources.
+    effective = request._replace(amounts=(pod_totals(spec, container_memory)["memory"], *request.amounts[1:]))
+    return replace(_requirements(request), ordinary_spec=PodSpec(effective))
 
 
-def _resolve_aliases(amounts: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Replace aliases with canonical names. The canonical name wins if both are present."""
-    if ALIASES.keys().isdisjoint(amounts):
-        return amounts
-    canonical = {name: value for name, value in amounts.items() if name not in ALIASES}
-    return {**{ALIASES[name]: value for name, value in amounts.items() if name in ALIASES}, **canonical}
+def container_memory(container: JsonObject) -> dict[str, int]:
+    """Return a container's memory request or limit, if it has one, for `pod_totals`."""
+    memory = container_requests_or_limits(container).get("memory")
+    return {} if memory is None else {"memory": parse_amount(memory)}
 
 
-def _amounts(primary: JsonObject, fallback: JsonObject) -> Amounts:
-    """Return the amount of each tracked resource from `primary`, or else from `fallback`."""
-    merged = {**_resolve_aliases(fallback), **_resolve_aliases(primary)}
-    return _parse_amounts(*[str(merged.get(name, "0")) for name in KUBE32.fitted])
+def _amounts(quantities: JsonObject) -> Amounts:
+    """Return the amount of each tracked resource. Its `esp.io/` name wins if both names are present."""
+    return _parse_amounts(*[str(quantities.get(alias, quantities.get(name, "0"))) for alias, name in _NAMES])
 
 
 @lru_cache(maxsize=1024)
@@ -138,17 +114,16 @@ def _unschedulable_reason(node: JsonObject) -> str:
 def node_resources(node: JsonObject) -> Node:
     """Convert a Node object to the scheduler's model, without subtracting pods. Ignore taints and zones."""
     metadata, status = node["metadata"], node.get("status") or {}
-    labels = metadata.get("labels") or {}
-    if HOSTNAME_LABEL not in labels:  # DaemonSets select nodes by this label
-        labels = {**labels, HOSTNAME_LABEL: metadata["name"]}
     allocatable, capacity = status.get("allocatable") or {}, status.get("capacity") or {}
+    reported = _amounts(allocatable or capacity)
     return Node(
         metadata["name"],
         zone="",
-        labels=labels,
+        labels=metadata.get("labels") or {},
         taints=(),
-        capacity=_amounts(capacity, allocatable),
-        free=_amounts(allocatable, capacity),
+        capacity=_amounts(allocatable | capacity),
+        free=reported,
+        allocatable=reported,
         unschedulable_reason=_unschedulable_reason(node),
     )
 
@@ -160,7 +135,7 @@ def amounts_by_name(amounts: Amounts) -> dict[str, int]:
 
 PLUGINS = PluginSet(
     KUBE32.name,
-    ResourceModel(KUBE32, KUBE32.fitted, node_resources, _read_pod),
+    ResourceModel(KUBE32, KUBE32.fitted, node_resources, _read_pod, any_scheduler_name=True),
     filters=(
         filter_unschedulable,
         filter_node_name,
@@ -170,5 +145,6 @@ PLUGINS = PluginSet(
         filter_peripherals,
     ),
     scores=((score_least_allocated, 1),),
+    reclaims_pods=True,
     vectorized=True,
 )

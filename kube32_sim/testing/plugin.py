@@ -34,6 +34,7 @@ SETTINGS = {
     "authorization_mode": "RBAC, AlwaysAllow or AlwaysDeny",
     "tls_self_signed": "true to serve HTTPS, with a token in the kubeconfig",
     "reconcile_interval": "interval between controller passes",
+    "lease_interval": "interval between renewals of a node lease",
     "lease_check_interval": "interval between checks of node leases",
     "default_toleration_seconds": "seconds before pods are evicted from a failed node",
     "node_lease_duration_seconds": "duration of a node lease in seconds",

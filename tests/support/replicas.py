@@ -25,6 +25,7 @@ STABLE = (
     *("--leader-elect-renew-deadline", f"{NEVER}s"),
     *("--leader-elect-retry-period", "200ms"),
     *("--not-ready-timeout", f"{NEVER}s"),
+    *("--node-lease-duration-seconds", str(NEVER), "--lease-interval", "5s"),
     *("--reconcile-interval", "100ms"),
 )
 """Server options with which a slow machine loses neither a leader nor a node. See `expire_lease`."""

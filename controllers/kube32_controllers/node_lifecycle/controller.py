@@ -1,7 +1,7 @@
 """Mark and taint nodes that stop renewing their Lease, and restore them when they resume.
 
     lease expires           Ready=Unknown, taint unreachable:NoSchedule, event NodeNotReady
-    + eviction timeout      taint unreachable:NoExecute with timeAdded
+    + eviction delay        taint unreachable:NoExecute with timeAdded
     + pod's toleration      eviction (see `taint_eviction`)
     lease is renewed        both taints removed, event NodeReady
 
@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from math import inf
 from typing import Any, NamedTuple
 
+from kube32_controllers.node_lifecycle.rules import UPSTREAM_NODE_RULES, NodeLifecycleRules
 from kube32_controllers.node_lifecycle.taint_eviction import (
     COMPONENT,
     NO_EXECUTE,
@@ -42,9 +43,7 @@ from kube32_sim.client.runtime.controller import (
 )
 
 LEASE_NAMESPACE = "kube-node-lease"
-DEFAULT_LEASE_SECONDS = 15.0  # if the Lease or its duration is missing
 REASON_STATUS_UNKNOWN = "NodeStatusUnknown"
-PRESSURE_CONDITIONS = frozenset(("MemoryPressure", "DiskPressure", "PIDPressure"))
 STALL_THRESHOLD = 5.0
 """A check that is this many seconds plus two intervals late means that the controller stalled, as after a suspend."""
 
@@ -53,11 +52,11 @@ STALL_THRESHOLD = 5.0
 class NodeTimeouts:
     """Timing settings, in seconds.
 
-    `not_ready` overrides the lease duration, `eviction` is the delay from Unknown to the NoExecute taint, and
+    `not_ready` replaces a missing lease duration, `eviction` is the delay from Unknown to the NoExecute taint, and
     `interval` is the time between controller passes.
     """
 
-    not_ready: float | None = None
+    not_ready: float = 15.0
     eviction: float = 15.0
     interval: float = 0.5
 
@@ -79,6 +78,7 @@ class NodeObservation:
     expires: float
     unknown_since: float | None
     pods: Sequence[JsonObject] = ()
+    rules: NodeLifecycleRules = UPSTREAM_NODE_RULES
 
 
 def _conditions(node: JsonObject) -> Sequence[JsonObject]:
@@ -106,9 +106,13 @@ def is_unknown(node: JsonObject) -> bool:
     return condition.get("status") == "Unknown" and condition.get("reason") == REASON_STATUS_UNKNOWN
 
 
+def is_tainted(node: JsonObject) -> bool:
+    return any(unreachable_taint(node, effect) for effect in (NO_SCHEDULE, NO_EXECUTE))
+
+
 def is_down(node: JsonObject) -> bool:
     """Return whether the node is marked Unknown or has an unreachable taint."""
-    return is_unknown(node) or any(unreachable_taint(node, effect) for effect in (NO_SCHEDULE, NO_EXECUTE))
+    return is_unknown(node) or is_tainted(node)
 
 
 def taint_time_added(node: JsonObject) -> float | None:
@@ -135,9 +139,9 @@ def _taint_patch(node: JsonObject, effects: dict[str, JsonObject], cause: Cause)
     return (Patch(NODES, "", node["metadata"]["name"], {"spec": {"taints": new or None}}, cause=cause),)
 
 
-def _status_event(node: JsonObject, reason: str) -> Emit:
-    message = f"Node {node['metadata']['name']} status is now: {reason}"
-    return Emit(object_reference("v1", "Node", node), "Normal", reason, message, COMPONENT)
+def _status_event(node: JsonObject, reason: str, kind: str = "Normal", suffix: str = "") -> Emit:
+    message = f"Node {node['metadata']['name']} status is now: {reason}{suffix}"
+    return Emit(object_reference("v1", "Node", node), kind, reason, message, COMPONENT)
 
 
 def _recover(observed: NodeObservation, now: float) -> tuple[Action, ...]:
@@ -145,23 +149,26 @@ def _recover(observed: NodeObservation, now: float) -> tuple[Action, ...]:
     node, timestamp = observed.node, rfc3339(now)
     actions: list[Action] = []
     cause = _node_cause(node, "LeaseRenewed", f"node {node['metadata']['name']} resumed renewing its lease")
+    untaint = (*_taint_patch(node, {}, cause), _status_event(node, "NodeReady"))
+    if not observed.rules.manages_readiness:
+        return untaint if is_tainted(node) else ()
     if is_unknown(node):
         message = "kubelet is renewing its lease again"
         ready = {"type": "Ready", "status": "True", "reason": "KubeletReady", "message": message}
         ready |= {"lastHeartbeatTime": timestamp, "lastTransitionTime": timestamp}
         conditions = [ready if _is_ready_condition(condition) else condition for condition in _conditions(node)]
         actions.append(_update_conditions(node, conditions, cause))
-    actions += (*_taint_patch(node, {}, cause), _status_event(node, "NodeReady"))
+    actions += untaint
     for pod in observed.pods:
         actions += restore_pod_readiness(pod, now)
     return tuple(actions)
 
 
-def _mark_unknown(node: JsonObject, expired: float, now: float) -> Action:
-    """Set the node's Ready and pressure conditions to Unknown."""
+def _mark_unknown(observed: NodeObservation, now: float) -> Action:
+    """Set the node's conditions to Unknown."""
+    node, expired, affected = observed.node, observed.expires, observed.rules.unknown_conditions
     unknown = {"status": "Unknown", "reason": REASON_STATUS_UNKNOWN, "message": "Kubelet stopped posting node status."}
     unknown["lastTransitionTime"] = rfc3339(now)
-    affected = {"Ready", *PRESSURE_CONDITIONS}
     conditions = [old | unknown if old.get("type") in affected else old for old in _conditions(node)]
     if not ready_condition(node):
         conditions.append({"type": "Ready", **unknown, "message": "Kubelet never posted node status."})
@@ -204,9 +211,9 @@ def _pod_actions(
     due = [(eviction_time(pod, added), pod) for pod in observed.pods]
     for when, pod in sorted(due, key=lambda entry: entry[0]):
         if when <= now:
-            actions += evict_actions(pod, name, now)
+            actions += evict_actions(pod, name, observed.rules.eviction_reason, now)
         else:
-            actions += mark_pod_not_ready(pod, lost_at, now)
+            actions += mark_pod_not_ready(pod, lost_at, now) if observed.rules.manages_readiness else ()
             next_eviction = min(next_eviction, when)
     return tuple(actions), next_eviction
 
@@ -222,9 +229,9 @@ def reconcile_node(observed: NodeObservation, eviction_timeout: float, now: floa
     taints = _desired_taints(node, now >= due, now)
     name, effects = node["metadata"]["name"], " and ".join(taints)
     cause = _node_cause(node, "Tainted", f"node {name} is not Ready and was tainted {UNREACHABLE}:{effects}")
-    actions = (*(() if unknown else (_mark_unknown(node, observed.expires, now),)), *_taint_patch(node, taints, cause))
-    if not unknown:
-        actions += (_status_event(node, "NodeNotReady"),)
+    actions = (*(() if unknown else (_mark_unknown(observed, now),)), *_taint_patch(node, taints, cause))
+    if not unknown or not is_tainted(node):
+        actions += (_status_event(node, "NodeNotReady", *observed.rules.not_ready_event),)
     transition_time = parse_optional_time(ready_condition(node).get("lastTransitionTime")) if unknown else None
     added = _toleration_start(taints.get(NO_EXECUTE), due, now)
     pod_actions, next_eviction = _pod_actions(observed, added, now if transition_time is None else transition_time, now)
@@ -254,7 +261,13 @@ class NodeLifecycleController(Controller):
     watches: tuple[Resource, ...] = (NODES, LEASES, PODS)
     heartbeats: tuple[Resource, ...] = (LEASES,)
 
-    def __init__(self, now: Callable[[], float], timeouts: NodeTimeouts | None = None) -> None:
+    def __init__(
+        self,
+        now: Callable[[], float],
+        timeouts: NodeTimeouts | None = None,
+        rules: NodeLifecycleRules = UPSTREAM_NODE_RULES,
+    ) -> None:
+        self._rules = rules
         self._now = now
         self._timeouts = timeouts or NodeTimeouts()
         self._started = now()
@@ -301,9 +314,7 @@ class NodeLifecycleController(Controller):
         return renewal.at + self._duration(renewal) < health.deadline
 
     def _duration(self, renewal: LeaseRenewal | None) -> float:
-        if self._timeouts.not_ready is not None:
-            return self._timeouts.not_ready
-        return (renewal.duration if renewal is not None else None) or DEFAULT_LEASE_SECONDS
+        return (renewal.duration if renewal is not None else None) or self._timeouts.not_ready
 
     def handle_heartbeat(self, event: Any) -> bool:
         """Record a renewal, and return whether the node needs to be reconciled."""
@@ -350,13 +361,13 @@ class NodeLifecycleController(Controller):
             health.lost_at = None
         elif health.lost_at is not None:
             health.lost_at = min(health.lost_at, now)  # the clock may have been set back
-        elif not is_unknown(node):
+        elif not is_unknown(node) or (key in self._renewals and self._renewals[key].fresh):
             health.lost_at = max(expires, now - self._timeouts.interval)
         since = health.lost_at
         if since is None:
             since = parse_optional_time(ready_condition(node).get("lastTransitionTime"))
         pods = lister.by_field(PODS, "spec.nodeName", key) if lost or down else ()
-        result = reconcile_node(NodeObservation(node, expires, since, pods), self._timeouts.eviction, now)
+        result = reconcile_node(NodeObservation(node, expires, since, pods, self._rules), self._timeouts.eviction, now)
         health.watched, health.deadline = down or lost, inf if result.requeue_at is None else result.requeue_at
         return result
 

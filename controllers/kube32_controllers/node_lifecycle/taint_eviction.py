@@ -1,8 +1,7 @@
 """Update and evict the pods of an unreachable node.
 
-Pods become unready when their node is marked Unknown, and ready again if it recovers. When a pod's toleration of
-`node.kubernetes.io/unreachable:NoExecute` expires, the pod is unbound and rescheduled rather than deleted. No other
-taint causes evictions.
+When a pod's toleration of `node.kubernetes.io/unreachable:NoExecute` expires, the pod is unbound and rescheduled
+rather than deleted. No other taint causes evictions.
 """
 
 from __future__ import annotations
@@ -59,8 +58,13 @@ def tolerated_seconds(pod: JsonObject) -> float:
 
 def is_eviction_exempt(pod: JsonObject) -> bool:
     """Return whether the pod belongs to a DaemonSet, or has finished and is not being deleted."""
-    owners = pod["metadata"].get("ownerReferences") or ()
-    return any(map(_is_daemonset, owners)) or (is_finished(pod) and not is_terminating(pod))
+    return is_daemon_pod(pod) or (is_finished(pod) and not is_terminating(pod))
+
+
+def is_daemon_pod(pod: JsonObject) -> bool:
+    """Return whether the pod belongs to a DaemonSet, or has the label with which kube32 treats it as if it did."""
+    labeled = (pod["metadata"].get("labels") or {}).get("kube32.io/daemonset") == "true"
+    return labeled or any(map(_is_daemonset, pod["metadata"].get("ownerReferences") or ()))
 
 
 def _is_daemonset(owner: JsonObject) -> bool:
@@ -105,20 +109,28 @@ def _status_update(pod: JsonObject, condition: JsonObject) -> Update:
     return Update(PODS, pod["metadata"]["namespace"], {**pod, "status": status}, "status")
 
 
-def build_evicted_pod(pod: JsonObject, message: str, now: str) -> JsonObject:
+def build_unbound_pod(pod: JsonObject) -> JsonObject:
     """Return a copy of the pod that is unbound and Pending, with the kubelet's status fields cleared."""
     spec = {key: value for key, value in pod["spec"].items() if key != "nodeName"}
     status = {key: value for key, value in (pod.get("status") or {}).items() if key not in _CLEARED_STATUS_FIELDS}
     status["conditions"] = [
         entry for entry in status.get("conditions") or () if entry.get("type") not in _KUBELET_CONDITIONS
     ]
-    status |= {"phase": "Pending", "reason": "Evicted", "message": message}
-    status = with_condition(status, {"type": "PodScheduled", "status": "False", "lastTransitionTime": now})
-    status = with_condition(status, disruption_target("DeletionByTaintManager", message, now))
-    return {**pod, "spec": spec, "status": status}
+    return {**pod, "spec": spec, "status": status | {"phase": "Pending"}}
 
 
-def evict_actions(pod: JsonObject, node: str, now: float) -> tuple[Action, ...]:
+def build_evicted_pod(pod: JsonObject, reason: str, message: str, now: str) -> JsonObject:
+    """Return an unbound copy of the pod whose only condition is DisruptionTarget with the given reason."""
+    evicted = build_unbound_pod(pod)
+    evicted["status"] |= {
+        "reason": "Evicted",
+        "message": message,
+        "conditions": [disruption_target(reason, message, now)],
+    }
+    return evicted
+
+
+def evict_actions(pod: JsonObject, node: str, reason: str, now: float) -> tuple[Action, ...]:
     """Return the actions that unbind a pod from an unreachable node, or force-delete it if it is terminating."""
     metadata = pod["metadata"]
     namespace, name, uid = metadata["namespace"], metadata["name"], metadata["uid"]
@@ -132,6 +144,6 @@ def evict_actions(pod: JsonObject, node: str, now: float) -> tuple[Action, ...]:
     message = f"Node {node} is unreachable and the pod does not tolerate {UNREACHABLE}:{NO_EXECUTE} any longer"
     cause = Cause(COMPONENT, "Evicted", message, node_ref)
     return (
-        Update(PODS, namespace, build_evicted_pod(pod, message, rfc3339(now)), UNBIND, cause),
+        Update(PODS, namespace, build_evicted_pod(pod, reason, message, rfc3339(now)), UNBIND, cause),
         Emit(object_reference("v1", "Pod", pod), "Warning", "Evicted", message, COMPONENT),
     )

@@ -1,6 +1,6 @@
 // Reduce API objects to the records that the page displays.
 
-import { RESOURCES, amounts, podRequests } from "./quantities.js";
+import { RESOURCES, amounts, boardRequests, podRequests } from "./quantities.js";
 
 export const FAULT = "sim.kube32.io/fault";
 
@@ -22,7 +22,7 @@ export function nodeRecord(node) {
     cordoned: Boolean(spec.unschedulable),
     fault: metadata.annotations?.[FAULT] ?? "",
     capacity: amounts(status.capacity, status.allocatable),
-    reported: amounts(status.allocatable, status.capacity),
+    reported: amounts(status.allocatable ?? status.capacity),
     reportsFree: reportsFree(labels, status),
   };
 }
@@ -59,6 +59,7 @@ export function podRecord(pod) {
     unscheduled: !spec.nodeName && !finished,
     message: waitingText(spec, scheduled, status),
     request: podRequests(spec),
+    boardRequest: boardRequests(spec),
   };
 }
 
@@ -110,7 +111,7 @@ export function freeResources(node, pods) {
   for (const pod of pods) {
     if (pod.finished || (node.reportsFree && !pod.unsettled && pod.revision <= node.revision)) continue;
     for (let index = 0; index < RESOURCES.length; index++) {
-      if (free[index] !== null) free[index] -= pod.request[index];
+      if (free[index] !== null) free[index] -= (node.reportsFree ? pod.boardRequest : pod.request)[index];
     }
   }
   return free;

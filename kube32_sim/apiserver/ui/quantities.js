@@ -12,7 +12,7 @@ export const RESOURCES = [
   { name: "esp32.io/psram", title: "PSRAM", ordinary: "PSRAM", bytes: true },
   { name: "esp32.io/gpio", title: "Pins", ordinary: "Pins", bytes: false },
 ];
-const ALIASES = { "esp.io/psram": "esp32.io/psram" };
+const ALIASES = { "esp.io/psram": "esp32.io/psram", "esp.io/gpio": "esp32.io/gpio" };
 const DEFAULT_MEMORY = 16 * 1024; // for pods that declare no memory
 
 /** Parse a quantity, rounding away from zero. Invalid quantities count as 0. */
@@ -49,6 +49,14 @@ export function amounts(map, fallback) {
   return RESOURCES.map(({ name }) => (name in resolved ? parseQuantity(resolved[name]) : null));
 }
 
+/** Return a pod's requests as kube32 counts them. Keep in sync with `pod_request` in `scheduler/kube32.py`. */
+export function boardRequests(spec) {
+  const containers = (spec?.containers ?? []).map(({ resources = {} }) =>
+    amounts(Object.keys(resources.requests ?? {}).length ? resources.requests : resources.limits));
+  const [memory, ...others] = RESOURCES.map((_, index) => containers.reduce((sum, entry) => sum + entry[index], 0));
+  return [(memory || DEFAULT_MEMORY) + parseQuantity(spec?.overhead?.memory), ...others];
+}
+
 /** Return a pod's effective requests for the shown resources. Keep in sync with `pod_totals` in `apis/core/pod/requests.py`. */
 export function podRequests(spec) {
   const [requests, limits, overhead] = [spec?.resources?.requests, spec?.resources?.limits, spec?.overhead].map(resolveAliases);
@@ -75,11 +83,11 @@ function declared(container) {
   return resolveAliases({ ...container.resources?.limits, ...container.resources?.requests });
 }
 
-/** Add canonical names for aliased resources. An existing canonical entry takes precedence. */
+/** Add canonical names for aliased resources. The alias takes precedence. */
 function resolveAliases(map) {
   const resolved = { ...map };
   for (const [alias, name] of Object.entries(ALIASES)) {
-    if (alias in resolved) resolved[name] ??= resolved[alias];
+    if (alias in resolved) resolved[name] = resolved[alias];
   }
   return resolved;
 }

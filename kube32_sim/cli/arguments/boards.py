@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
-from kube32_sim.cli.arguments.parser import duration
+from kube32_sim.cli.arguments.parser import duration, duration_or_milliseconds
 from kube32_sim.options import BOARDS, DEFAULT_BOARD, LINUX
 
 
@@ -25,11 +25,17 @@ def add_board_file_option(group: argparse._ActionsContainer) -> None:
 
 def add_heartbeat_options(group: argparse._ActionsContainer) -> None:
     group.add_argument(
+        "--lease-interval",
+        type=duration_or_milliseconds,
+        metavar="DURATION",
+        help="Interval between a node's Lease renewals. If only the Lease duration is set, a third of it is used. "
+        "(default: 5s)",
+    )
+    group.add_argument(
         "--node-lease-duration-seconds",
         type=int,
-        default=15,
         metavar="N",
-        help="Duration of a node's Lease. The node renews it after a third of this time. (default: %(default)s)",
+        help="Duration of a node's Lease. (default: three renewal intervals, and at least 15)",
     )
     group.add_argument(
         "--node-status-update-frequency",

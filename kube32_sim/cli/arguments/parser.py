@@ -101,6 +101,21 @@ def duration(text: str) -> float:
         ) from None
 
 
+def duration_or_milliseconds(text: str) -> float:
+    """Convert a Go duration or, as on kube32's own flags, a number of milliseconds to seconds."""
+    try:
+        value = parse_duration(text)
+    except ValueError:
+        raise argparse.ArgumentTypeError(
+            "must be a non-negative duration such as 500ms, 15s or 1m30s, or a number of milliseconds"
+        ) from None
+    if text[-1].isalpha():
+        return value
+    if 0 < value < 100:  # Such a number used to mean seconds.
+        raise argparse.ArgumentTypeError(f"a bare number means milliseconds; add a unit, as in {text}s or {text}ms")
+    return value / 1000
+
+
 def parser_settings(summary: str, details: Sequence[str], examples: Mapping[str, str]) -> dict[str, Any]:
     """Return the `Parser` arguments that give every command the same help layout.
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 
 from kube32_sim.cli.arguments.boards import add_board_file_option
-from kube32_sim.cli.arguments.parser import Commands, add_command, add_output, duration
+from kube32_sim.cli.arguments.parser import Commands, add_command, add_output, duration, duration_or_milliseconds
 
 
 def add(commands: Commands) -> None:
@@ -80,9 +80,9 @@ def _add_overrides(group: argparse._ArgumentGroup) -> None:
     group.add_argument("--scheduler-profile", metavar="NAME", help="Scheduler profile: kube32, kestrel or kubernetes.")
     group.add_argument(
         "--eviction-timeout",
-        type=duration,
+        type=duration_or_milliseconds,
         metavar="DURATION",
-        help="Time between marking a node Unknown and adding the NoExecute taint.",
+        help="Time until a failed node gets the NoExecute taint, including the not-ready timeout.",
     )
     group.add_argument(
         "--default-toleration-seconds",

@@ -7,7 +7,7 @@ import dataclasses
 from pathlib import Path
 
 from kube32_sim.cli.arguments.boards import add_board_option, add_heartbeat_options
-from kube32_sim.cli.arguments.parser import Commands, add_command, duration
+from kube32_sim.cli.arguments.parser import Commands, add_command, duration, duration_or_milliseconds
 from kube32_sim.options import (
     CONTROLLER_NAMES,
     KUBECONFIG,
@@ -147,7 +147,7 @@ def _add_controllers(group: argparse._ArgumentGroup) -> None:
     )
     group.add_argument(
         "--reconcile-interval",
-        type=duration,
+        type=duration_or_milliseconds,
         default="1s",
         metavar="DURATION",
         help="Interval between scheduling retries and between runs of the workload controllers. (default: %(default)s)",
@@ -164,16 +164,17 @@ def _add_node_failure(group: argparse._ArgumentGroup) -> None:
     )
     group.add_argument(
         "--not-ready-timeout",
-        type=duration,
+        type=duration_or_milliseconds,
         metavar="DURATION",
-        help="Time without a Lease renewal after which a node is marked Unknown. (default: the duration of its Lease)",
+        default="15s",
+        help="Time until a node is marked Unknown if its Lease is missing or has no duration. (default: %(default)s)",
     )
     group.add_argument(
         "--eviction-timeout",
-        type=duration,
-        default="15s",
+        type=duration_or_milliseconds,
+        default="30s",
         metavar="DURATION",
-        help="Time between marking a node Unknown and adding the NoExecute taint. (default: %(default)s)",
+        help="Time until a failed node is tainted NoExecute, including the not-ready timeout. (default: %(default)s)",
     )
     group.add_argument(
         "--default-toleration-seconds",

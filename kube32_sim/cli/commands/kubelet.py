@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 
 from kube32_sim.apimachinery.types import Work
-from kube32_sim.options import DEFAULT_BOARD, OptionError, check_heartbeat_intervals, invalid_value, one_of
+from kube32_sim.options import DEFAULT_BOARD, OptionError, invalid_value, one_of, resolve_heartbeat
 
 
 def run(parsed: argparse.Namespace) -> int:
@@ -30,17 +30,17 @@ def _prepare(parsed: argparse.Namespace) -> Work:
     names = [parsed.name] if count == 1 else [f"{parsed.name}-{number}" for number in range(count)]
     if not all(_is_node_name(name) for name in names):
         raise OptionError(invalid_value("--name", parsed.name, "must be a lowercase RFC 1123 subdomain such as node-1"))
-    lease_duration, status_interval = parsed.node_lease_duration_seconds, parsed.node_status_update_frequency
-    check_heartbeat_intervals(lease_duration, status_interval)
+    heartbeat = resolve_heartbeat(
+        parsed.node_lease_duration_seconds, parsed.node_status_update_frequency, parsed.lease_interval
+    )
     from kube32_sim.client.kubeconfig import find_servers
 
     servers = find_servers(parsed.server, parsed.kubeconfig, context=parsed.context)
 
     async def work() -> None:
-        from kube32_sim.kubelet.kubelet import HeartbeatConfig
         from kube32_sim.kubelet.process import run_kubelets
 
-        await run_kubelets(servers, names, board, HeartbeatConfig(lease_duration, status_interval), node_types)
+        await run_kubelets(servers, names, board, heartbeat, node_types)
 
     return work
 

@@ -130,6 +130,10 @@ class ControllerRunner:
         self._unsubscribe: Callable[[], None] = lambda: None
         self._cancel_timer: Callable[[], None] = lambda: None
 
+    def skip_first_pass(self) -> None:
+        """Make a periodic controller wait for one interval after `start`."""
+        self._last_pass = 0
+
     def start(self) -> None:
         """Start watching, and schedule an immediate first pass over all existing objects."""
         self._unsubscribe = self._informer.subscribe(

@@ -56,7 +56,7 @@ class Placer:
         entry = self._cache.new_pod(spec)
         self._placed.append(entry)
         name = self._register(entry, pod.obj)
-        if skipped := skip_reason(pod.obj):
+        if skipped := skip_reason(pod.obj, self._cache.model.any_scheduler_name):
             node = pod.obj["spec"].get("nodeName", "")
             if node and node not in self._cache.table.nodes:
                 return Placement(pod, "", None, f"spec.nodeName refers to unknown node {node}")
@@ -160,7 +160,11 @@ class NodeEvaluator:
         for name in changed:
             node = table.nodes[name]
             labels = tuple(node.labels.get(key) for key, _ in request.selector) if request.selector else ()
-            key = (node.unschedulable_reason, node.capacity, node.free, node.taints, labels) if reusable else name
+            key = (
+                (node.unschedulable_reason, node.capacity, node.allocatable, node.free, node.taints, labels)
+                if reusable
+                else name
+            )
             groups.setdefault(key, []).append(node)
         scores, rejected = framework.evaluate(spec, [group[0] for group in groups.values()])
         for group in groups.values():
@@ -200,9 +204,9 @@ def _format_amount(resource: str, amount: int) -> str:
     return quantity.from_nanos(amount * NANOS_PER_UNIT.get(resource, quantity.NANO), suffixes).text
 
 
-def skip_reason(pod: JsonObject) -> str:
+def skip_reason(pod: JsonObject, any_scheduler_name: bool) -> str:
     """Return the reason why the scheduler would skip a pod, or "" if it would schedule the pod."""
-    if needs_scheduling(pod):
+    if needs_scheduling(pod, any_scheduler_name):
         return ""
     spec = pod["spec"]
     if spec.get("nodeName"):

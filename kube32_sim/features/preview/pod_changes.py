@@ -11,7 +11,6 @@ from typing import Any
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY, container_requests_or_limits
-from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.features.preview.simulation import SchedulingSimulation
 from kube32_sim.kestrel.filters import find_untolerated_taint
@@ -113,6 +112,7 @@ class ContainerRequest:
         containers = list(pod["spec"][self.kind])
         container = containers[self.index]
         resources = dict(container.get("resources") or {})
+        resources["requests"] = resources.get("requests") or resources.get("limits")
         for part in ("requests", "limits"):
             amounts = dict(resources.get(part) or {})
             if part == "limits" and not ("/" in self.resource and self.resource in amounts):
@@ -177,9 +177,9 @@ def propose_reductions(simulation: SchedulingSimulation, pod: JsonObject, only: 
 
 def _largest_fitting(simulation: SchedulingSimulation, request: ContainerRequest, pod: JsonObject) -> int | None:
     """Bisect for the largest amount that fits. This is exact, since a lower request never excludes a node."""
-    if not simulation.can_run(request.with_amount(pod, 0)):
+    low, high = int(request.resource in simulation.policy.defaults), request.amount  # 0 would mean the default.
+    if not simulation.can_run(request.with_amount(pod, low)):
         return None
-    low, high = 0, request.amount
     while high - low > 1:
         middle = (low + high) // 2
         low, high = (middle, high) if simulation.can_run(request.with_amount(pod, middle)) else (low, middle)
@@ -299,11 +299,6 @@ def _unblock_scheduling(target: str, pod: JsonObject) -> Iterator[Change]:
     if spec.get("nodeName"):
         edit = pod_edit(partial(_with_spec, nodeName=None))
         yield Change("scheduling", target, "spec.nodeName", spec["nodeName"], None, "remove spec.nodeName", edit)
-    name = spec.get("schedulerName", "")
-    if name not in SCHEDULER_NAMES:
-        edit = pod_edit(partial(_with_spec, schedulerName="default-scheduler"))
-        text = "use default-scheduler"
-        yield Change("scheduling", target, "spec.schedulerName", name, "default-scheduler", text, edit)
 
 
 def _propose_priority(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:

@@ -24,7 +24,7 @@ from kube32_sim.features.snapshot import load
 from kube32_sim.features.why import JournalIndex, causal_chain
 from kube32_sim.features.why.journal import CREATED, Journal, JournalEntry
 from kube32_sim.kubelet.imported_nodes import format_runs_as
-from kube32_sim.options import OptionError, ServeOptions
+from kube32_sim.options import RENEWALS_PER_LEASE, OptionError, ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
 
@@ -110,11 +110,21 @@ def replay_options(recording: Recording, **overrides: Any) -> ServeOptions:
         if name not in ServeOptions.__dataclass_fields__:
             raise OptionError(f"the recording uses option {name!r}, which this version does not support")
         values[name] = _parse_option(str(ServeOptions.__dataclass_fields__[name].type), text)
+    if "eviction_timeout" in values and "lease_interval" not in values:
+        _upgrade_timeouts(values)
     return ServeOptions(**{**values, **{key: value for key, value in overrides.items() if value is not None}})
 
 
+def _upgrade_timeouts(values: dict[str, Any]) -> None:
+    """Convert an older recording, in which the not-ready timeout overrode Leases and preceded the eviction timeout."""
+    if "not_ready_timeout" in values:
+        values["lease_interval"] = values.get("node_lease_duration_seconds", 15) / RENEWALS_PER_LEASE
+        values["node_lease_duration_seconds"] = max(1, round(values["not_ready_timeout"]))
+    values["eviction_timeout"] += values.get("not_ready_timeout", 15.0)
+
+
 def _parse_option(kind: str, text: str) -> Any:
-    return int(text) if kind == "int" else float(text) if "float" in kind else text
+    return int(text) if kind in ("int", "int | None") else float(text) if "float" in kind else text
 
 
 async def replay_recording(

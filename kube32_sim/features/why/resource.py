@@ -105,6 +105,9 @@ SCHEDULER_NAMES = ("", "default-scheduler")
 class Scheduler(Protocol):
     """The part of the scheduler that explains why a pod is unschedulable."""
 
+    def handles(self, pod: JsonObject) -> bool:
+        """Return whether the pod is waiting for this scheduler."""
+
     def node_results(self, pod: JsonObject) -> dict[str, str]:
         """Map each node name to its reason for rejecting the pod, or "" if the pod fits."""
 
@@ -235,7 +238,7 @@ class ExplanationResource:
         gates = [gate.get("name", "") for gate in spec.get("schedulingGates") or ()]
         if gates:
             notices.append(f"the pod is blocked by scheduling gates: {', '.join(gates)}")
-        if spec.get("schedulerName", "") not in SCHEDULER_NAMES:
+        if spec.get("schedulerName", "") not in SCHEDULER_NAMES and not self._is_pending(pod):
             notices.append(f"the pod is waiting for scheduler {spec['schedulerName']} (spec.schedulerName)")
         elif self._scheduler is None:
             notices.append("the scheduler is disabled (--controllers)")
@@ -243,9 +246,7 @@ class ExplanationResource:
 
     def _is_pending(self, pod: JsonObject) -> bool:
         """Return whether the pod is waiting for the built-in scheduler."""
-        spec = pod["spec"]
-        waits = not spec.get("nodeName") and not spec.get("schedulingGates") and self._scheduler is not None
-        return waits and spec.get("schedulerName", "") in SCHEDULER_NAMES and "deletionTimestamp" not in pod["metadata"]
+        return self._scheduler is not None and self._scheduler.handles(pod)
 
     def _node_results(self, pod: JsonObject) -> tuple[list[JsonObject], int]:
         """Return the per-node results for a pending pod, and the number of nodes omitted."""

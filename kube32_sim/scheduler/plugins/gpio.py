@@ -5,12 +5,10 @@ The scheduler only counts them. Conflicts over a specific pin or bus are detecte
 
 from __future__ import annotations
 
-import re
-
 from kube32_sim.scheduler.plugins.node_resources import NodeResourcesFit
 
-NAMED_BUS = re.compile(r"(esp32\.io/(?:i2c|uart))-(?:bus-)?\d+")
-"""A request for a specific bus, which counts as one unit of the resource in group 1."""
+NAMED_BUSES = {"esp32.io/i2c-bus-": "esp32.io/i2c", "esp32.io/uart-": "esp32.io/uart"}
+"""The name prefixes of specific buses, and the resource of which each counts as one unit."""
 
 filter_gpio = NodeResourcesFit("esp32.io/gpio")
 filter_peripherals = NodeResourcesFit(

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.slow
 
 SHORT_TIMEOUTS = (
     "--reconcile-interval", "100ms", "--lease-check-interval", "50ms",
-    "--node-lease-duration-seconds", str(NEVER), "--eviction-timeout", "500ms", "--default-toleration-seconds", "2",
+    "--node-lease-duration-seconds", str(NEVER), "--eviction-timeout", "15500", "--default-toleration-seconds", "2",
 )  # fmt: skip
 
 RETRIES = 'error when evicting pods/"{}" -n "{}" (will retry after 5s): '

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.client import failover
-from kube32_sim.kubelet.kubelet import RENEWALS_PER_LEASE, HeartbeatConfig
+from kube32_sim.options import RENEWALS_PER_LEASE, HeartbeatConfig
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.http import Http
 from tests.support.objects import pod

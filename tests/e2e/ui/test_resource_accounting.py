@@ -14,6 +14,7 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.serializer.yamltext import YamlError, loads
+from kube32_sim.apis.core.pod.requests import container_requests_or_limits, pod_totals
 from kube32_sim.apiserver import ui
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler import kube32
@@ -73,7 +74,7 @@ def test_quantity_parsing_matches_scheduler(modules: Modules, text: str) -> None
 
 
 resources = st.dictionaries(
-    st.sampled_from(["memory", "esp32.io/psram", "esp.io/psram", "esp32.io/gpio", "cpu"]),
+    st.sampled_from(["memory", "esp32.io/psram", "esp.io/psram", "esp32.io/gpio", "esp.io/gpio", "cpu"]),
     st.sampled_from(["0", "1", "2", "16Ki", "100Ki", "1Mi", "1500m"]),
     max_size=3,
 )
@@ -90,7 +91,11 @@ specs = st.fixed_dictionaries(
 @given(spec=specs)
 def test_pod_requests_match_scheduler(modules: Modules, spec: dict[str, Any]) -> None:
     amounts = pod_request(spec).amounts
-    assert modules("quantities.js", "podRequests", spec) == [amounts[index] for index in RESOURCE_INDEXES]
+    assert modules("quantities.js", "boardRequests", spec) == [amounts[index] for index in RESOURCE_INDEXES]
+    totals = pod_totals(
+        spec, lambda item: {name: parse_amount(text) for name, text in container_requests_or_limits(item).items()}
+    )
+    assert modules("quantities.js", "podRequests", spec)[0] == totals["memory"]
 
 
 pods = st.fixed_dictionaries(

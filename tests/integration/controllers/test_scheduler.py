@@ -71,9 +71,9 @@ def test_create_marks_oversized_pod_unschedulable():
 
 @pytest.mark.parametrize(
     "spec",
-    [{"nodeName": "elsewhere"}, {"schedulingGates": [{"name": "wait"}]}, {"schedulerName": "my-scheduler"}],
+    [{"nodeName": "elsewhere"}, {"schedulingGates": [{"name": "wait"}]}],
 )
-def test_bound_gated_and_foreign_pods_skip_scheduling(spec):
+def test_bound_and_gated_pods_skip_scheduling(spec):
     obj = pod("p", **spec)
     before = {**obj["spec"]}, {**obj["status"]}
     assert scheduler_with(node("a", allocatable=NODE_RESOURCES)).bind_on_create(obj, NOW) == []

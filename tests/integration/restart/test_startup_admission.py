@@ -13,7 +13,7 @@ from kube32_sim.client import LEASES, NODES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.leadership import LocalKubelets
 from kube32_sim.kubelet import process
-from kube32_sim.kubelet.kubelet import HeartbeatConfig
+from kube32_sim.options import HeartbeatConfig
 from tests.support.etcd import Etcd
 from tests.support.loop_time import pace_event_loop
 from tests.support.restart import RestartableCluster

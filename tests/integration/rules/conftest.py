@@ -40,7 +40,7 @@ async def make_env(request: pytest.FixtureRequest) -> AsyncIterator[MakeEnv]:
 
         async def make(**options: Any) -> ClusterEnv:
             if request.node.get_closest_marker("upstream"):
-                options = {"profile": "kubernetes", "scheduler_profile": "kube32", "board": "esp32-s3", **options}
+                options = {"profile": "kubernetes", "scheduler_profile": "kube32", "board": "linux", **options}
             if servers is not None:
                 return await stack.enter_async_context(process_env(servers, options))
             return await _virtual_env(stack, options)
@@ -52,8 +52,8 @@ async def _virtual_env(stack: AsyncExitStack, options: dict[str, Any]) -> Virtua
     cluster = await stack.enter_async_context(Cluster(clock="virtual", **with_equal_boards(options)))
     effective = cluster.options
     timings = Timings(
-        lease=effective.not_ready_timeout or 15.0,
-        eviction=effective.eviction_timeout,
+        lease=effective.heartbeat.lease_seconds,
+        eviction=max(0.0, effective.eviction_timeout - effective.not_ready_timeout),
         toleration=effective.default_toleration_seconds,
         reconcile=effective.reconcile_interval,
         lease_check=effective.lease_check_interval,

@@ -29,10 +29,10 @@ TIMINGS = Timings(lease=1, eviction=1, toleration=2, reconcile=0.1, lease_check=
 SERVER_OPTIONS = (
     "--reconcile-interval", f"{TIMINGS.reconcile}s",
     "--lease-check-interval", f"{TIMINGS.lease_check}s",
-    "--eviction-timeout", f"{TIMINGS.eviction}s",
+    "--eviction-timeout", f"{15 + TIMINGS.eviction}s",
     "--default-toleration-seconds", f"{TIMINGS.toleration}",
 )  # fmt: skip
-BOARD_OPTIONS = ("--node-lease-duration-seconds", str(NEVER))
+BOARD_OPTIONS = ("--node-lease-duration-seconds", str(NEVER), "--lease-interval", "1s")
 
 
 POLL_EVERY = 0.05
@@ -61,7 +61,7 @@ class BoardProcess:
     def start(self) -> None:
         """Start or restart the process with an empty log."""
         assert self._process is None
-        self._process = start_command(self._arguments, self.log, "tests.integration.rules.board_main")
+        self._process = start_command(self._arguments, self.log)
 
     def pause(self) -> None:
         """Suspend the process, leaving its connections open."""

@@ -85,5 +85,6 @@ async def assert_free(env: ClusterEnv, resource: str, amount: int, unit: str = "
     """Assert that exactly `amount` of a resource is free on the only node."""
     assert await try_schedule(env, pod_requesting("fits", {resource: f"{amount}{unit}"})) == "n"
     assert (
-        await try_schedule(env, pod_requesting("more", {resource: f"{amount + 1}{unit}"})) == f"Insufficient {resource}"
+        await try_schedule(env, pod_requesting("more", {resource: f"{amount + 1}{unit}"}))
+        == f"Insufficient {resource.replace('esp.io', 'esp32.io')}"
     )

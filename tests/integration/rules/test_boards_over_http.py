@@ -75,9 +75,9 @@ async def test_killed_kubelet_loses_its_pods_and_recovers_on_restart(env: Proces
     moved = await running(env, "a", away_from=lost)
     assert next(list(taints(state[lost])) for state in await nodes() if taints(state[lost])) == ["NoSchedule"]
     unready = next(state["a"] for state in await pods() if not is_ready(state["a"]))
-    assert (unready["spec"]["nodeName"], unready["status"]["phase"]) == (lost, "Running")
+    assert (unready["spec"].get("nodeName"), unready["status"]["phase"]) == (None, "Pending")
     assert moved["metadata"]["uid"] == first["metadata"]["uid"]
-    assert condition(moved, "DisruptionTarget")["reason"] == "DeletionByTaintManager"
+    assert condition(unready, "DisruptionTarget")["reason"] == "EvictionByNodeLifecycleController"
     node = await env.client.get(NODES, "", lost)
     assert list(taints(node)) == ["NoSchedule", "NoExecute"]
 

@@ -129,7 +129,7 @@ async def test_ds3_pod_is_deleted_and_recreated_with_its_node(env: ClusterEnv):
     assert [event["message"] for event in await events_of(env, "agent", "SuccessfulDelete")] == [
         f"Deleted pod: {before[env.nodes[0]]['metadata']['name']}"
     ]
-    await env.client.create(NODES, "", {"metadata": {"name": env.nodes[0]}})
+    await env.client.create(NODES, "", {"metadata": {"name": env.nodes[0], "labels": {HOSTNAME: env.nodes[0]}}})
     after = await running_on(env, owner, *env.nodes)
     assert after[env.nodes[0]]["metadata"]["uid"] != before[env.nodes[0]]["metadata"]["uid"]
     assert after[env.nodes[1]]["metadata"]["uid"] == before[env.nodes[1]]["metadata"]["uid"]
@@ -211,7 +211,7 @@ async def test_hostname_selector_uses_label_or_node_name(make_env: MakeEnv, labe
     await env.client.create(NODES, "", body)
     owner = await create(env)
     await env.wait(2)
-    pod = (await by_node(env, owner))["esp32-node-10"]
+    (pod,) = [pod for pod in await owned_pods(env, owner) if pod["spec"].get("nodeName") != env.nodes[0]]
     assert pod["spec"]["nodeSelector"] == {HOSTNAME: value}
 
 

@@ -284,7 +284,7 @@ async def test_n16_pods_with_same_deadline_are_evicted_in_name_order(make_env: M
     env = await make_env(nodes=3, board="esp32-s3-psram8")
     assert isinstance(env, VirtualEnv)
     names = [f"p{number:03}" for number in range(200)]
-    memory = {"resources": {"requests": {"memory": "0"}}}
+    memory = {"resources": {"requests": {"memory": "1"}}}
     containers = [{"name": "c", "image": "i", **memory}]
     for name in reversed(names):
         await create_bound_pod(env, name, containers=containers)
@@ -328,12 +328,13 @@ async def test_n19_evicted_pod_keeps_uid_and_becomes_unbound_and_pending(make_en
         "message": message,
         "qosClass": "BestEffort",
     }
-    assert [entry["type"] for entry in status["conditions"]] == ["PodScheduled", "DisruptionTarget"]
-    assert condition(after, "PodScheduled")["status"] == "False"
+    assert [entry["type"] for entry in status["conditions"] if entry.get("reason") != "Unschedulable"] == [
+        "DisruptionTarget"
+    ]
     assert {key: value for key, value in target.items() if key != "lastTransitionTime"} == {
         "type": "DisruptionTarget",
         "status": "True",
-        "reason": "DeletionByTaintManager",
+        "reason": "EvictionByNodeLifecycleController",
         "message": message,
     }
     (event,) = await events_of(env, "p", "Evicted")
@@ -361,9 +362,7 @@ async def test_n20_evicted_standalone_pod_runs_on_another_node(env: ClusterEnv) 
     assert moved["metadata"]["uid"] == created["metadata"]["uid"]
     assert "reason" not in moved["status"]
     assert "message" not in moved["status"]
-    assert sorted(entry["type"] for entry in moved["status"]["conditions"]) == sorted(
-        (*RUNNING_CONDITIONS, "DisruptionTarget")
-    )
+    assert sorted(entry["type"] for entry in moved["status"]["conditions"]) == sorted(RUNNING_CONDITIONS)
     assert {entry["status"] for entry in moved["status"]["conditions"]} == {"True"}
     assert moved["status"]["podIP"] != first["status"]["podIP"]
     assert moved["status"]["startTime"] >= first["status"]["startTime"]
@@ -372,22 +371,18 @@ async def test_n20_evicted_standalone_pod_runs_on_another_node(env: ClusterEnv) 
     assert reasons.index("Evicted") < reasons.index("Scheduled")
 
 
-@pytest.mark.rule("N19")
-async def test_n19_second_eviction_keeps_disruption_target_transition_time(make_env: MakeEnv) -> None:
+@pytest.mark.rule("S27")
+async def test_s27_binding_removes_disruption_target_after_each_eviction(make_env: MakeEnv) -> None:
     env = await make_env(nodes=3)
     await create_bound_pod(env, "p")
     lost = LOST_NODE
-    transition_times = []
     for _ in range(2):
         await disconnect_until_tainted(env, lost)
         await env.wait(320)
         moved = await get_pod(env, "p")
         assert moved["spec"]["nodeName"] != lost
-        target = condition(moved, "DisruptionTarget")
-        transition_times.append(target["lastTransitionTime"])
-        assert f"Node {lost} " in target["message"]
+        assert condition(moved, "DisruptionTarget") == {}
         lost = moved["spec"]["nodeName"]
-    assert transition_times[0] == transition_times[1]
     assert (await events_of(env, "p", "Evicted"))[-1]["count"] == 1
 
 

@@ -88,7 +88,7 @@ async def test_j1_evicted_pod_is_rescheduled_without_counting_as_failure(env: Cl
     timeout = timings.lease + timings.eviction + timings.toleration + 10
     after = await env.until(moved, "its pod runs on the other node", timeout)
     assert after["metadata"]["uid"] == before["metadata"]["uid"]
-    assert condition(after, "DisruptionTarget")["status"] == "True"
+    assert condition(after, "DisruptionTarget") == {}
     assert condition(after, "PodScheduled")["status"] == "True"
     await annotate(env, after, {RUN_SECONDS: "0"})
     current = await wait_until_finished(env, 10)
@@ -128,15 +128,15 @@ async def test_j4_finished_pods_on_lost_node_stay_bound_and_counted(env: Cluster
 
 
 @pytest.mark.rule("J4")
-async def test_j4_pod_on_deleted_node_is_replaced(env: ClusterEnv):
+async def test_j4_pod_on_deleted_node_is_rescheduled(env: ClusterEnv):
     owner = await create(env, seconds=100_000)
     before = await wait_for_ready_pod(env, owner)
     await env.unplug(before["spec"]["nodeName"])
     await env.client.delete(NODES, "", before["spec"]["nodeName"])
     await env.wait(90)
     after = await wait_for_ready_pod(env, owner)
-    assert after["metadata"]["uid"] != before["metadata"]["uid"]
-    assert (await get_job(env))["status"]["failed"] == 1
+    assert after["metadata"]["uid"] == before["metadata"]["uid"]
+    assert "failed" not in (await get_job(env))["status"]
 
 
 @pytest.mark.upstream

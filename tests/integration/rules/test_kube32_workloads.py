@@ -124,7 +124,7 @@ async def test_pod_with_full_length_hash_is_up_to_date(env: ClusterEnv) -> None:
 
 
 @pytest.mark.rule("DS2")
-@pytest.mark.parametrize("labels", [{HOSTNAME: "b"}])
+@pytest.mark.parametrize("labels", [{HOSTNAME: "b"}, {}])
 async def test_daemon_pod_is_pending_until_hostname_label_equals_node_name(make_env: MakeEnv, labels) -> None:
     env = await make_env(nodes=0)
     await add_node(env, "a", labels=labels)

@@ -68,8 +68,8 @@ async def test_n2_leases_are_checked_at_configured_interval(make_env: MakeEnv, i
         assert due <= now < due + interval + 0.001
 
 
-@pytest.mark.rule("N3", "N4", "N5")
-async def test_n3_node_is_unknown_15_seconds_after_last_renewal(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_node_is_unknown_15_seconds_after_last_renewal(env: ClusterEnv) -> None:
     node, renewed = await unplug_node(env)
     await wait_until(env, renewed + 14.9)
     healthy = await node_of(env, node)
@@ -132,20 +132,39 @@ async def test_n7_outcome_does_not_depend_on_clock_step_size(make_env: MakeEnv) 
 
 
 @pytest.mark.rule("N8")
-@pytest.mark.parametrize("not_ready", [4.0, 40.0])
-async def test_n8_timeouts_are_configurable(make_env: MakeEnv, not_ready: float) -> None:
-    env = await make_env(not_ready_timeout=not_ready, eviction_timeout=3.0)
-    await env.wait(20 if not_ready > 5 else 0.0)
-    await env.unplug("esp32-node-01")
-    renewed = await last_renewal(env, "esp32-node-01")
+@pytest.mark.parametrize(
+    ("options", "unknown", "no_execute"),
+    [
+        ({"eviction_timeout": 30}, 15, 30),
+        ({"not_ready_timeout": 4}, 15, 41),
+        ({"eviction_timeout": 18}, 15, 18),
+        ({"lease_interval": 10}, 30, 45),
+        ({"lease_interval": 1}, 15, 30),
+    ],
+)
+async def test_n8_timeouts_are_configurable(make_env: MakeEnv, options, unknown: int, no_execute: int) -> None:
+    env = await make_env(**options)
+    node, renewed = await unplug_node(env)
+    assert await env.now() - renewed <= options.get("lease_interval", 5)
     for offset, effects in (
-        (not_ready - 0.1, []),
-        (not_ready + 0.5, ["NoSchedule"]),
-        (not_ready + 2.9, ["NoSchedule"]),
-        (not_ready + 3.5, ["NoSchedule", "NoExecute"]),
+        (unknown - 0.1, []),
+        (unknown + 0.5, ["NoSchedule"]),
+        (no_execute - 0.1, ["NoSchedule"]),
+        (no_execute + 0.5, ["NoSchedule", "NoExecute"]),
     ):
         await wait_until(env, renewed + offset)
-        assert list(taints(await node_of(env, "esp32-node-01"))) == effects
+        assert list(taints(await node_of(env, node))) == effects
+
+
+@pytest.mark.rule("N3", "N5", "N23")
+async def test_n23_expired_lease_changes_only_ready_condition_of_node(env: ClusterEnv) -> None:
+    await env.client.create(PODS, "default", pod("p"))
+    node, renewed = await unplug_node(env)
+    await wait_until(env, renewed + 20)
+    assert [(item["spec"]["nodeName"], is_ready(item)) for item in await pods_of(env)] == [(node, True)]
+    conditions = (await node_of(env, node))["status"]["conditions"]
+    assert [entry["type"] for entry in conditions if entry["status"] == "Unknown"] == ["Ready"]
+    assert [event["type"] for event in await events_of(env, node, "NodeNotReady")] == ["Warning"]
 
 
 @pytest.mark.rule("N8")
@@ -223,8 +242,8 @@ async def test_n9_second_failure_repeats_all_stages(env: ClusterEnv) -> None:
         assert counts == [times, times]
 
 
-@pytest.mark.rule("N10")
-async def test_n10_pods_on_lost_node_are_not_ready_until_recovery(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_pods_on_lost_node_are_not_ready_until_recovery(env: ClusterEnv) -> None:
     await env.client.create(PODS, "default", pod("p", labels={"app": "p"}))
     await env.client.create(SERVICES, "default", service("s", {"app": "p"}))
     node, renewed = await unplug_node(env)
@@ -253,8 +272,8 @@ async def test_n10_pods_on_lost_node_are_not_ready_until_recovery(env: ClusterEn
     assert [item["ip"] for item in subset["addresses"]] == [before["status"]["podIP"]]
 
 
-@pytest.mark.rule("N10")
-async def test_n10_available_replicas_track_node_failure_and_recovery(env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_available_replicas_track_node_failure_and_recovery(env: ClusterEnv) -> None:
     spec = {
         "replicas": 2,
         "selector": {"matchLabels": {"app": "w"}},
@@ -310,13 +329,13 @@ async def test_n3_to_n9_node_failure_eviction_and_recovery(env: ClusterEnv) -> N
         return any(not is_ready(state["p"]) for state in await pods())
 
     await env.until(was_unknown, "the node is Unknown", timings.lease + 1)
-    await env.until(was_not_ready, "the pod is not Ready", 1)
     await env.until(lambda: has_state(["NoSchedule", "NoExecute"], "Unknown"), "NoExecute", timings.eviction + 1)
 
     async def runs_elsewhere() -> bool:
         return await ready_on() not in ("", node)
 
     await env.until(runs_elsewhere, "the pod runs elsewhere", timings.toleration + timings.reconcile + 2)
+    assert await was_not_ready()
     assert await env.now() - since >= timings.eviction + timings.toleration - 1
     assert [event["type"] for event in await events_of(env, "p", "Evicted")] == ["Warning"]
     await env.plug_in(node)

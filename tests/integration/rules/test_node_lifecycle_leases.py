@@ -133,7 +133,7 @@ async def test_n3_kubelet_clock_skew_does_not_affect_timeout(empty_env: ClusterE
     await assert_lost_after(empty_env, 15)
     await renew(empty_env, renew_time=await empty_env.now() + offset)
     await empty_env.wait(0.5)
-    assert is_ready(await node_of(empty_env, "n"))
+    assert taints(await node_of(empty_env, "n")) == {}
 
 
 @pytest.mark.rule("N3")
@@ -240,8 +240,8 @@ async def test_n6_removed_taints_are_restored_on_lost_node(empty_env: ClusterEnv
     assert parse_time(node_taints[2]["timeAdded"]) == pytest.approx(await empty_env.now(), abs=1.0)
 
 
-@pytest.mark.rule("N10")
-async def test_n10_controller_restores_pod_readiness_without_kubelet(empty_env: ClusterEnv) -> None:
+@pytest.mark.upstream
+async def test_controller_restores_pod_readiness_without_kubelet(empty_env: ClusterEnv) -> None:
     await add_node(empty_env)
     await add_lease(empty_env)
     await empty_env.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
@@ -345,3 +345,26 @@ async def test_enabled_controller_leaves_new_nodes_untainted(env: ClusterEnv) ->
     assert "taints" not in (await node_of(env, "esp32-node-01"))["spec"]
     node = await env.client.create(NODES, "", {"metadata": {"name": "n"}})
     assert "taints" not in node["spec"]
+
+
+@pytest.mark.rule("N8")
+async def test_n8_not_ready_timeout_applies_to_node_without_lease(make_env: MakeEnv) -> None:
+    env = await make_env(nodes=0, not_ready_timeout=4)
+    await add_node(env)
+    await assert_lost_after(env, 4)
+
+
+@pytest.mark.rule("N24")
+async def test_n24_renewal_removes_taints_but_leaves_node_unknown(empty_env: ClusterEnv) -> None:
+    await add_node(empty_env)
+    await add_lease(empty_env)
+    await empty_env.wait(40)
+    for _ in range(2):
+        await renew(empty_env)
+        await empty_env.wait(5)
+    renewed = await node_of(empty_env, "n")
+    assert (condition(renewed, "Ready")["status"], taints(renewed)) == ("Unknown", {})
+    await empty_env.wait(20)
+    assert list(taints(await node_of(empty_env, "n"))) == ["NoSchedule"], "a second expiry starts over"
+    counts = {event["reason"]: event["count"] for event in await events_of(empty_env, "n")}
+    assert counts == {"NodeReady": 1, "NodeNotReady": 2}

@@ -7,11 +7,12 @@ from typing import Any
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS
 from tests.integration.rules.environment import ClusterEnv, MakeEnv, VirtualEnv, condition, events_of, pods_of
-from tests.integration.rules.scheduling import add_node, get_pod, node_of, place, pod_requesting
+from tests.integration.rules.scheduling import add_node, get_pod, node_of, patch_pod_status, place, pod_requesting
 from tests.support.objects import pod
 from tests.support.wire import WAIT_TIMEOUT, connected
 
@@ -112,7 +113,7 @@ async def test_s1_consecutive_creates_do_not_overcommit_memory(make_env: MakeEnv
 
 
 @pytest.mark.rule("S3")
-@pytest.mark.parametrize("target", ["cordoned", "unready", "full", "nowhere"])
+@pytest.mark.parametrize("target", ["cordoned", "unready", "full"])
 async def test_s3_pod_with_node_name_bypasses_scheduler(make_env: MakeEnv, target: str) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "free")
@@ -129,19 +130,65 @@ async def test_s3_pod_with_node_name_bypasses_scheduler(make_env: MakeEnv, targe
     assert await events_of(env, "p") == []
 
 
-@pytest.mark.rule("S1")
-async def test_s1_pod_for_another_scheduler_is_ignored(make_env: MakeEnv) -> None:
+@pytest.mark.rule("S25")
+async def test_s25_scheduler_name_is_ignored(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env)
+    assert await place(env, pod_requesting("p", schedulerName="other")) == NO_NODES
+    await add_node(env, "n")
+    assert await place(env, pod_requesting("q", schedulerName="other")) == "n"
+    await env.wait(1)
+    assert await node_of(env, "p") == "n"
+
+
+@pytest.mark.rule("S26")
+@pytest.mark.parametrize("phase", ["Running", "Succeeded"])
+async def test_s26_pod_of_deleted_node_is_unbound_and_then_bound(make_env: MakeEnv, phase: str) -> None:
+    env = await scheduler_only(make_env)
+    await add_node(env, "a")
+    await place(env, pod("p"))
+    await patch_pod_status(env, "p", phase=phase)
+    await add_node(env, "b")
+    await env.wait(1)
+    await env.client.delete(NODES, "", "a")
+    await env.wait(1)
+    unbound = await get_pod(env, "p")
+    assert (unbound["spec"].get("nodeName"), unbound["status"]["phase"]) == (None, "Pending")
+    assert "1 node(s) didn't match the requested node name" in condition(unbound, "PodScheduled")["message"]
+    await env.wait(1)
+    assert await node_of(env, "p") == "b"
+
+
+@pytest.mark.rule("S26")
+async def test_s26_daemon_and_terminating_pods_stay_on_missing_node(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "n")
-    created = await env.client.create(PODS, "default", pod_requesting("p", schedulerName="mine"))
-    await env.wait(10)
-    assert await get_pod(env, "p") == created
-    assert "nodeName" not in created["spec"]
-    assert await events_of(env, "p") == []
-    assert await place(env, pod_requesting("q", schedulerName="default-scheduler")) == "n"
+    owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "d", "uid": "u", "controller": True}
+    pods = {
+        "daemon": {"ownerReferences": [owner]},
+        "labeled": {"labels": {"kube32.io/daemonset": "true"}},
+        "terminating": {},
+        "plain": {},
+    }
+    for name, metadata in pods.items():
+        await place(env, pod(name, spec={"nodeName": "missing"}, **metadata))
+    await env.client.delete(PODS, "default", "terminating")
+    await env.wait(2)
+    assert [await node_of(env, name) for name in pods] == ["missing", "missing", "missing", "n"]
 
 
 @pytest.mark.rule("S2")
+async def test_s2_first_retry_comes_one_interval_after_start(make_env: MakeEnv, tmp_path) -> None:
+    store = f"sqlite:{tmp_path}/state"
+    async with Cluster(clock="virtual", nodes=1, controllers="none", store=store) as cluster:
+        await cluster.client.create(PODS, "default", pod("p"))
+    env = await scheduler_only(make_env, store=store)
+    await env.wait(0.5)
+    assert await node_of(env, "p") == ""
+    await env.wait(0.5)
+    assert await node_of(env, "p") != ""
+
+
+@pytest.mark.rule("S2", "S28")
 async def test_s2_gated_pod_is_bound_after_gates_are_removed(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "n")
@@ -166,23 +213,20 @@ async def test_s2_manual_binding_is_not_overridden(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "n", {"memory": "0"})
     assert await place(env, pod_requesting("p")) == NO_MEMORY
-    binding = {"metadata": {"name": "p"}, "target": {"kind": "Node", "name": "elsewhere"}}
+    binding = {"metadata": {"name": "p"}, "target": {"kind": "Node", "name": "n"}}
     await env.client.create(PODS, "default", binding, subresource="binding", name="p")
     await add_node(env, "free")
     await env.wait(5)
-    assert await node_of(env, "p") == "elsewhere"
+    assert await node_of(env, "p") == "n"
 
 
 @pytest.mark.rule("S4")
-async def test_s4_bound_pod_stays_when_node_is_cordoned_or_deleted(make_env: MakeEnv) -> None:
+async def test_s4_bound_pod_stays_when_node_is_cordoned(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "a")
     assert await place(env, pod_requesting("p")) == "a"
     await add_node(env, "b")
     await env.client.patch(NODES, "", "a", {"spec": {"unschedulable": True}})
-    await env.wait(5)
-    assert await node_of(env, "p") == "a"
-    await env.client.delete(NODES, "", "a")
     await env.wait(5)
     assert await node_of(env, "p") == "a"
     assert await place(env, pod_requesting("q")) == "b"

@@ -75,7 +75,8 @@ async def test_s14_unknown_suffix_counts_as_zero() -> None:
     resources = node_resources(node("n", allocatable=amounts, capacity=amounts))
     assert dict(zip(KUBE32.fitted, resources.free, strict=True))["memory"] == 0
     request = pod_request({"containers": [container({"memory": "12Foo", "esp32.io/gpio": "3Qi"})]})
-    assert isinstance(evaluate(KUBE32, request, resources), int)
+    assert request == pod_request({})
+    resources = node_resources(node("n", allocatable=amounts | {"memory": "16Ki"}))
     i2c_request = pod_request({"containers": [container({"memory": "0", "esp32.io/i2c": "1"})]})
     assert evaluate(KUBE32, i2c_request, resources) == "Insufficient esp32.io/i2c"
 
@@ -211,21 +212,48 @@ async def test_s24_node_label_or_taint_hides_started_pod_until_next_report(
 
 @pytest.mark.rule("S19", "S20")
 @pytest.mark.parametrize(
-    ("left", "right", "winner"),
+    ("first", "second", "scores"),
     [
-        (("100Ki", "40"), ("100Ki", "41"), "a"),  # both (40%, 38%) and (40%, 39%) score 39
-        (("100Ki", "40"), ("100Ki", "44"), "b"),
-        (("200Ki", "30"), ("100Ki", "40"), "a"),
-        (("120Ki", "10"), ("100Ki", "40"), "b"),
+        ({"memory": "80Ki", "esp32.io/gpio": "10"}, {"memory": "200Ki", "esp32.io/gpio": "10"}, [90, 96]),
+        ({"memory": "100Ki", "esp32.io/gpio": "10"}, {"memory": "200Ki"}, [92, 96]),
     ],
 )
-async def test_s19_node_with_most_free_memory_and_gpios_wins(
-    empty_env: ClusterEnv, left: tuple[str, str], right: tuple[str, str], winner: str
+async def test_s19_score_divides_by_allocatable_and_counts_no_gpio_as_100(
+    empty_env: ClusterEnv, first, second, scores
 ) -> None:
-    capacity = {"memory": "200Ki", "esp32.io/gpio": "100"}
-    for name, (memory, pins) in (("a", left), ("b", right)):
-        await add_node(empty_env, name, {"memory": memory, "esp32.io/gpio": pins}, capacity=capacity)
-    assert await place(empty_env, pod_requesting("p", {"memory": "20Ki", "esp32.io/gpio": "2"})) == winner
+    nodes = [
+        await add_node(empty_env, "a", first),
+        await add_node(empty_env, "b", second, capacity=second | {"memory": "400Ki"}),
+    ]
+    assert [evaluate(KUBE32, pod_request({}), node_resources(item)) for item in nodes] == scores
+    assert await place(empty_env, pod_requesting("p", {"memory": "16Ki"})) == "b"
+
+
+@pytest.mark.rule("S19")
+async def test_s19_overcommitted_gpio_counts_as_zero(empty_env: ClusterEnv) -> None:
+    for name, pins in (("a", "20"), ("b", "10")):
+        await add_node(empty_env, name)
+        await place(empty_env, pod_requesting(name, {"esp32.io/gpio": pins}, nodeName=name))
+    assert await place(empty_env, pod_requesting("p")) == "a"
+
+
+@pytest.mark.rule("S29")
+@pytest.mark.parametrize("relabeled", [False, True])
+async def test_s29_board_reports_usage_after_delay_or_node_write(make_env: MakeEnv, relabeled: bool) -> None:
+    env = await make_env(nodes=1)
+
+    async def memory_after(seconds: float) -> str:
+        await env.wait(seconds)
+        return str((await env.client.get(NODES, "", env.nodes[0]))["status"]["allocatable"]["memory"])
+
+    empty = await memory_after(0)
+    await place(env, pod_requesting("p", {"memory": "60Ki"}))
+    assert await memory_after(1) == empty
+    if relabeled:
+        await env.client.patch(NODES, "", env.nodes[0], {"metadata": {"labels": {"a": "b"}}})
+    assert await memory_after(0 if relabeled else 0.5) != empty
+    await env.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
+    assert await memory_after(0) == empty
 
 
 @pytest.mark.rule("S19")
@@ -234,23 +262,21 @@ async def test_s19_node_with_most_free_memory_and_gpios_wins(
     [
         ({"allocatable": {"memory": "100Ki", "esp32.io/gpio": "10"}}, (50 + 50) // 2),
         ({"capacity": {"memory": "100Ki", "esp32.io/gpio": "10"}}, (50 + 50) // 2),
-        ({"allocatable": {"memory": "90Ki", "esp32.io/gpio": "9"}, "capacity": {"memory": "200Ki"}}, (20 + 44) // 2),
+        ({"allocatable": {"memory": "90Ki", "esp32.io/gpio": "9"}, "capacity": {"memory": "200Ki"}}, (44 + 44) // 2),
         ({"allocatable": {"memory": "100Ki"}}, None),
-        ({"allocatable": NODE_RESOURCES, "capacity": {"memory": "0", "esp32.io/gpio": "0"}}, 0),
-        ({"allocatable": NODE_RESOURCES, "capacity": {"memory": "0", "esp32.io/gpio": "11"}}, (0 + 45) // 2),
-        ({"allocatable": NODE_RESOURCES, "capacity": {"memory": "333Ki", "esp32.io/gpio": "33"}}, (15 + 15) // 2),
+        ({"allocatable": NODE_RESOURCES, "capacity": {"memory": "0", "esp32.io/gpio": "0"}}, 50),
+        ({"allocatable": NODE_RESOURCES, "capacity": {"memory": "0", "esp32.io/gpio": "11"}}, 50),
+        ({"allocatable": NODE_RESOURCES, "capacity": {"memory": "333Ki", "esp32.io/gpio": "33"}}, 50),
     ],
 )
-async def test_s19_score_uses_integer_percentages_and_handles_zero_capacity(
-    status: JsonObject, score: int | None
-) -> None:
+async def test_s19_score_uses_integer_percentages_and_ignores_capacity(status: JsonObject, score: int | None) -> None:
     node_obj = {"metadata": {"name": "n"}, "status": {"conditions": [{"type": "Ready", "status": "True"}], **status}}
     request = pod_request({"containers": [container({"memory": "50Ki", "esp32.io/gpio": "5"})]})
     expected = "Insufficient esp32.io/gpio" if score is None else score
     assert evaluate(KUBE32, request, node_resources(node_obj)) == expected
     without_pins = pod_request({"containers": [container({"memory": "50Ki"})]})
     if score is None:
-        assert evaluate(KUBE32, without_pins, node_resources(node_obj)) == 50 // 2
+        assert evaluate(KUBE32, without_pins, node_resources(node_obj)) == (50 + 100) // 2
 
 
 @pytest.mark.rule("S19")

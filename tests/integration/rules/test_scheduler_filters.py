@@ -134,16 +134,24 @@ async def test_s7_memory_request_defaults_to_limit(
 
 
 @pytest.mark.rule("S7")
-@pytest.mark.parametrize(("initial", "kib"), [(("25Ki", "10Ki"), 30), (("10Ki", "45Ki"), 45)])
-async def test_s7_largest_init_container_sets_minimum_request(
-    empty_env: ClusterEnv, initial: tuple[str, ...], kib: int
-) -> None:
-    init = [{**container({"memory": memory}), "name": f"i{number}"} for number, memory in enumerate(initial)]
-    spec = {"containers": [container({"memory": "30Ki"})], "initContainers": init}
-    await add_node(empty_env, "n", {"memory": f"{kib}Ki"})
-    assert await try_schedule(empty_env, pod("p", spec=spec)) == "n"
-    await report(empty_env, "n", allocatable={"memory": f"{kib * 1024 - 1}"})
-    assert await try_schedule(empty_env, pod("p", spec=spec)) == "Insufficient memory"
+@pytest.mark.parametrize(
+    "spec",
+    [
+        {"initContainers": [container({"memory": "200Ki"}, name="init")]},
+        {"containers": [container({"cpu": "100m"}, {"memory": "200Ki", "esp32.io/gpio": "99"})]},
+    ],
+)
+async def test_s7_init_containers_and_limits_beside_requests_are_ignored(empty_env: ClusterEnv, spec) -> None:
+    await add_node(empty_env, "n", {"memory": "100Ki"})
+    assert await place(empty_env, pod("p", spec=spec)) == "n"
+    await assert_free(empty_env, "memory", 84, "Ki")
+
+
+@pytest.mark.rule("S10", "S13")
+@pytest.mark.parametrize("requests", [{"esp.io/gpio": "5"}, {"esp32.io/gpio": 5}])
+async def test_s10_aliases_and_unquoted_numbers_count(empty_env: ClusterEnv, requests) -> None:
+    await add_node(empty_env, "n", {"memory": "100Ki", "esp32.io/gpio": "4"})
+    assert await try_schedule(empty_env, pod_requesting("p", requests)) == "Insufficient esp32.io/gpio"
 
 
 @pytest.mark.rule("S8")
@@ -153,10 +161,8 @@ async def test_s8_missing_memory_request_defaults_to_16_kib_per_pod(empty_env: C
     assert await try_schedule(empty_env, pod("p", spec={"containers": two})) == "n"
     await report(empty_env, "n", allocatable={"memory": "16383"})
     assert await try_schedule(empty_env, pod("p", spec={"containers": two})) == "Insufficient memory"
-    await report(empty_env, "n", allocatable={"memory": "0"})
-    assert await try_schedule(empty_env, pod_requesting("p", {"memory": "0"})) == "n"
-    declared = {"containers": [container()], "initContainers": [{**container({"memory": "0"}), "name": "i"}]}
-    assert await try_schedule(empty_env, pod("p", spec=declared)) == "n"
+    await report(empty_env, "n", allocatable={"memory": "8Ki"})
+    assert await try_schedule(empty_env, pod_requesting("p", {"memory": "0"})) == "Insufficient memory"
 
 
 @pytest.mark.rule("S9")
@@ -183,21 +189,18 @@ async def test_s11_named_bus_consumes_one_unit_of_its_kind(empty_env: ClusterEnv
     await add_node(empty_env, "n", AMPLE_RESOURCES)
     buses = ("esp32.io/i2c-bus-0", "esp32.io/i2c-bus-1", "esp32.io/i2c-bus-2")
     assert await try_schedule(empty_env, pod_requesting("p", dict.fromkeys(buses[:2], "1"))) == "n"
-    assert (
-        await try_schedule(empty_env, pod_requesting("p", dict.fromkeys(buses, "1")))
-        == "Insufficient esp32.io/i2c-bus-2"
-    )
+    assert await try_schedule(empty_env, pod_requesting("p", dict.fromkeys(buses, "1"))) == "Insufficient esp32.io/i2c"
     combined = {"esp32.io/i2c": "2", "esp32.io/i2c-bus-0": "1"}
-    assert await try_schedule(empty_env, pod_requesting("p", combined)) == "Insufficient esp32.io/i2c-bus-0"
+    assert await try_schedule(empty_env, pod_requesting("p", combined)) == "Insufficient esp32.io/i2c"
     assert await try_schedule(empty_env, pod_requesting("p", {"esp32.io/uart-1": "7", "esp32.io/uart": "2"})) == "n"
     assert await try_schedule(empty_env, pod_requesting("p", {"esp32.io/uart-1": "1", "esp32.io/uart": "3"})) == (
-        "Insufficient esp32.io/uart-1"
+        "Insufficient esp32.io/uart"
     )
     assert await place(empty_env, pod_requesting("first", {"esp32.io/i2c-bus-0": "1"})) == "n"
     assert await place(empty_env, pod_requesting("second", {"esp32.io/i2c-bus-0": "1"})) == "n"
     assert (
         await try_schedule(empty_env, pod_requesting("third", {"esp32.io/i2c-bus-0": "1"}))
-        == "Insufficient esp32.io/i2c-bus-0"
+        == "Insufficient esp32.io/i2c"
     )
 
 

@@ -168,7 +168,7 @@ def test_lost_node_causes_report_lease_expiry_and_taint():
 
 
 def test_eviction_cause_references_node():
-    update, _ = evict_actions(lone_pod("p", node_name="n"), "n", NOW)
+    update, _ = evict_actions(lone_pod("p", node_name="n"), "n", "DeletionByTaintManager", NOW)
     assert (update.cause.reason, update.cause.trigger) == ("Evicted", ObjectRef("Node", "", "n"))
 
 

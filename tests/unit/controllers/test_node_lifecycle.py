@@ -231,7 +231,7 @@ def test_evicted_pod_is_unbound_and_reset_to_pending():
         "qosClass": "Burstable",
     }
     before = pod("p", node_name="n", phase="Running", status=running_status)
-    after = build_evicted_pod(before, "why", rfc3339(NOW))
+    after = build_evicted_pod(before, "DeletionByTaintManager", "why", rfc3339(NOW))
     assert "nodeName" not in after["spec"]
     assert after["status"] == {
         "phase": "Pending",
@@ -239,8 +239,6 @@ def test_evicted_pod_is_unbound_and_reset_to_pending():
         "message": "why",
         "qosClass": "Burstable",
         "conditions": [
-            {"type": "PodScheduled", "status": "False", "lastTransitionTime": rfc3339(NOW)},
-            {"type": "Own", "status": "True"},
             {
                 "type": "DisruptionTarget",
                 "status": "True",

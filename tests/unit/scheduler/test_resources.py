@@ -54,9 +54,9 @@ def test_scheduler_and_kubelet_share_default_memory_request():
 
 
 def test_filter_4_memory_defaults_to_16_kib():
-    assert score_or_reason({}, allocatable={"memory": "16Ki"}) == 0
+    assert score_or_reason({}, allocatable={"memory": "16Ki"}) == 50
     assert score_or_reason({}, allocatable={"memory": str(DEFAULT_MEMORY - 1)}) == "Insufficient memory"
-    assert isinstance(score_or_reason({"memory": "0"}, allocatable={}), int)
+    assert score_or_reason({"memory": "0"}, allocatable={}) == "Insufficient memory"
 
 
 def test_filters_4_to_6_run_in_order():
@@ -70,24 +70,27 @@ def test_filters_4_to_6_run_in_order():
     ("requested", "expected"),
     [
         ({"esp32.io/psram": "9Mi"}, "Insufficient esp32.io/psram"),
-        ({"esp.io/psram": "9Mi"}, "Insufficient esp.io/psram"),
+        ({"esp.io/psram": "9Mi"}, "Insufficient esp32.io/psram"),
         ({"esp32.io/gpio": "31"}, "Insufficient esp32.io/gpio"),
         ({"esp32.io/i2c": "3"}, "Insufficient esp32.io/i2c"),
     ],
 )
-def test_reason_uses_resource_name_from_pod(requested, expected):
+def test_reason_uses_resource_name_with_esp32_prefix(requested, expected):
     assert score_or_reason(requested) == expected
 
 
 def test_psram_alias_applies_to_nodes():
     assert isinstance(
-        score_or_reason({"esp32.io/psram": "1Mi"}, allocatable={**AMPLE_RESOURCES, "esp.io/psram": "0"}), int
+        score_or_reason(
+            {"esp32.io/psram": "1Mi"}, allocatable={**AMPLE_RESOURCES, "esp.io/psram": "1Mi", "esp32.io/psram": "0"}
+        ),
+        int,
     )
     nodes = {name: value for name, value in AMPLE_RESOURCES.items() if name != "esp32.io/psram"} | {
         "esp.io/psram": "8Mi"
     }
     assert isinstance(score_or_reason({"esp.io/psram": "8Mi"}, allocatable=nodes), int)
-    assert score_or_reason({"esp.io/psram": "9Mi"}, allocatable=nodes) == "Insufficient esp.io/psram"
+    assert score_or_reason({"esp.io/psram": "9Mi"}, allocatable=nodes) == "Insufficient esp32.io/psram"
 
 
 def test_psram_aliases_count_as_one_resource():
@@ -103,22 +106,22 @@ def test_psram_aliases_count_as_one_resource():
         == "Insufficient esp32.io/psram"
     )
     both = [container({"esp32.io/psram": "1Mi", "esp.io/psram": "2Mi"})]
-    assert requested_amounts(containers=both)["psram"] == 1 << 20
+    assert requested_amounts(containers=both)["psram"] == 2 << 20
 
 
 def test_each_named_bus_consumes_one_unit():
     assert requested_amounts(containers=[container({"esp32.io/i2c-bus-0": "1", "esp32.io/i2c-bus-1": "1"})])["i2c"] == 2
     assert requested_amounts(containers=[container({"esp32.io/uart-1": "5"})])["uart"] == 1
-    assert requested_amounts(containers=[container({"esp32.io/uart-1": "0"})])["uart"] == 0
+    assert requested_amounts(containers=[container({"esp32.io/uart-1": "0"})])["uart"] == 1
     one_bus = {**AMPLE_RESOURCES, "esp32.io/i2c": "1"}
     assert isinstance(score_or_reason({"esp32.io/i2c-bus-0": "1"}, allocatable=one_bus), int)
     assert (
         score_or_reason({"esp32.io/i2c-bus-10": "1", "esp32.io/i2c-bus-2": "1"}, allocatable=one_bus)
-        == "Insufficient esp32.io/i2c-bus-10"
+        == "Insufficient esp32.io/i2c"
     )
     assert (
         score_or_reason({"esp32.io/i2c": "1", "esp32.io/i2c-bus-0": "1"}, allocatable=one_bus)
-        == "Insufficient esp32.io/i2c-bus-0"
+        == "Insufficient esp32.io/i2c"
     )
     assert (
         score_or_reason({"esp32.io/i2c": "2", "esp32.io/i2c-bus-0": "1"}, allocatable=one_bus)
@@ -126,20 +129,18 @@ def test_each_named_bus_consumes_one_unit():
     )
 
 
-def test_containers_share_a_named_bus():
+def test_named_bus_counts_once_per_container():
     both = [container({"esp32.io/uart-1": "1"}), container({"esp32.io/uart-1": "1"})]
-    assert requested_amounts(containers=both)["uart"] == 1
+    assert requested_amounts(containers=both)["uart"] == 2
 
 
-def test_request_is_the_larger_of_containers_and_largest_init_container():
+def test_request_is_the_sum_of_regular_containers():
     spec = {
         "containers": [container({"memory": "10Ki"}), container({"memory": "20Ki"})],
         "initContainers": [container({"memory": "25Ki", "esp32.io/gpio": "3"}), container({"memory": "40Ki"})],
     }
-    assert requested_amounts(**spec)["memory"] == 40 * 1024
-    assert requested_amounts(**spec)["gpio"] == 3
-    spec["initContainers"].pop()
     assert requested_amounts(**spec)["memory"] == 30 * 1024
+    assert requested_amounts(**spec)["gpio"] == 0
 
 
 def test_limit_is_used_if_request_is_missing():
@@ -174,11 +175,11 @@ def test_score_is_the_mean_of_memory_and_gpio_after_binding():
     capacity = {"memory": "200Ki", "esp32.io/gpio": "40"}
     free = {"memory": "100Ki", "esp32.io/gpio": "10"}
     assert (
-        score_or_reason({"memory": "50Ki", "esp32.io/gpio": "3"}, allocatable=free, capacity=capacity) == (25 + 17) // 2
+        score_or_reason({"memory": "50Ki", "esp32.io/gpio": "3"}, allocatable=free, capacity=capacity) == (50 + 70) // 2
     )
 
 
-def test_allocatable_and_capacity_default_to_each_other():
+def test_capacity_is_used_only_if_allocatable_is_missing():
     only = {"memory": "100Ki", "esp32.io/gpio": "10"}
     requested = {"memory": "50Ki", "esp32.io/gpio": "5"}
     assert (
@@ -186,11 +187,11 @@ def test_allocatable_and_capacity_default_to_each_other():
         == score_or_reason(requested, allocatable=None, capacity=only)
         == 50
     )
-    assert score_or_reason(requested, allocatable={"memory": "100Ki"}, capacity=only) == 50
+    assert score_or_reason(requested, allocatable={"memory": "100Ki"}, capacity=only) == "Insufficient esp32.io/gpio"
 
 
-def test_resource_without_capacity_scores_zero():
-    assert score_or_reason({"memory": "50Ki"}, allocatable={"memory": "100Ki"}) == 25
+def test_missing_gpio_scores_100():
+    assert score_or_reason({"memory": "50Ki"}, allocatable={"memory": "100Ki"}) == 75
 
 
 def test_fit_error_matches_kube_scheduler_format():

@@ -75,7 +75,7 @@ class Cluster:
             del self.nodes[name]
             self.cache.drop_node(name)
             return
-        allocatable = {"memory": f"{rng.choice((60, 100, 120))}Ki", "esp32.io/gpio": str(rng.choice((6, 10)))}
+        allocatable = {"memory": f"{rng.choice((60, 100, 120))}Ki", "esp32.io/gpio": str(rng.choice((0, 2, 6, 10)))}
         flags = {"ready": rng.random() < 0.85, "unschedulable": rng.random() < 0.1}
         obj = node(name, allocatable=allocatable, capacity=NODE_RESOURCES, labels={"zone": rng.choice("ab")}, **flags)
         self.nodes[name] = (obj, self.revision)
@@ -124,7 +124,6 @@ def test_only_unbound_schedulable_pods_are_waiting():
     cache = SchedulerCache(kube32.PLUGINS.model)
     cache.put_pod(pod("a"), 1)
     cache.put_pod(pod("gated", schedulingGates=[{"name": "x"}]), 2)
-    cache.put_pod(pod("foreign", schedulerName="other"), 3)
     cache.put_pod(pod("bound", node_name="n"), 4)
     cache.put_pod(pod("done", phase="Failed"), 5)
     terminating = pod("leaving")

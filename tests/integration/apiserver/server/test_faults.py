@@ -16,9 +16,9 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.kubelet.kubelet import HeartbeatConfig, Kubelet
+from kube32_sim.kubelet.kubelet import Kubelet
 from kube32_sim.kubelet.node_types import builtin_node_types
-from kube32_sim.options import OptionError
+from kube32_sim.options import HeartbeatConfig, OptionError
 from tests.support.faults import SCENARIO, SCENARIOS, rule, scenario
 from tests.support.loop_time import skip_time
 from tests.support.objects import MAPS

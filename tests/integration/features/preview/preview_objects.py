@@ -57,8 +57,8 @@ def limit_range(namespace="default", **limit):
     return {"metadata": metadata, "spec": {"limits": [{"type": "Container", **limit}]}}
 
 
-def expand(*manifests, **state_args):
-    return expand_manifests(manifests, state(**state_args))
+def expand(*manifests, upstream=False, **state_args):
+    return expand_manifests(manifests, state(**state_args), upstream=upstream)
 
 
 def names(*manifests, **state_args):

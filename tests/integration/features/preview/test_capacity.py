@@ -79,10 +79,9 @@ def test_pod_without_requests_has_unlimited_capacity() -> None:
     node["spec"], node["status"]["conditions"] = {}, [{"type": "Ready", "status": "True"}]
     for profile in PROFILES:
         pod = {"metadata": {"name": "new", "namespace": "default"}, "spec": {"containers": [{"name": "c"}]}}
-        if profile == "kube32":
-            pod["spec"]["containers"][0]["resources"] = {"requests": {"memory": "0"}}
         estimate = estimate_capacity(ClusterState([node], ()), [template(CandidatePod(pod))], profile)
-        assert (estimate.rounds, estimate.additional_pods, estimate.stop) == (None, None, None)
+        unlimited = (estimate.rounds, estimate.additional_pods, estimate.stop) == (None, None, None)
+        assert unlimited is (profile != "kube32"), "kube32 assumes 16Ki"
         assert MAX_PODS == 50_000
 
 

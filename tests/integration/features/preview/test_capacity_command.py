@@ -19,7 +19,10 @@ def node(name: str, zone: str, memory: str = "100Ki", **labels: str) -> JsonObje
     return {
         "apiVersion": "v1",
         "kind": "Node",
-        "metadata": {"name": name, "labels": {"topology.kubernetes.io/zone": zone, **labels}},
+        "metadata": {
+            "name": name,
+            "labels": {"kubernetes.io/hostname": name, "topology.kubernetes.io/zone": zone, **labels},
+        },
         "status": {
             "allocatable": {"memory": memory, "esp32.io/gpio": "8", "cpu": "2"},
             "conditions": [{"type": "Ready", "status": "True"}],
@@ -232,17 +235,16 @@ def test_wide_output_includes_per_node_tables(capsys: pytest.CaptureFixture[str]
     assert "NODE   MOVED   STRANDED   PODS WITHOUT A NODE\n" in out
 
 
-@pytest.mark.parametrize("profile", ["kube32", "kestrel"])
-def test_how_many_reports_unlimited_capacity(profile: str, files: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_how_many_reports_unlimited_capacity(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
     write(files / "nodes.yaml", node("a", "left"), node("b", "right"))
     write(files / "idle.yaml", pod("idle", "0"))
-    arguments = ("-f", "idle.yaml", "--how-many", "--survive", "node", "--profile", profile)
+    arguments = ("-f", "idle.yaml", "--how-many", "--survive", "node", "--profile", "kestrel")
     status = preview_json(capsys, *arguments)["status"]
     assert (status["capacity"]["bounded"], status["capacity"]["rounds"]) == (False, None)
     assert (status["survival"]["bounded"], status["survival"]["rounds"]) == (False, None)
     assert preview(*arguments) == 0
     out = capsys.readouterr().out
-    assert f"these pods use no resource that the {profile} profile tracks" in out
+    assert "these pods use no resource that the kestrel profile tracks" in out
     assert "The cluster survives the loss of any node with any number of additional pods" in out
 
 

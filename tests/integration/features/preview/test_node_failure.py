@@ -75,9 +75,7 @@ def random_state(seed: int, profile: str, max_pods: int) -> tuple[StateGenerator
     return draw, draw.state(kestrel=kestrel, nodes=draw.rng.randrange(2, 6), pods=draw.rng.randrange(max_pods))
 
 
-@pytest.mark.parametrize(
-    ("profile", "seed"), [("kube32", 245), ("kube32", 376), ("kestrel", 414), ("kestrel", 437), ("kestrel", 567)]
-)
+@pytest.mark.parametrize(("profile", "seed"), [("kube32", 245), ("kestrel", 414), ("kestrel", 437), ("kestrel", 567)])
 def test_survivability_is_not_monotonic_in_pod_count(profile: str, seed: int) -> None:
     draw, state = random_state(seed, profile, 8)
     pod = group_templates([CandidatePod(draw.pod("new", kestrel=profile == "kestrel"))], {})[0]

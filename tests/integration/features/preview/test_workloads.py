@@ -63,7 +63,7 @@ def test_daemon_set_expands_to_one_pod_per_matching_node():
     nodes = [node("c", disk="ssd"), node("a", disk="ssd", **{HOSTNAME: "host-a"}), node("b")]
     actual, _ = expand(workload("DaemonSet", pod={"nodeSelector": {"disk": "ssd"}}), nodes=nodes)
     assert [item.name for item in actual] == ["web-0", "web-1"]
-    assert [item.obj["spec"]["nodeSelector"][HOSTNAME] for item in actual] == ["host-a", "c"]
+    assert [item.obj["spec"]["nodeSelector"][HOSTNAME] for item in actual] == ["a", "c"]
 
 
 def test_upstream_daemon_set_uses_node_affinity_and_respects_taints():
@@ -94,8 +94,15 @@ def test_upstream_job_without_completions_runs_parallelism_pods():
     assert len(expand_manifests([queue], state())[0]) == 1
 
 
+@pytest.mark.parametrize(("kind", "field"), [("Deployment", "paused"), ("Job", "suspend")])
+def test_only_upstream_honors_paused_and_suspend(kind, field):
+    held = workload(kind, **{field: True})
+    assert names(held) == ["web-0"]
+    assert warnings(held, pod("a"), upstream=True) == [f"{held.title}: creates no pods: spec.{field} is true"]
+
+
 def test_indexed_job_pods_get_completion_index():
-    actual, _ = expand(workload("Job", completionMode="Indexed", completions=3, parallelism=2))
+    actual, _ = expand(workload("Job", completionMode="Indexed", completions=3, parallelism=2), upstream=True)
     assert [item.obj["metadata"]["labels"]["batch.kubernetes.io/job-completion-index"] for item in actual] == ["0", "1"]
 
 
@@ -119,10 +126,8 @@ def test_stateful_set_pods_get_hostname_claims_and_labels():
     ("empty_workload", "reason"),
     [
         (workload("Deployment", replicas=0), "spec.replicas is 0"),
-        (workload("Deployment", paused=True), "spec.paused is true"),
         (workload("StatefulSet", replicas=0), "spec.replicas is 0"),
-        (workload("Job", suspend=True), "spec.suspend is true"),
-        (workload("Job", parallelism=0), "spec.parallelism or spec.completions is 0"),
+        (workload("Job", parallelism=0), "spec.parallelism is 0"),
         (workload("DaemonSet"), "no node matches its nodeSelector"),
     ],
 )
