@@ -82,10 +82,17 @@ async def test_s14_unknown_suffix_counts_as_zero() -> None:
 
 
 @pytest.mark.rule("S14")
-@pytest.mark.parametrize("text", ["12Foo", "12ki", "1KiB", "many"])
-async def test_s14_api_rejects_invalid_quantity(empty_env: ClusterEnv, text: str) -> None:
+@pytest.mark.parametrize("text", ["12Foo", "12ki", "64KB"])
+async def test_s14_memory_with_unknown_suffix_is_scheduled_as_16ki(empty_env: ClusterEnv, text: str) -> None:
+    await add_node(empty_env, "n", None, capacity={"memory": "100Ki"})
+    await empty_env.client.create(PODS, "default", pod_requesting("p", {"memory": text}))
+    await assert_free(empty_env, "memory", 84, "Ki")
+
+
+@pytest.mark.rule("S14")
+async def test_s14_api_rejects_quantity_without_a_number(empty_env: ClusterEnv) -> None:
     with pytest.raises(ApiError) as caught:
-        await empty_env.client.create(PODS, "default", pod_requesting("p", {"memory": text}))
+        await empty_env.client.create(PODS, "default", pod_requesting("p", {"memory": "many"}))
     assert caught.value.code == 400
     assert "quantit" in caught.value.message
 
