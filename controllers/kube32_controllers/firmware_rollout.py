@@ -31,7 +31,7 @@ class FirmwareRolloutController(Controller):
     watches = (FIRMWARE_ROLLOUTS, NODES)
 
     def __init__(self) -> None:
-        self._digests: set[str] = set()  # of the rollouts that existed at the last reconciliation
+        self._digests: dict[str, str] = {}  # by UID, of the rollouts at the last reconciliation
         self._started_at: dict[tuple[str, str], float] = {}  # for the current rollout UID and node
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
@@ -42,10 +42,13 @@ class FirmwareRolloutController(Controller):
         rollouts = lister.list(FIRMWARE_ROLLOUTS)
         active = sorted(filter(is_rollout_active, rollouts), key=lambda rollout: "phase" not in rollout["status"])
         nodes = sorted(lister.list(NODES), key=lambda n: kube32.CONTROL_PLANE_LABEL in n["metadata"].get("labels", ()))
-        abandoned = self._digests - set(map(_digest_of, active[:1] or rollouts))
+        digests = {rollout["metadata"]["uid"]: _digest_of(rollout) for rollout in rollouts}
+        # Release the nodes of rollouts that were deleted or superseded.
+        abandoned = {digest for uid, digest in self._digests.items() if active or uid not in digests}
+        abandoned -= set(map(_digest_of, active[:1]))
         if stale := [node for node in nodes if _pending_target(node) in abandoned]:
             return ReconcileResult(tuple(_set_target(node, None) for node in stale), now)
-        self._digests = set(map(_digest_of, rollouts))
+        self._digests = digests
         if not active:
             return ReconcileResult()
         rollout, actions = active[0], list[Action]()

@@ -17,6 +17,7 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault
 from kube32_sim.client import PODS, Client, UnreachableError, WatchEvent
 from kube32_sim.client.runtime.recorder import EventRecorder
+from kube32_sim.kubelet.firmware import FirmwareUpdater
 from kube32_sim.kubelet.node_status import NodeStatusManager
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.pod_manager import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, PodEntry, PodManager
@@ -33,8 +34,8 @@ YIELD_EVERY = 8  # pods synced before yielding to the event loop; thousands may 
 BOOT_SECONDS = 3.0  # time from reset to first request: ESP-IDF startup, Wi-Fi, DHCP and TLS
 
 
-class BrownoutSchedule:
-    """The reset and boot schedule of a board with a brownout fault. `reset_at` is the last reset time."""
+class ResetSchedule:
+    """The reset and boot schedule of a board. `reset_at` is the last reset time."""
 
     def __init__(self) -> None:
         self.reset_at = 0.0
@@ -56,11 +57,14 @@ class BrownoutSchedule:
             self._boot_done_at = None
 
     def try_reset(self, fault: NodeFault, now: float) -> bool:
-        """Start a reset if one is due, and return whether it was."""
+        """Return whether a brownout is due, and if so schedule the next one."""
         if self._boot_done_at is not None or self._next_reset_at is None or now < self._next_reset_at:
             return False
-        self.reset_at, self._boot_done_at, self._next_reset_at = now, now + BOOT_SECONDS, now + fault.seconds
+        self._next_reset_at = now + fault.seconds
         return True
+
+    def start_boot(self, now: float) -> None:
+        self.reset_at, self._boot_done_at = now, now + BOOT_SECONDS
 
     def try_finish_boot(self, now: float) -> bool:
         """Complete the boot if it is due, and return whether it was."""
@@ -108,7 +112,8 @@ class Kubelet:
         self._cancel_renewal: Callable[[], None] = lambda: None
         self._cancel_timer: Callable[[], None] = lambda: None
         self._fault, self._fault_since = NO_FAULT, 0.0
-        self._resets = BrownoutSchedule()
+        self._resets = ResetSchedule()
+        self._firmware = FirmwareUpdater(client, clock, self._recorder, self._node, self._reboot)
         self._resuming = False
         self.registered, self.registration_attempted = asyncio.Event(), asyncio.Event()
         self.registration_error = ""
@@ -149,7 +154,9 @@ class Kubelet:
             await self._wait_for_work()
             if self._node.fault != self._fault:
                 await self._apply_fault(self._node.fault)
-            await self._check_brownout()
+            await self._check_resets()
+            if self._running and self._node.node_type.chip:
+                await try_call(self._firmware.sync, f"updating the firmware of {self.name}")
             for number, entry in enumerate(self._pods.due() if self._running else (), 1):
                 if self._node.fault != self._fault:
                     break  # The fault changed during a simulated delay.
@@ -222,16 +229,21 @@ class Kubelet:
     def _running(self) -> bool:
         return self._fault.kind != "stopped" and not self._resets.booting
 
-    async def _check_brownout(self) -> None:
-        """Start a brownout reset or finish the subsequent boot, if either is due."""
+    async def _check_resets(self) -> None:
+        """Start a brownout reset or finish a boot, if either is due."""
         now = self._clock.now()
         if self._resets.try_reset(self._fault, now):
-            self._pods.halt()
-            self._node.booting = True
+            self._firmware.on_reset()
+            self._reboot()
         if self._resets.try_finish_boot(now):
             self._pods.reset(self._resets.reset_at)
             self._pods.requeue_all()
             await try_call(self._node.on_boot, f"booting {self.name}")
+
+    def _reboot(self) -> None:
+        self._resets.start_boot(self._clock.now())
+        self._pods.halt()
+        self._node.booting = True
 
     async def _apply_fault(self, fault: NodeFault) -> None:
         """Apply a new or cleared fault, then resync all pods and renew the Lease."""
@@ -239,6 +251,7 @@ class Kubelet:
         self._fault, self._fault_since = fault, self._clock.now()
         if before.kind == "stopped":
             self._pods.power_cycle(since)
+            self._firmware.on_reset()
         self._resets.on_fault_change(fault, self._clock.now())
         self._node.booting = self._resets.booting
         self._pods.requeue_all()
@@ -246,9 +259,9 @@ class Kubelet:
 
     async def _wait_for_work(self) -> None:
         due = self._resets.next_due()
-        pods_due = self._pods.next_due() if self._running else None
-        if due is None or (pods_due is not None and pods_due < due):
-            due = pods_due
+        for other in (self._pods.next_due(), self._firmware.due) if self._running else ():
+            if due is None or (other is not None and other < due):
+                due = other
         at = self._report_at if due is None else min(due, self._report_at)
         self._cancel_timer = self._clock.call_at(at, lambda: self._on_sync_timer(due))
         try:

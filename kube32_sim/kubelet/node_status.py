@@ -8,9 +8,11 @@ from contextlib import suppress
 from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError, already_exists
+from kube32_sim.apimachinery.meta import annotations_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, parse_time, rfc3339, rfc3339_micro
 from kube32_sim.apis.core.pod.requests import Amounts
+from kube32_sim.apis.kube32 import FIRMWARE_TARGET
 from kube32_sim.apis.sim.annotations import FAULT, NO_FAULT, NodeFault, parse_fault, validate_sim_annotations
 from kube32_sim.client import LEASES, NODES, Client, HeartbeatClient, WatchEvent
 from kube32_sim.client.runtime.controller import Emit, object_reference
@@ -234,6 +236,10 @@ class NodeStatusManager:
             self._observe(node)
             self._record_reboot(node)
 
+    async def patch(self, patch: JsonObject) -> None:
+        """Apply a strategic merge patch to the Node's status and metadata."""
+        self._observe(await self._client.patch(NODES, "", self.name, patch, subresource="status", kind="strategic"))
+
     def _record_reboot(self, node: JsonObject) -> None:
         """Emit the events for a reboot, if a new boot ID was just reported."""
         boot, self._boot_id = self._boot_id, ""
@@ -272,6 +278,8 @@ class NodeStatusManager:
             self.reported = None  # The scheduler takes any write for a report, so send a real one at once.
             self._on_change()
         fault = self.fault
+        if annotations_of(node).get(FIRMWARE_TARGET) != annotations_of(self.node or node).get(FIRMWARE_TARGET):
+            self._on_change()
         self._set_node(node)
         if not same_node:
             self._set_lease(None)
