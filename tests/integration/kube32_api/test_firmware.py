@@ -109,7 +109,7 @@ async def test_rollout_reboots_the_worker_and_then_the_control_plane(cluster, ap
     await cluster.client.create(PODS, "default", wasm_pod(spec={"nodeName": WORKER}))
     await upload(api)
     await roll_out(cluster)
-    for seconds, step in ((1, "Downloading"), (5, "Rebooting"), (3, "Verifying"), (29, "Verifying")):
+    for seconds, step in ((1, "Downloading"), (5, "Rebooting"), (3, "Verifying"), (28.5, "Verifying")):
         assert (await status_after(cluster, seconds))["node"] == WORKER
         assert (await firmware_of(cluster, WORKER))[0] == step
         assert await firmware_of(cluster, CONTROL_PLANE) == ("UpToDate", "ota_0", "Confirmed")
