@@ -220,7 +220,8 @@ CONTROLLER_NAMES = (
 )
 """Values of --controllers."""
 
-PROFILES = ("kube32", "kubernetes")
+DEFAULT_PROFILE = "kube32"  # also the profile of files that do not name one
+PROFILES = (DEFAULT_PROFILE, "kubernetes")
 SCHEDULER_PROFILES = ("kube32", "kestrel", "kubernetes")  # values of --scheduler-profile
 
 BOARDS = (
@@ -383,7 +384,7 @@ class ServeOptions:
     port: int = 6443
     kubeconfig: Path | None = None
     profile: str | None = None
-    """The system to simulate: `kube32` (the default) or `kubernetes`."""
+    """The system to simulate: `kube32` or `kubernetes`. Defaults to the profile of an existing store, or `kube32`."""
     strict: bool = False
     """Serve only kube32's API, with the limits of a real board."""
     nodes: int | str = 2

@@ -266,11 +266,13 @@ def build_priority_class(name: str, value: int, description: str) -> JsonObject:
     return {"metadata": {"name": name}, "value": value, "description": description}
 
 
-async def bootstrap(client: LocalClient, store: Store, network: ipaddress.IPv4Network, port: int) -> None:
+async def bootstrap(
+    client: LocalClient, store: Store, network: ipaddress.IPv4Network, port: int, extra_namespaces: Sequence[str] = ()
+) -> None:
     """Create any missing bootstrap objects and point the `kubernetes` Service at `port`."""
     bootstrapper = Bootstrapper(client, store)
     await _ensure_service_cidr(bootstrapper, network)
-    for name in SYSTEM_NAMESPACES:
+    for name in (*SYSTEM_NAMESPACES, *extra_namespaces):
         await bootstrapper.ensure(NAMESPACES, "", {"metadata": {"name": name}})
     await _ensure_kubernetes_service(bootstrapper, network, port)
     for name, value, requirement in (

@@ -140,6 +140,9 @@ class Cluster:
         options, fork_state = self.options, self._fork_state
         deps = await build_dependencies(options) if fork_state is None else fork_dependencies(fork_state)
         self._stop_stack += deps.closers
+        if options.profile is None:
+            options = self.options = replace(options, profile=deps.profile)
+            self.profile = resolve_profile(options)
         self.clock, self.store, self.ids, table = deps.clock, deps.store, deps.ids, deps.table
         if not self.profile.api.kube32_group:
             remove_kube32_types(table)
@@ -176,7 +179,8 @@ class Cluster:
         self.hooks = hooks
         computed = None
         if self.profile.api.computed_endpoints:
-            computed = ComputedEndpoints(self.store, {self.broadcaster, external_broadcaster}, self.clock, self.ids)
+            broadcasters, numbered = {self.broadcaster, external_broadcaster}, self.profile.api.numbered_slices
+            computed = ComputedEndpoints(self.store, broadcasters, self.clock, self.ids, numbered_slices=numbered)
         self.registry = Registry(
             table,
             self.store,
@@ -184,7 +188,7 @@ class Cluster:
             self.ids,
             admission_config(options),
             hooks,
-            collects_garbage="garbage-collector" in self.profile.controllers,
+            cascade_by_default=self.profile.api.cascade_by_default,
             force_status_writes=scheduler is not None,
             moves_evicted_pods=self.profile.api.kube32_group and scheduler is not None,
             computed=computed,
@@ -237,9 +241,13 @@ class Cluster:
                 self.client.with_identity(API_SERVER_MANAGER), self.store, options.service_network, self.port
             )
             return
-        await bootstrap(self.client.with_identity(API_SERVER_MANAGER), self.store, options.service_network, self.port)
+        await self._ensure_default_objects()
         if "RBAC" in options.authorization_modes:
             await ensure_default_roles(self.registry)
+
+    async def _ensure_default_objects(self) -> None:
+        client, api = self.client.with_identity(API_SERVER_MANAGER), self.profile.api
+        await bootstrap(client, self.store, self.options.service_network, self.port, api.extra_namespaces)
 
     def _set_up_dynamic_admission(self, table: ResourceTable) -> None:
         registry = self.registry
@@ -364,9 +372,7 @@ class Cluster:
 
     async def _on_started_leading(self) -> None:
         await self._crd_controller.start()
-        await bootstrap(
-            self.client.with_identity(API_SERVER_MANAGER), self.store, self.options.service_network, self.port
-        )
+        await self._ensure_default_objects()
         await self._repair()
 
     async def _repair(self) -> None:

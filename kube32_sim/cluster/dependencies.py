@@ -19,7 +19,7 @@ from kube32_sim.apiserver.authentication.client_certificates import configure_tl
 from kube32_sim.apiserver.server import tls
 from kube32_sim.apiserver.server.exposure import warn_if_world_readable
 from kube32_sim.cluster.credentials import ensure_admin_token, ensure_ca, last_revision
-from kube32_sim.cluster.store_factory import open_store
+from kube32_sim.cluster.store_factory import ensure_profile, open_store
 from kube32_sim.cluster.wiring import Stoppable
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store, StoreUnavailableError
@@ -38,6 +38,7 @@ class ClusterDependencies:
         users_by_token: Static bearer tokens, or None if the server requires no authentication.
         token: Admin token for the kubeconfig.
         closers: Resources to stop after all other components.
+        profile: Name of the store's profile, or None for a fork, whose options already name it.
     """
 
     clock: Clock
@@ -47,6 +48,7 @@ class ClusterDependencies:
     users_by_token: dict[bytes, User] | None
     token: str
     closers: Sequence[Stoppable] = ()
+    profile: str | None = None
 
 
 class _StoreCloser:
@@ -75,15 +77,16 @@ async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
     store = await open_store(options.store_config, table, clock, options.limits)
     closer = _StoreCloser(store, clock)
     try:
+        profile = await ensure_profile(store, options)
         if options.store_config.kind == "sqlite":
             warn_if_world_readable("--store", options.store_config.path)
         seed = options.seed if options.seed is not None else (0 if virtual else None)
         users_by_token, token = await _load_tokens(options, store)
         return ClusterDependencies(
-            clock, store, IdGenerator(seed, last_revision(store)), table, users_by_token, token, (closer,)
+            clock, store, IdGenerator(seed, last_revision(store)), table, users_by_token, token, (closer,), profile
         )
     except BaseException:
-        await closer.stop()
+        await store.close()
         raise
 
 

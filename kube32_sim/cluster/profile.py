@@ -32,6 +32,11 @@ class ApiRules:
         computed_endpoints: Compute Endpoints and EndpointSlices when they are read or watched.
         taint_new_nodes: Add the not-ready taint to a node on creation.
         quota_in_admission: Admission, rather than a controller, updates the usage in a ResourceQuota's status.
+        cascade_by_default: A deletion without a propagation policy deletes the dependents of every kind, even a Job.
+        numbered_slices: Name EndpointSlices `NAME`, `NAME-1` and so on after their Service, with no size limit.
+        extra_namespaces: Initial namespaces in addition to upstream's.
+        replaces_controllers: The rules for Endpoints, new nodes and quotas only substitute for upstream's controllers,
+            so each reverts to that of a bare API server if its controller is disabled.
     """
 
     lenient: bool
@@ -40,6 +45,10 @@ class ApiRules:
     computed_endpoints: bool
     taint_new_nodes: bool
     quota_in_admission: bool
+    cascade_by_default: bool = False
+    numbered_slices: bool = False
+    extra_namespaces: tuple[str, ...] = ()
+    replaces_controllers: bool = False
     kube32_group: bool = False
 
 
@@ -104,6 +113,9 @@ KUBE32 = Profile(
     name="kube32",
     controller_rules=ControllerRules(_load_kube32_workloads, KUBE32_NODE_RULES),
     api=ApiRules(
+        cascade_by_default=True,
+        numbered_slices=True,
+        extra_namespaces=("kube32-cluster",),
         bind_on_create=True,
         computed_endpoints=True,
         taint_new_nodes=False,
@@ -121,6 +133,7 @@ KUBERNETES = Profile(
     name="kubernetes",
     controller_rules=ControllerRules(_load_upstream_workloads, UPSTREAM_NODE_RULES),
     api=ApiRules(
+        replaces_controllers=True,
         bind_on_create=True,
         computed_endpoints=True,
         taint_new_nodes=False,
@@ -135,16 +148,17 @@ KUBERNETES = Profile(
 
 
 def resolve_profile(options: ServeOptions) -> Profile:
-    """Apply `--controllers` and `--scheduler-profile`. An API rule reverts to upstream's if its controller is off."""
+    """Return the profile that `--profile` selects, as modified by the other options."""
     base = KUBERNETES if options.profile == KUBERNETES.name else KUBE32
     controllers = base.controllers & options.enabled_controllers
-    api = replace(
-        base.api,
-        bind_on_create=base.api.bind_on_create and "scheduler" in controllers,
-        computed_endpoints=base.api.computed_endpoints and "endpoints" in controllers,
-        taint_new_nodes=base.api.taint_new_nodes or "node-lifecycle" not in controllers,
-        quota_in_admission=base.api.quota_in_admission or not controllers,
-    )
+    api = base.api
+    if api.replaces_controllers:
+        api = replace(
+            api,
+            computed_endpoints="endpoints" in controllers,
+            taint_new_nodes="node-lifecycle" not in controllers,
+            quota_in_admission=not controllers,
+        )
     if options.board_file is not None:
         from kube32_sim.kubelet.node_types import load_node_types
 

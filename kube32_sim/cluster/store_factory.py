@@ -6,7 +6,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.options import DEFAULT_LIMITS, Limits, StoreConfig
+from kube32_sim.options import DEFAULT_LIMITS, DEFAULT_PROFILE, Limits, ServeOptions, StoreConfig
 from kube32_sim.storage.interface import Store, StoreError, StoreUnavailableError
 from kube32_sim.storage.memory import MemoryStore
 
@@ -36,6 +36,30 @@ async def open_store(config: StoreConfig, table: ResourceTable, clock: Clock, li
 
         return SqliteStore(config.path, table, clock, **history)
     raise StoreError(f"--store: {config.kind} is not supported")
+
+
+async def ensure_profile(store: Store, options: ServeOptions) -> str:
+    """Return the profile of a store, and record it if the store has none yet.
+
+    Raises:
+        StoreError: The options require another profile. Nothing has been written.
+    """
+    requested = options.profile or (DEFAULT_PROFILE if options.strict else None)
+
+    def check(profile: str) -> str:
+        if requested not in (None, profile):
+            option = f"--profile {requested}" if options.profile else "--strict"
+            raise StoreError(
+                f"{option} conflicts with --store {options.store}, which has the {profile} profile; "
+                f"omit {option} or use another store"
+            )
+        return profile
+
+    def choose() -> bytes:
+        is_new = not any(map(store.count, store.group_resources()))
+        return check(requested if requested and is_new else DEFAULT_PROFILE).encode()
+
+    return check((await store.get_or_create_private("profile", choose)).decode())
 
 
 def startup_error(error: StoreUnavailableError, config: StoreConfig) -> StoreError:

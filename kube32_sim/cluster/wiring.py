@@ -89,6 +89,8 @@ def admission_config(options: ServeOptions) -> AdmissionConfig:
 
 
 _PLACEMENT_OPTIONS = (
+    "profile",
+    "strict",
     "reconcile_interval",
     "lease_check_interval",
     "not_ready_timeout",
@@ -105,7 +107,7 @@ def placement_options(options: ServeOptions) -> dict[str, str]:
     """Return the options that affect pod placement and timing, by field name. Unset options are omitted."""
     values = {name: getattr(options, name) for name in _PLACEMENT_OPTIONS}
     values["lease_interval"] = options.heartbeat.renew_interval  # Replay recognizes older recordings by its absence.
-    return {name: str(value) for name, value in values.items() if value is not None}
+    return {name: str(value) for name, value in values.items() if value is not None and value is not False}
 
 
 def load_faults(options: ServeOptions, clock: Clock) -> FaultScenarioResource:
@@ -159,7 +161,9 @@ def register_virtual_resources(deps: SimApiDependencies) -> Sequence[Stoppable]:
     Most clusters never use these resources, so the larger implementations are imported on first use.
     """
     registry = deps.registry
-    clocks = ClockResource(registry.clock, registry.ids, registry.store.persist_time)
+    clocks = ClockResource(
+        registry.clock, registry.ids, registry.store.persist_time, resolve_profile(deps.options).name
+    )
     registry.virtual.register(CLOCKS.group, CLOCKS.plural, clocks)
     registry.virtual.register_post_handler(GROUP, "recordings", deps.recording_buffer.post)
     registry.virtual.register_post_handler(GROUP, "snapshots", _LazySnapshotResource(deps).post)
@@ -254,7 +258,7 @@ class _LazySnapshotResource:
             names = [name for name, _ in local_nodes(options, deps.registry.store)]
             max_bytes = options.limits.max_object_bytes
             self._snapshots = SnapshotResource(
-                deps.registry, deps.hooks, deps.run_exclusive, computed, names, max_bytes
+                deps.registry, deps.hooks, deps.run_exclusive, computed, names, max_bytes, resolve_profile(options).name
             )
         return await self._snapshots.post(request, obj)
 

@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import MAX_TIME, Clock, ClockNotVirtualError, rfc3339, rfc3339_micro
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apis.sim import API_VERSION, GROUP
+from kube32_sim.apis.sim import API_VERSION, GROUP, PROFILE_LABEL
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import CLOCKS
 
@@ -21,10 +21,17 @@ DURATION_FIELD = "spec.duration"
 class ClockResource:
     """The virtual resource for the Clock singleton. `persist` stores the new time before an advance responds."""
 
-    def __init__(self, clock: Clock, ids: IdGenerator, persist: Callable[[float], Awaitable[None]]) -> None:
+    def __init__(
+        self, clock: Clock, ids: IdGenerator, persist: Callable[[float], Awaitable[None]], profile: str
+    ) -> None:
         self._clock = clock
         self._persist = persist
-        self._metadata = {"name": NAME, "uid": ids.uid(), "creationTimestamp": clock.timestamp()}
+        self._metadata = {
+            "name": NAME,
+            "uid": ids.uid(),
+            "creationTimestamp": clock.timestamp(),
+            "labels": {PROFILE_LABEL: profile},
+        }
         self._in_flight: set[asyncio.Task[float]] = set()
         self._stopped = False
 

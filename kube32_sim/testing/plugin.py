@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 NAME = "kube32"
 SCENARIO_SUFFIXES = (".scenario.yaml", ".scenario.yml")
 SETTINGS = {
+    "profile": "system to simulate: kube32 (the default) or kubernetes",
+    "strict": "true to serve only kube32's API, with the limits of a real board",
     "nodes": "number of nodes, or a mix such as esp32-s3=2,linux=1",
     "board": "board type of the nodes",
     "worker_board": "board type of all nodes but the first",

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import zlib
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from itertools import chain, count
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import ALPHABET
@@ -60,6 +61,25 @@ def build_slices(
         slices = _assign_slices(family, group_by_ports(entries, family), family_slices, names)
         result += [_build_slice(service, slice_) for slice_ in slices]
     return result
+
+
+def build_numbered_slices(
+    service: JsonObject, entries: Sequence[PodEndpoint], is_service: Callable[[str], bool]
+) -> list[JsonObject]:
+    """Build kube32's EndpointSlices: one of any size for each set of ports, named `NAME`, `NAME-1` and so on.
+
+    Names for which `is_service` is true are skipped, because they belong to the first slice of another Service.
+    """
+    base = service["metadata"]["name"]
+    names = chain([base], (name for number in count(1) if not is_service(name := f"{base}-{number}")))
+    slices = [
+        _build_slice(service, _Slice(next(names), family, (), ports, sorted(members, key=lambda entry: entry.order)))
+        for family in ip_families(service)
+        for ports, members in sorted(group_by_ports(entries, family).items()) or [((), [])]
+    ]
+    for obj in slices:
+        del obj["metadata"]["generateName"]
+    return slices
 
 
 def _owner_uid(obj: JsonObject) -> str:

@@ -13,6 +13,9 @@ __all__ = ["API_VERSION", "GROUP", "PREFIX", "VERSION", "definitions"]
 _TYPES = (blobs, clocks, explanations, faults, forks, previews, recordings, snapshots)
 
 
+PROFILE_LABEL = f"{GROUP}/profile"  # on the Clock, so that clients can look up the profile of a server
+
+
 def definitions() -> dict[str, JsonObject]:
     """Return the group's schemas by qualified name, in the format of `apimachinery.schema.all_definitions`."""
     return {f"{PREFIX}.{name}": entry for module in _TYPES for name, entry in module.definitions().items()}

@@ -16,7 +16,13 @@ from kube32_sim.apimachinery.selectors import selector_from_set
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apis.discovery.endpoint_slices import MANAGED_BY, MANAGER, SERVICE_LABEL, build_slices
+from kube32_sim.apis.discovery.endpoint_slices import (
+    MANAGED_BY,
+    MANAGER,
+    SERVICE_LABEL,
+    build_numbered_slices,
+    build_slices,
+)
 from kube32_sim.apis.discovery.endpoints import PodEndpoint, build_endpoints, pod_endpoints, selects_pods
 from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Store, StoreUnavailableError
 from kube32_sim.storage.objects import Event, StoredObject
@@ -74,7 +80,16 @@ class ComputedEndpoints:
 
     group_resources = frozenset(COMPUTED_RESOURCES)
 
-    def __init__(self, store: Store, broadcasters: Iterable[WatchBroadcaster], clock: Clock, ids: IdGenerator) -> None:
+    def __init__(
+        self,
+        store: Store,
+        broadcasters: Iterable[WatchBroadcaster],
+        clock: Clock,
+        ids: IdGenerator,
+        *,
+        numbered_slices: bool = False,
+    ) -> None:
+        self._numbered_slices = numbered_slices
         self._store = store
         self._broadcasters = tuple(broadcasters)
         self._locks = {group_resource: asyncio.Lock() for group_resource in COMPUTED_RESOURCES}
@@ -113,6 +128,9 @@ class ComputedEndpoints:
 
     def _service_changed(self, event: Event) -> None:
         key = event.stored.key
+        prefix = key.rpartition("-")[0]
+        if key in self._slices.get(prefix, ()):  # the Service `web-1` takes over the name of a slice of `web`
+            self._mark_dirty(prefix, [SLICES])
         previous = self._services.pop(key, None)
         if previous is not None:
             bucket = self._label_index[previous.index_key]
@@ -213,9 +231,13 @@ class ComputedEndpoints:
 
     async def _refresh_slices(self, key: str) -> None:
         service_state = self._services.get(key)
-        existing = sorted(self._slices.get(key, ()))
-        previous = [stored.object() for old_key in existing if (stored := self._store.get(SLICES, old_key)) is not None]
-        slices = build_slices(service_state.service, self._entries(service_state), previous) if service_state else []
+        existing = {
+            old_key: stored.object()
+            for old_key in sorted(self._slices.get(key, ()))
+            if (stored := self._store.get(SLICES, old_key)) is not None
+            and stored.labels.get(SERVICE_LABEL) == key.partition("/")[2]
+        }
+        slices = self._build_slices(service_state, existing.values()) if service_state else []
         desired = {f"{obj['metadata']['namespace']}/{obj['metadata']['name']}": obj for obj in slices}
         for stale in (old_key for old_key in existing if old_key not in desired):
             await self._drop(SLICES, stale)
@@ -224,7 +246,18 @@ class ComputedEndpoints:
             del self._slices[key]
         if service_state is not None:
             for slice_key, obj in desired.items():
+                stored = self._store.get(SLICES, slice_key)
+                if stored is not None and service_state.service["metadata"]["uid"] not in stored.owners:
+                    await self._drop(SLICES, slice_key)
                 await self._put(service_state, SLICES, slice_key, obj)
+
+    def _build_slices(self, state: ServiceState, existing: Iterable[JsonObject]) -> list[JsonObject]:
+        entries = self._entries(state)
+        if self._numbered_slices:
+            return build_numbered_slices(
+                state.service, entries, lambda name: f"{state.namespace}/{name}" in self._services
+            )
+        return build_slices(state.service, entries, existing)
 
     @contextmanager
     def _mark_own_writes(self) -> Iterator[None]:

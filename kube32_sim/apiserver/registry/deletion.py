@@ -99,5 +99,5 @@ def success_status(resource_type: ResourceType, name: str, obj: JsonObject) -> J
 
 
 def default_to_background(options: DeleteOptions) -> DeleteOptions:
-    """Default the propagation policy to Background, as kube32 does while its garbage collector runs."""
+    """Default the propagation policy to Background, as kube32 does."""
     return options if options.propagation else replace(options, propagation="Background")

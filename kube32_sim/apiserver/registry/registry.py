@@ -124,7 +124,7 @@ class Registry:
         config: plugins.AdmissionConfig,
         hooks: RegistryHooks,
         *,
-        collects_garbage: bool = True,
+        cascade_by_default: bool = True,
         force_status_writes: bool = False,
         moves_evicted_pods: bool = False,
         computed: ComputedResources | None = None,
@@ -146,7 +146,7 @@ class Registry:
         self._admission_runner = DynamicAdmissionRunner(store, self.pipeline, self.dynamic_admission)
         self._hooks = hooks
         self.check_fit = hooks.check_fit
-        self._collects_garbage = collects_garbage
+        self._cascade_by_default = cascade_by_default
         self._force_status_writes = force_status_writes
         self._computed = computed
         self.moves_evicted_pods = moves_evicted_pods
@@ -459,7 +459,7 @@ class Registry:
 
     def deletion_warnings(self, resource_type: ResourceType, options: DeleteOptions) -> Sequence[str]:
         """Return a warning if the deletion orphans dependents only because no propagation policy was given."""
-        suppressed = options.propagation or self._collects_garbage or not resource_type.strategy.orphan_warning
+        suppressed = options.propagation or self._cascade_by_default or not resource_type.strategy.orphan_warning
         return () if suppressed else (resource_type.strategy.orphan_warning,)
 
     async def delete(self, request: WriteRequest, options: DeleteOptions) -> WriteResult:
@@ -467,7 +467,7 @@ class Registry:
         resource_type = request.resource_type
         self.reject_if_computed(resource_type, "delete")
         warnings = self.deletion_warnings(resource_type, options)
-        if self._collects_garbage:
+        if self._cascade_by_default:
             options = default_to_background(options)
         now, outcome = self.clock.now(), _UpdateOutcome()
         admitted: AdmissionResult | None = None

@@ -69,6 +69,9 @@ def add(commands: Commands) -> None:
 
 def _add_overrides(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
+        "--profile", metavar="NAME", help="Profile for an audit log, as for `serve`. A recording has its own profile."
+    )
+    group.add_argument(
         "--nodes",
         metavar="N",
         help="Nodes to add to the initial state: a number, or counts by type such as esp32-s3=20,esp32-c3=5.",

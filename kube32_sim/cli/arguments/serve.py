@@ -216,7 +216,7 @@ def _add_simulation(group: argparse._ArgumentGroup) -> None:
         "--profile",
         choices=PROFILES,
         metavar="NAME",
-        help="System to simulate: kube32 or kubernetes. (default: kube32)",
+        help="System to simulate: kube32 or kubernetes. (default: the profile of an existing store, or kube32)",
     )
     group.add_argument(
         "--strict", action="store_true", help="Serve only kube32's API, with the limits of a real board."

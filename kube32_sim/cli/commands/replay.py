@@ -23,6 +23,7 @@ from kube32_sim.features.snapshot import reader as snapshots
 from kube32_sim.options import CommandError, OptionError
 
 _OVERRIDE_OPTIONS = (
+    "profile",
     "nodes",
     "board",
     "worker_board",

@@ -161,7 +161,9 @@ class ClusterOperations:
         """
         target = self._parse_reference(reference, namespace)
         await self._wait_until_idle()
-        options = {} if grace_period is None else {"gracePeriodSeconds": grace_period}
+        options: JsonObject = {"propagationPolicy": "Background"}  # as in kubectl
+        if grace_period is not None:
+            options["gracePeriodSeconds"] = grace_period
         await self._client.delete(target.resource, target.namespace, target.name, options=options)
 
     async def events(self, reference: str = "", namespace: str | None = DEFAULT_NAMESPACE) -> Objects:

@@ -24,7 +24,7 @@ from kube32_sim.features.snapshot import load
 from kube32_sim.features.why import JournalIndex, causal_chain
 from kube32_sim.features.why.journal import CREATED, Journal, JournalEntry
 from kube32_sim.kubelet.imported_nodes import format_runs_as
-from kube32_sim.options import RENEWALS_PER_LEASE, OptionError, ServeOptions
+from kube32_sim.options import DEFAULT_PROFILE, RENEWALS_PER_LEASE, OptionError, ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
 
@@ -112,6 +112,10 @@ def replay_options(recording: Recording, **overrides: Any) -> ServeOptions:
         values[name] = _parse_option(str(ServeOptions.__dataclass_fields__[name].type), text)
     if "eviction_timeout" in values and "lease_interval" not in values:
         _upgrade_timeouts(values)
+    recorded = recording.state.profile if recording.is_audit_log else values.get("profile", DEFAULT_PROFILE)
+    if recorded and overrides.get("profile") not in (None, recorded):
+        raise OptionError(f"--profile {overrides['profile']} conflicts with the recorded profile, {recorded}; omit it")
+    values["profile"] = recorded or None
     return ServeOptions(**{**values, **{key: value for key, value in overrides.items() if value is not None}})
 
 
@@ -124,6 +128,8 @@ def _upgrade_timeouts(values: dict[str, Any]) -> None:
 
 
 def _parse_option(kind: str, text: str) -> Any:
+    if kind == "bool":
+        return text == "True"
     return int(text) if kind in ("int", "int | None") else float(text) if "float" in kind else text
 
 

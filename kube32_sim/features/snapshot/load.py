@@ -108,6 +108,7 @@ def _final_part_spec(objects: SnapshotContents, options: LoadOptions) -> JsonObj
     """Return the spec fields that apply to the whole import, which are sent with the last part."""
     return {
         "time": objects.time,
+        "profile": objects.profile,
         "complete": objects.complete,
         "foreign": objects.foreign,
         "onConflict": options.on_conflict,

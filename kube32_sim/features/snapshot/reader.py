@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import sim
 from kube32_sim.client.documents import parse_documents
 from kube32_sim.features.snapshot.files import STDIO, read_file
-from kube32_sim.options import CommandError
+from kube32_sim.options import DEFAULT_PROFILE, CommandError
 from kube32_sim.storage.gc_pause import pause_gc
 
 _HEADER_KIND = "Snapshot"
@@ -66,6 +66,11 @@ class SnapshotContents:
         return bool(declared) if declared is not None else not any(_SIM_PROVIDER_ID in line for line in self.lines)
 
     @property
+    def profile(self) -> str:
+        """The profile of the simulator that was saved, or "" if the objects can be loaded under any profile."""
+        return _get_profile(self.header)
+
+    @property
     def time(self) -> str:
         """The time from the header, otherwise the newest object timestamp, or "" if there is none."""
         declared = self.header.get("time")
@@ -73,6 +78,10 @@ class SnapshotContents:
             return declared
         latest = max((time for line in self.lines for time in _TIMESTAMP_PATTERN.findall(line)), default=b"")
         return f"{latest.decode()}Z" if latest else ""
+
+
+def _get_profile(header: JsonObject) -> str:
+    return str(header.get("profile") or (DEFAULT_PROFILE if header.get("foreign") is False else ""))
 
 
 def read_snapshot(files: Sequence[str]) -> SnapshotContents:
@@ -128,6 +137,11 @@ class _SnapshotParser:
         else:  # Only the latest time applies to a combination of snapshots.
             times = [spec["time"] for spec in self._headers if spec.get("time")]
             header = {"time": max(times)} if times else {}
+            profiles = sorted(set(map(_get_profile, self._headers)) - {""})
+            if len(profiles) > 1:
+                raise CommandError(f"snapshots of different profiles cannot be combined: {', '.join(profiles)}")
+            if profiles:
+                header["profile"] = profiles[0]
         lines, sources = [line for line, _ in entries], [source for _, source in entries]
         return SnapshotContents(lines, sources, header, self._warnings)
 

@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock, rfc3339
 from kube32_sim.apis import sim
 from kube32_sim.client import CLOCKS, Resource, UnreachableError
+from kube32_sim.options import DEFAULT_PROFILE
 
 PAGE_SIZE = 500
 MAX_ATTEMPTS = 3  # a save restarts if the server compacts its revision
@@ -84,7 +85,7 @@ class SnapshotSaver:
         namespaces = await self._client.request("GET", "/api/v1/namespaces", {"limit": "1"})
         revision = str(namespaces["metadata"]["resourceVersion"])
         spec = {
-            "time": await self._get_cluster_time(),
+            **await self._get_time_and_profile(),
             "server": version,
             "resourceVersion": revision,
             "foreign": _SIM_VERSION_SUFFIX not in version,
@@ -93,12 +94,13 @@ class SnapshotSaver:
         header = {"apiVersion": sim.API_VERSION, "kind": "Snapshot", "spec": spec}
         return SaveResult(header, warnings=self._warnings), types, revision
 
-    async def _get_cluster_time(self) -> str:
+    async def _get_time_and_profile(self) -> JsonObject:
         try:
             clock = await self._client.request("GET", f"/apis/{CLOCKS.group}/{CLOCKS.version}/{CLOCKS.plural}/cluster")
         except ApiError:
-            return rfc3339(RealClock().now())  # The server is not a simulator, so it uses real time.
-        return str(clock["status"]["now"])
+            return {"time": rfc3339(RealClock().now())}  # The server is not a simulator, so it uses real time.
+        labels = clock.get("metadata", {}).get("labels", {})
+        return {"time": clock["status"]["now"], "profile": labels.get(sim.PROFILE_LABEL, DEFAULT_PROFILE)}
 
     async def objects(self, discovered: DiscoveredResource, revision: str) -> AsyncIterator[list[JsonObject]]:
         """Yield pages of a type's objects at `revision`. Raises RevisionExpiredError if it is compacted."""

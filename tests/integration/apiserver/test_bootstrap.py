@@ -34,7 +34,7 @@ def managers(obj: JsonObject) -> set[str]:
 
 @pytest_asyncio.fixture
 async def bare() -> Any:
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", seed=1)) as cluster:
+    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes", seed=1)) as cluster:
         yield cluster
 
 
@@ -63,7 +63,7 @@ async def test_bootstrap_ip_address_has_same_managed_fields_as_client_create(bar
 
 async def test_bootstrap_roles_are_byte_identical_to_client_creates(bare: Cluster) -> None:
     async with Cluster(
-        ServeOptions(port=0, nodes=0, controllers="none", authorization_mode="AlwaysAllow")
+        ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes", authorization_mode="AlwaysAllow")
     ) as empty_cluster:
         client = empty_cluster.client.with_identity(API_SERVER_MANAGER)
         for policy in bootstrap_objects():
@@ -155,7 +155,7 @@ async def test_managed_fields_cache_produces_identical_roles(monkeypatch: pytest
     monkeypatch.setattr(bootstrapping, "_MANAGED_FIELDS_CACHE", bootstrapping._ManagedFieldsCache())
     cache_sizes, stored = [], []
     for _ in range(3):
-        async with Cluster(nodes=0, controllers="none", clock="virtual") as cluster:
+        async with Cluster(nodes=0, controllers="none", profile="kubernetes", clock="virtual") as cluster:
             roles = [
                 cluster.store.list(("rbac.authorization.k8s.io", kind)) for kind in ("clusterroles", "rolebindings")
             ]
@@ -163,7 +163,7 @@ async def test_managed_fields_cache_produces_identical_roles(monkeypatch: pytest
         cache_sizes.append(len(bootstrapping._MANAGED_FIELDS_CACHE.entries))
     assert stored[0] == stored[1] == stored[2]
     assert cache_sizes[0] == 0 < cache_sizes[1] == cache_sizes[2]
-    async with Cluster(nodes=0, controllers="none") as cluster:
+    async with Cluster(nodes=0, controllers="none", profile="kubernetes") as cluster:
         (role, *_) = cluster.store.list(("rbac.authorization.k8s.io", "clusterroles"))
         metadata = role.object()["metadata"]
         assert metadata["managedFields"][0]["time"] == metadata["creationTimestamp"]

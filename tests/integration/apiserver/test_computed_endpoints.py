@@ -26,7 +26,9 @@ from tests.support.seeds import seeds
 
 @pytest_asyncio.fixture
 async def cluster() -> AsyncIterator[Cluster]:
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="endpoints", clock="virtual")) as started:
+    async with Cluster(
+        ServeOptions(port=0, nodes=0, controllers="endpoints", profile="kubernetes", clock="virtual")
+    ) as started:
         for resource in (ENDPOINTS, SLICES):  # Remove the API server's static endpoints.
             await started.store.delete((resource.group, resource.plural), "default/kubernetes", lambda _: None)
         yield started
@@ -334,7 +336,9 @@ async def test_writes_to_computed_endpoints_return_405(cluster: Cluster, resourc
 
 @pytest.mark.parametrize("resource", [ENDPOINTS, SLICES], ids=["endpoints", "slices"])
 async def test_endpoints_are_writable_when_controller_is_disabled(resource: Any) -> None:
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="*,-endpoints", clock="virtual")) as cluster:
+    async with Cluster(
+        ServeOptions(port=0, nodes=0, controllers="*,-endpoints", profile="kubernetes", clock="virtual")
+    ) as cluster:
         client = cluster.client
         await client.create(SERVICES, "default", service("s", {"app": "x"}))
         await run_pod(cluster, "p", "10.0.0.1")

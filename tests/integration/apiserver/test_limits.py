@@ -39,7 +39,9 @@ def test_invalid_limit_flag_prints_error(capsys: pytest.CaptureFixture[str]) -> 
 
 async def test_watch_history_respects_count_and_age_limits() -> None:
     limits = Limits(watch_history_events=5, watch_history_bytes=1 << 20, watch_history_duration=60)
-    async with Cluster(port=0, nodes=0, controllers="none", clock="virtual", limits=limits) as cluster:
+    async with Cluster(
+        port=0, nodes=0, controllers="none", profile="kubernetes", clock="virtual", limits=limits
+    ) as cluster:
         for number in range(10):
             await cluster.client.create(MAPS, "default", {"metadata": {"name": f"c{number}"}})
         retained = cluster.store.events_since(("", "configmaps"), cluster.store.oldest(("", "configmaps")))

@@ -150,7 +150,7 @@ async def test_e1_writes_return_405(bare: VirtualEnv, path: str, name: str) -> N
 
 @pytest.mark.rule("E1")
 async def test_e1_endpoints_are_writable_when_controller_is_disabled(make_env: MakeEnv) -> None:
-    env = await make_env(nodes=0, controllers="*,-endpoints")
+    env = await make_env(nodes=0, controllers="*,-endpoints", profile="kubernetes")
     await create_service(env)
     await start_pod(env, "p", "10.0.0.1")
     assert await slices(env) == []

@@ -330,14 +330,14 @@ async def test_n12_tolerations_count_from_time_added_after_restart(env: ClusterE
         assert parse_time(taints(await node_of(env, node))["NoExecute"]["timeAdded"]) == added
 
 
-async def test_disabled_controller_leaves_not_ready_taint_and_ignores_failures(make_env: MakeEnv) -> None:
+async def test_disabled_controller_ignores_failures(make_env: MakeEnv) -> None:
     env = await make_env(nodes=1, controllers="*,-node-lifecycle")
     await env.wait(20)
     await env.unplug("esp32-node-01")
     await env.wait(1000)
     node = await node_of(env, "esp32-node-01")
     assert is_ready(node)
-    assert node["spec"]["taints"] == [{"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}]
+    assert "taints" not in node["spec"]
     assert await last_renewal(env, "esp32-node-01") < await env.now() - 900
 
 

@@ -34,7 +34,7 @@ from kube32_sim.features.snapshot.importer.validation import (
     SkippedObjectError,
     ValidatedObject,
 )
-from kube32_sim.options import DEFAULT_LIMITS
+from kube32_sim.options import DEFAULT_LIMITS, DEFAULT_PROFILE
 from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.objects import EncodedObject
 
@@ -126,6 +126,7 @@ class SnapshotResource:
         run_exclusive: Runs the import while the controllers are stopped, so that they never see partial state.
         computed: Resources that the server derives from others, which are not imported.
         simulated_nodes: Names of the nodes that already have a simulated kubelet.
+        profile: The server's profile. Snapshots of another profile are rejected.
     """
 
     def __init__(
@@ -136,7 +137,9 @@ class SnapshotResource:
         computed: Collection[GroupResource],
         simulated_nodes: Collection[str] = (),
         max_bytes: int = DEFAULT_LIMITS.max_object_bytes,
+        profile: str = DEFAULT_PROFILE,
     ) -> None:
+        self._profile = profile
         self._registry = registry
         self._hooks = hooks
         self._run_exclusive = run_exclusive
@@ -157,6 +160,7 @@ class SnapshotResource:
             )
         request = request._replace(name=name)
         policy, time = _parse_conflict_policy(name, spec), _parse_snapshot_time(name, spec)
+        self._check_profile(name, spec.get("profile", ""))
         session = self._get_session(name, spec)
         with pause_gc():
             field_errors = session.add_part(spec.get("lines", "").encode("utf-8", "surrogatepass"))
@@ -177,6 +181,15 @@ class SnapshotResource:
         self._in_flight.add(task)
         task.add_done_callback(self._in_flight.discard)
         return await asyncio.shield(task)
+
+    def _check_profile(self, name: str, profile: str) -> None:
+        if profile and profile != self._profile:
+            self._drop_session(name)
+            message = (
+                f"the snapshot has the {profile} profile, but the server has the {self._profile} profile; "
+                f"start the server with --profile {profile}"
+            )
+            raise _invalid([FieldError("FieldValueInvalid", "spec.profile", message)])
 
     def _get_session(self, name: str, spec: JsonObject) -> _ImportSession:
         part = spec.get("part", 0)

@@ -14,7 +14,11 @@ CLUSTER_ROLES = Resource("rbac.authorization.k8s.io", "v1", "clusterroles")
 
 
 def make_cluster(controllers: str = "job", mode: str = "AlwaysAllow") -> Cluster:
-    return Cluster(ServeOptions(port=0, nodes=0, controllers=controllers, clock="virtual", authorization_mode=mode))
+    return Cluster(
+        ServeOptions(
+            port=0, nodes=0, controllers=controllers, profile="kubernetes", clock="virtual", authorization_mode=mode
+        )
+    )
 
 
 def role(name: str, *rules: JsonObject, source: str = "") -> JsonObject:

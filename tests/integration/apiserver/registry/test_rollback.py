@@ -109,7 +109,9 @@ async def test_rolled_back_writes_are_excluded_from_explanations(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
-    async with Cluster(port=0, nodes=0, controllers="none", store=f"sqlite:{tmp_path / 'store'}") as cluster:
+    async with Cluster(
+        port=0, nodes=0, controllers="none", profile="kubernetes", store=f"sqlite:{tmp_path / 'store'}"
+    ) as cluster:
         await cluster.client.create(PODS, "default", pod("one", labels={"app": "web"}))
         before = await cause_reasons(cluster, "one")
         async with rolled_back(cluster):

@@ -31,7 +31,13 @@ def write_token_file(directory: Path, text: str | bytes) -> Path:
 
 def options(tokens: Path) -> ServeOptions:
     return ServeOptions(
-        port=0, nodes=0, controllers="none", authorization_mode="AlwaysAllow", token_file=tokens, clock="virtual"
+        port=0,
+        nodes=0,
+        controllers="none",
+        profile="kubernetes",
+        authorization_mode="AlwaysAllow",
+        token_file=tokens,
+        clock="virtual",
     )
 
 

@@ -32,7 +32,9 @@ CLUSTER_ROLES = f"/apis/{GROUP}/v1/clusterroles"
 def new_rbac_cluster(folder: Path, controllers: str = "none") -> Cluster:
     """Create a cluster with RBAC and the users admin, ann and bob."""
     (folder / "tokens.csv").write_text(TOKENS)
-    options = ServeOptions(port=0, nodes=0, controllers=controllers, clock="virtual", authorization_mode="RBAC")
+    options = ServeOptions(
+        port=0, nodes=0, controllers=controllers, profile="kubernetes", clock="virtual", authorization_mode="RBAC"
+    )
     return Cluster(options, token_file=folder / "tokens.csv")
 
 
@@ -392,7 +394,9 @@ async def test_deleting_bound_object_invalidates_token(rbac: Cluster) -> None:
 
 
 async def test_invalid_service_account_token_does_not_fall_back_to_admin() -> None:
-    options = ServeOptions(port=0, nodes=0, controllers="none", clock="virtual", authorization_mode="RBAC")
+    options = ServeOptions(
+        port=0, nodes=0, controllers="none", profile="kubernetes", clock="virtual", authorization_mode="RBAC"
+    )
     async with Cluster(options) as cluster:
         await cluster.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
         token = await account_token(cluster, expirationSeconds=600)
@@ -405,7 +409,9 @@ async def test_invalid_service_account_token_does_not_fall_back_to_admin() -> No
 
 
 async def test_always_deny_exempts_administrators() -> None:
-    options = ServeOptions(port=0, nodes=0, controllers="none", clock="virtual", authorization_mode="AlwaysDeny")
+    options = ServeOptions(
+        port=0, nodes=0, controllers="none", profile="kubernetes", clock="virtual", authorization_mode="AlwaysDeny"
+    )
     async with Cluster(options) as cluster:
         assert (await send(cluster, "", "GET", "/api/v1/nodes")).status == 200
         denied = await send(cluster, "", "GET", "/api/v1/nodes", Impersonate_User="ann")

@@ -44,7 +44,9 @@ class BlockedDisk:
 @pytest.fixture
 async def pending_write(tmp_path: Path) -> AsyncIterator[tuple[Cluster, SqliteStore, BlockedDisk]]:
     """Start a cluster in which the creation of ConfigMap `a` is not yet durable."""
-    async with Cluster(port=0, nodes=0, controllers="none", store=f"sqlite:{tmp_path / 'store'}") as cluster:
+    async with Cluster(
+        port=0, nodes=0, controllers="none", profile="kubernetes", store=f"sqlite:{tmp_path / 'store'}"
+    ) as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)
         await store.wait_until_durable(store.revision)

@@ -263,7 +263,7 @@ async def test_watch_and_after_write_faults_work_with_sqlite(tmp_path: Path, end
     """SQLite delivers events in a later event loop iteration, once they are durable."""
     store = f"sqlite:{tmp_path / 'store'}"
     async with (
-        Cluster(nodes=0, controllers="none", store=store) as cluster,
+        Cluster(nodes=0, controllers="none", profile="kubernetes", store=store) as cluster,
         connected(cluster.port) as wire,
         connected(cluster.port) as other,
     ):
@@ -393,13 +393,16 @@ async def test_python_api_loads_and_clears_faults(bare: Cluster, wire: RawConnec
 async def test_faults_option_loads_file_at_startup(tmp_path: Any) -> None:
     file = tmp_path / "faults.yaml"
     file.write_text(json.dumps(scenario(rule("a"))))
-    async with Cluster(nodes=0, controllers="none", faults=file) as cluster, connected(cluster.port) as wire:
+    async with (
+        Cluster(nodes=0, controllers="none", profile="kubernetes", faults=file) as cluster,
+        connected(cluster.port) as wire,
+    ):
         assert (await wire("GET", MAPS_PATH)).header(FAULT_HEADER) == "a"
     file.write_text(file.read_text().replace("503", "302"))
     with pytest.raises(OptionError, match=r"--faults .*: spec.rules\[0\].effect.status: Unsupported value: 302"):
-        await Cluster(nodes=0, controllers="none", faults=file).start()
+        await Cluster(nodes=0, controllers="none", profile="kubernetes", faults=file).start()
     with pytest.raises(OptionError, match=r"--faults .*missing: No such file"):
-        await Cluster(nodes=0, controllers="none", faults=tmp_path / "missing").start()
+        await Cluster(nodes=0, controllers="none", profile="kubernetes", faults=tmp_path / "missing").start()
 
 
 async def run_requests(seed: int) -> tuple[list[int], JsonObject]:
@@ -409,7 +412,7 @@ async def run_requests(seed: int) -> tuple[list[int], JsonObject]:
         rule("lost", {"status": 500, "when": "After"}, {"resources": ["configmaps"]}, probability=0.3),
         rule("busy", {"status": 429}, {"userAgents": ["teller/*"]}, every=5),
     )
-    async with Cluster(nodes=0, controllers="none", clock="virtual", seed=1) as cluster:
+    async with Cluster(nodes=0, controllers="none", profile="kubernetes", clock="virtual", seed=1) as cluster:
         async with connected(cluster.port) as wire:
             await set_faults(wire, *rules, seed=seed)
             statuses = []

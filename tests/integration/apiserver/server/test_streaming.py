@@ -257,7 +257,7 @@ async def test_stalled_watcher_is_disconnected_without_affecting_others(
     monkeypatch.setattr(watch, "WRITE_TIMEOUT", NEVER)
     limits = Limits(max_watch_backlog_bytes=1 << 20)
     async with (
-        Cluster(port=0, nodes=0, controllers="none", limits=limits) as cluster,
+        Cluster(port=0, nodes=0, controllers="none", profile="kubernetes", limits=limits) as cluster,
         connected(cluster.port) as wire,
     ):
         await assert_only_stalled_watcher_is_dropped(cluster, wire, reading)
