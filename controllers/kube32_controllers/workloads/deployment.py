@@ -85,8 +85,15 @@ def _scaling_cause(deployment: JsonObject, active: int, stale: int) -> Cause:
     message = f"Deployment {owner.name} wants {pluralize(desired, 'pod')} and has {active}"
     if active > desired:
         return Cause(COMPONENT, "ScaledDown", message, owner)
-    if stale:
-        message = f"Deployment {owner.name} is rolling out a new template: {stale} of {active} pods are outdated"
+    # The previous pass may have deleted the last outdated pod.
+    was_updating = (
+        status.get("observedGeneration", 0) > 1
+        and status.get("updatedReplicas", 0) < status.get("replicas", 0) == desired
+    )
+    if stale or was_updating:
+        message = (
+            f"Deployment {owner.name} is rolling out a new template: {active - stale} of {desired} pods are updated"
+        )
         return Cause(COMPONENT, "RolledOut", message, owner)
     return Cause(COMPONENT, "ScaledUp" if status.get("replicas", 0) < desired else "Missing", message, owner)
 

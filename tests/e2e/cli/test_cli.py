@@ -142,7 +142,7 @@ def test_command_help_shows_defaults_and_examples(command: str, capsys: pytest.C
         (
             "serve --eviction-timeout soon",
             'invalid value "soon" for --eviction-timeout: must be a non-negative duration such as 500ms, 15s or '
-            "1m30s, or a number of seconds",
+            "1m30s, or a number of milliseconds",
         ),
         (
             "serve --controllers -job",
@@ -151,7 +151,7 @@ def test_command_help_shows_defaults_and_examples(command: str, capsys: pytest.C
         (
             "serve --eviction-timeout=-1s",
             'invalid value "-1s" for --eviction-timeout: must be a non-negative duration such as 500ms, 15s or 1m30s, '
-            "or a number of seconds",
+            "or a number of milliseconds",
         ),
         (
             "serve --node-lease-duration-seconds 0",

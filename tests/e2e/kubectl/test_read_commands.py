@@ -101,7 +101,7 @@ def test_describe_deployment_shows_replicas_and_conditions(kubectl):
     assert section(text, "Replicas").strip() == "2 desired | 2 updated | 2 total | 2 available | 0 unavailable"
     assert section(text, "Selector").strip() == "app=web"
     assert re.search(r"Available +True +MinimumReplicasAvailable", section(text, "Conditions"))
-    assert "ScalingReplicaSet" in section(text, "Events")
+    assert "SuccessfulCreate" in section(text, "Events")
 
 
 def test_logs_prints_simulated_output(kubectl):

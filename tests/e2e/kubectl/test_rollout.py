@@ -2,7 +2,18 @@
 
 import json
 
+import pytest
+
+from tests.support.kubectl import Kubectl
+from tests.support.servers import FAST, running_server
 from tests.support.text import rows
+
+
+@pytest.fixture(scope="module")
+def upstream_kubectl(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("upstream")
+    with running_server(directory, "--profile", "kubernetes", *FAST) as server:
+        yield Kubectl(server.kubeconfig, directory, "default")
 
 
 def test_rollout_status_and_wait_succeed_once_deployment_is_available(kubectl):
@@ -34,7 +45,8 @@ def test_rollout_restart_replaces_the_pods(kubectl):
     assert new != old
 
 
-def test_paused_rollout_scales_but_updates_only_after_resume(kubectl):
+def test_paused_rollout_scales_but_updates_only_after_resume(upstream_kubectl):
+    kubectl = upstream_kubectl
     kubectl("create", "deployment", "web", "--image=web:1", "--replicas=2")
     kubectl("rollout", "status", "deployment/web")
     assert kubectl("rollout", "pause", "deployment/web") == "deployment.apps/web paused\n"
@@ -52,6 +64,10 @@ def test_paused_rollout_scales_but_updates_only_after_resume(kubectl):
     assert kubectl.fails("rollout", "resume", "deployment/web") == 'error: deployments.apps "web" is not paused\n'
     assert kubectl("rollout", "status", "deployment/web").endswith("successfully rolled out\n")
     assert images(kubectl) == {"web:2"}
+    assert kubectl("rollout", "status", "deployment/web", "--revision=2").endswith("successfully rolled out\n")
+    assert kubectl.fails("rollout", "status", "deployment/web", "--revision=1") == (
+        "error: desired revision (1) is different from the running revision (2)\n"
+    )
 
 
 def images(kubectl):
@@ -73,20 +89,17 @@ def test_rollout_history_is_empty_and_undo_fails(kubectl):
     assert kubectl.fails("rollout", "undo", "deployment/web", "--to-revision=1") == (
         "error: unable to find specified revision 1 in history\n"
     )
-    assert kubectl("rollout", "status", "deployment/web", "--revision=2").endswith("successfully rolled out\n")
-    assert kubectl.fails("rollout", "status", "deployment/web", "--revision=1") == (
-        "error: desired revision (1) is different from the running revision (2)\n"
-    )
 
 
-def test_rollout_status_fails_after_progress_deadline(kubectl):
-    container = {"name": "c", "image": "i", "resources": {"requests": {"memory": "1Gi"}}}
-    template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [container]}}
-    spec = {"progressDeadlineSeconds": 1, "selector": {"matchLabels": {"app": "web"}}, "template": template}
-    obj = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec}
+def test_rollout_status_fails_after_progress_deadline(upstream_kubectl):
+    kubectl = upstream_kubectl
+    container = {"name": "c", "image": "i", "resources": {"requests": {"memory": "1Ti"}}}
+    template = {"metadata": {"labels": {"app": "stuck"}}, "spec": {"containers": [container]}}
+    spec = {"progressDeadlineSeconds": 1, "selector": {"matchLabels": {"app": "stuck"}}, "template": template}
+    obj = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "stuck"}, "spec": spec}
     kubectl("create", "-f", "-", stdin=json.dumps(obj))
-    assert kubectl.fails("rollout", "status", "deployment/web") == (
-        'error: deployment "web" exceeded its progress deadline\n'
+    assert kubectl.fails("rollout", "status", "deployment/stuck") == (
+        'error: deployment "stuck" exceeded its progress deadline\n'
     )
 
 

@@ -109,7 +109,7 @@ async def test_unreachable_node_keeps_its_taints_across_restart(tmp_path: Path) 
         await renew(cluster, "lost")
         await cluster.advance("1s")
         assert not await taints(cluster)
-        assert (await ready(cluster))["status"] == "True"
+        assert (await ready(cluster))["status"] == "Unknown", "only a kubelet restores Ready"
 
 
 @pytest.mark.parametrize("downtime", [0, 100, 10_000])

@@ -40,7 +40,7 @@ async def make_env(request: pytest.FixtureRequest) -> AsyncIterator[MakeEnv]:
 
         async def make(**options: Any) -> ClusterEnv:
             if request.node.get_closest_marker("upstream"):
-                options = {"profile": "kubernetes", "scheduler_profile": "kube32", "board": "linux", **options}
+                options = {"profile": "kubernetes", **options}
             if servers is not None:
                 return await stack.enter_async_context(process_env(servers, options))
             return await _virtual_env(stack, options)

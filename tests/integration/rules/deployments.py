@@ -14,7 +14,7 @@ READY_AFTER = "sim.kube32.io/ready-after-seconds"
 HASH = "pod-template-hash"
 REVISION = "deployment.kubernetes.io/revision"
 NEVER = {READY_AFTER: "1000000"}  # annotations of pods that run but never become ready
-TOO_LARGE = {"requests": {"memory": "1Gi"}}  # exceeds the memory of every board
+TOO_LARGE = {"requests": {"memory": "1Ti"}}  # exceeds the memory of every node
 
 
 def deployment(

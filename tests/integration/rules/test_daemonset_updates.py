@@ -215,7 +215,8 @@ async def test_ds6_update_stops_if_first_replacement_never_becomes_ready(make_en
 
 
 @pytest.mark.rule("DS7")
-async def test_ds7_replacement_waits_for_grace_period(env: ClusterEnv):
+async def test_ds7_replacement_waits_for_grace_period(make_env: MakeEnv):
+    env = await make_env(board="linux")  # Boards do not run preStop hooks.
     spec = {"lifecycle": {"preStop": {"sleep": {"seconds": 20}}}}
     owner = await start(env, pod={"containers": [{"name": "c", "image": "i:1", **spec}]})
     await env.wait(0.5)

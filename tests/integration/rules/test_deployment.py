@@ -259,7 +259,8 @@ async def test_d3_evicted_pods_are_not_replaced(env: ClusterEnv) -> None:
 
 
 @pytest.mark.upstream
-async def test_rejected_pods_are_replaced_with_backoff_and_ten_are_retained(env: ClusterEnv) -> None:
+async def test_rejected_pods_are_replaced_with_backoff_and_ten_are_retained(make_env) -> None:
+    env = await make_env(scheduler_profile="kube32")
     await create(env, deployment(1, resources={"limits": {"esp32.io/gpio-99": "1"}}))
     await env.wait(10)
     assert len(await pods_of(env)) == 5

@@ -277,12 +277,12 @@ async def test_deployment_is_unavailable_while_only_node_is_down(make_env) -> No
     await create(env, deployment(2))
     await rolled_out(env)
     before = await names(env)
-    await env.unplug("esp32-node-01")
+    await env.unplug(env.nodes[0])
     await env.wait(340)
     current = await get(env)
     assert (condition_state(current, "Available"), condition_state(current, "Progressing")) == (UNAVAILABLE, PROGRESSED)
     assert await names(env) == before
-    await env.plug_in("esp32-node-01")
+    await env.plug_in(env.nodes[0])
     await rolled_out(env)
     assert await names(env) == before
 

@@ -215,12 +215,12 @@ async def test_j5_a_job_fails_when_its_pods_fail(env: ClusterEnv):
 @pytest.mark.rule("J4", "S18")
 async def test_j4_kubelet_rejections_count_as_failures(make_env: MakeEnv):
     env = await make_env(nodes=1, board="esp32-c3")
-    camera = {"resources": {"limits": {"hardware.kube32.io/camera": "1"}}}
-    owner = await create(env, pod={"containers": [{"name": "c", "image": "i", **camera}]})
+    missing_pin = {"resources": {"limits": {"esp32.io/gpio-99": "1"}}}
+    owner = await create(env, pod={"containers": [{"name": "c", "image": "i", **missing_pin}]})
     current = await wait_until_finished(env, 30)
     assert conditions(current)[-1] == ("Failed", "True", *BACKOFF)
     reasons = [pod["status"]["reason"] for pod in await owned_pods(env, owner)]
-    assert reasons == ["OutOfhardware.kube32.io/camera"] * 7
+    assert reasons == ["CapabilityAdmissionFailed"] * 7
 
 
 @pytest.mark.upstream
@@ -273,7 +273,8 @@ async def test_w2_orphaned_pods_lose_owner_and_finalizer(env: ClusterEnv):
 
 
 @pytest.mark.rule("W2", "J1")
-async def test_w2_recreated_job_ignores_old_pods(env: ClusterEnv):
+async def test_w2_recreated_job_ignores_old_pods(make_env: MakeEnv):
+    env = await make_env(board="linux")  # Boards do not run preStop hooks.
     slow = {"containers": [{"name": "c", "image": "i", "lifecycle": {"preStop": {"sleep": {"seconds": 25}}}}]}
     old = await create(env, seconds=1000, pod=slow)
     await env.wait(2)

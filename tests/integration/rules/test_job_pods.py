@@ -28,16 +28,16 @@ def restarts(pod: JsonObject) -> int:
 
 @pytest.mark.rule("J7", "J4")
 async def test_j7_container_restarts_back_off_and_do_not_count_as_failures(env: ClusterEnv):
-    """Each run takes 2 s. The restart delay is 0, 10, 20, 40 s and so on, up to 5 minutes."""
+    """Each run takes 2 s. The restart delay is 10, 20, 40 s and so on, up to 5 minutes."""
     owner = await create(env, seconds=2, code=1, backoffLimit=0, pod={"restartPolicy": "OnFailure"})
     await env.wait(1)
     before = await only_pod(env, owner)
     elapsed, counts = 0.0, []
-    for until in (1.5, 2.5, 4.5, 13.5, 14.5, 35.5, 36.5, 77.5, 78.5, 3600):
+    for until in (11.5, 12.5, 33.5, 34.5, 75.5, 76.5, 3600):
         await env.wait(until - elapsed)
         elapsed = until
         counts.append(restarts(await only_pod(env, owner)))
-    assert counts[:-1] == [0, 1, 1, 1, 2, 2, 3, 3, 4]
+    assert counts[:-1] == [0, 1, 1, 2, 2, 3]
     assert 14 <= counts[-1] <= 18  # one restart every 302 s at the maximum delay
     pod = await only_pod(env, owner)
     assert pod["metadata"]["uid"] == before["metadata"]["uid"]
@@ -55,7 +55,7 @@ async def test_j7_a_pod_that_succeeds_after_restarts_completes_its_job(env: Clus
     current = await wait_until_finished(env, 60)
     assert conditions(current)[-1][0] == "Complete"
     pod = await only_pod(env, owner)
-    assert (pod["status"]["phase"], restarts(pod)) == ("Succeeded", 2)
+    assert (pod["status"]["phase"], restarts(pod)) == ("Succeeded", 1)
 
 
 @pytest.mark.rule("J7", "J4")

@@ -296,10 +296,10 @@ async def test_s19_score_includes_unreported_pods(empty_env: ClusterEnv) -> None
 
 @pytest.mark.rule("S21")
 async def test_s21_ties_are_broken_by_node_name(empty_env: ClusterEnv) -> None:
-    for name in ("esp32-node-10", "esp32-node-11", "b", "a.b", "c"):
+    for name in ("n9", "n10", "b", "a.b", "c"):
         await add_node(empty_env, name)
     placements = [await place(empty_env, pod_requesting(f"p{number}")) for number in range(5)]
-    assert placements == ["a.b", "b", "c", "esp32-node-11", "esp32-node-10"]
+    assert placements == ["a.b", "b", "c", "n10", "n9"]
     assert [await node_of(empty_env, f"p{number}") for number in range(5)] == placements
     assert condition(await get_pod(empty_env, "p0"), "PodScheduled")["status"] == "True"
     assert await events_of(empty_env, "p0", "FailedScheduling") == []

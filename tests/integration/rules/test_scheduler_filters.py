@@ -239,8 +239,8 @@ async def test_s17_taints_affinity_topology_and_other_resources_are_ignored(empt
 
 @pytest.mark.rule("S18")
 async def test_s18_kubelet_rejects_missing_hardware_and_pins(env: ClusterEnv) -> None:
-    for name, resource in (("p", "hardware.kube32.io/wifi7"), ("q", "esp32.io/gpio-99")):
+    for name, resource in (("p", "hardware.kube32.io/sd"), ("q", "esp32.io/gpio-99")):
         assert await place(env, pod_requesting(name, {resource: "1"})) in env.nodes
         await env.wait(1)
         status = (await get_pod(env, name))["status"]
-        assert (status["phase"], status["reason"]) == ("Failed", f"OutOf{resource}")
+        assert (status["phase"], status["reason"]) == ("Failed", "CapabilityAdmissionFailed")

@@ -1,7 +1,9 @@
 """Tests for collecting orphaned, unscheduled terminating and excess finished pods."""
 
+import pytest
 from kube32_controllers.pod_garbage_collector import PodGarbageCollector, gc_terminated, gc_unscheduled_terminating
 
+from kube32_sim import Cluster
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
 from kube32_sim.client.runtime.controller import Delete, Patch
 from tests.support.workload_objects import NOW, FakeLister, make_deployment, make_node, make_pod
@@ -114,52 +116,58 @@ def bound_pod(name, node, **metadata):
     }
 
 
+@pytest.fixture
+async def cluster():
+    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        yield cluster
+
+
 async def pod_names(cluster):
     return [item["metadata"]["name"] for item in (await cluster.client.list(PODS, "default")).items]
 
 
-async def test_deployment_replaces_pods_of_deleted_node(virtual_cluster):
-    client = virtual_cluster.client
+async def test_deployment_replaces_pods_of_deleted_node(cluster):
+    client = cluster.client
     template = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
     spec = {"replicas": 2, "selector": {"matchLabels": {"a": "b"}}, "template": template}
     await client.create(DEPLOYMENTS, "default", {"metadata": {"name": "w"}, "spec": spec})
-    await virtual_cluster.advance(10)
-    before = await pod_names(virtual_cluster)
-    await client.delete(NODES, "", "esp32-0")
-    await virtual_cluster.advance(39)
-    assert await pod_names(virtual_cluster) == before
-    await virtual_cluster.advance(50)
+    await cluster.advance(10)
+    before = await pod_names(cluster)
+    await client.delete(NODES, "", "linux-0")
+    await cluster.advance(39)
+    assert await pod_names(cluster) == before
+    await cluster.advance(50)
     pods = (await client.list(PODS, "default")).items
-    assert [item["spec"]["nodeName"] for item in pods] == ["esp32-1", "esp32-1"]
+    assert [item["spec"]["nodeName"] for item in pods] == ["linux-1", "linux-1"]
     assert len(set(before) & {item["metadata"]["name"] for item in pods}) == 1
 
 
-async def test_pods_bound_to_nonexistent_node_are_failed_and_deleted(virtual_cluster):
-    client = virtual_cluster.client
+async def test_pods_bound_to_nonexistent_node_are_failed_and_deleted(cluster):
+    client = cluster.client
     await client.create(PODS, "default", bound_pod("p", "nowhere"))
     await client.create(PODS, "default", bound_pod("held", "nowhere", finalizers=["example.com/hold"]))
-    await virtual_cluster.advance(39)
-    assert await pod_names(virtual_cluster) == ["held", "p"]
-    await virtual_cluster.advance(50)
+    await cluster.advance(39)
+    assert await pod_names(cluster) == ["held", "p"]
+    await cluster.advance(50)
     held = await client.get(PODS, "default", "held")
     assert held["status"]["phase"] == "Failed"
     target = next(condition for condition in held["status"]["conditions"] if condition["type"] == "DisruptionTarget")
     assert (target["reason"], target["message"]) == ("DeletionByPodGC", "PodGC: node no longer exists")
-    await virtual_cluster.advance(100)
+    await cluster.advance(100)
     assert await client.get(PODS, "default", "held") == held
     await client.patch(PODS, "default", "held", {"metadata": {"finalizers": None}})
-    assert await pod_names(virtual_cluster) == []
+    assert await pod_names(cluster) == []
 
 
-async def test_pods_keep_running_if_node_is_recreated_in_time(virtual_cluster):
-    client = virtual_cluster.client
-    await client.create(PODS, "default", bound_pod("p", "esp32-0"))
-    await virtual_cluster.advance(30)
+async def test_pods_keep_running_if_node_is_recreated_in_time(cluster):
+    client = cluster.client
+    await client.create(PODS, "default", bound_pod("p", "linux-0"))
+    await cluster.advance(30)
     before = await client.get(PODS, "default", "p")
-    await client.delete(NODES, "", "esp32-0")
-    await virtual_cluster.advance(30)
-    await client.create(NODES, "", {"metadata": {"name": "esp32-0"}})
-    await virtual_cluster.advance(200)
+    await client.delete(NODES, "", "linux-0")
+    await cluster.advance(30)
+    await client.create(NODES, "", {"metadata": {"name": "linux-0"}})
+    await cluster.advance(200)
     after = await client.get(PODS, "default", "p")
     assert (after["metadata"]["uid"], after["status"]["phase"]) == (before["metadata"]["uid"], "Running")
     assert after["status"]["containerStatuses"] == before["status"]["containerStatuses"]

@@ -16,8 +16,9 @@ from tests.support.scenario import FAULT, FINISHES, template, workload
 
 
 @pytest.fixture
-async def cluster() -> AsyncIterator[Cluster]:
-    async with Cluster(nodes=3, board="esp32-s3", clock="virtual") as cluster:
+async def cluster(request: pytest.FixtureRequest) -> AsyncIterator[Cluster]:
+    options = {"profile": request.param} if hasattr(request, "param") else {"board": "esp32-s3"}
+    async with Cluster(nodes=3, clock="virtual", **options) as cluster:
         yield cluster
 
 
@@ -116,7 +117,7 @@ async def test_chain_includes_failed_scheduling_before_success(cluster: Cluster)
 
 
 async def test_external_binding_is_attributed_to_its_user(cluster: Cluster) -> None:
-    await cluster.client.create(PODS, "default", pod("a", spec={"schedulerName": "mine"}))
+    await cluster.client.create(PODS, "default", pod("a", spec={"nodeSelector": {"no": "match"}}))
     target = {"metadata": {"name": "a"}, "target": {"kind": "Node", "name": "esp32-node-03"}}
     await cluster.client.create(PODS, "default", target, subresource="binding", name="a")
     (obj,) = await pods(cluster.client)
@@ -187,7 +188,10 @@ async def test_deletion_is_traced_to_eviction_request(cluster: Cluster) -> None:
     assert [link.reason for link in chain_of(cluster, first)[-2:]] == ["EvictionRequested", "Removed"]
 
 
-async def test_deletion_is_traced_to_deleted_node(cluster: Cluster) -> None:
+@pytest.mark.parametrize(
+    ("cluster", "last"), [("kube32", "Scheduled"), ("kubernetes", "NodeGone")], indirect=["cluster"]
+)
+async def test_rescheduling_or_deletion_is_traced_to_deleted_node(cluster: Cluster, last: str) -> None:
     node = {"metadata": {"name": "old"}, "status": {"capacity": {"memory": "1Gi"}, "allocatable": {"memory": "1Gi"}}}
     await cluster.client.create(NODES, "", node)
     await cluster.client.create(PODS, "default", pod("a", spec={"nodeName": "old"}))
@@ -195,10 +199,11 @@ async def test_deletion_is_traced_to_deleted_node(cluster: Cluster) -> None:
     (obj,) = await pods(cluster.client)
     await cluster.advance("90s")
     links = chain_of(cluster, obj)
-    assert links[-1].reason == "NodeGone"
-    assert ancestor_reasons(links, len(links) - 1) == ["Deleted"]
+    assert links[-1].reason == last
+    assert ancestor_reasons(links, [link.reason for link in links].index("NodeGone")) == ["Deleted"]
 
 
+@pytest.mark.parametrize("cluster", ["kubernetes"], indirect=True)
 async def test_deletion_is_traced_to_job_ttl(cluster: Cluster) -> None:
     spec = {"template": template("batch", annotations=FINISHES, restartPolicy="Never"), "ttlSecondsAfterFinished": 10}
     await cluster.client.create(JOBS, "default", {"metadata": {"name": "batch"}, "spec": spec})

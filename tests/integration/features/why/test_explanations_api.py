@@ -22,8 +22,8 @@ UNSCHEDULABLE = {"nodeSelector": {"no": "where"}}
 
 
 @pytest_asyncio.fixture
-async def cluster() -> AsyncIterator[Cluster]:
-    async with Cluster(nodes=2, board="esp32-s3", clock="virtual") as cluster:
+async def cluster(request: pytest.FixtureRequest) -> AsyncIterator[Cluster]:
+    async with Cluster(nodes=2, board="esp32-s3", clock="virtual", profile=getattr(request, "param", None)) as cluster:
         yield cluster
 
 
@@ -85,6 +85,7 @@ async def test_pending_pod_explanation_lists_reason_per_node(cluster: Cluster, w
         ({"schedulingGates": [{"name": "a"}]}, "the pod is blocked by scheduling gates: a"),
     ],
 )
+@pytest.mark.parametrize("cluster", ["kubernetes"], indirect=True)
 async def test_explanation_notes_other_scheduler_or_scheduling_gates(
     cluster: Cluster, wire: RawConnection, spec: dict[str, Any], note: str
 ) -> None:

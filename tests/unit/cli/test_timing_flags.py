@@ -1,0 +1,49 @@
+"""Test the timing flags that the simulator shares with kube32."""
+
+from __future__ import annotations
+
+import pytest
+
+from kube32_sim.cli import main
+from kube32_sim.cli.arguments import build_parser
+from kube32_sim.cluster.controller_manager import node_timeouts
+from kube32_sim.cluster.wiring import placement_options
+from kube32_sim.features.replay.files import Recording
+from kube32_sim.features.replay.player import replay_options
+from kube32_sim.options import OptionError, ServeOptions, flag_name
+
+
+@pytest.mark.parametrize("name", ["lease_interval", "not_ready_timeout", "eviction_timeout", "reconcile_interval"])
+def test_bare_number_is_milliseconds_and_must_not_be_small(name: str, capsys: pytest.CaptureFixture[str]) -> None:
+    parser = build_parser()
+    assert getattr(parser.parse_args(["serve"]), name) == getattr(ServeOptions(), name)
+    for text, seconds in {"15000": 15, "100": 0.1, "0": 0, "50ms": 0.05, "15s": 15}.items():
+        assert getattr(parser.parse_args(["serve", flag_name(name), text]), name) == seconds
+    assert main.run(["serve", flag_name(name), "99", "--port=-1"]) == 2
+    assert "add a unit, as in 99s or 99ms" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("interval", "duration", "expected"),
+    [(None, None, (5, 15)), (1, None, (1, 15)), (10, None, (10, 30)), (None, 3, (1, 3)), (2, 60, (2, 60))],
+)
+def test_lease_interval_and_duration_default_to_each_other_and_are_recorded(interval, duration, expected) -> None:
+    options = ServeOptions(lease_interval=interval, node_lease_duration_seconds=duration)
+    assert (options.heartbeat.renew_interval, options.heartbeat.lease_seconds) == expected
+    replayed = replay_options(Recording(options=placement_options(options)))
+    assert (replayed.heartbeat, node_timeouts(replayed)) == (options.heartbeat, node_timeouts(options))
+
+
+@pytest.mark.parametrize("interval", [0, 1e12])
+def test_lease_interval_out_of_range_is_rejected(interval: float) -> None:
+    with pytest.raises(OptionError, match="--lease-interval: must be between"):
+        ServeOptions(lease_interval=interval)
+
+
+@pytest.mark.parametrize(("recorded", "unknown"), [({}, 15), ({"not_ready_timeout": "40.0"}, 40)])
+def test_older_recording_keeps_its_timing(recorded: dict[str, str], unknown: int) -> None:
+    options = replay_options(
+        Recording(options={"eviction_timeout": "7.0", "node_lease_duration_seconds": "15", **recorded})
+    )
+    assert (options.heartbeat.renew_interval, options.heartbeat.lease_seconds) == (5, unknown)
+    assert node_timeouts(options).eviction == 7
