@@ -172,7 +172,7 @@ def test_describe_explains_unschedulable_pod(kubectl):
 
 
 def test_api_resources_lists_served_types(kubectl):
-    resources = {line["NAME"]: line for line in rows(kubectl("api-resources"))}
+    resources = {line["NAME"]: line for line in rows(kubectl("api-resources")) if "Metrics" not in line["KIND"]}
     assert resources["pods"] == {
         "NAME": "pods", "SHORTNAMES": "po", "APIVERSION": "v1", "NAMESPACED": "true", "KIND": "Pod",
     }  # fmt: skip

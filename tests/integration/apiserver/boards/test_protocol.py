@@ -1,5 +1,6 @@
 """Tests for the requests of kube32's kubelet."""
 
+import base64
 import re
 
 import pytest
@@ -58,6 +59,17 @@ async def test_board_requests_follow_the_profile(send, options):
     await send("POST", LEASES, LEASE)
     for purpose, (method, path, body, _, code, upstream_code) in REQUESTS.items():
         assert (await send(method, path, body)).status == (code if "strict" in options else upstream_code), purpose
+
+
+async def test_board_reads_a_large_module_by_the_digest_in_its_pod_list(cluster, send):
+    module = b"\0asm\1\0\0\0" + bytes(200 * 1024)
+    annotations = {"kube32.io/wasm-base64": base64.b64encode(module).decode()}
+    await cluster.client.create(PODS, "default", pod("inline", spec={"nodeName": "n"}, annotations=annotations))
+    listed = await send(*REQUESTS["sync"][:2])
+    assert len(listed.body) < len(module)
+    digest = listed.json()["items"][0]["metadata"]["annotations"]["kube32.io/wasm-sha256"]
+    response = await send("GET", f"/apis/kube32.io/v1/images/{digest}")
+    assert (response.status, response.body) == (200, module)
 
 
 async def test_other_resources_follow_upstream(send):
