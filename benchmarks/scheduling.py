@@ -60,7 +60,9 @@ async def boards_ready(server: Process, count: int) -> None:
 
 def deployment_body(name: str) -> bytes:
     labels = {"app": name}
-    containers = [{"name": "app", "image": "registry.example.org/firmware/app:v1"}]
+    containers = [
+        {"name": "app", "image": "registry.example.org/firmware/app:v1", "resources": {"requests": {"memory": "16Ki"}}}
+    ]
     template = {"metadata": {"labels": labels}, "spec": {"containers": containers}}
     spec = {"replicas": REPLICAS, "selector": {"matchLabels": labels}, "template": template}
     return create(

@@ -36,8 +36,7 @@ def test_create_generators_produce_valid_objects(kubectl, namespace):
         )
     for command in ("cronjob often --image=a:1 --schedule=@hourly", "ingress door --rule=web.example/*=inside:80"):
         assert kubectl.stderr_of("create", *command.split()).startswith("Warning: kube32-sim stores ")
-    warning = kubectl.stderr_of("create", "job", "once", "--image=once:1", "--", "sleep", "1")
-    assert warning.startswith("Warning: spec.template.metadata.annotations: sim.kube32.io/run-seconds is not set: ")
+    kubectl.run_without_warnings("create", "job", "once", "--image=once:1", "--", "sleep", "1")
     kubectl.run_without_warnings("create", "job", "--from=cronjob/often", "now")
     assert kubectl.run_without_warnings("create", "token", "keeper").count(".") == 2
     for command in (f"namespace {namespace}-2", f"clusterrole {namespace} --verb=get --resource=nodes",

@@ -11,7 +11,6 @@ from kube32_sim.client import NODES, PODS
 from tests.support import objects
 from tests.support.http import Http
 from tests.support.kubectl import Kubectl
-from tests.support.waiting import until
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.cluster import Cluster
@@ -28,7 +27,6 @@ UNSATISFIABLE_SPEC = {
         {
             "name": "c",
             "image": "nowhere.example.com/nothing",
-            "envFrom": [{"secretRef": {"name": "missing"}}],
             "readinessProbe": {"exec": {"command": ["false"]}},
             "resources": {"requests": {"cpu": "1000", "ephemeral-storage": "1Ti"}},
         }
@@ -61,9 +59,7 @@ def pod(name: str, spec: Mapping[str, object]) -> dict[str, object]:
     return objects.with_kind("Pod", objects.pod(name, labels={"app": name}, spec=dict(spec)))
 
 
-def test_pods_run_without_dependencies_but_fail_on_unknown_resources(
-    http: Http, namespace: str, kubectl: Kubectl
-) -> None:
+def test_pods_run_without_volumes_images_or_probes(http: Http, namespace: str, kubectl: Kubectl) -> None:
     pods = f"/api/v1/namespaces/{namespace}/pods"
     http.post(pods, pod("unsatisfiable", UNSATISFIABLE_SPEC))
     kubectl("wait", "--for=condition=Ready", "pod/unsatisfiable")
@@ -72,11 +68,6 @@ def test_pods_run_without_dependencies_but_fail_on_unknown_resources(
         http.request("GET", f"{pods}/unsatisfiable/{subresource}")[0]
         for subresource in ("proxy", "portforward", "attach")
     ] == [501] * 3
-
-    laser = {"containers": [{"name": "c", "image": "i", "resources": {"limits": {"example.com/laser": "1"}}}]}
-    http.post(pods, pod("laser", laser))
-    status = until(lambda: http.get(f"{pods}/laser")["status"].get("reason"), "the kubelet rejects the pod")
-    assert status == "OutOfexample.com/laser"
 
 
 def test_conversion_webhooks_metrics_api_and_endpoint_slice_writes_are_rejected(

@@ -18,16 +18,14 @@ def test_misspelled_annotation_produces_warning_and_event(kubectl):
     )
 
 
-def test_pod_or_job_that_never_completes_produces_warning(kubectl):
-    """Without the warning, a command such as `helm test` would hang with no explanation."""
+def test_pod_that_never_completes_produces_warning(kubectl):
+    """Without the warning, a command such as `kubectl wait` would hang with no explanation."""
     warning = "Warning: sim.kube32.io/run-seconds is not set: the containers run until the pod is deleted\n"
     assert kubectl.run("run", "p", "--image=i", "--restart=Never").stderr == warning
     assert kubectl.run("label", "pod", "p", "a=b").stderr == ""
     assert kubectl.run("run", "q", "--image=i").stderr == ""
     job_stderr = kubectl.run("create", "job", "j", "--image=i", "--dry-run=server").stderr
-    assert job_stderr.startswith(
-        "Warning: spec.template.metadata.annotations: sim.kube32.io/run-seconds is not set: the Job's pods run "
-    )
+    assert job_stderr == ""
 
 
 def test_unknown_node_fault_produces_warning_and_event(kubectl):

@@ -180,7 +180,7 @@ async def test_kubelet_restart_keeps_boot_id() -> None:
         await annotate(cluster, None)
         boot = await boot_id(cluster)
         await kubelet.stop()
-        restarted = Kubelet(cluster.client, cluster.clock, IdGenerator(1), "linux-0", builtin_node_types()["esp32-s3"])
+        restarted = Kubelet(cluster.client, cluster.clock, IdGenerator(1), "linux-0", builtin_node_types()["linux"])
         restarted.start()
         await cluster.advance(30)
         assert await boot_id(cluster) == boot
@@ -194,7 +194,7 @@ async def test_brownout_works_with_http_kubelet() -> None:
             cluster.clock,
             IdGenerator(1),
             "linux-0",
-            builtin_node_types()["esp32-s3"],
+            builtin_node_types()["linux"],
             HeartbeatConfig(report_interval=1.0),
         )
         kubelet.start()

@@ -84,7 +84,7 @@ async def test_run_seconds_count_from_container_start_across_restart(tmp_path: P
 
 
 async def test_terminating_pods_keep_their_prestop_deadline_across_restart(tmp_path: Path) -> None:
-    async with RestartableCluster(tmp_path) as server:
+    async with RestartableCluster(tmp_path, profile="kubernetes", board="linux") as server:
         client = server.cluster.client
         sleeps = {"lifecycle": {"preStop": {"sleep": {"seconds": 20}}}}
         for name in ("early", "late"):

@@ -94,8 +94,8 @@ def test_release_does_not_change_allocatable_of_ordinary_node() -> None:
 @pytest.mark.parametrize(
     ("amounts", "reason"),
     [
-        ({"gpio_99": "1"}, "OutOfesp32.io/gpio-99"),
-        ({"gpio_5": "1"}, "OutOfesp32.io/gpio-5"),
+        ({"gpio_99": "1"}, "Security Violation: GPIO 99 is reserved or absent on the esp32-s3 board"),
+        ({"gpio_5": "1"}, "Hardware Collision: GPIO 5 already claimed by default/holds"),
         ({"gpio_6": "1"}, ""),
         ({"memory": "1Ki"}, ""),
     ],
@@ -106,13 +106,16 @@ def test_kubelet_rejection_appears_in_note(amounts: dict[str, str], reason: str)
     )
     placement = create_placer("kube32", state).place(CandidatePod(pod("new", **amounts)), details=False)
     assert placement.node == "b0"
-    assert placement.note == (f"b0 rejects the pod: {reason}" if reason else "")
+    assert placement.note == (f"b0 rejects the pod: CapabilityAdmissionFailed ({reason})" if reason else "")
 
 
 def test_previewed_pod_reserves_its_pin() -> None:
     placer = create_placer("kube32", ClusterState([board("b0")], []))
     notes = [placer.place(CandidatePod(pod(name, gpio_5="1")), details=False).note for name in ("a", "b")]
-    assert notes == ["", "b0 rejects the pod: OutOfesp32.io/gpio-5"]
+    assert notes == [
+        "",
+        "b0 rejects the pod: CapabilityAdmissionFailed (Hardware Collision: GPIO 5 already claimed by default/a)",
+    ]
 
 
 def test_pod_with_node_name_bypasses_scheduler_and_uses_resources() -> None:

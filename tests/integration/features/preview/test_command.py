@@ -322,6 +322,20 @@ def test_preview_against_server_creates_no_pods(files: Path) -> None:
     ]
 
 
+@pytest.mark.parametrize(
+    ("manifest", "card", "code"), [("05-reserved-pin", "0", 1), ("06-sd-volume", "0", 1), ("06-sd-volume", "1Gi", 0)]
+)
+def test_admission_failure_sets_exit_code(
+    files: Path, capsys: pytest.CaptureFixture[str], manifest: str, card: str, code: int
+) -> None:
+    board = yaml.safe_load((files / "nodes.yaml").read_text())
+    board["metadata"]["labels"]["kube32.io/board"] = "generic"
+    board["status"]["allocatable"]["hardware.kube32.io/sd"] = card
+    (files / "nodes.yaml").write_text(yaml.safe_dump(board))
+    assert preview("-f", f"{CLONE}/tests/conformance/kube32/manifests/{manifest}.yaml", "--nodes", "nodes.yaml") == code
+    assert ("CapabilityAdmissionFailed" in capsys.readouterr().out) == bool(code)
+
+
 def test_broken_pipe_prints_no_traceback(files: Path) -> None:
     (files / "ops.json").write_text(json.dumps([["pending"]] * 100_000))
     command_line = f"{sys.executable} -m kube32_sim preview --operations ops.json | head -c 1"

@@ -242,12 +242,13 @@ async def test_recreate_rollout_pairs_old_and_new_pods(cluster: Cluster) -> None
     assert replaced == original
 
 
-async def test_deletion_is_traced_to_node_power_loss(cluster: Cluster) -> None:
-    original = await deploy(cluster)
-    node_name = original[0]["spec"]["nodeName"]
-    for fault in ("stopped", None):
-        await cluster.client.patch(NODES, "", node_name, {"metadata": {"annotations": {FAULT: fault}}})
-        await cluster.advance("30s")
-    links = chain_of(cluster, original[0])
-    assert links[-1].message == f"deleted by the kubelet of {node_name} after the node lost the pod"
-    assert ancestor_reasons(links, len(links) - 1) == ["FaultChanged"]
+async def test_deletion_is_traced_to_node_power_loss() -> None:
+    async with Cluster(nodes="linux=3", clock="virtual") as cluster:
+        original = await deploy(cluster)
+        node_name = original[0]["spec"]["nodeName"]
+        for fault in ("stopped", None):
+            await cluster.client.patch(NODES, "", node_name, {"metadata": {"annotations": {FAULT: fault}}})
+            await cluster.advance("30s")
+        links = chain_of(cluster, original[0])
+        assert links[-1].message == f"deleted by the kubelet of {node_name} after the node lost the pod"
+        assert ancestor_reasons(links, len(links) - 1) == ["FaultChanged"]
