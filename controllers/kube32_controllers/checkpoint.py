@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Sequence
 
 from kube32_controllers.scheduler import build_scheduled_condition
@@ -27,7 +26,6 @@ from kube32_sim.client.runtime.controller import (
     Update,
     object_reference,
 )
-from kube32_sim.kestrel.filters import format_fit_error
 from kube32_sim.scheduler.framework import Framework
 
 COMPONENT = "checkpoint-controller"
@@ -107,7 +105,7 @@ class CheckpointController(Controller):
         unbound = {"metadata": pod["metadata"], "spec": spec | {"nodeSelector": own | added}}
         scores, rejected = self._framework.evaluate(cache.read_pod(unbound).requirements.spec, nodes)
         if not scores:
-            return "", format_fit_error(Counter(rejected.values()), len(nodes))
+            return "", ", ".join(sorted(set(rejected.values()))) or "there is no other node"
         return min(scores, key=lambda name: (-scores[name], name)), ""
 
 

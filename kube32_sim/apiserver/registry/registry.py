@@ -426,13 +426,14 @@ class Registry:
 
         Admission is skipped, because a rejection after the deletion would lose the object.
         """
-        resource_type, options = request.resource_type, DeleteOptions(uid=obj["metadata"]["uid"])
+        resource_type = request.resource_type
         new = orjson.loads(orjson.dumps(obj))
         del new["metadata"]["resourceVersion"]
         new["metadata"].update(uid=self.ids.uid(), creationTimestamp=self.clock.timestamp())
 
         def check(current: StoredObject) -> None:
-            check_preconditions(resource_type, request.name, current.object()["metadata"], options)
+            if current.deleting or current.uid != obj["metadata"]["uid"]:
+                raise KeyNotFoundError(request.key)
 
         try:
             with self.store.atomic():

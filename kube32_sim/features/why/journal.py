@@ -200,6 +200,8 @@ TRACKED_RESOURCES = {
     ("apps", "replicasets"): _diff_spec,
     ("apps", "statefulsets"): _diff_spec,
     ("batch", "jobs"): _diff_spec,
+    ("kube32.io", "checkpoints"): _diff_spec,
+    ("kube32.io", "devices"): _diff_spec,
 }
 """Maps each tracked resource to a function that returns the relevant changes between two object versions."""
 

@@ -21,6 +21,8 @@ RESOURCE_BY_KIND: dict[str, GroupResource] = {
     "DaemonSet": ("apps", "daemonsets"),
     "ReplicaSet": ("apps", "replicasets"),
     "StatefulSet": ("apps", "statefulsets"),
+    "Checkpoint": ("kube32.io", "checkpoints"),
+    "Device": ("kube32.io", "devices"),
     "Job": ("batch", "jobs"),
 }
 KIND_BY_RESOURCE = {resource: kind for kind, resource in RESOURCE_BY_KIND.items()}

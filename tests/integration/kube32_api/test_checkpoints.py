@@ -3,7 +3,7 @@
 import pytest
 
 from kube32_sim.apis.kube32.migration import find_blockers, find_entry_point
-from kube32_sim.client import CHECKPOINTS, DEPLOYMENTS, NODES, PODS, Resource
+from kube32_sim.client import CHECKPOINTS, DEPLOYMENTS, EXPLANATIONS, NODES, PODS, Resource
 from tests.integration.kube32_api.helpers import (
     CONTROL_PLANE,
     GROUP,
@@ -71,6 +71,13 @@ async def test_move_recreates_pod_on_target_with_new_uid(cluster):
         uids.add(pod["metadata"]["uid"])
     assert len(uids) == 4
     assert {"Moving", "Moved"} <= await event_reasons(cluster)
+
+
+async def test_why_traces_a_move_to_its_checkpoint(cluster):
+    await run_pod(cluster, wasm_pod())
+    await checkpoint(cluster, action="Move")
+    status = (await cluster.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": "p"}}}))["status"]
+    assert [cause["reason"] for cause in status["causes"]] == ["Created", "Moved", "NodeNamed"]
 
 
 async def test_impossible_move_fails_and_leaves_pod_unchanged(cluster):
