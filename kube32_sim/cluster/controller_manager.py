@@ -194,8 +194,9 @@ class ControllerManager:
         }
         self._runners: list[ControllerRunner | OnDemandControllers] = [runner(EventTTLController(), EVENT_TTL_INTERVAL)]
         if scheduler is not None:
-            self._runners.append(runner(scheduler, immediate if scheduler.framework.plugins.event_driven else periodic))
-            self._runners[-1].skip_first_pass()
+            scheduling = runner(scheduler, immediate if scheduler.framework.plugins.event_driven else periodic)
+            scheduling.skip_first_pass()
+            self._runners.append(scheduling)
         if profile.controllers:  # these auxiliary controllers run whenever any controller is enabled
             self._runners.append(runner(DisruptionController(table), immediate))
             self._runners.append(sweeping_runner(ResourceQuotaController(store, table)))

@@ -45,6 +45,10 @@ RECONCILED: Mapping[Key, str] = {
     ("networking.k8s.io", "ingressclasses"): "The default class is applied at admission",
     ("networking.k8s.io", "ipaddresses"): "Record and reserve cluster IPs",
     ("networking.k8s.io", "servicecidrs"): "Provide ranges for cluster IPs",
+    ("kube32.io", "checkpoints"): "See [The kube32.io API](kube32-api.md)",
+    ("kube32.io", "devices"): "See [The kube32.io API](kube32-api.md)",
+    ("kube32.io", "firmwarerollouts"): "See [The kube32.io API](kube32-api.md)",
+    ("sim.kube32.io", "blobs"): "See [The kube32.io API](kube32-api.md)",
 }
 
 DATA: Mapping[Key, str] = {
@@ -79,10 +83,6 @@ VIRTUAL: Mapping[Key, str] = {
     ("authorization.k8s.io", "selfsubjectaccessreviews"): _REVIEWED,
     ("authorization.k8s.io", "selfsubjectrulesreviews"): _REVIEWED,
     ("authorization.k8s.io", "subjectaccessreviews"): _REVIEWED,
-    ("kube32.io", "checkpoints"): "See [The kube32.io API](kube32-api.md)",
-    ("kube32.io", "devices"): "See [The kube32.io API](kube32-api.md)",
-    ("kube32.io", "firmwarerollouts"): "See [The kube32.io API](kube32-api.md)",
-    ("sim.kube32.io", "blobs"): "See [The kube32.io API](kube32-api.md)",
     ("sim.kube32.io", "clocks"): "See [Simulator API types](api-types.md)",
     ("sim.kube32.io", "recordings"): "See [Simulator API types](api-types.md)",
     ("sim.kube32.io", "explanations"): "See [Simulator API types](api-types.md)",

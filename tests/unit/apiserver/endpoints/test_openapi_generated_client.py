@@ -13,7 +13,6 @@ import pytest
 
 from kube32_sim.apimachinery.paths import parse
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler
 
 ALPHA = {"ignoreStoreReadErrorWithClusterBreakingPotential", "shardSelector"}  # feature-gated, so not published
@@ -77,9 +76,9 @@ def test_all_client_operations_of_served_versions_are_published() -> None:
     assert {call for call in CLIENT_OPERATIONS if is_served_version(call[0])} - SERVED_OPERATIONS.keys() == set()
 
 
-def test_extra_operations_are_only_watches_and_simulator_apis() -> None:
+def test_extra_operations_are_only_watches_and_kube32_apis() -> None:
     others = {path for path, method in SERVED_OPERATIONS.keys() - CLIENT_OPERATIONS.keys()}
-    assert {path for path in others if "/watch/" not in path and f"/{GROUP}/" not in path} == set()
+    assert {path for path in others if "/watch/" not in path and "kube32.io/" not in path} == set()
 
 
 @pytest.mark.parametrize("method", ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"])
