@@ -79,7 +79,7 @@ class KubernetesPod(PodSpec):
         preempted: The pod is terminating because the scheduler preempted it.
         blocked: The reason why the pod cannot enter a scheduling cycle, or "".
         requests: All nonzero requests, including one of `pods`.
-        scored_requests: The requests that NodeResourcesFit scores while it places this pod.
+        scored_requests: The requests that NodeResourcesFit scores while it places this pod. They omit pod-level ones.
         scored_usage: The requests that NodeResourcesFit scores once this pod is bound.
         claims: For each PersistentVolumeClaim name, whether it belongs to an ephemeral volume.
     """
@@ -192,7 +192,7 @@ def _parse_pod(encoded: bytes) -> Requirements:
         preempted=fields.get("preempted", False),
         blocked=_blocked_reason(fields),
         requests={"pods": 1} | {name: amount for name, amount in requests.items() if amount},
-        scored_requests=pod_requests(fields, SCORING_DEFAULTS),
+        scored_requests=pod_requests(fields | {"resources": None}, SCORING_DEFAULTS),
         scored_usage=pod_requests(fields, defaults),
         host_ports=tuple(_host_ports(containers, bool(fields.get("hostNetwork")))),
         images=tuple(_with_tag(container["image"]) for container in containers),

@@ -45,6 +45,8 @@ def preempt(cycle: Cycle, diagnosis: Diagnosis, nominated: str) -> Decision:
     """Return the decision for a pod that fits on no node. `nominated` is its current nomination, or ""."""
     snapshot, pod, resolvable = cycle.snapshot, cycle.pod, diagnosis.resolvable_nodes()
     message = diagnosis.message()
+    if diagnosis.pre_filter_reason:  # In 1.34, an earlier post-filter then fails with this error, and none follows.
+        return Decision(None, f"{message} not found", nominated=nominated)
     failure = f"{message} no new claims to deallocate, preemption:"
     if not pod.preempts:
         return Decision(None, f"{failure} not eligible due to preemptionPolicy=Never.", nominated=nominated)
