@@ -1,4 +1,4 @@
-"""Install the external programs that tests run: kubectl, Helm, etcd and Node.js.
+"""Install the external programs that tests run: kubectl, Helm, etcd, Node.js and the Kubernetes control plane.
 
 The programs are conda-forge builds at pinned versions. py-rattler installs them into `.tools/`, so neither conda nor
 root is needed. `run.py test` installs them in advance; under plain pytest, each is installed on first use.
@@ -59,10 +59,12 @@ KUBECTL = {
 DEFAULT_KUBECTL = KUBECTL[max(KUBECTL)]
 HELM = {3: Program("helm", "kubernetes-helm", "3.19.0"), 4: Program("helm", "kubernetes-helm", "4.2.0")}
 ETCD = Program("etcd", "etcd", "3.4.16")
+KUBE_APISERVER = Program("kube-apiserver", "kubernetes-server", "1.34.3")
+KUBE_SCHEDULER = Program("kube-scheduler", KUBE_APISERVER.package, KUBE_APISERVER.version)
 NODE = Program("node", "nodejs", "24.16.0")
 
 DEFAULT_SUITE = (DEFAULT_KUBECTL, HELM[4], ETCD)
-ALL = {program.spec: program for program in (*KUBECTL.values(), *HELM.values(), ETCD, NODE)}
+ALL = {program.spec: program for program in (*KUBECTL.values(), *HELM.values(), ETCD, KUBE_APISERVER, NODE)}
 
 
 def node() -> str:

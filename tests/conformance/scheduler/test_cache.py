@@ -1,0 +1,80 @@
+"""The cached arrays of the `kubernetes` plugins follow every change, and tolerate unusual pods."""
+
+from __future__ import annotations
+
+import pytest
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.scheduler.cache import pod_key
+from kube32_sim.scheduler.framework import Framework
+from kube32_sim.scheduler.kubernetes import snapshot
+from kube32_sim.scheduler.kubernetes.constraints import REQUIRED
+from tests.conformance.scheduler.generator import NODE_NAMES, ObjectGenerator, namespaces
+from tests.conformance.scheduler.results import build_framework, put_objects, simulate
+from tests.support.objects import container, node, pod, with_kind
+from tests.support.seeds import seeds
+
+Objects = dict[tuple[str, str], JsonObject]
+
+
+def change_cluster(generator: ObjectGenerator, framework: Framework, objects: Objects) -> None:
+    """Apply one random change to both the cache and `objects`."""
+    name, action = generator.choice(NODE_NAMES), generator.random()
+    pods = [key for kind, key in objects if kind == "Pod"]
+    if action < 0.05:
+        objects.pop(("Node", f"/{name}"), None)
+        framework.cache.drop_node(name)
+    elif action < 0.25 and pods:
+        framework.cache.drop_pod(pod_key(objects.pop(("Pod", generator.choice(pods)))))
+    else:
+        generate = generator.one_of(generator.node, generator.nominated_pod, *[generator.bound_pod] * 3)
+        changed = list(generator.related_objects()) if action > 0.9 else [generate(name)]
+        objects.update({(obj["kind"], pod_key(obj)): obj for obj in changed})
+        put_objects(framework, changed)
+
+
+@pytest.mark.parametrize("seed", seeds(range(10)))
+def test_updated_cache_agrees_with_new_cache(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    if seed % 2:
+        monkeypatch.setattr(snapshot, "MAX_CACHED_ARRAYS", 8)
+        monkeypatch.setattr(snapshot, "MAX_LOG_LENGTH", 8)
+    generator = ObjectGenerator(seed)
+    objects = {(obj["kind"], pod_key(obj)): obj for obj in (*namespaces(), *map(generator.node, NODE_NAMES))}
+    framework, probes = build_framework(objects.values()), [generator.pod() for _ in range(8)]
+    for _ in range(40):
+        probe, hypothetical = generator.choice(probes), dict(objects)
+        with framework.cache.transaction():
+            change_cluster(generator, framework, hypothetical)
+            assert simulate(framework, probe) == simulate(build_framework(hypothetical.values()), probe)
+        change_cluster(generator, framework, objects)
+        assert simulate(framework, probe) == simulate(build_framework(objects.values()), probe)
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [
+        {"containers": [container(resources={"requests": {"memory": "lots"}})]},
+        {"containers": [container(resources={"requests": {"cpu": "9E"}})]},
+        {"containers": None, "tolerations": [{}], "topologySpreadConstraints": [{}]},
+        {"affinity": {"podAntiAffinity": {REQUIRED: [{"labelSelector": {"matchExpressions": [{"operator": "?"}]}}]}}},
+        {"affinity": {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [{"matchExpressions": [{"operator": "Gt"}]}]}}}},
+        {"priorityClassName": "deleted", "schedulerName": "other", "resourceClaims": [{"name": "gpu"}]},
+    ],
+)
+def test_unusual_existing_pod_does_not_block_its_node(spec: JsonObject) -> None:
+    framework = build_framework(
+        [with_kind("Node", node("n")), with_kind("Pod", pod("a", spec=spec | {"nodeName": "n"}))]
+    )
+    assert simulate(framework, pod("b", requests={"memory": "1Ki"}))["top"] == ["n"]
+
+
+def test_restricted_node_is_rejected_until_rollback() -> None:
+    framework = build_framework([with_kind("Node", node("n"))])
+    with framework.cache.transaction():
+        framework.cache.restrict_node("n", "node(s) failed", ())
+        assert simulate(framework, pod("p"))["message"].startswith("0/1 nodes are available: 1 node(s) failed.")
+    assert simulate(framework, pod("p"))["top"] == ["n"]
+
+
+def test_cluster_without_nodes_has_its_own_message() -> None:
+    assert simulate(build_framework([]), pod("p"))["message"] == "no nodes available to schedule pods"

@@ -1,0 +1,145 @@
+"""The `kubernetes` plugin set agrees with a running kube-scheduler on random cases.
+
+Each seed starts one scheduler and runs 100 cases: ten pods in a row on each of ten clusters. Set
+`KUBE32_SIM_SCHEDULER_SEEDS` to run more seeds. kube-scheduler logs only its node and pod events, so all other objects
+are created before it starts.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator
+from itertools import count
+
+import orjson
+import pytest
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.scheduler.cache import pod_key
+from tests.conformance.scheduler.generator import NODE_NAMES, ObjectGenerator, build, namespaces
+from tests.conformance.scheduler.results import build_framework, put_objects, simulate
+from tests.support.objects import pod_spec, with_kind
+from tests.support.real_control_plane import Component, RealControlPlane, object_path, running_control_plane
+
+pytestmark = pytest.mark.slow
+
+SEEDS = int(os.environ.get("KUBE32_SIM_SCHEDULER_SEEDS", "3"))
+CLUSTERS, PODS_PER_CLUSTER = 10, 10
+
+# These settings do not change decisions. They give each pod one synchronous attempt, and leave volumes unbound.
+FEATURE_GATES = "--feature-gates=SchedulerAsyncPreemption=false,SchedulerPopFromBackoffQ=false"
+SETTINGS = {
+    "podInitialBackoffSeconds": 3600,
+    "podMaxBackoffSeconds": 3600,
+    "profiles": [{"plugins": {point: {"disabled": [{"name": "VolumeBinding"}]} for point in ("reserve", "preBind")}}],
+}
+LOG_LEVELS = "schedule_one=10,eventhandlers=4,preemption=2"
+SENTINEL = build("v1", "Pod", "sentinel", {"namespace": "default"}, spec=pod_spec(nodeName="nowhere"))
+_updates = count()
+
+
+@pytest.fixture(scope="module")
+def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealControlPlane]:
+    """Yield a control plane on which pods may set their own priority and overhead."""
+    with running_control_plane(tmp_path_factory.mktemp("plane"), ("Priority", "RuntimeClass")) as running:
+        for obj in (*namespaces(), SENTINEL):
+            running.create(obj)
+        yield running
+
+
+def synchronize(plane: RealControlPlane, scheduler: Component, obj: JsonObject, marker: str) -> None:
+    """Wait until the scheduler has handled all events for a kind. It handles them in order, so log one more."""
+    plane.request("PATCH", object_path(obj), {"metadata": {"annotations": {"update": str(next(_updates))}}})
+    scheduler.read_log_until(marker)
+
+
+def list_pods(plane: RealControlPlane) -> list[JsonObject]:
+    """List the generated pods, without the gates that keep the nominated ones pending."""
+    pods = plane.request("GET", "/api/v1/pods?fieldSelector=metadata.namespace!=default")["items"]
+    return [with_kind("Pod", pod | {"spec": pod["spec"] | {"schedulingGates": []}}) for pod in pods]
+
+
+def create_cluster(plane: RealControlPlane, generator: ObjectGenerator) -> list[JsonObject]:
+    """Create nodes with running, terminating and nominated pods, and return the nodes."""
+    names = NODE_NAMES[: generator.randint(2, len(NODE_NAMES))]
+    nodes = [plane.create(generator.node(name)) for name in names]
+    for name in generator.choices(names, k=generator.randint(0, 4 * len(names))):
+        pod = plane.create(generator.bound_pod(name))
+        if generator.random() < 0.1:
+            plane.request("DELETE", object_path(pod))
+    for name in generator.choices(names, k=generator.randint(0, 2)):
+        pod = generator.nominated_pod(name)
+        pod["spec"]["schedulingGates"] = [{"name": "example.com/hold"}]
+        plane.create(pod)
+    return nodes
+
+
+def read_result(scheduler: Component, key: str) -> JsonObject:
+    """Wait for the end of a pod's scheduling attempt, and parse its result from the log."""
+    endings = ("Successfully bound pod to node", "Updating pod condition and nominated node name")
+    lines = scheduler.read_log_until(*(f'"{message}" pod="{key}"' for message in endings))
+
+    def entries(message: str) -> list[JsonObject]:
+        found = (re.findall(r'(\w+)=("(?:[^"\\]|\\.)*"|\d+)', line) for line in lines if f'"{message}' in line)
+        return [{name: orjson.loads(value) for name, value in fields} for fields in found]
+
+    if not (bound := entries(endings[0])):
+        [failure] = entries("Unable to schedule pod") + entries("Error scheduling pod")
+        result = {"outcome": "unschedulable", "feasible": [], "top": [], "message": failure["err"]}
+        if victims := entries("Preemptor Pod preempted victim Pod"):
+            keys = sorted(entry["victim"] for entry in victims)
+            result |= {"outcome": "preempts", "top": [victims[0]["node"]], "victims": keys}
+        return result
+    totals = dict(sorted((entry["node"], entry["score"]) for entry in entries("Calculated node's final score")))
+    if not totals:
+        return {"outcome": "scheduled", "feasible": [bound[0]["node"]], "top": [bound[0]["node"]]}
+    plugins: dict[str, list[int]] = {}
+    for entry in sorted(entries("Plugin scored node for pod"), key=lambda entry: entry["node"]):
+        plugins.setdefault(entry["plugin"], []).append(entry["score"])
+    top = [name for name, total in totals.items() if total == max(totals.values())]
+    return {"outcome": "scheduled", "feasible": [*totals], "top": top, "totals": [*totals.values()], "plugins": plugins}
+
+
+def run_cluster(
+    plane: RealControlPlane, scheduler: Component, generator: ObjectGenerator, related: list[JsonObject]
+) -> Iterator[JsonObject]:
+    """Schedule pods on a new cluster, and yield each case with both results."""
+    nodes = create_cluster(plane, generator)
+    synchronize(plane, scheduler, nodes[0], '"Update event for node"')
+    objects = [*namespaces(), *related, *nodes]
+    framework = build_framework(objects)
+    for _ in range(PODS_PER_CLUSTER):
+        synchronize(plane, scheduler, SENTINEL, '"Update event for scheduled pod" pod="default/sentinel"')
+        existing = list_pods(plane)
+        put_objects(framework, existing)
+        pod = plane.create(generator.pod())
+        expected = read_result(scheduler, pod_key(pod))
+        yield {"objects": objects + existing, "pod": pod, "expected": expected, "actual": simulate(framework, pod)}
+        if expected["outcome"] == "scheduled" and len(expected["top"]) == 1:
+            plane.request("PATCH", f"{object_path(pod)}/status", {"status": {"startTime": generator.start_time()}})
+        else:  # A random choice among tied nodes would make the later cases irreproducible.
+            plane.delete(pod)
+    for obj in list_pods(plane) + nodes:
+        plane.delete(obj)
+
+
+def run_seed(plane: RealControlPlane, seed: int) -> Iterator[JsonObject]:
+    generator = ObjectGenerator(seed)
+    related = [plane.create(obj) for obj in generator.related_objects()]
+    with plane.running_scheduler(FEATURE_GATES, vmodule=LOG_LEVELS, **SETTINGS) as scheduler:
+        for _ in range(CLUSTERS):
+            yield from run_cluster(plane, scheduler, generator, related)
+    for obj in related:
+        plane.delete(obj)
+
+
+def test_decisions_match_kube_scheduler(plane: RealControlPlane) -> None:
+    outcomes = set()
+    for seed in range(SEEDS):
+        for case in list(run_seed(plane, seed)):
+            outcomes.add(case["expected"]["outcome"])
+            if case["actual"] != case["expected"]:
+                (plane.directory / "case.json").write_bytes(orjson.dumps(case))
+            assert case["actual"] == case["expected"], f"seed {seed}; the input is in {plane.directory}/case.json"
+    assert outcomes == {"scheduled", "unschedulable", "preempts"}

@@ -1,0 +1,175 @@
+"""Run the real etcd, kube-apiserver and kube-scheduler on loopback, without controllers or kubelets."""
+
+from __future__ import annotations
+
+import secrets
+import ssl
+import subprocess
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from http.client import HTTPException, HTTPSConnection
+from pathlib import Path
+from typing import Any
+
+import orjson
+
+from kube32_sim.apimachinery.types import JsonObject
+from tests.support.certificates import certificates_for
+from tests.support.etcd import running_etcd
+from tests.support.ports import reserve_port
+from tests.support.programs import KUBE_APISERVER, KUBE_SCHEDULER, Program
+from tests.support.waiting import WAIT_TIMEOUT, until
+
+START_TIMEOUT = 300.0
+NEED_CONTROLLERS = ("ServiceAccount", "TaintNodesByCondition", "StorageObjectInUseProtection")
+"""Admission plugins that would block pods, nodes or deletions forever without kube-controller-manager."""
+
+
+class Component:
+    """A control plane process and its log. The caller must close it."""
+
+    def __init__(self, program: Program, directory: Path, *flags: str) -> None:
+        self._path = directory / f"{program.executable}.log"
+        with self._path.open("wb") as log:
+            self._process = subprocess.Popen([program.path(), *flags], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self._log, self._unread = self._path.open(errors="replace"), ""
+
+    def check_running(self) -> None:
+        assert self._process.poll() is None, self._path.read_text(errors="replace")[-4000:]
+
+    def read_log_until(self, *markers: str, timeout: float = WAIT_TIMEOUT) -> list[str]:
+        """Return the unread log lines, up to and including the first that contains one of the markers."""
+        lines = []
+
+        def read_lines() -> bool:
+            self.check_running()
+            self._unread += self._log.read()
+            while "\n" in self._unread:
+                line, _, self._unread = self._unread.partition("\n")
+                lines.append(line)
+                if any(marker in line for marker in markers):
+                    return True
+            return False
+
+        until(read_lines, f"{self._path} contains one of {markers}", timeout)
+        return lines
+
+    def close(self) -> None:
+        self._process.kill()
+        self._process.wait()
+        self._log.close()
+
+
+class RealControlPlane:
+    """An administrator's connection to kube-apiserver. Use `running_control_plane` to get one."""
+
+    def __init__(self, directory: Path, ca: bytes) -> None:
+        self.directory, self.port, self.token = directory, reserve_port(), secrets.token_hex()
+        self.tls = ssl.create_default_context(cadata=ca.decode())
+        self.kubeconfig = directory / "kubeconfig"
+        self._connection = HTTPSConnection("127.0.0.1", self.port, timeout=WAIT_TIMEOUT, context=self.tls)
+        (directory / "ca.crt").write_bytes(ca)
+        cluster = {"server": f"https://127.0.0.1:{self.port}", "certificate-authority": "ca.crt"}
+        config = {
+            "clusters": [{"name": "real", "cluster": cluster}],
+            "users": [{"name": "admin", "user": {"token": self.token}}],
+            "contexts": [{"name": "real", "context": {"cluster": "real", "user": "admin"}}],
+            "current-context": "real",
+        }
+        self.kubeconfig.write_bytes(orjson.dumps(config))
+
+    def request(self, method: str, path: str, body: JsonObject | None = None) -> Any:
+        """Send a request that must succeed, and return the decoded response. PATCH sends a merge patch."""
+        status, response = self._send(method, path, body)
+        assert status < 300, f"{method} {path}: {response.decode()}"
+        return orjson.loads(response)
+
+    def _send(self, method: str, path: str, body: JsonObject | None = None) -> tuple[int, bytes]:
+        content_type = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        headers = {"Authorization": f"Bearer {self.token}", "Content-Type": content_type}
+        self._connection.request(method, path, None if body is None else orjson.dumps(body), headers)
+        response = self._connection.getresponse()
+        return response.status, response.read()
+
+    def create(self, obj: JsonObject) -> JsonObject:
+        """Create an object, including its status, and return it as stored."""
+        stored: JsonObject = self.request("POST", object_path(obj).rpartition("/")[0], obj)
+        if "status" in obj and obj["kind"] != "Node":  # Only nodes are created with a status.
+            stored = self.request("PATCH", f"{object_path(obj)}/status", {"status": obj["status"]})
+        return stored
+
+    def delete(self, obj: JsonObject) -> None:
+        """Delete an object immediately."""
+        self.request("DELETE", f"{object_path(obj)}?gracePeriodSeconds=0&propagationPolicy=Background")
+
+    def is_ready(self) -> bool:
+        try:
+            return all(self._send("GET", path)[0] == 200 for path in ("/readyz", "/api/v1/namespaces/default"))
+        except (OSError, HTTPException):
+            self.close()
+            return False
+
+    def close(self) -> None:
+        self._connection.close()
+
+    @contextmanager
+    def running_scheduler(self, *flags: str, vmodule: str = "", **settings: Any) -> Iterator[Component]:
+        """Run kube-scheduler without client rate limits, and wait until it has loaded all existing objects.
+
+        Args:
+            *flags: Additional command-line flags.
+            vmodule: Log levels by source file.
+            **settings: Fields of the KubeSchedulerConfiguration.
+        """
+        config = {
+            "apiVersion": "kubescheduler.config.k8s.io/v1",
+            "kind": "KubeSchedulerConfiguration",
+            "clientConnection": {"kubeconfig": str(self.kubeconfig), "qps": 100_000, "burst": 100_000},
+            "leaderElection": {"leaderElect": False},
+        }
+        path = self.directory / "scheduler.json"
+        path.write_bytes(orjson.dumps(config | settings))
+        flags = (f"--config={path}", "--secure-port=0", f"--vmodule=server=3,{vmodule}", *flags)
+        with closing(Component(KUBE_SCHEDULER, self.directory, *flags)) as scheduler:
+            scheduler.read_log_until("Handlers synced", timeout=START_TIMEOUT)
+            yield scheduler
+
+
+def object_path(obj: JsonObject) -> str:
+    """Return the URL path of an object whose kind has a regular plural."""
+    version, kind, metadata = obj["apiVersion"], obj["kind"].lower(), obj["metadata"]
+    namespace = f"/namespaces/{metadata['namespace']}" if "namespace" in metadata else ""
+    plural = f"{kind}es" if kind.endswith("s") else f"{kind}s"
+    return f"/{'api' if version == 'v1' else 'apis'}/{version}{namespace}/{plural}/{metadata['name']}"
+
+
+@contextmanager
+def running_control_plane(directory: Path, disabled_admission: tuple[str, ...] = ()) -> Iterator[RealControlPlane]:
+    """Run etcd and kube-apiserver with their files in `directory`."""
+    ca, certificate, key = certificates_for("127.0.0.1")
+    with running_etcd(directory) as etcd, closing(RealControlPlane(directory, ca)) as plane:
+        flags = [
+            f"--etcd-servers=http://127.0.0.1:{etcd.port}",
+            f"--secure-port={plane.port}",
+            "--permit-address-sharing",  # See `reserve_port`.
+            "--bind-address=127.0.0.1",
+            "--advertise-address=127.0.0.1",
+            "--endpoint-reconciler-type=none",
+            "--service-cluster-ip-range=10.96.0.0/16",
+            "--service-account-issuer=https://kubernetes.default.svc",
+            f"--disable-admission-plugins={','.join(NEED_CONTROLLERS + disabled_admission)}",
+        ]
+        files = {
+            "tls-cert-file": certificate,
+            "tls-private-key-file": key,
+            "service-account-key-file": certificate,
+            "service-account-signing-key-file": key,
+            "token-auth-file": f"{plane.token},admin,admin,system:masters\n".encode(),
+        }
+        for flag, content in files.items():
+            (directory / flag).write_bytes(content)
+            flags.append(f"--{flag}={directory / flag}")
+        with closing(Component(KUBE_APISERVER, directory, *flags)) as server:
+            server.read_log_until("Serving securely", timeout=START_TIMEOUT)
+            until(plane.is_ready, "kube-apiserver is ready", START_TIMEOUT)
+            yield plane
