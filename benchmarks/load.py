@@ -11,6 +11,7 @@ import re
 import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from ssl import SSLContext
 from typing import cast
 
 Source = Callable[[bytes], bytes | None]
@@ -165,7 +166,7 @@ class Connections:
         return Load(seconds, latencies, sum(connection.bytes for connection in self._connections))
 
 
-async def connect(port: int, sources: Sequence[Source]) -> Connections:
+async def connect(port: int, sources: Sequence[Source], tls: SSLContext | None = None) -> Connections:
     """Open one connection per source."""
     running = len(sources)
     all_ended = asyncio.Event()
@@ -180,18 +181,18 @@ async def connect(port: int, sources: Sequence[Source]) -> Connections:
     connections = []
     for number, source in enumerate(sources):
         connection = Connection(source, lambda number=number: ended(number))  # type: ignore[misc]
-        await loop.create_connection(lambda connection=connection: connection, "127.0.0.1", port)  # type: ignore[misc]
+        await loop.create_connection(lambda connection=connection: connection, "127.0.0.1", port, ssl=tls)  # type: ignore[misc]
         connections.append(connection)
     return Connections(connections, all_ended)
 
 
-async def drive(port: int, requests: Iterable[bytes], connections: int) -> Load:
+async def drive(port: int, requests: Iterable[bytes], connections: int, tls: SSLContext | None = None) -> Load:
     """Send all requests over the given number of connections."""
     source = shared_source(requests)
-    return await (await connect(port, [source] * connections)).run()
+    return await (await connect(port, [source] * connections, tls)).run()
 
 
-async def send_request(port: int, payload: bytes) -> bytes:
+async def send_request(port: int, payload: bytes, tls: SSLContext | None = None) -> bytes:
     """Send one request and return the response body."""
     bodies: list[bytes] = []
     remaining = iter([payload])
@@ -200,5 +201,5 @@ async def send_request(port: int, payload: bytes) -> bytes:
         bodies.append(body)
         return next(remaining, None)
 
-    await (await connect(port, [source])).run()
+    await (await connect(port, [source], tls)).run()
     return bodies[-1]

@@ -1,0 +1,84 @@
+"""Compare the `kubernetes` profile with a real control plane on creating and scheduling 2,000 pods on 1,000 nodes."""
+
+from __future__ import annotations
+
+import asyncio
+import tempfile
+import time
+from pathlib import Path
+from ssl import SSLContext
+from typing import Any
+
+from benchmarks.bodies import NODES, PODS, create, node, pod
+from benchmarks.load import drive, request, send_request
+from benchmarks.measurement import BARE, Bench, Measurement
+
+HOSTNAME, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
+APPS, ZONES = 20, 10
+TIMEOUT = 600.0
+
+
+def _node(number: int) -> dict[str, Any]:
+    obj = node(f"node-{number:04}")
+    obj["metadata"]["labels"][ZONE] = f"zone-{number % ZONES}"
+    resources = {"cpu": "8", "memory": "32Gi", "pods": "110"}
+    obj["status"] |= {"capacity": resources, "allocatable": resources}
+    return obj
+
+
+def _pod(number: int, constrained: bool) -> dict[str, Any]:
+    """Build a pod. If `constrained`, the pods of an app spread evenly over the zones and never share a node."""
+    labels = {"app": f"app-{number % APPS}"}
+    obj = pod(f"pod-{number}", labels=labels)
+    for container in obj["spec"]["containers"]:
+        container["resources"] = {"requests": {"cpu": "100m", "memory": "128Mi"}}
+    if constrained:
+        selector = {"labelSelector": {"matchLabels": labels}}
+        spread = {"topologyKey": ZONE, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule", **selector}
+        terms = {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": HOSTNAME, **selector}]}
+        obj["spec"] |= {"topologySpreadConstraints": [spread], "affinity": {"podAntiAffinity": terms}}
+    return obj
+
+
+async def _measure(bench: Bench, constrained: bool, port: int, tls: SSLContext | None = None, token: str = "") -> float:
+    """Return the pods per second from the first create request until no pod is pending."""
+
+    def authorize(raw: bytes) -> bytes:
+        return raw.replace(b"\r\n", f"\r\nAuthorization: Bearer {token}\r\n".encode(), 1) if token else raw
+
+    async def get(path: str) -> bytes:
+        return await send_request(port, authorize(request("GET", path)), tls)
+
+    await drive(port, [authorize(create(NODES, _node(number))) for number in range(bench.amount(1000))], 8, tls)
+    await bench.settle(2.0)
+    creates = [authorize(create(PODS, _pod(number, constrained))) for number in range(bench.amount(2000))]
+    last, pending = f"{PODS}/pod-{len(creates) - 1}", f"{PODS}?fieldSelector=spec.nodeName%3D"
+    start = time.perf_counter()
+    await drive(port, creates, 32, tls)
+    while b'"nodeName"' not in await get(last) or b'"containers"' in await get(pending):  # Listing costs more.
+        if time.perf_counter() - start > TIMEOUT:
+            raise RuntimeError(f"the pods were not scheduled within {TIMEOUT} s")
+        await asyncio.sleep(0.1)
+    return len(creates) / (time.perf_counter() - start)
+
+
+async def compare(bench: Bench) -> list[Measurement]:
+    """Measure both control planes, one after the other. The goal is twice the rate of the real one."""
+    from tests.support.real_control_plane import running_control_plane
+
+    results = []
+    for name, constraints in (("plain", ""), ("spread", ", with spreading and anti-affinity")):
+        with (
+            tempfile.TemporaryDirectory(prefix="benchmarks-kubernetes-") as directory,
+            running_control_plane(Path(directory)) as plane,
+            plane.running_scheduler(),
+        ):
+            real = await _measure(bench, bool(constraints), plane.port, plane.tls, plane.token)
+        async with bench.server(*BARE, "--profile", "kubernetes") as server:
+            rate = await _measure(bench, bool(constraints), server.port)
+        title = f"{bench.amount(2000):,} pods on {bench.amount(1000):,} nodes, profile kubernetes{constraints}"
+        reference, note = f"{real:,.0f}/s in this run", f"{rate / real:.1f} times as fast"
+        results.append(
+            Measurement(f"schedule-{name}", title, rate, "pods/s", 2 * real, True, reference=reference, note=note)
+        )
+    return results
