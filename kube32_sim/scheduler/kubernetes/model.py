@@ -62,9 +62,9 @@ class HostPort(NamedTuple):
 
 @dataclass(slots=True, kw_only=True)
 class KubernetesNode(Node):
-    """A node with all of its resources. `soft_taints` are PreferNoSchedule, and `images` maps names to bytes."""
+    """A node with all allocatable `resources`. `soft_taints` are PreferNoSchedule; `images` has sizes in bytes."""
 
-    allocatable: Mapping[str, int]
+    resources: Mapping[str, int]
     unschedulable: bool
     soft_taints: tuple[Taint, ...]
     images: Mapping[str, int]
@@ -123,7 +123,7 @@ def read_node(obj: JsonObject) -> KubernetesNode:
         tuple(taint for taint in taints if taint.effect in ("NoSchedule", "NoExecute")),
         amounts,
         amounts,
-        allocatable=allocatable,
+        resources=allocatable,
         unschedulable=bool(spec.get("unschedulable")),
         soft_taints=tuple(taint for taint in taints if taint.effect == "PreferNoSchedule"),
         images={alias: image.get("sizeBytes") or 0 for image in images for alias in image.get("names") or ()},

@@ -64,7 +64,7 @@ def score_balanced_allocation(cycle: Cycle, feasible: Mask) -> Numbers | None:
 
 def _allocatable(node: KubernetesNode, resource: str) -> int:
     # The cache corrects `capacity` for boards, which report free rather than allocatable memory.
-    return node.capacity[RESOURCES.index(resource)] if resource in RESOURCES else node.allocatable.get(resource, 0)
+    return node.capacity[RESOURCES.index(resource)] if resource in RESOURCES else node.resources.get(resource, 0)
 
 
 def _has_cpu_and_memory(node: KubernetesNode) -> bool:
