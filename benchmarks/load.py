@@ -181,7 +181,7 @@ async def connect(port: int, sources: Sequence[Source], tls: SSLContext | None =
     connections = []
     for number, source in enumerate(sources):
         connection = Connection(source, lambda number=number: ended(number))  # type: ignore[misc]
-        await loop.create_connection(lambda connection=connection: connection, "127.0.0.1", port, ssl=tls)  # type: ignore[misc]
+        await loop.create_connection(lambda connection=connection: connection, "127.0.0.1", port, ssl=tls)
         connections.append(connection)
     return Connections(connections, all_ended)
 

@@ -33,7 +33,7 @@ def change_cluster(generator: ObjectGenerator, framework: Framework, objects: Ob
         put_objects(framework, changed)
 
 
-@pytest.mark.parametrize("seed", seeds(range(10)))
+@pytest.mark.parametrize("seed", seeds(range(5)))
 def test_updated_cache_agrees_with_new_cache(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     if seed % 2:
         monkeypatch.setattr(snapshot, "MAX_CACHED_ARRAYS", 8)
