@@ -160,6 +160,7 @@ log = logging.getLogger(__name__)
 
 API_SERVER_MANAGER = "kube-apiserver"  # field manager of bootstrap objects
 SYSTEM_NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease")
+KUBE32_NAMESPACE = "kube32-cluster"
 SERVICE_CIDRS = Resource("networking.k8s.io", "v1", "servicecidrs")
 PRIORITY_CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
 API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")

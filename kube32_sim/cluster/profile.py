@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from kube32_controllers.node_lifecycle.rules import KUBE32_NODE_RULES, UPSTREAM_NODE_RULES, NodeLifecycleRules
 
+from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.options import CONTROLLER_NAMES, ServeOptions
 from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
@@ -115,7 +116,7 @@ KUBE32 = Profile(
     api=ApiRules(
         cascade_by_default=True,
         numbered_slices=True,
-        extra_namespaces=("kube32-cluster",),
+        extra_namespaces=(KUBE32_NAMESPACE,),
         bind_on_create=True,
         computed_endpoints=True,
         taint_new_nodes=False,

@@ -111,7 +111,14 @@ async def test_clusters_in_one_process_are_isolated():
 
 
 async def test_concurrent_clusters_use_their_own_options():
-    bare = ServeOptions(port=0, nodes=0, controllers="none", clock="virtual", service_cluster_ip_range="10.7.0.0/24")
+    bare = ServeOptions(
+        port=0,
+        profile="kubernetes",
+        nodes=0,
+        controllers="none",
+        clock="virtual",
+        service_cluster_ip_range="10.7.0.0/24",
+    )
     async with Cluster(ServeOptions(port=0, clock="virtual")) as full, Cluster(bare) as other:
         service = {"metadata": {"name": "s"}, "spec": {"selector": {"a": "b"}, "ports": [{"port": 80}]}}
         created = [await cluster.client.create(SERVICES, "default", service) for cluster in (full, other)]

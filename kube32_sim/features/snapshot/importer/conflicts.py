@@ -13,7 +13,7 @@ import orjson
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apis.kube32 import is_sha256
-from kube32_sim.apiserver.bootstrap import SYSTEM_NAMESPACES
+from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE, SYSTEM_NAMESPACES
 from kube32_sim.apiserver.registry.inline_images import BLOBS
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 from kube32_sim.storage.objects import StoredObject
@@ -39,7 +39,7 @@ class ConflictResolution(StrEnum):
 _BOOTSTRAP_GROUPS = frozenset(("flowcontrol.apiserver.k8s.io", "apiregistration.k8s.io"))
 """API groups in which every object is treated as a bootstrap object."""
 _BOOTSTRAP_KEYS: Mapping[GroupResource, Collection[str]] = {
-    ("", "namespaces"): SYSTEM_NAMESPACES,
+    ("", "namespaces"): (*SYSTEM_NAMESPACES, KUBE32_NAMESPACE),
     ("", "services"): ("default/kubernetes",),
     ("", "endpoints"): ("default/kubernetes",),
     ("discovery.k8s.io", "endpointslices"): ("default/kubernetes",),
