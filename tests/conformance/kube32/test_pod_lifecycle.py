@@ -66,7 +66,7 @@ async def test_manifest_has_kube32_outcome(cluster: Cluster, number: int, node: 
 
 async def test_node_reports_free_pool_under_both_prefixes(cluster: Cluster) -> None:
     await run(cluster, load(4))
-    await cluster.advance(1)
+    await cluster.advance(5)
     free = (await cluster.client.get(NODES, "", GENERIC))["status"]["allocatable"]
     assert free["memory"] == free["esp32.io/psram"] == free["esp.io/psram"] == "772Ki"
 

@@ -9,7 +9,7 @@ import pytest_asyncio
 from kube32_sim.apimachinery.util.clock import VirtualClock, parse_time
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.kubelet.kubelet import Kubelet
+from kube32_sim.kubelet.kubelet import USAGE_REPORT_DELAY, Kubelet
 from kube32_sim.kubelet.node_types import builtin_node_types
 from kube32_sim.options import ServeOptions
 
@@ -121,6 +121,7 @@ async def test_next_report_overwrites_external_status_changes(harness: KubeletHa
 async def test_running_pod_reduces_allocatable(harness: KubeletHarness) -> None:
     assert await harness.allocatable() == "288Ki"
     await harness.run_pod("a", requests={"memory": "32Ki", "esp32.io/gpio": "4"})
+    await harness.clock.advance(USAGE_REPORT_DELAY)
     status = (await harness.pod("a"))["status"]
     assert status["phase"] == "Running"
     assert status["podIP"] == status["hostIP"]
@@ -132,6 +133,7 @@ async def test_running_pod_reduces_allocatable(harness: KubeletHarness) -> None:
 
 async def test_node_status_is_written_after_pod_status(harness: KubeletHarness) -> None:
     await harness.run_pod("a")
+    await harness.clock.advance(USAGE_REPORT_DELAY)
     pod, node = await harness.pod("a"), await harness.node()
     assert int(node["metadata"]["resourceVersion"]) > int(pod["metadata"]["resourceVersion"])
 
@@ -156,6 +158,7 @@ async def test_pod_ips_are_unique_and_reused(harness: KubeletHarness) -> None:
 
 async def test_deleted_pod_is_stopped_and_removed(harness: KubeletHarness) -> None:
     await harness.run_pod("a")
+    await harness.clock.advance(USAGE_REPORT_DELAY)
     await harness.delete("a")
     assert await harness.phase("a") == "gone"
     assert await harness.allocatable() == "288Ki"
@@ -164,6 +167,7 @@ async def test_deleted_pod_is_stopped_and_removed(harness: KubeletHarness) -> No
 
 async def test_deleted_pod_remains_until_finalizer_is_removed(harness: KubeletHarness) -> None:
     await harness.run_pod("a", metadata={"finalizers": ["example.com/hold"]})
+    await harness.clock.advance(USAGE_REPORT_DELAY)
     await harness.delete("a")
     assert await harness.phase("a") == "Failed"
     assert await harness.allocatable() == "288Ki"
@@ -195,12 +199,12 @@ async def test_run_seconds_added_later_does_not_apply_retroactively(harness: Kub
 
 
 async def test_pod_in_backoff_does_not_reduce_allocatable(harness: KubeletHarness) -> None:
-    await harness.run_pod("a", {"run-seconds": "1", "exit-code": "1"})
+    await harness.run_pod("a", {"run-seconds": "2", "exit-code": "1"})
     await harness.clock.advance(2.5)
     (container,) = (await harness.pod("a"))["status"]["containerStatuses"]
     assert container["state"]["waiting"]["reason"] == "CrashLoopBackOff"
     assert await harness.allocatable() == "288Ki"
-    await harness.clock.advance(9.1)
+    await harness.clock.advance(9.6 + USAGE_REPORT_DELAY)
     (container,) = (await harness.pod("a"))["status"]["containerStatuses"]
     assert container["restartCount"] == 1
     assert await harness.allocatable() == "256Ki"
@@ -247,6 +251,7 @@ async def test_restarted_kubelet_resumes_pods(harness: KubeletHarness) -> None:
 
 async def test_restarted_kubelet_frees_resources_of_deleted_pods(harness: KubeletHarness) -> None:
     await harness.run_pod("a")
+    await harness.clock.advance(USAGE_REPORT_DELAY)
     await harness.kubelet.stop()
     await harness.client.delete(PODS, "default", "a", options={"gracePeriodSeconds": 0})
     harness.kubelet = harness.new_kubelet()
@@ -398,6 +403,7 @@ async def test_partition_after_power_cycle_delays_pod_deletion(harness: KubeletH
 async def test_force_deleted_pod_frees_resources(harness: KubeletHarness) -> None:
     """Eviction clears spec.nodeName, which the kubelet's watch also sees as a deletion."""
     await harness.run_pod("a")
+    await harness.clock.advance(USAGE_REPORT_DELAY)
     await harness.client.delete(PODS, "default", "a", options={"gracePeriodSeconds": 0})
     await harness.clock.settle()
     assert await harness.allocatable() == "288Ki"

@@ -136,13 +136,13 @@ async def test_pod_without_memory_request_counts_16_kib() -> None:
         assert await memory_left(cluster) == MACHINE.allocatable()["memory"] - 16 * 1024
 
 
-async def test_small_pods_prefer_boards() -> None:
-    """Free pins make up half of the score, and a Linux node has none."""
+async def test_small_pods_prefer_linux_nodes() -> None:
+    """A node without pins gets the full GPIO score."""
     async with Cluster(nodes="linux=1,esp32-s3=1", clock="virtual") as cluster:
         for name, requests in (("pins", {"esp32.io/gpio": "2"}), ("small", {"memory": "16Ki"})):
             await cluster.client.create(PODS, "default", pod(name, pod_spec(requests)))
             await cluster.advance("5s")
-        assert await pod_placements(cluster) == [("esp32-s3-0", "Running")] * 2
+        assert await pod_placements(cluster) == [("esp32-s3-0", "Running"), ("linux-0", "Running")]
 
 
 async def test_linux_node_rejection_is_reported_in_pod_status() -> None:
