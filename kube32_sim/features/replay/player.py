@@ -215,7 +215,10 @@ class _RecordedNames:
         if group_resource != PODS:
             return ""
         _, _, name = self._names.pop(self._placements.next_key(obj), "").partition("/")
-        return name if name.startswith(obj["metadata"]["generateName"]) else ""
+        metadata = obj["metadata"]
+        # Older recordings have template hashes of another length.
+        prefix = metadata["generateName"].removesuffix(f"{(metadata.get('labels') or {}).get('pod-template-hash')}-")
+        return name if name.startswith(prefix) else ""
 
 
 def _should_replay(entry: AuditEntry) -> bool:

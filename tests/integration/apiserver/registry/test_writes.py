@@ -250,7 +250,7 @@ class ScriptedIdGenerator:
     def name_override(self, group_resource: object, obj: object) -> str:
         return ""
 
-    def suffix(self, length: int = 5) -> str:
+    def suffix(self, length: int = 5, alphabet: str = "") -> str:
         return self._suffixes.pop(0)
 
 
