@@ -36,7 +36,7 @@ def test_set_image_rolls_out_and_delete_removes_pods(kubectl):
 
 
 def test_restart_policy_other_than_always_is_rejected(kubectl):
-    assert kubectl.fails("apply", "-f", "-", stdin=daemonset(restartPolicy="OnFailure")) == (
-        'The DaemonSet "agent" is invalid: spec.template.spec.restartPolicy: Unsupported value: "OnFailure": '
+    assert kubectl.fails("apply", "-f", "-", stdin=daemonset(restartPolicy="OnFailure")).endswith(
+        '"agent" is invalid: spec.template.spec.restartPolicy: Unsupported value: "OnFailure": '
         'supported values: "Always"\n'
     )

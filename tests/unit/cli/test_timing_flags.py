@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.cli import main
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.cluster.controller_manager import node_timeouts
 from kube32_sim.cluster.wiring import placement_options
@@ -19,7 +18,8 @@ def test_bare_number_is_milliseconds_and_must_not_be_small(name: str, capsys: py
     assert getattr(parser.parse_args(["serve"]), name) == getattr(ServeOptions(), name)
     for text, seconds in {"15000": 15, "100": 0.1, "0": 0, "50ms": 0.05, "15s": 15}.items():
         assert getattr(parser.parse_args(["serve", flag_name(name), text]), name) == seconds
-    assert main.run(["serve", flag_name(name), "99", "--port=-1"]) == 2
+    with pytest.raises(SystemExit, match="2"):
+        parser.parse_args(["serve", flag_name(name), "99"])
     assert "add a unit, as in 99s or 99ms" in capsys.readouterr().err
 
 
