@@ -55,7 +55,7 @@ def pytest_collection_finish() -> None:
 @pytest.fixture(scope="session")
 def full_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     """A shared server with all controllers, two nodes and short intervals."""
-    with running_server(tmp_path_factory.mktemp("full"), "--board", "generic", *FAST) as server:
+    with running_server(tmp_path_factory.mktemp("full"), "--board", "esp32-c6", *FAST) as server:
         yield server
 
 

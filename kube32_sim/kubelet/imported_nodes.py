@@ -7,7 +7,7 @@ case, the Node keeps its labels, addresses and nodeInfo, and its allocatable is 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 import orjson
 
@@ -18,7 +18,7 @@ from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.core.pod.state import is_finished, is_unsettled
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.kubelet.admission import IGNORED_RESOURCES, board_usage
-from kube32_sim.kubelet.node_types import NodeType, builtin_node_types, node_type_of
+from kube32_sim.kubelet.node_types import PSRAM, NodeType, builtin_node_types, node_type_of
 
 
 @dataclass(frozen=True)
@@ -54,7 +54,8 @@ def format_runs_as(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
     allocatable = dict(status.get("allocatable") or capacity)
     if reports_free_resources(node):
         running = (pod for pod in pods if not is_finished(pod) and not is_unsettled(pod.get("status") or {}))
-        for name, used in board_usage(running).items():
+        reported = parse_runs_as(orjson.dumps(allocatable).decode(), node)
+        for name, used in board_usage(running, reported).items():
             if name in allocatable and used:
                 total = quantity.value(allocatable[name]) + used
                 allocatable[name] = str(min(total, quantity.value(capacity[name])) if name in capacity else total)
@@ -77,8 +78,12 @@ def parse_runs_as(text: str, node: JsonObject) -> NodeType | None:
         return None
     status = node.get("status") or {}
     total = {name: quantity.value(amount) for name, amount in (status.get("capacity") or {}).items()}
+    chip = own_type.chip if own_type else None
+    if chip and allocatable.get("memory") != allocatable.get(PSRAM):  # Early firmware reports two separate pools.
+        chip = replace(chip, shared_pool=False)
     return ImportedNodeType(
-        name="imported",
+        name=own_type.name if own_type else "imported",
+        chip=chip,
         host_ip=_host_ip(status),
         is_board=reports_free_resources(node),
         total=total or allocatable,

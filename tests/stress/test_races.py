@@ -114,7 +114,7 @@ async def unblock_and_converge(cluster: Cluster) -> None:
 @pytest.mark.parametrize("seed", seeds(range(4)))
 async def test_cluster_converges_after_random_concurrent_writes(seed: int, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.WARNING)
-    async with Cluster(ServeOptions(port=0, nodes=2, board="esp32-s3", clock="virtual", seed=seed)) as cluster:
+    async with Cluster(ServeOptions(port=0, nodes=2, board="generic", clock="virtual", seed=seed)) as cluster:
         assert isinstance(cluster.clock, VirtualClock)
         clients = RandomClients(cluster, seed)
         for _ in range(12):
@@ -233,7 +233,7 @@ async def test_concurrent_owner_deletion_collects_dependents() -> None:
 
 async def test_same_seed_produces_identical_history() -> None:
     async def history() -> list[bytes]:
-        async with Cluster(ServeOptions(port=0, nodes=2, board="esp32-s3", clock="virtual", seed=7)) as cluster:
+        async with Cluster(ServeOptions(port=0, nodes=2, board="generic", clock="virtual", seed=7)) as cluster:
             assert isinstance(cluster.clock, VirtualClock)
             seen: list[bytes] = []
             cluster.store.subscribe(lambda event: seen.append(event.type.encode() + event.stored.raw))

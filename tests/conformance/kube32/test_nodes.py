@@ -1,15 +1,17 @@
 """The default nodes match kube32's reference boards, so manifests that select them run."""
 
+import json
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.client import NODES, ApiError
+from kube32_sim.client import NODES, PODS, ApiError
 from kube32_sim.cluster.sync import BlockingCluster
-from tests.support.objects import pod, with_kind
+from tests.support.objects import node, pod, with_kind
 from tests.support.servers import CLONE
+from tests.support.snapshots import load_files
 
 MANIFESTS = Path(__file__).with_name("manifests")
 CONTROL_PLANE, WORKER = "esp32-node-01", "esp32-node-02"
@@ -98,6 +100,17 @@ def test_manifest_runs_on_the_expected_nodes(cluster: BlockingCluster, file: str
     cluster.advance("10s")
     running = cluster.list("pods", fields="status.phase=Running")
     assert {item["metadata"]["name"]: item["spec"]["nodeName"] for item in running} == expected
+
+
+async def test_imported_board_offers_the_pins_of_its_labeled_type(tmp_path: Path) -> None:
+    path = tmp_path / "node.json"
+    path.write_text(json.dumps(with_kind("Node", node("real", metadata={"labels": {"kube32.io/board": "cardputer"}}))))
+    async with Cluster(nodes=0, clock="virtual") as cluster:
+        await load_files(cluster, str(path))
+        for pin in (2, 3):
+            await cluster.client.create(PODS, "default", pod(f"pin-{pin}", requests={f"esp32.io/gpio-{pin}": "1"}))
+        await cluster.advance("10s")
+        assert [item["status"]["phase"] for item in (await cluster.client.list(PODS)).items] == ["Running", "Failed"]
 
 
 def test_strict_mode_rejects_container_images_and_stateful_sets() -> None:

@@ -120,7 +120,7 @@ def test_command_help_shows_defaults_and_examples(command: str, capsys: pytest.C
     assert caught.value.code == 0
     text = capsys.readouterr().out
     assert "examples:" in text
-    assert "(default: esp32-s3)" in " ".join(text.split())
+    assert "(default: generic)" in " ".join(text.split())
 
 
 @pytest.mark.parametrize(
@@ -138,7 +138,7 @@ def test_command_help_shows_defaults_and_examples(command: str, capsys: pytest.C
             'invalid value "many" for --nodes: must be a number or a list such as esp32-s3=20,esp32-c3=5',
         ),
         ("serve --nodes esp32=1 --board esp32", "--board cannot be used when --nodes lists node types (esp32=1)"),
-        ("serve --board arduino", 'invalid value "arduino" for --board: must be one of esp32, '),
+        ("serve --board arduino", 'invalid value "arduino" for --board: must be one of generic, '),
         (
             "serve --eviction-timeout soon",
             'invalid value "soon" for --eviction-timeout: must be a non-negative duration such as 500ms, 15s or '
@@ -182,7 +182,7 @@ def test_command_help_shows_defaults_and_examples(command: str, capsys: pytest.C
         ("serve --tls-cert x.pem", "--tls-cert and --tls-key must be used together"),
         ("kubelet", "the following arguments are required: --name"),
         ("kubelet --name a --count 0", 'invalid value "0" for --count: must be at least 1'),
-        ("kubelet --name a --board x", 'invalid value "x" for --board: must be one of esp32, '),
+        ("kubelet --name a --board x", 'invalid value "x" for --board: must be one of generic, '),
         (
             "kubelet --name Not_A_Name",
             'invalid value "Not_A_Name" for --name: must be a lowercase RFC 1123 subdomain such as node-1',

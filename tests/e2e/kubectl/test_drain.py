@@ -27,7 +27,7 @@ TWO_BUDGETS = "This pod has more than one PodDisruptionBudget, which the evictio
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     """Start a dedicated server, because draining affects entire nodes."""
-    with running_server(tmp_path_factory.mktemp("drain"), "--board", "generic", *SHORT_TIMEOUTS) as server:
+    with running_server(tmp_path_factory.mktemp("drain"), "--board", "esp32-c6", *SHORT_TIMEOUTS) as server:
         yield server
 
 

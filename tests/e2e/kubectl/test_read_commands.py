@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from tests.support.kubectl import Kubectl
 from tests.support.manifests import POD, start_pod
 from tests.support.text import rows, section
 from tests.support.waiting import until
@@ -15,11 +16,11 @@ def test_get_nodes_wide_shows_node_details(kubectl):
     assert [node["NAME"] for node in nodes] == ["esp32-node-01", "esp32-node-02"]
     for node in nodes:
         assert node["STATUS"] == "Ready"
-        assert node["VERSION"].startswith("v1.36.")
+        assert node["VERSION"] == "v1.33.0-kube32"
         assert node["INTERNAL-IP"].count(".") == 3
         assert node["EXTERNAL-IP"] == "<none>"
-        assert "ESP32-S3" in node["OS-IMAGE"]
-        assert node["CONTAINER-RUNTIME"].startswith("kube32-sim://")
+        assert "ESP-IDF" in node["OS-IMAGE"]
+        assert node["CONTAINER-RUNTIME"].startswith("wasm3://")
 
 
 def test_get_all_lists_workloads_in_all_namespaces(kubectl, namespace):
@@ -126,12 +127,14 @@ def test_logs_work_for_crash_looping_container(kubectl):
     assert kubectl("logs", "blinky", "--since-time=2999-01-01T00:00:00Z") == ""
 
 
-def test_logs_all_containers_includes_init_containers(kubectl):
+def test_logs_all_containers_includes_init_containers(start_server, tmp_path):
     containers = [{"name": name, "image": f"{name}:1"} for name in ("led", "net")]
     pod = {**POD, "spec": {"containers": containers, "initContainers": [{"name": "setup", "image": "setup:1"}]}}
-    kubectl("create", "-f", "-", stdin=json.dumps(pod))
-    kubectl("wait", "--for=condition=Ready", "pod/blinky")
-    lines = kubectl("logs", "-l", "app=blinky", "--all-containers", "--prefix", "--tail=1").splitlines()
+    with start_server("--board", "linux") as server:  # Boards run only the first container.
+        kubectl = Kubectl(server.kubeconfig, tmp_path)
+        kubectl("create", "-f", "-", stdin=json.dumps(pod))
+        kubectl("wait", "--for=condition=Ready", "pod/blinky")
+        lines = kubectl("logs", "-l", "app=blinky", "--all-containers", "--prefix", "--tail=1").splitlines()
     assert sorted(lines) == [f"[pod/blinky/{name}] LED off" for name in ("led", "net", "setup")]
 
 

@@ -40,7 +40,7 @@ def refreeze_gc() -> Iterator[None]:
 
 def cluster(store: str, folder: Path) -> Cluster:
     return Cluster(
-        nodes=4, board="esp32-s3", clock="virtual", store=store if store == "memory" else f"{store}:{folder / 'state'}"
+        nodes=4, board="generic", clock="virtual", store=store if store == "memory" else f"{store}:{folder / 'state'}"
     )
 
 
