@@ -92,7 +92,7 @@ class ResourceLedger:
 
 
 class BoardLedger(ResourceLedger):
-    """The memory, pins and buses that running pods hold on a board. Only counts are known for a board of unknown type."""
+    """The memory, pins and buses that running pods hold on a board. Only counts are known for an unknown type."""
 
     def restore(self, pod: JsonObject) -> Grant:
         return self._allocate(pod, self._memory(pod["spec"]), read_claims(pod["spec"]), running=True)
