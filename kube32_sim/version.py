@@ -3,5 +3,6 @@
 VERSION = "0.1.0"
 KUBERNETES = "v1.36.0"
 GIT_VERSION = f"{KUBERNETES}+kube32-sim"  # reported by GET /version and in nodeInfo
+KUBE32_VERSION = "v1.33.0-kube32"  # reported by boards, and by GET /version with --strict
 
 PROVIDER = "kube32-sim://"  # providerID prefix of simulated nodes, followed by the node type

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from kube32_sim.apimachinery.types import JsonObject
 
+WARNING_PREFIX = "kube32-sim stores "
 _NO_CONTROLLER_MSG = "runs no controller for them"
 _NO_BINDING_MSG = "binds no volumes: they stay Pending"
 _NOT_ENFORCED_MSG = "does not enforce them"
@@ -42,4 +43,4 @@ def creation_warnings(group_resource: tuple[str, str], obj: JsonObject) -> Seque
     if group_resource in OWNER_MANAGED_KINDS and any(owner.get("controller") for owner in owners):
         return ()
     kinds, limitation = UNRECONCILED_KINDS[group_resource]
-    return (f"kube32-sim stores {kinds} but {limitation}",)
+    return (f"{WARNING_PREFIX}{kinds} but {limitation}",)

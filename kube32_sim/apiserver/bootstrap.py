@@ -268,14 +268,21 @@ def build_priority_class(name: str, value: int, description: str) -> JsonObject:
 
 
 async def bootstrap(
-    client: LocalClient, store: Store, network: ipaddress.IPv4Network, port: int, extra_namespaces: Sequence[str] = ()
+    client: LocalClient,
+    store: Store,
+    network: ipaddress.IPv4Network,
+    port: int,
+    extra_namespaces: Sequence[str] = (),
+    *,
+    service: bool = True,
 ) -> None:
-    """Create any missing bootstrap objects and point the `kubernetes` Service at `port`."""
+    """Create any missing bootstrap objects and, if `service` is true, point the `kubernetes` Service at `port`."""
     bootstrapper = Bootstrapper(client, store)
     await _ensure_service_cidr(bootstrapper, network)
     for name in (*SYSTEM_NAMESPACES, *extra_namespaces):
         await bootstrapper.ensure(NAMESPACES, "", {"metadata": {"name": name}})
-    await _ensure_kubernetes_service(bootstrapper, network, port)
+    if service:
+        await _ensure_kubernetes_service(bootstrapper, network, port)
     for name, value, requirement in (
         ("system-node-critical", 2_000_001_000, "not be moved from their current node."),
         (

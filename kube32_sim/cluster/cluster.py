@@ -55,7 +55,7 @@ from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure
-from kube32_sim.apiserver.server.handler import ApiHandler
+from kube32_sim.apiserver.server.handler import ApiHandler, RequestFilter
 from kube32_sim.client.kubeconfig import Access, write_kubeconfig
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.controller_manager import ControllerManager, MeteredBinder, create_recorder, create_scheduler
@@ -77,6 +77,7 @@ from kube32_sim.cluster.wiring import (
     with_faults,
 )
 from kube32_sim.features.replay.buffer import RecordingBuffer
+from kube32_sim.features.strict.warnings import with_warnings
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import StoreUnavailableError
@@ -175,6 +176,7 @@ class Cluster:
             self.ids,
             [self.journal],
             charges_quotas=self.profile.api.quota_in_admission,
+            allocates_addresses=not self.profile.api.strict,
         )
         self.hooks = hooks
         computed = None
@@ -247,7 +249,9 @@ class Cluster:
 
     async def _ensure_default_objects(self) -> None:
         client, api = self.client.with_identity(API_SERVER_MANAGER), self.profile.api
-        await bootstrap(client, self.store, self.options.service_network, self.port, api.extra_namespaces)
+        await bootstrap(
+            client, self.store, self.options.service_network, self.port, api.extra_namespaces, service=not api.strict
+        )
 
     def _set_up_dynamic_admission(self, table: ResourceTable) -> None:
         registry = self.registry
@@ -295,7 +299,11 @@ class Cluster:
             rejections,
             request_metrics,
             inflight,
-            middleware=[partial(with_faults, self.faults)],
+            middleware=[
+                partial(with_faults, self.faults),
+                *([with_warnings] if self.profile.api.warn_about_boards else []),
+            ],
+            request_filter=self._enable_strict_mode(non_resource_handler) if self.profile.api.strict else None,
             audit=RecordingSink(self._recording_buffer, self.registry),
         )
         self._streams = handler.streams
@@ -323,6 +331,13 @@ class Cluster:
         self.url = f"{scheme}://{host}:{self.port}"
         non_resource_handler.discovery.address = f"{host}:{self.port}"
         self.access = Access(f"{scheme}://{client_host(options.host)}:{self.port}", self._token, ca)
+
+    def _enable_strict_mode(self, documents: NonResourceHandler) -> RequestFilter:
+        from kube32_sim.features.strict.filter import StrictFilter
+        from kube32_sim.features.strict.storage import limit_storage
+
+        limit_storage(self.registry, self.hooks)
+        return StrictFilter(self.registry, documents)
 
     def _build_authorizer(self) -> Authorizer:
         """Build the authorizer. Without `--authorization-mode`, static tokens and certificates grant full access."""
@@ -382,7 +397,8 @@ class Cluster:
             await sync_all(self.registry)  # custom resource types are registered by now
         now = self.clock.timestamp()
         await self.hooks.repair(now)
-        await ensure_endpoints(self.store, self.ids, now, self.options.host, self.port)
+        if not self.profile.api.strict:
+            await ensure_endpoints(self.store, self.ids, now, self.options.host, self.port)
 
     async def _create_fork(self, port: int) -> Fork[Cluster]:
         """Create a fork that listens on `port` but has not started yet."""

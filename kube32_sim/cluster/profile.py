@@ -36,6 +36,8 @@ class ApiRules:
         cascade_by_default: A deletion without a propagation policy deletes the dependents of every kind, even a Job.
         numbered_slices: Name EndpointSlices `NAME`, `NAME-1` and so on after their Service, with no size limit.
         extra_namespaces: Initial namespaces in addition to upstream's.
+        warn_about_boards: Warn about writes that real kube32 would reject or partly ignore.
+        strict: Serve only kube32's API, with a board's limits, no Service addresses and no namespace checks.
         replaces_controllers: The rules for Endpoints, new nodes and quotas only substitute for upstream's controllers,
             so each reverts to that of a bare API server if its controller is disabled.
     """
@@ -49,6 +51,8 @@ class ApiRules:
     cascade_by_default: bool = False
     numbered_slices: bool = False
     extra_namespaces: tuple[str, ...] = ()
+    warn_about_boards: bool = False
+    strict: bool = False
     replaces_controllers: bool = False
     kube32_group: bool = False
 
@@ -116,6 +120,7 @@ KUBE32 = Profile(
     api=ApiRules(
         cascade_by_default=True,
         numbered_slices=True,
+        warn_about_boards=True,
         extra_namespaces=(KUBE32_NAMESPACE,),
         bind_on_create=True,
         computed_endpoints=True,
@@ -153,6 +158,8 @@ def resolve_profile(options: ServeOptions) -> Profile:
     base = KUBERNETES if options.profile == KUBERNETES.name else KUBE32
     controllers = base.controllers & options.enabled_controllers
     api = base.api
+    if options.strict:
+        api, controllers = replace(api, strict=True), controllers - {"serviceaccount"}
     if api.replaces_controllers:
         api = replace(
             api,

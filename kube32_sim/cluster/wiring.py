@@ -80,6 +80,7 @@ def admission_config(options: ServeOptions) -> AdmissionConfig:
         default_toleration_seconds=options.default_toleration_seconds,
         taint_new_nodes=profile.api.taint_new_nodes,
         pin_annotations=profile.api.pin_annotations,
+        require_namespace=not profile.api.strict,
         service_accounts="serviceaccount" in controllers,
         unreconciled_warnings=bool(controllers),
         annotation_warnings=bool(controllers),

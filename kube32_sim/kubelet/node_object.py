@@ -13,7 +13,7 @@ from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WO
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.kubelet import addresses
 from kube32_sim.kubelet.node_types import COUNTED_RESOURCES, HARDWARE_PREFIX, KIB, PSRAM, SD, NodeType, node_type_of
-from kube32_sim.version import GIT_VERSION, PROVIDER, VERSION
+from kube32_sim.version import GIT_VERSION, KUBE32_VERSION, PROVIDER, VERSION
 
 LEASE_NAMESPACE = "kube-node-lease"
 _RESOURCE_FIELDS = ("capacity", "allocatable")
@@ -35,7 +35,7 @@ _FULL_BOARD_CONDITIONS = (
     ("MemoryPressure", "True", "KubeletHasMemoryPressure", "kubelet has insufficient memory available"),
 )
 _BOARD_INFO = {
-    "kubeletVersion": "v1.33.0-kube32",
+    "kubeletVersion": KUBE32_VERSION,
     "osImage": "ESP-IDF v6.1",
     "kernelVersion": "FreeRTOS V10.5.1",
     "containerRuntimeVersion": "wasm3://0.5.0",

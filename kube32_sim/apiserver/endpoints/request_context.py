@@ -36,6 +36,7 @@ class RequestContext:
         observed_revision: The newest revision that the response exposes, or 0 for the store's current revision.
         stale_reason: Why the data read may be out of date, if it is.
         stream: A factory that replaces `WatchStream` for this request, if set.
+        strict: Whether `--strict` applies to this request.
     """
 
     __slots__ = (
@@ -48,6 +49,7 @@ class RequestContext:
         "stale_reason",
         "stream",
         "stream_headers",
+        "strict",
         "subresource",
         "user",
         "warnings",
@@ -66,6 +68,7 @@ class RequestContext:
         self.warnings: list[str] = []
         self.observed_revision = 0
         self.stale_reason = ""
+        self.strict = False
         self.stream: Callable[..., WatchStream] | None = None
 
     def build_stream_headers(self) -> CIMultiDict[str]:
@@ -86,6 +89,7 @@ class RequestContext:
             self.user,
             manager,
             write_options,
+            strict=self.strict,
         )
 
 

@@ -184,6 +184,7 @@ class WatchStream:
         self._real_clock = RealClock()  # clients measure timeouts in real time
         self._timers: list[Callable[[], None]] = []
         self._live = False
+        self._bookmark_seconds = BOOKMARK_SECONDS
         self._start = 0
         self._streams = StreamTracker()
 
@@ -259,7 +260,7 @@ class WatchStream:
         self._call_later(timeout, self._time_out)
         if self._options.bookmarks:
             # As in upstream, send a bookmark every minute and shortly before the timeout.
-            first_at = min(BOOKMARK_SECONDS, max(timeout - 2.0, 0.0))
+            first_at = min(self._bookmark_seconds, max(timeout - 2.0, 0.0))
             self._call_later(first_at, self._send_bookmark)
         self._live = True
         if self._watcher is not None:
@@ -314,7 +315,7 @@ class WatchStream:
     def _send_bookmark(self) -> None:
         self._bookmark_now()
         self._timers.pop()
-        self._call_later(BOOKMARK_SECONDS, self._send_bookmark)
+        self._call_later(self._bookmark_seconds, self._send_bookmark)
 
     def _call_later(self, seconds: float, callback: Callable[[], None]) -> None:
         self._timers.append(self._real_clock.call_at(self._real_clock.now() + seconds, callback))

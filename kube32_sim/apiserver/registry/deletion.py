@@ -44,11 +44,12 @@ def _compute_gc_finalizers(finalizers: list[str], resource_type: ResourceType, o
 
 
 def plan_deletion(
-    resource_type: ResourceType, current: JsonObject, options: DeleteOptions, now: float
+    resource_type: ResourceType, current: JsonObject, options: DeleteOptions, now: float, *, finalize: bool = True
 ) -> tuple[JsonObject, bool]:
     """Return an object's state after a DELETE, and whether to remove it from the store now.
 
     If the object has no grace period and nothing blocks its deletion, the returned state is `current` itself.
+    If `finalize` is false, finalizers and the propagation policy have no effect.
     """
     strategy = resource_type.strategy
     old: dict[str, Any] = current["metadata"]
@@ -58,11 +59,11 @@ def plan_deletion(
     if "deletionTimestamp" not in old:
         finalizers += [name for name in strategy.deletion_finalizers(current) if name not in finalizers]
     metadata.pop("finalizers", None)
-    if finalizers:
+    if finalizers and finalize:
         metadata["finalizers"] = finalizers
     grace = strategy.grace_period(current, options.grace)
     graceful = grace is not None
-    if not graceful and not finalizers and strategy.can_delete(current):
+    if not graceful and (not finalize or (not finalizers and strategy.can_delete(current))):
         return current, True
     seconds = grace or 0
     if "deletionTimestamp" in old and not strategy.waits_for_grace_period:
@@ -82,7 +83,7 @@ def plan_deletion(
     if strategy.deletion_bumps_generation:
         metadata["deletionGracePeriodSeconds"] = seconds
     strategy.mark_deleting(obj)
-    remove_now = not finalizers and seconds == 0 and strategy.can_delete(obj)
+    remove_now = "finalizers" not in metadata and seconds == 0 and strategy.can_delete(obj)
     return obj, remove_now
 
 

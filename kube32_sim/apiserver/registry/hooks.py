@@ -59,6 +59,7 @@ class WriteHooks:
         on_pod_created: Called with each new pod, whether or not it was bound.
         ids: Generates UIDs for the IPAddress objects of Services.
         charges_quotas: Add each new object's usage to the status of its namespace's ResourceQuotas.
+        allocates_addresses: Give Services cluster IPs and node ports.
     """
 
     def __init__(
@@ -70,7 +71,9 @@ class WriteHooks:
         observers: Sequence[WriteObserver],
         *,
         charges_quotas: bool = False,
+        allocates_addresses: bool = True,
     ) -> None:
+        self._allocates_addresses = allocates_addresses
         self._observers = observers
         self._allocators = allocators
         self._binder = binder
@@ -84,6 +87,8 @@ class WriteHooks:
     def watch(self, store: Store, clock: Clock) -> None:
         """Load the allocated addresses and ports from the store, and subscribe to changes."""
         self._store = store
+        if not self._allocates_addresses:
+            return
         self._addresses = IPAddressManager(store, self._ids, clock)
         for stored in store.list(IP_ADDRESSES):
             self._sync_address(stored, taken=True)
@@ -127,7 +132,7 @@ class WriteHooks:
             self._allocators.set_allocated(stored.name, taken=taken)
 
     def before_create(self, resource_type: ResourceType, obj: JsonObject, context: WriteContext) -> Sequence[str]:
-        if resource_type.group_resource == SERVICES:
+        if resource_type.group_resource == SERVICES and self._allocates_addresses:
             allocate(obj, None, self._allocators)
         elif self._binder is not None and resource_type.group_resource == PODS:
             # Bind in a dry run too, so that the response shows what would be stored
@@ -138,7 +143,7 @@ class WriteHooks:
     def before_update(
         self, resource_type: ResourceType, obj: JsonObject, old: JsonObject, context: WriteContext
     ) -> Sequence[str]:
-        if resource_type.group_resource == SERVICES and not context.subresource:
+        if resource_type.group_resource == SERVICES and not context.subresource and self._allocates_addresses:
             allocate(obj, old, self._allocators)
         return ()
 

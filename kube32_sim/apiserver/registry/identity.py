@@ -104,7 +104,9 @@ def check_update_preconditions(request: WriteRequest, metadata: JsonObject, old:
     uid = metadata.get("uid")
     if uid and uid != old.get("uid") and not patch:
         raise precondition_failed(request, "UID", uid, old.get("uid", ""))
-    if (revision := parse_revision(version)) != 0:
+    if request.strict:
+        metadata["resourceVersion"] = old["resourceVersion"]
+    elif (revision := parse_revision(version)) != 0:
         if str(revision) != old["resourceVersion"]:
             raise errors.conflict(resource_type.group, resource_type.plural, request.name, errors.OPTIMISTIC_LOCK_MSG)
     elif not resource_type.strategy.unconditional_update and not is_board_lease(request):

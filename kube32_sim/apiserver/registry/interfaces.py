@@ -27,6 +27,7 @@ class WriteRequest(NamedTuple):
     manager: str = "kube32-sim"  # field manager to record in managedFields
     options: WriteOptions = DEFAULT_WRITE_OPTIONS  # as sent by the client, for admission
     with_status: bool = False  # an update of the main resource also stores the status
+    strict: bool = False  # `--strict` applies: the last write wins, and a board's capacity is enforced
 
     @property
     def key(self) -> str:

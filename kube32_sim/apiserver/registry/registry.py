@@ -8,7 +8,7 @@ cluster state are then repeated just before storing, and an update is retried if
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -136,6 +136,7 @@ class Registry:
         self.ids = ids
         self.lookup = StoreLookup(store)
         self.virtual = VirtualRegistry(store)
+        self.without_finalizers: Container[GroupResource] = ()  # resources whose deletion nothing can delay or orphan
         self.logs = LogStore()
         self.metrics: ResourceMetrics | None = None
         self.authorizer = authorizer
@@ -479,7 +480,9 @@ class Registry:
                 admitted.check(request, current, self.pipeline)
             check_preconditions(resource_type, request.name, old["metadata"], options)
             self.pipeline.admit_deletion(request, old)
-            outcome.obj, outcome.removed = plan_deletion(resource_type, old, options, now)
+            outcome.obj, outcome.removed = plan_deletion(
+                resource_type, old, options, now, finalize=resource_type.group_resource not in self.without_finalizers
+            )
             outcome.immediate = outcome.obj is old
             if options.dry_run:
                 return None

@@ -68,6 +68,7 @@ class WritePipeline:
         self._hooks = hooks
         self._authorizer = authorizer
         self.fields = FieldManager(table)
+        self.check_capacity: Callable[[WriteRequest, JsonObject], None] | None = None
 
     def manager_info(self, request: WriteRequest) -> ManagerInfo:
         return ManagerInfo(request.resource_type, request.manager, request.subresource, self._clock.timestamp())
@@ -127,6 +128,8 @@ class WritePipeline:
         request.resource_type.strategy.check_served(context)
         request.resource_type.strategy.canonicalize(obj)
         self._conform_to_current_type(request, obj)
+        if self.check_capacity is not None:
+            self.check_capacity(request, obj)
         self.check_size(obj)
         warnings = [*plugins.collect_warnings(obj, None, context, self._config)]
         warnings += request.resource_type.strategy.warnings(obj, None, context)
@@ -177,6 +180,8 @@ class WritePipeline:
         context = self.context(request)
         request.resource_type.strategy.canonicalize(obj)
         self._conform_to_current_type(request, obj)
+        if self.check_capacity is not None:
+            self.check_capacity(request, obj)
         self.check_size(obj, old)
         warnings = [*plugins.collect_warnings(obj, old, context, self._config)]
         warnings += request.resource_type.strategy.warnings(obj, old, context)
@@ -208,7 +213,7 @@ class WritePipeline:
     def readmit(self, request: WriteRequest, obj: JsonObject, old: JsonObject | None) -> None:
         """Repeat the built-in admission checks, since the cluster may have changed during dynamic admission."""
         context, verb = self.context(request), "create" if old is None else "update"
-        lifecycle.check_namespace(verb, obj, context)
+        lifecycle.check_namespace(verb, obj, context, required=self._config.require_namespace)
         plugins.validate(verb, obj, old, context, self._config)
 
     def admit_deletion(self, request: WriteRequest, old: JsonObject) -> None:

@@ -7,6 +7,7 @@ import logging
 import sys
 import traceback
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Protocol
 
 from aiohttp import web
@@ -16,6 +17,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.redaction import is_sensitive_path
 from kube32_sim.apimachinery.serializer import negotiation
+from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apis.builtin import deprecation_warning
 from kube32_sim.apiserver.authentication import impersonation, openid
@@ -72,6 +74,19 @@ class AuditSink(Protocol):
         """Handle a completed request. `response` is None if the request was rejected."""
 
 
+class RequestFilter(Protocol):
+    """Restricts the API that the server exposes."""
+
+    def check(self, request: web.BaseRequest, info: RequestInfo, user: User) -> None:
+        """Raise ApiError to reject an authenticated request before it is authorized and routed."""
+
+    def select_documents(self, request: web.BaseRequest, info: RequestInfo) -> NonResourceHandler:
+        """Return the handler for a non-resource request."""
+
+    async def handle(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:
+        """Wrap the handling of a resource request, inside the in-flight limits and the request timeout."""
+
+
 class _RequestInfoHolder:
     """Holder that passes a request's parsed path to the metrics, once the path is known to be served."""
 
@@ -104,6 +119,7 @@ class ApiHandler:
         *,
         middleware: Sequence[Middleware] = (),
         audit: AuditSink | None = None,
+        request_filter: RequestFilter | None = None,
     ) -> None:
         """Build the handler chain. The first item of `middleware` is the outermost."""
         self._registry = registry
@@ -116,7 +132,9 @@ class ApiHandler:
         self._request_metrics = request_metrics or RequestMetrics()
         self._audit = audit
         self._max_body_bytes = limits.max_request_body_bytes
-        self._chain: HandlerFunc = lambda context, accept: self.inflight.run(context, accept, self._handle_resource)
+        self._filter = request_filter
+        handle = partial(request_filter.handle, self._handle_resource) if request_filter else self._handle_resource
+        self._chain: HandlerFunc = lambda context, accept: self.inflight.run(context, accept, handle)
         for wrap in reversed(middleware):
             self._chain = wrap(self._chain)
 
@@ -161,6 +179,8 @@ class ApiHandler:
             self._authenticator.check_origin(request)
             return serve_file(request, path)
         user = self._authenticator.authenticate(request)
+        if self._filter is not None:
+            self._filter.check(request, info, user)
         authorizer, attributes = self._registry.authorizer, build_attributes(info, query)
         if impersonation.is_requested(request.headers):
             user = impersonation.impersonate(user, request.headers, authorizer, attributes)
@@ -224,9 +244,8 @@ class ApiHandler:
             return plain_not_found()
         if request.method != "GET" and has_route(info):
             raise errors.method_not_allowed()
-        page = self._non_resource_handler.handle(
-            info._replace(verb="get"), query, accept, request.headers.get("If-None-Match", "")
-        )
+        documents = self._filter.select_documents(request, info) if self._filter else self._non_resource_handler
+        page = documents.handle(info._replace(verb="get"), query, accept, request.headers.get("If-None-Match", ""))
         if page is None:
             return plain_not_found()
         return build_response(page.body, page.status, page.content_type, (), page.headers)

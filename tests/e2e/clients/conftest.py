@@ -2,18 +2,26 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.support import programs
 from tests.support.kubectl import Kubectl
-from tests.support.servers import Server
+from tests.support.servers import FAST, Server, running_server
 
 VERSIONS = [
     pytest.param(minor, id=f"1.{minor}", marks=() if program is programs.DEFAULT_KUBECTL else pytest.mark.slow)
     for minor, program in programs.KUBECTL.items()
 ]
+
+
+@pytest.fixture(scope="session")
+def full_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+    """A shared server with the kubernetes profile, because these clients use the whole upstream API."""
+    with running_server(tmp_path_factory.mktemp("upstream"), "--profile", "kubernetes", *FAST) as server:
+        yield server
 
 
 @pytest.fixture(params=VERSIONS)

@@ -15,7 +15,7 @@ from tests.support.waiting import WAIT_TIMEOUT
 
 CHART = str(Path(__file__).parent / "chart")
 WAIT_FLAGS = ("--wait", f"--timeout={WAIT_TIMEOUT}s")
-TOO_LARGE = "--set=memory=64Mi"  # exceeds every node's memory, so the pods stay Pending
+TOO_LARGE = "--set=memory=64Ti"  # exceeds every node's memory, so the pods stay Pending
 
 
 @pytest.fixture(params=[pytest.param(3, id="helm3", marks=pytest.mark.slow), pytest.param(4, id="helm4")])

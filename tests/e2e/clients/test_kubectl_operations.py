@@ -121,22 +121,19 @@ def test_drain_moves_pods_off_cordoned_node(kubectl):
 
 
 def test_taint_and_label_update_node(kubectl):
-    with restoring_node(kubectl, "esp32-node-02"):
+    with restoring_node(kubectl, "linux-1"):
         assert (
-            kubectl.run_without_warnings("taint", "node", "esp32-node-02", "repair=soon:NoSchedule")
-            == "node/esp32-node-02 tainted\n"
+            kubectl.run_without_warnings("taint", "node", "linux-1", "repair=soon:NoSchedule")
+            == "node/linux-1 tainted\n"
         )
-        taints = json.loads(get_field(kubectl, "node/esp32-node-02", ".spec.taints"))
+        taints = json.loads(get_field(kubectl, "node/linux-1", ".spec.taints"))
         assert taints == [{"effect": "NoSchedule", "key": "repair", "value": "soon"}]
-        assert "already has" in kubectl.fails("taint", "node", "esp32-node-02", "repair=now:NoSchedule")
+        assert "already has" in kubectl.fails("taint", "node", "linux-1", "repair=now:NoSchedule")
         assert (
-            kubectl.run_without_warnings("taint", "node", "esp32-node-02", "repair:NoSchedule-")
-            == "node/esp32-node-02 untainted\n"
+            kubectl.run_without_warnings("taint", "node", "linux-1", "repair:NoSchedule-") == "node/linux-1 untainted\n"
         )
-        kubectl.run_without_warnings("label", "node", "esp32-node-02", "room=kitchen")
-        assert (
-            kubectl.run_without_warnings("get", "nodes", "-l", "room=kitchen", "-o", "name") == "node/esp32-node-02\n"
-        )
+        kubectl.run_without_warnings("label", "node", "linux-1", "room=kitchen")
+        assert kubectl.run_without_warnings("get", "nodes", "-l", "room=kitchen", "-o", "name") == "node/linux-1\n"
 
 
 def test_auth_reconcile_is_idempotent(kubectl, namespace):

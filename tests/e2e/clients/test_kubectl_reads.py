@@ -220,7 +220,7 @@ def test_describe_prints_details_of_common_kinds(kubectl, namespace):
     kubectl.run_without_warnings(
         "delete", "pvc/disk"
     )  # The claim is unused, so PVC protection does not block deletion.
-    node = kubectl.run_without_warnings("describe", "node", "esp32-node-01")
+    node = kubectl.run_without_warnings("describe", "node", "linux-0")
     assert f"{namespace} " in section(node, "Non-terminated Pods")
 
 

@@ -56,7 +56,7 @@ def test_config_map_can_be_created_replaced_patched_and_deleted(client):
     client.delete(ConfigMap, "a")
     with pytest.raises(ApiError, match='configmaps "a" not found'):
         client.get(ConfigMap, "a")
-    assert {item.metadata.name for item in client.list(Node)} == {"esp32-node-01", "esp32-node-02"}
+    assert {item.metadata.name for item in client.list(Node)} == {"linux-0", "linux-1"}
 
 
 def test_server_side_apply_conflicts_unless_forced(client):

@@ -189,8 +189,8 @@ def test_dynamic_client_finds_resources_by_name_and_kind(api, namespace):
     dynamic_client = dynamic.DynamicClient(api)
     assert dynamic_client.resources.get(api_version="apps/v1", name="deployments").kind == "Deployment"
     nodes = dynamic_client.resources.get(api_version="v1", kind="Node").get()
-    assert {"esp32-node-01", "esp32-node-02"} <= {node.metadata.name for node in nodes.items}
-    assert nodes.items[0].status.nodeInfo.kubeletVersion == "v1.33.0-kube32"
+    assert {"linux-0", "linux-1"} <= {node.metadata.name for node in nodes.items}
+    assert nodes.items[0].status.nodeInfo.kubeletVersion.startswith("v1.36.")
 
 
 def test_informer_keeps_cache_in_sync(core, namespace):

@@ -9,14 +9,26 @@ STATEFUL_SET = {
     "metadata": {"name": "it"},
     "spec": {"serviceName": "it", "replicas": 2, "selector": {"matchLabels": {"app": "it"}}, "template": TEMPLATE},
 }
-WARNING = "Warning: kube32-sim stores StatefulSets but runs no controller for them\n"
+WARNING = (
+    "Warning: kube32 does not serve statefulsets.apps, so real boards would reject this request; "
+    "use --profile kubernetes to simulate Kubernetes"
+)
 
 
-def test_kubectl_warns_on_create_but_not_on_update(kubectl):
+def test_kubectl_warns_about_missing_controller_only_on_create(kubectl):
+    limitation = "kube32-sim stores StatefulSets but runs no controller for them"
     created = kubectl.run("apply", "-f", "-", stdin=json.dumps(STATEFUL_SET))
-    assert (created.returncode, created.stdout, created.stderr) == (0, "statefulset.apps/it created\n", WARNING)
+    assert (created.returncode, created.stdout, created.stderr) == (
+        0,
+        "statefulset.apps/it created\n",
+        f"{WARNING}; {limitation}\n",
+    )
     changed = STATEFUL_SET | {"spec": STATEFUL_SET["spec"] | {"replicas": 3}}
     updated = kubectl.run("apply", "-f", "-", stdin=json.dumps(changed))
-    assert (updated.returncode, updated.stdout, updated.stderr) == (0, "statefulset.apps/it configured\n", "")
+    assert (updated.returncode, updated.stdout, updated.stderr) == (
+        0,
+        "statefulset.apps/it configured\n",
+        f"{WARNING}\n",
+    )
     dry = kubectl.run("create", "cronjob", "it", "--image=i", "--schedule=@daily", "--dry-run=server")
-    assert dry.stderr == "Warning: kube32-sim stores CronJobs but runs no controller for them\n"
+    assert dry.stderr.endswith("; kube32-sim stores CronJobs but runs no controller for them\n")

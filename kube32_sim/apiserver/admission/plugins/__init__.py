@@ -51,7 +51,7 @@ def mutate(
     verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
 ) -> Sequence[str]:
     """Mutate `obj` in place for a create or update, and return warnings. Raise ApiError to reject it."""
-    lifecycle.check_namespace(verb, obj, context)
+    lifecycle.check_namespace(verb, obj, context, required=config.require_namespace)
     if context.subresource:
         return ()
     group_resource = context.resource_type.group_resource

@@ -15,6 +15,7 @@ class AdmissionConfig:
         default_toleration_seconds: Duration of the default not-ready and unreachable tolerations.
         taint_new_nodes: Add the not-ready:NoSchedule taint to new nodes.
         pin_annotations: Reject malformed `kube32.io/` pin annotations.
+        require_namespace: Reject new objects whose namespace does not exist.
         service_accounts: Default a pod's service account, and require a named one to exist.
         unreconciled_warnings: Warn on the creation of objects that no controller acts on.
         annotation_warnings: Warn about invalid simulator annotations, and about containers that need one to exit.
@@ -26,6 +27,7 @@ class AdmissionConfig:
     default_toleration_seconds: int = 300
     taint_new_nodes: bool = True
     pin_annotations: bool = False
+    require_namespace: bool = True
     service_accounts: bool = False
     unreconciled_warnings: bool = False
     annotation_warnings: bool = False

@@ -21,13 +21,13 @@ _IMMORTAL_OBJECTS = {
 _EXEMPT_KINDS = frozenset(("LocalSubjectAccessReview", "Binding"))
 
 
-def check_namespace(verb: str, obj: JsonObject, context: WriteContext) -> None:
-    """Reject a create with 404 if the namespace is missing, or with 403 if it is terminating."""
+def check_namespace(verb: str, obj: JsonObject, context: WriteContext, *, required: bool = True) -> None:
+    """Reject a create with 404 if the namespace is missing but `required`, or with 403 if it is terminating."""
     if not context.resource_type.namespaced or context.resource_type.kind in _EXEMPT_KINDS:
         return
     namespace = context.cluster.get(NAMESPACES, "", context.namespace)
     if namespace is None:
-        if verb == "create":
+        if verb == "create" and required:
             raise not_found("", "namespaces", context.namespace)
         return
     if verb == "create" and namespace.get("status", {}).get("phase") == "Terminating":

@@ -1,0 +1,1 @@
+"""Compare requests with what real kube32 accepts: `--strict` rejects the differences, and the default mode warns."""

@@ -1,0 +1,77 @@
+"""Serve kube32's version, discovery and OpenAPI documents."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+import orjson
+
+from kube32_sim.apimachinery import errors, paths
+from kube32_sim.apimachinery.paths import Query, RequestInfo
+from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis import sim
+from kube32_sim.apiserver.endpoints.discovery import build_version_info
+from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, NonResourceResponse
+from kube32_sim.features.strict.surface import SERVED
+from kube32_sim.version import KUBE32_VERSION
+
+
+class Kube32Documents(NonResourceHandler):
+    """Handler for the documents that describe the part of a resource table which kube32 serves."""
+
+    def __init__(self, table: ResourceTable) -> None:
+        super().__init__(ResourceTable(_served_types(table)), metrics=str, ready=bool)
+
+    def handle(self, info: RequestInfo, query: Query, accept: str, if_none_match: str) -> NonResourceResponse | None:
+        if info.kind == "discovery" or (info.kind == "openapi" and info.rest == f"v3/apis/{sim.API_VERSION}"):
+            return super().handle(info, query, accept, if_none_match)
+        if info.kind == "version":
+            return NonResourceResponse(orjson.dumps(_build_version()))
+        if info.kind == "openapi":
+            return NonResourceResponse(orjson.dumps(self._build_openapi(info.rest)))
+        return None
+
+    def _build_openapi(self, path: str) -> JsonObject:
+        documents: dict[str, list[ResourceType]] = {}
+        for entry in self._table:
+            documents.setdefault(f"v3/{'apis' if entry.group else 'api'}/{entry.api_version}", []).append(entry)
+        if path == "v3":
+            return {
+                "paths": {name.removeprefix("v3/"): {"serverRelativeURL": f"/openapi/{name}"} for name in documents}
+            }
+        if path not in documents:
+            raise errors.path_not_found()
+        operations = {
+            paths.build_path(entry, "{namespace}" if entry.namespaced else "", "{name}"): {"patch": _build_patch(entry)}
+            for entry in documents[path]
+            if "patch" in entry.verbs
+        }
+        info = {"title": "Kubernetes", "version": KUBE32_VERSION}
+        return {"openapi": "3.0.0", "info": info, "paths": operations, "components": {"schemas": {}}}
+
+
+def _served_types(table: ResourceTable) -> Iterator[ResourceType]:
+    for entry in table:
+        if entry.group == sim.GROUP:
+            yield entry
+        elif served := SERVED.get((entry.group, entry.plural)):
+            verbs = tuple(verb for verb in entry.verbs if verb in served.verbs)
+            subresources = tuple(sub for sub in entry.subresources if sub.name in served.subresources)
+            yield replace(entry, verbs=verbs, subresources=subresources)
+
+
+def _build_version() -> JsonObject:
+    info = {name: value for name, value in build_version_info().items() if not name.endswith(("Major", "Minor"))}
+    minor = KUBE32_VERSION.split(".")[1]
+    return info | {"minor": minor, "gitVersion": KUBE32_VERSION, "goVersion": "", "platform": "freertos/xtensa"}
+
+
+def _build_patch(entry: ResourceType) -> JsonObject:
+    """Build the operation from which kubectl learns that the server validates fields."""
+    return {
+        "x-kubernetes-group-version-kind": {"group": entry.group, "version": entry.version, "kind": entry.kind},
+        "parameters": [{"name": "fieldValidation", "in": "query", "schema": {"type": "string"}}],
+        "responses": {"200": {"description": "OK"}},
+    }

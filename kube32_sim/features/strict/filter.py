@@ -1,0 +1,58 @@
+"""Reject the requests that real kube32 rejects."""
+
+from __future__ import annotations
+
+from aiohttp import web
+
+from kube32_sim.apimachinery import errors, options
+from kube32_sim.apimachinery.paths import RequestInfo
+from kube32_sim.apimachinery.users import User
+from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
+from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
+from kube32_sim.apiserver.filters.inflight import HandlerFunc
+from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.features.strict import surface
+from kube32_sim.features.strict.documents import Kube32Documents
+from kube32_sim.features.strict.watches import StreamLimiter
+
+
+class StrictFilter:
+    """The `RequestFilter` of `--strict`. `documents` serves the requests that are exempt from it."""
+
+    def __init__(self, registry: Registry, documents: NonResourceHandler) -> None:
+        self._full_documents = documents
+        self._documents = Kube32Documents(registry.table)
+        self._streams = StreamLimiter(registry.store)
+
+    def check(self, request: web.BaseRequest, info: RequestInfo, user: User) -> None:
+        if surface.is_exempt(request, info):
+            return
+        if error := surface.check_head(request, info):
+            raise error
+        if user.anonymous and info.kind not in ("health", "version"):
+            raise errors.unauthorized()
+        if info.kind in ("index", "other"):
+            raise errors.path_not_found()
+        if info.kind == "resource" and (error := surface.check_route(request, info)):
+            raise error
+
+    def select_documents(self, request: web.BaseRequest, info: RequestInfo) -> NonResourceHandler:
+        if info.kind in ("health", "metrics") or surface.is_exempt(request, info):
+            return self._full_documents
+        self._documents.discovery.address = self._full_documents.discovery.address
+        return self._documents
+
+    async def handle(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:
+        info = context.info
+        if surface.is_exempt(context.request, info):
+            return await handler(context, accept)
+        context.strict = True
+        if info.verb == "watch" or (
+            info.subresource == "log" and options.parse_log_options(context.query, info.name).follow
+        ):
+            return await self._streams.run(handler, context, accept)
+        if surface.has_object_body(context):
+            body = surface.parse_body(await read_body(context.request))
+            if error := surface.check_body(info, body):
+                raise error
+        return await handler(context, accept)

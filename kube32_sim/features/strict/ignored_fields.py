@@ -1,0 +1,123 @@
+"""Find the scheduling and rollout settings in a request body that have no effect on kube32."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from kube32_sim.apimachinery.types import GroupResource
+from kube32_sim.features.strict.surface import lookup
+
+_POD_FIELDS = dict.fromkeys(
+    (
+        *("affinity", "initContainers", "preemptionPolicy", "priority", "priorityClassName", "resourceClaims"),
+        *("resources", "runtimeClassName", "schedulerName", "schedulingGates", "topologySpreadConstraints"),
+    )
+)
+_JOB_FIELDS = dict.fromkeys(
+    (
+        *("activeDeadlineSeconds", "backoffLimitPerIndex", "completionMode", "managedBy", "maxFailedIndexes"),
+        *("podFailurePolicy", "podReplacementPolicy", "successPolicy", "suspend", "ttlSecondsAfterFinished"),
+    )
+)
+IGNORED_FIELDS: Mapping[GroupResource, Mapping[str, Any]] = {
+    ("", "nodes"): {},
+    ("", "pods"): _POD_FIELDS,
+    ("apps", "deployments"): {
+        **dict.fromkeys(("minReadySeconds", "paused", "progressDeadlineSeconds", "revisionHistoryLimit")),
+        "strategy": {"type": None, "rollingUpdate": {"maxSurge": None, "maxUnavailable": None}},
+        "template": {"spec": _POD_FIELDS},
+    },
+    ("apps", "daemonsets"): {
+        **dict.fromkeys(("minReadySeconds", "revisionHistoryLimit")),
+        "updateStrategy": {"rollingUpdate": {"maxSurge": None}},
+        "template": {"spec": {**_POD_FIELDS, "nodeName": None}},
+    },
+    ("batch", "jobs"): {**_JOB_FIELDS, "template": {"spec": _POD_FIELDS}},
+}
+"""A tree of the fields under `spec` for each resource. The leaves are None."""
+
+_NEUTRAL = {
+    "completionMode": "NonIndexed",
+    "maxSurge": 0,
+    "minReadySeconds": 0,
+    "paused": False,
+    "priority": 0,
+    "schedulerName": "default-scheduler",
+    "suspend": False,
+    "type": "RollingUpdate",
+}
+"""Values that request what kube32 does anyway."""
+_DEFAULTS = {
+    "maxSurge": "25%",
+    "maxUnavailable": "25%",
+    "podReplacementPolicy": "TerminatingOrFailed",
+    "preemptionPolicy": "PreemptLowerPriority",
+    "progressDeadlineSeconds": 600,
+    "revisionHistoryLimit": 10,
+}
+"""Values that the server adds. A client that sends back an object which it has read did not choose them."""
+_COUNTED_RESOURCES = ("memory", "esp32.io/", "esp.io/")
+_MAX_LISTED = 5
+
+
+def describe_ignored(group_resource: GroupResource, body: Any) -> list[str]:
+    """Describe the ignored fields and the unquoted quantities of an object, a merge patch or a JSON Patch."""
+    fields: list[str] = []
+    numbers: list[str] = []
+    for obj in map(_expand_operation, body) if isinstance(body, list) else (body,):
+        defaults = _DEFAULTS if lookup(obj, "metadata", "uid") else {}
+        spec = lookup(obj, "spec")
+        fields += _find_fields(spec, IGNORED_FIELDS[group_resource], "spec", defaults)
+        if group_resource == ("", "nodes"):
+            fields += ["spec.taints"] if any(map(_is_scheduling_taint, _items(lookup(spec, "taints")))) else []
+            numbers += _find_numbers(lookup(obj, "status"), "capacity", "allocatable")
+        else:
+            for container in _items(lookup(lookup(spec, "template", "spec") or spec, "containers")):
+                numbers += _find_numbers(lookup(container, "resources"), "requests", "limits")
+    messages = [f"kube32 ignores {_join(fields)}"] if fields else []
+    if numbers:
+        messages.append(f"kube32 counts an unquoted number as 0, so boards need {_join(numbers)} quoted")
+    return messages
+
+
+def _join(names: list[str]) -> str:
+    unique = list(dict.fromkeys(names))
+    return ", ".join(unique[:_MAX_LISTED]) + (" and more" if len(unique) > _MAX_LISTED else "")
+
+
+def _items(value: Any) -> list[Any]:
+    return value if isinstance(value, list) else []
+
+
+def _find_fields(obj: Any, tree: Mapping[str, Any], path: str, defaults: Mapping[str, object]) -> Iterator[str]:
+    for name, value in obj.items() if isinstance(obj, dict) else ():
+        if name not in tree:
+            continue
+        if tree[name] is not None:
+            yield from _find_fields(value, tree[name], f"{path}.{name}", defaults)
+        elif value not in (None, "", [], {}, _NEUTRAL.get(name), defaults.get(name)):
+            yield f"{path}.{name}"
+
+
+def _find_numbers(obj: Any, *sections: str) -> Iterator[str]:
+    for section in sections:
+        amounts = lookup(obj, section)
+        for name, amount in amounts.items() if isinstance(amounts, dict) else ():
+            if isinstance(amount, (int, float)) and amount and name.startswith(_COUNTED_RESOURCES):
+                yield name
+
+
+def _is_scheduling_taint(taint: Any) -> bool:
+    from_controller = str(lookup(taint, "key")).startswith("node.kubernetes.io/")
+    return lookup(taint, "effect") in ("NoSchedule", "PreferNoSchedule") and not from_controller
+
+
+def _expand_operation(operation: Any) -> Any:
+    """Convert a JSON Patch operation into the partial object that it sets."""
+    if lookup(operation, "op") not in ("add", "replace"):
+        return None
+    value = operation.get("value")
+    for name in reversed(str(operation.get("path")).split("/")[1:]):
+        value = [value] if name == "-" or name.isdecimal() else {name.replace("~1", "/"): value}
+    return value

@@ -1,0 +1,65 @@
+"""Apply the limits of a board's object store: its capacity and the number of Events."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apiserver.registry.hooks import WriteHooks
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.apiserver.registry.registry import Registry, ensure_deleted
+from kube32_sim.features.strict import surface
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import Event, StoredObject
+
+_EVENTS = ("", "events")
+_CONTROLLER_USER_PREFIX = "system:serviceaccount:kube-system:"
+
+
+def limit_storage(registry: Registry, hooks: WriteHooks) -> None:
+    """Make a registry store and delete objects as kube32 does."""
+    store = registry.store
+
+    async def drop_old_events(_: StoredObject) -> None:
+        for stored in sorted(store.list_unordered(_EVENTS), key=lambda event: event.revision)[: -surface.MAX_EVENTS]:
+            await ensure_deleted(store, stored)
+
+    hooks.add_post_write_hook(_EVENTS, drop_old_events)
+    registry.pipeline.check_capacity = FlashUsage(store).check
+    registry.without_finalizers = surface.SERVED
+
+
+class FlashUsage:
+    """The number of bytes that a store's objects would occupy on a board."""
+
+    def __init__(self, store: Store) -> None:
+        self._sizes: dict[tuple[GroupResource, str], int] = {
+            (group_resource, stored.key): surface.stored_size(stored.object())
+            for group_resource in surface.PERSISTED
+            for stored in store.list_unordered(group_resource)
+        }
+        self._used = sum(self._sizes.values())
+        store.subscribe(self._handle_event, surface.PERSISTED)
+
+    def _handle_event(self, event: Event) -> None:
+        key = event.stored.group_resource, event.stored.key
+        self._used -= self._sizes.pop(key, 0)
+        if event.type != "DELETED":
+            self._sizes[key] = surface.stored_size(event.stored.object())
+            self._used += self._sizes[key]
+
+    def check(self, request: WriteRequest, obj: JsonObject) -> None:
+        """Raise kube32's 500 if a client's write, or an object that a controller creates, does not fit."""
+        group_resource = request.resource_type.group_resource
+        old_size = self._sizes.get((group_resource, request.key), 0)
+        from_controller = not old_size and request.user.name.startswith(_CONTROLLER_USER_PREFIX)
+        if group_resource not in surface.PERSISTED or not (request.strict or from_controller):
+            return
+        size = surface.stored_size(obj)
+        if size <= old_size:
+            return
+        if error := surface.check_object_size(size):
+            raise error
+        if self._used + size - old_size > surface.MAX_STORE_BYTES:
+            usage = f"{self._used} of {surface.MAX_STORE_BYTES} bytes in use, {size - old_size} more needed"
+            details = {"name": request.name, "kind": request.resource_type.plural}
+            raise ApiError(500, "InternalError", f"object store is full: {usage}", details)

@@ -1,0 +1,178 @@
+"""Define the API that kube32 serves and the limits of a control plane on a board with PSRAM."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+import orjson
+from aiohttp import web
+
+from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.paths import RequestInfo
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apis import sim
+from kube32_sim.apiserver.endpoints import bodies
+from kube32_sim.apiserver.endpoints.request_context import RequestContext
+
+MAX_HEAD_BYTES = 4 << 10
+MAX_BODY_BYTES = 2 << 20
+MAX_OBJECT_BYTES = 64 << 10
+MAX_STORE_BYTES = 480 << 10
+MAX_EVENTS = 64
+MAX_STREAMS = 8
+MAX_QUEUED_EVENTS = 16
+WATCH_HISTORY = 32
+WATCH_SECONDS = 1800
+BOOKMARK_SECONDS = 30.0
+
+BODY_VERBS = ("create", "update", "patch")
+_READ_ONLY = ("get", "list")
+
+
+class ServedResource(NamedTuple):
+    """The way in which kube32 serves a resource.
+
+    Attributes:
+        protobuf: Request bodies can be in protobuf.
+        persisted: Objects are written to flash, where the size limits apply.
+    """
+
+    subresources: tuple[str, ...] = ()
+    verbs: tuple[str, ...] = ("create", "delete", "get", "list", "patch", "update", "watch")
+    protobuf: bool = False
+    persisted: bool = True
+
+
+SERVED: Mapping[GroupResource, ServedResource] = {
+    ("", "configmaps"): ServedResource(protobuf=True),
+    ("", "endpoints"): ServedResource(verbs=_READ_ONLY, persisted=False),
+    ("", "events"): ServedResource(persisted=False),
+    ("", "namespaces"): ServedResource(protobuf=True),
+    ("", "nodes"): ServedResource(("proxy", "status")),
+    ("", "pods"): ServedResource(("eviction", "log", "status")),
+    ("", "secrets"): ServedResource(protobuf=True),
+    ("", "services"): ServedResource(protobuf=True),
+    ("apps", "daemonsets"): ServedResource(),
+    ("apps", "deployments"): ServedResource(("scale", "status"), protobuf=True),
+    ("authorization.k8s.io", "selfsubjectaccessreviews"): ServedResource((), ("create",), True, persisted=False),
+    ("authorization.k8s.io", "selfsubjectrulesreviews"): ServedResource((), ("create",), True, persisted=False),
+    ("batch", "jobs"): ServedResource(protobuf=True),
+    ("coordination.k8s.io", "leases"): ServedResource(persisted=False),
+    ("discovery.k8s.io", "endpointslices"): ServedResource(verbs=_READ_ONLY, persisted=False),
+    ("events.k8s.io", "events"): ServedResource(persisted=False),
+    ("kube32.io", "checkpoints"): ServedResource(("data", "status")),
+    ("kube32.io", "devices"): ServedResource(("activate", "status")),
+    ("kube32.io", "firmware"): ServedResource(verbs=("deletecollection", "get", "list", "update"), persisted=False),
+    ("kube32.io", "firmwarerollouts"): ServedResource(),
+    ("kube32.io", "images"): ServedResource(verbs=("get",), persisted=False),
+    ("metrics.k8s.io", "nodes"): ServedResource(verbs=("create", *_READ_ONLY), persisted=False),
+    ("metrics.k8s.io", "pods"): ServedResource(verbs=_READ_ONLY, persisted=False),
+    ("networking.k8s.io", "ingresses"): ServedResource(),
+    ("networking.k8s.io", "networkpolicies"): ServedResource(),
+}
+PERSISTED = frozenset(group_resource for group_resource, served in SERVED.items() if served.persisted)
+
+
+def is_exempt(request: web.BaseRequest, info: RequestInfo) -> bool:
+    """Return whether a request is for the simulator's API group, or comes from its commands or web page."""
+    headers = request.headers
+    return (
+        info.group == sim.GROUP
+        or headers.get("User-Agent", "").endswith("(kube32-sim)")
+        or "Sim-Kube32-Client" in headers
+    )
+
+
+def _is_file_upload(info: RequestInfo) -> bool:
+    return info.plural == "firmware" or info.subresource in ("data", "proxy")
+
+
+def check_head(request: web.BaseRequest, info: RequestInfo) -> ApiError | None:
+    """Return kube32's error for a request's size or framing, if any."""
+    size = len(request.method) + len(request.raw_path) + len("  HTTP/1.1\r\n\r\n")
+    for name, value in request.raw_headers:
+        size += len(name) + len(value) + 4
+    if size > MAX_HEAD_BYTES:
+        return ApiError(431, "RequestHeaderFieldsTooLarge", f"kube32 limits a request head to {MAX_HEAD_BYTES} bytes")
+    if _is_file_upload(info):
+        return None
+    if "Transfer-Encoding" in request.headers:
+        return ApiError(411, "LengthRequired", "kube32 requires Content-Length instead of a chunked body")
+    if (request.content_length or 0) > MAX_BODY_BYTES:
+        return errors.too_large(f"kube32 limits a request body to {MAX_BODY_BYTES} bytes")
+    return None
+
+
+def check_route(request: web.BaseRequest, info: RequestInfo) -> ApiError | None:
+    """Return kube32's error for the path, verb or media type of a resource request, if any."""
+    served = SERVED.get((info.group, info.plural))
+    if served is None:
+        return ApiError(404, "NotFound", f"kube32 does not serve {errors.qualified_resource(info.group, info.plural)}")
+    if info.subresource and info.subresource not in served.subresources:
+        return ApiError(404, "NotFound", f"kube32 does not serve {info.plural}/{info.subresource}")
+    if info.legacy_watch:
+        return ApiError(404, "NotFound", "kube32 does not serve /watch/ paths; use ?watch=true")
+    if not info.subresource and info.verb not in served.verbs:
+        return ApiError(405, "MethodNotAllowed", f"kube32 does not support {info.verb} on {info.plural}")
+    if info.verb in BODY_VERBS:
+        content_type = request.headers.get("Content-Type", "").lower()
+        if "apply-patch" in content_type:
+            return errors.unsupported_media_type("kube32 does not support server-side apply")
+        if "protobuf" in content_type and (not served.protobuf or info.subresource == "scale"):
+            return errors.unsupported_media_type(f"kube32 accepts {info.plural} only in JSON, not in protobuf")
+    return None
+
+
+def has_object_body(context: RequestContext) -> bool:
+    """Return whether the request body is a stored object or a patch of one."""
+    info, resource_type = context.info, context.resource_type
+    return info.verb in BODY_VERBS and resource_type.stored and info.subresource in ("", "status")
+
+
+def parse_body(data: bytes) -> Any:
+    """Parse a body as the client sent it, without defaults. Return None if it is neither JSON nor protobuf."""
+    try:
+        return bodies.decode_untyped(data, "protobuf") if data.startswith(b"k8s\0") else orjson.loads(data)
+    except (ApiError, orjson.JSONDecodeError):
+        return None
+
+
+def lookup(value: Any, *path: str) -> Any:
+    """Return a nested field of an unvalidated body, or None if it is missing."""
+    for name in path:
+        if not isinstance(value, dict):
+            return None
+        value = value.get(name)
+    return value
+
+
+def check_body(info: RequestInfo, body: Any) -> ApiError | None:
+    """Return kube32's error for the result of `parse_body`, if any."""
+    if body is None:
+        return errors.bad_request("kube32 requires the request body to be valid JSON")
+    if info.verb != "create":
+        return None
+    if info.plural != "events" and not lookup(body, "metadata", "name"):
+        return errors.bad_request("kube32 requires metadata.name and does not support generateName")
+    if info.plural == "pods" and not isinstance(lookup(body, "spec", "containers"), list):
+        return errors.bad_request("kube32 requires spec.containers to be an array")
+    return None
+
+
+def stored_size(obj: JsonObject) -> int:
+    """Return the size of an object without managedFields, which kube32 lacks, and the variable resourceVersion."""
+    metadata = {
+        name: value for name, value in obj["metadata"].items() if name not in ("managedFields", "resourceVersion")
+    }
+    return len(orjson.dumps({**obj, "metadata": metadata}))
+
+
+def check_object_size(size: int) -> ApiError | None:
+    """Return kube32's error for a persisted object of `size` bytes, if any."""
+    if size > MAX_OBJECT_BYTES:
+        return ApiError(
+            500, "InternalError", f"kube32 limits an object to {MAX_OBJECT_BYTES} bytes, but this one has {size}"
+        )
+    return None

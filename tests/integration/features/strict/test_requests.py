@@ -1,0 +1,243 @@
+"""Test that `--strict` rejects the requests that kube32 rejects, and that the default mode warns about them."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kube32_sim.client import EVENTS, PODS, Resource
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.features.strict.ignored_fields import describe_ignored
+from tests.support.objects import config_map, deployment, pod, pod_template, replica_set, service, with_kind
+from tests.support.servers import admin_token_file
+from tests.support.snapshots import load_objects, save_all
+from tests.support.wire import RawConnection, RawResponse, connected
+
+CORE, APPS = "/api/v1/namespaces/default", "/apis/apps/v1/namespaces/default"
+MAPS = f"{CORE}/configmaps"
+CONFIG_MAPS = Resource("", "v1", "configmaps")
+MERGE = {"Content_Type": "application/merge-patch+json"}
+PROTOBUF = {"Content_Type": "application/vnd.kubernetes.protobuf"}
+NAMED_PROTOBUF = b"k8s\0\x12\x05\x0a\x03\x0a\x01p"  # an object of any kind with the name p
+REJECTED_WRITES: list[tuple[int, str, str, Any, dict[str, str]]] = [
+    (404, "POST", f"{APPS}/replicasets", replica_set("r"), {}),
+    (404, "PATCH", f"{CORE}/status", {}, MERGE),
+    (
+        415,
+        "PATCH",
+        f"{MAPS}/a?fieldManager=m",
+        with_kind("ConfigMap", config_map("a")),
+        {"Content_Type": "application/apply-patch+yaml"},
+    ),
+    (415, "POST", "/api/v1/nodes", NAMED_PROTOBUF, PROTOBUF),
+    (405, "DELETE", MAPS, None, {}),
+    (400, "POST", MAPS, {"metadata": {"generateName": "a-"}}, {}),
+    (400, "POST", MAPS, b"metadata: {name: yaml}", {"Content_Type": "application/yaml"}),
+    (431, "POST", MAPS, config_map("head"), {"Padding": "x" * 4096}),
+    (500, "POST", MAPS, config_map("large", text="x" * 65536), {}),
+    (413, "POST", MAPS, json.dumps(config_map("body")).encode() + b" " * (2 << 20), {}),
+]
+
+
+@asynccontextmanager
+async def serving(**options: Any) -> AsyncIterator[tuple[Cluster, RawConnection]]:
+    async with (
+        Cluster(**{"clock": "virtual", "nodes": 0, "strict": True, **options}) as cluster,
+        connected(cluster.port) as wire,
+    ):
+        yield cluster, wire
+
+
+async def send_rejected_writes(wire: RawConnection) -> list[RawResponse]:
+    await wire.send_request("POST", MAPS, Transfer_Encoding="chunked", Content_Type="application/json")
+    await wire.send(b'19\r\n{"metadata":{"name":"c"}}\r\n0\r\n\r\n')
+    responses = [await wire.read_response()]
+    return responses + [await wire(method, path, body, **headers) for _, method, path, body, headers in REJECTED_WRITES]
+
+
+async def test_strict_rejects_writes_and_stores_nothing() -> None:
+    async with serving() as (cluster, wire):
+        await cluster.settle()
+        revision = cluster.store.revision
+        assert (await wire("POST", f"{CORE}/pods", {"metadata": {"name": "p"}})).status == 400
+        assert (await wire("POST", f"{MAPS}?fieldValidation=Strict", config_map("a") | {"typo": 1})).status == 400
+        codes = [response.json()["code"] for response in await send_rejected_writes(wire)]
+        assert codes == [411, *(row[0] for row in REJECTED_WRITES)]
+        assert cluster.store.revision == revision
+
+
+@pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
+async def test_only_kube32_profile_adds_one_warning(profile: str) -> None:
+    async with serving(strict=False, profile=profile) as (_, wire):
+        created = await wire("POST", f"{APPS}/deployments", deployment("plain", 0))
+        replaced = await wire("PUT", f"{APPS}/deployments/plain", created.json())
+        assert created.header("Warning") == replaced.header("Warning") == ""
+        ignored = await wire("POST", f"{APPS}/deployments", deployment("d", paused=True, minReadySeconds=1))
+        for response in (ignored, *await send_rejected_writes(wire)):
+            assert response.status in (200, 201), response
+            mentions = ["--profile kubernetes" in text for text in response.headers.get("warning", ())]
+            assert mentions == [True] if profile == "kube32" else not any(mentions), response.headers
+
+
+@pytest.mark.parametrize(
+    ("resource", "body", "expected"),
+    [
+        ("pods", pod(spec={"schedulerName": "other"}), "kube32 ignores spec.schedulerName"),
+        ("pods", pod(spec={"schedulerName": "default-scheduler", "affinity": {}}), ""),
+        ("pods", pod(requests={"esp32.io/gpio": 5, "cpu": 1}), "boards need esp32.io/gpio quoted"),
+        ("pods", pod(requests={"esp32.io/gpio": "5"}), ""),
+        ("pods", {"spec": {"containers": [1, {"resources": []}]}}, ""),
+        ("nodes", {"spec": {"taints": [{"key": "a", "effect": "NoSchedule"}]}}, "spec.taints"),
+        ("nodes", {"spec": {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]}}, ""),
+        ("apps/deployments", deployment("d", strategy={"type": "Recreate"}), "spec.strategy.type"),
+        ("apps/deployments", deployment("d", template=pod_template("d", priority=1)), "spec.template.spec.priority"),
+        ("apps/deployments", [{"op": "add", "path": "/spec/paused", "value": True}], "spec.paused"),
+        ("apps/deployments", [{"op": "test", "path": "/spec/paused", "value": True}], ""),
+        ("apps/daemonsets", {"spec": {"updateStrategy": {"type": "OnDelete"}}}, ""),
+        ("batch/jobs", {"spec": {"ttlSecondsAfterFinished": 0}}, "spec.ttlSecondsAfterFinished"),
+    ],
+)
+def test_warning_names_ignored_fields(resource: str, body: Any, expected: str) -> None:
+    group, _, plural = resource.rpartition("/")
+    messages = describe_ignored((group, plural), body)
+    assert [message[-len(expected) :] for message in messages] == ([expected] if expected else [])
+
+
+async def test_strict_describes_and_serves_only_kube32_api() -> None:
+    async with serving() as (_, wire):
+        assert (await wire("GET", "/version")).json()["gitVersion"] == "v1.33.0-kube32"
+        groups = {group["name"].split(".")[0] for group in (await wire("GET", "/apis")).json()["groups"]}
+        assert groups == {
+            *("apps", "authorization", "batch", "coordination", "discovery"),
+            *("events", "kube32", "metrics", "networking", "sim"),
+        }
+        verbs = {entry["name"]: entry["verbs"] for entry in (await wire("GET", "/api/v1")).json()["resources"]}
+        assert verbs["endpoints"] == ["get", "list"]
+        assert {name for name in verbs if name.startswith("pods/")} == {"pods/eviction", "pods/log", "pods/status"}
+        assert (await wire("GET", "/openapi/v3/api/v1")).json()["components"] == {"schemas": {}}
+        for path in ("/openapi/v2", "/openapi/v3/apis/policy/v1", "/apis/policy/v1", "/api/v1/serviceaccounts"):
+            assert (await wire("GET", path)).status == 404, path
+        assert (await wire("GET", f"{CORE}/endpoints?watch=true")).status == 405
+        assert (await wire("POST", MAPS, NAMED_PROTOBUF, **PROTOBUF)).status == 201
+        assert (await wire("PATCH", f"{MAPS}/p", [], Content_Type="application/json-patch+json")).status == 200
+
+
+async def test_strict_requires_token_except_for_version_and_health(tmp_path: Path) -> None:
+    async with serving(token_file=admin_token_file(tmp_path)) as (_, wire):
+        assert [(await wire("GET", path)).status for path in ("/version", "/readyz", "/api")] == [200, 200, 401]
+
+
+async def test_strict_ignores_stale_versions_finalizers_and_propagation() -> None:
+    async with serving(nodes=1) as (cluster, wire):
+        web = f"{APPS}/deployments/web"
+        stale = (await wire("POST", f"{APPS}/deployments", deployment("web"))).json()
+        await cluster.advance(2)
+        assert (await wire("PUT", web, stale)).status == 200
+        patch = {"metadata": {"resourceVersion": "1", "finalizers": ["example.com/hold"]}}
+        assert (await wire("PATCH", web, patch, **MERGE)).status == 200
+        scale = {"metadata": {"name": "web", "resourceVersion": "1"}, "spec": {"replicas": 2}}
+        assert (await wire("PUT", f"{web}/scale", scale)).status == 200
+        await wire("POST", f"{CORE}/pods", pod("p", finalizers=["example.com/hold"]))
+        await wire("DELETE", f"{CORE}/pods/p")
+        await wire("DELETE", web, {"propagationPolicy": "Orphan"})
+        assert (await wire("GET", web)).status == 404
+        await cluster.advance(5)
+        assert not (await cluster.client.list(PODS, "default")).items
+
+
+async def test_strict_objects_do_not_depend_on_their_namespace() -> None:
+    async with serving(nodes=1) as (cluster, wire):
+        namespace = "/api/v1/namespaces/n"
+        assert (await wire("POST", f"{namespace}/pods", pod("p", spec={"serviceAccountName": "a"}))).status == 201
+        await wire("POST", "/api/v1/namespaces", {"metadata": {"name": "n"}})
+        assert (await wire("DELETE", namespace)).status == 200
+        assert (await wire("GET", namespace)).status == 404
+        await cluster.advance(30)
+        assert (await wire("GET", f"{namespace}/pods/p")).status == 200
+
+
+async def test_strict_services_have_no_addresses() -> None:
+    async with serving() as (_, wire):
+        await wire("POST", f"{CORE}/services", service("web", {"app": "web"}, type="NodePort"))
+        spec = (await wire("PATCH", f"{CORE}/services/web", {"spec": {"selector": {"a": "b"}}}, **MERGE)).json()["spec"]
+        assert "clusterIP" not in spec
+        assert "nodePort" not in spec["ports"][0]
+        for plural in ("services", "endpoints"):
+            assert [obj["metadata"]["name"] for obj in (await wire("GET", f"{CORE}/{plural}")).json()["items"]] == [
+                "web"
+            ]
+
+
+async def test_full_store_rejects_growth_until_space_is_freed() -> None:
+    async with serving() as (cluster, wire):
+        responses = [await wire("POST", MAPS, config_map(f"c{number}", text="x" * 60_000)) for number in range(9)]
+        assert [response.status for response in responses] == [201] * 8 + [500]
+        assert responses[-1].json()["message"].startswith("object store is full: ")
+        await wire("POST", f"{APPS}/deployments", deployment("web", 30))
+        await cluster.advance(2)
+        assert 0 < len((await cluster.client.list(PODS, "default")).items) < 30
+        async with cluster.fork() as fork, connected(fork.port) as forked:
+            assert (await forked("PATCH", f"{MAPS}/c0", {"data": {"more": "x" * 4000}}, **MERGE)).status == 500
+        assert (await wire("PATCH", f"{MAPS}/c0", {"data": {"text": "x" * 50_000}}, **MERGE)).status == 200
+        await wire("DELETE", f"{MAPS}/c1")
+        assert (await wire("POST", MAPS, config_map("c8", text="x" * 60_000))).status == 201
+
+
+async def test_strict_drops_least_recently_written_event() -> None:
+    async with serving() as (cluster, _):
+        for number in range(65):
+            event = {"metadata": {"name": f"e{number}"}, "involvedObject": {"namespace": "default"}}
+            await cluster.client.create(EVENTS, "default", event)
+            if number == 10:
+                await cluster.client.patch(EVENTS, "default", "e0", {"count": 2})
+        names = {event["metadata"]["name"] for event in (await cluster.client.list(EVENTS, "default")).items}
+        assert names == {f"e{number}" for number in range(65)} - {"e1"}
+
+
+async def test_ninth_stream_is_rejected_and_simulator_clients_do_not_count() -> None:
+    async with serving() as (cluster, wire), AsyncExitStack() as stack:
+        own = [{"User_Agent": "kube32-sim/1 (kube32-sim)"}, {"Sim_Kube32_Client": "ui"}]
+        for headers in own + [{}] * 8 + own:
+            await (await stack.enter_async_context(connected(cluster.port))).watch(f"{MAPS}?watch=1", **headers)
+        for path in (f"{MAPS}?watch=1", f"{CORE}/pods/p/log?follow=true"):
+            assert (await wire("GET", path)).status == 429
+
+
+async def test_watch_expires_after_32_changes_of_any_resource() -> None:
+    async with serving() as (cluster, wire):
+        path = f"{MAPS}?watch=1&resourceVersion={cluster.store.revision}"
+        for number in range(32):
+            await cluster.client.create(CONFIG_MAPS, "default", config_map(f"c{number}"))
+        async with connected(cluster.port) as other:
+            assert (await anext(await other.watch(path)))["type"] == "ADDED"
+        await wire("POST", f"{CORE}/secrets", config_map("s"))
+        for _ in range(9):  # A finished watch frees its slot.
+            event = (await wire("GET", path)).json()
+            assert (event["type"], event["object"]["code"]) == ("ERROR", 410)
+
+
+async def test_watch_expires_if_client_does_not_read() -> None:
+    async with serving() as (cluster, _), connected(cluster.port, receive_buffer=16384) as slow:
+        events = await slow.watch(f"{MAPS}?watch=1")
+        for number in range(40):
+            await cluster.client.create(CONFIG_MAPS, "default", config_map(f"c{number}", text="x" * 50_000))
+            await cluster.settle()
+        *added, last = [event async for event in events]
+        assert len(added) > 16
+        assert (last["type"], last["object"]["code"]) == ("ERROR", 410)
+
+
+async def test_helpers_snapshots_and_clock_work_in_strict_mode() -> None:
+    async with serving() as (cluster, wire), serving() as (other, other_wire):
+        await ClusterOperations(cluster).apply(with_kind("ConfigMap", config_map("c")), "missing")
+        advance = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
+        assert (await wire("POST", advance, {"spec": {"duration": "1s"}})).status == 201
+        header, *objects = await save_all(cluster)
+        await load_objects(other, objects, header["spec"])
+        assert (await other_wire("GET", "/api/v1/namespaces/missing/configmaps/c")).status == 200
