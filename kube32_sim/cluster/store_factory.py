@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from kube32_sim.apimachinery.resources import ResourceTable
@@ -10,9 +11,19 @@ from kube32_sim.options import DEFAULT_LIMITS, DEFAULT_PROFILE, Limits, ServeOpt
 from kube32_sim.storage.interface import Store, StoreError, StoreUnavailableError
 from kube32_sim.storage.memory import MemoryStore
 
+_PROFILE_KEY = "profile"
 
-async def open_store(config: StoreConfig, table: ResourceTable, clock: Clock, limits: Limits = DEFAULT_LIMITS) -> Store:
+
+async def open_store(
+    config: StoreConfig,
+    table: ResourceTable,
+    clock: Clock,
+    limits: Limits = DEFAULT_LIMITS,
+    check: Callable[[Mapping[str, bytes]], object] | None = None,
+) -> Store:
     """Open a store and load its data. A virtual clock resumes from the persisted time.
+
+    Opening a SQLite file modifies it, so `check` can reject the file by its private values first.
 
     Raises:
         StoreError: The store cannot be opened.
@@ -34,32 +45,30 @@ async def open_store(config: StoreConfig, table: ResourceTable, clock: Clock, li
     if config.kind == "sqlite":
         from kube32_sim.storage.sqlite.store import SqliteStore
 
-        return SqliteStore(config.path, table, clock, **history)
+        return SqliteStore(config.path, table, clock, check, **history)
     raise StoreError(f"--store: {config.kind} is not supported")
 
 
+def check_profile(options: ServeOptions, private: Mapping[str, bytes]) -> str:
+    """Return the profile in an existing store's private values. Raise StoreError if the options require another."""
+    profile = private.get(_PROFILE_KEY, b"").decode() or DEFAULT_PROFILE
+    if options.profile not in (None, profile) or (options.strict and profile != DEFAULT_PROFILE):
+        option = f"--profile {options.profile}" if options.profile else "--strict"
+        raise StoreError(
+            f"{option} conflicts with --store {options.store}, which has the {profile} profile; "
+            f"omit {option} or use another store"
+        )
+    return profile
+
+
 async def ensure_profile(store: Store, options: ServeOptions) -> str:
-    """Return the profile of a store, and record it if the store has none yet.
-
-    Raises:
-        StoreError: The options require another profile. Nothing has been written.
-    """
-    requested = options.profile or (DEFAULT_PROFILE if options.strict else None)
-
-    def check(profile: str) -> str:
-        if requested not in (None, profile):
-            option = f"--profile {requested}" if options.profile else "--strict"
-            raise StoreError(
-                f"{option} conflicts with --store {options.store}, which has the {profile} profile; "
-                f"omit {option} or use another store"
-            )
-        return profile
+    """Return the profile of a store, and record it if the store has none yet. Raise StoreError on a conflict."""
 
     def choose() -> bytes:
-        is_new = not any(map(store.count, store.group_resources()))
-        return check(requested if requested and is_new else DEFAULT_PROFILE).encode()
+        has_objects = any(map(store.count, store.group_resources()))
+        return (check_profile(options, {}) if has_objects else options.profile or DEFAULT_PROFILE).encode()
 
-    return check((await store.get_or_create_private("profile", choose)).decode())
+    return check_profile(options, {_PROFILE_KEY: await store.get_or_create_private(_PROFILE_KEY, choose)})
 
 
 def startup_error(error: StoreUnavailableError, config: StoreConfig) -> StoreError:

@@ -111,8 +111,9 @@ This page is generated from the code and the test suite. For behavior that diffe
 ## Comparison with a real API server
 
 Requests, watches and kubectl 1.{RELEASE} commands were recorded against Kubernetes 1.36 without controllers. The
-tests replay them against `serve --profile kubernetes --controllers none`. Each step compares the status code, content type, warnings
-and body, or a command's exit code and output. These cases are not the CNCF conformance suite.
+tests replay them against `serve --profile kubernetes --controllers none`. Each step compares the status code,
+content type, warnings and body, or a command's exit code and output.
+These cases are not the CNCF conformance suite.
 
 {score_table()}
 Known mismatches:

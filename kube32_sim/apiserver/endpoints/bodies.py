@@ -82,10 +82,10 @@ def decode_body(
     return obj, strict_errors + body.warnings
 
 
-def decode_untyped(data: bytes, media: str) -> JsonObject:
-    """Decode the body of a delete request without a schema. Raise a 400 ApiError if it is malformed."""
+def decode_untyped(data: bytes, media: str, expected: tuple[str, str] = ("v1", "DeleteOptions")) -> JsonObject:
+    """Decode a body without a schema, or raise a 400 ApiError. Protobuf defaults to the `expected` type."""
     try:
-        body = _read(data, media, ("v1", "DeleteOptions"))
+        body = _read(data, media, expected)
     except _UnreadableBodyError as error:
         raise bad_request(str(error)) from None
     type_meta = {"apiVersion": body.api_version, "kind": body.kind}

@@ -92,6 +92,8 @@ async def put_scale(
         current: JsonObject = orjson.loads(orjson.dumps(shared))
         before = scale.to_scale(resource_type, current, scale.UNSET_REPLICAS)
         after = transform(scale.to_scale(resource_type, current, scale.UNSET_REPLICAS))
+        if request.strict:
+            after["metadata"].pop("resourceVersion", None)
         registry.fields.update_scale(writer, current, before, after)
         return scale.apply_scale(resource_type, current, after)
 

@@ -52,7 +52,7 @@ class StrictFilter:
         ):
             return await self._streams.run(handler, context, accept)
         if surface.has_object_body(context):
-            body = surface.parse_body(await read_body(context.request))
+            body = surface.parse_body(context, await read_body(context.request))
             if error := surface.check_body(info, body):
                 raise error
         return await handler(context, accept)

@@ -131,10 +131,11 @@ def has_object_body(context: RequestContext) -> bool:
     return info.verb in BODY_VERBS and resource_type.stored and info.subresource in ("", "status")
 
 
-def parse_body(data: bytes) -> Any:
+def parse_body(context: RequestContext, data: bytes) -> Any:
     """Parse a body as the client sent it, without defaults. Return None if it is neither JSON nor protobuf."""
+    expected = context.resource_type.api_version, context.resource_type.kind
     try:
-        return bodies.decode_untyped(data, "protobuf") if data.startswith(b"k8s\0") else orjson.loads(data)
+        return bodies.decode_untyped(data, "protobuf", expected) if data.startswith(b"k8s\0") else orjson.loads(data)
     except (ApiError, orjson.JSONDecodeError):
         return None
 

@@ -49,7 +49,7 @@ def _find_differences(context: RequestContext, data: bytes, result: bytes) -> li
     else:
         needs_body = group_resource in IGNORED_FIELDS or b'"generateName"' in data or not data.startswith(b"{")
     if data and needs_body:
-        body = surface.parse_body(data)
+        body = surface.parse_body(context, data)
         error = error or surface.check_body(info, body)
         if group_resource in IGNORED_FIELDS:
             messages = describe_ignored(group_resource, body)

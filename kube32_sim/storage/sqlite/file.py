@@ -9,7 +9,7 @@ import errno
 import os
 import sqlite3
 import stat
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 
@@ -29,6 +29,8 @@ _HEADER_BYTES = 100
 
 
 FileId = tuple[int, int]  # (device, inode)
+PrivateCheck = Callable[[Mapping[str, bytes]], object]
+"""Receives the private values of an existing file before anything is written. Raises StoreError to reject the file."""
 
 
 def check_or_create(path: Path, open_files: Collection[FileId]) -> FileId:
@@ -128,14 +130,14 @@ class FileMovedError(Exception):
 class StoreFile:
     """An exclusively locked SQLite file, `fresh` if it has no data yet. Opening it may raise `StoreError`."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, check: PrivateCheck | None = None) -> None:
         full = path.absolute()
         self.path = full.parent.resolve() / full.name if ".." in full.parts else full
         self._identity = (0, 0)
         self._paths = str(self.path), f"{self.path}-wal"
         self._sizes: dict[str, tuple[FileId, int]] = {}  # identity and size after the last commit
         try:
-            self._open()
+            self._open(check)
         except (sqlite3.Error, UnicodeDecodeError, OSError) as error:
             self.close()
             raise StoreError(self._describe_error(error)) from error
@@ -143,7 +145,7 @@ class StoreFile:
             self.close()
             raise
 
-    def _open(self) -> None:
+    def _open(self, check: PrivateCheck | None = None) -> None:
         self._database: sqlite3.Connection | None = None
         identity = check_or_create(self.path, _open_files)
         database = self._database = sqlite3.connect(
@@ -160,6 +162,9 @@ class StoreFile:
         # Check again, because SQLite may have restored the header from a rollback journal.
         _check_format(self.path, self._pragma("application_id"), self._pragma("user_version"))
         self.fresh = not self._has_rows("state") and not self._has_rows("log")
+        if check is not None and self._has_rows("log"):
+            with suppress(CorruptRecordError):  # reported when the store is loaded
+                check(self.read_private())
         database.execute("PRAGMA journal_mode = WAL")
         database.execute(f"PRAGMA wal_autocheckpoint = {_CHECKPOINT_PAGES}")
 

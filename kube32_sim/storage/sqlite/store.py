@@ -31,7 +31,7 @@ from kube32_sim.storage.objects import (
     ObjectAttributes,
     StoredObject,
 )
-from kube32_sim.storage.sqlite.file import FileMovedError, StoreFile, format_corruption_error
+from kube32_sim.storage.sqlite.file import FileMovedError, PrivateCheck, StoreFile, format_corruption_error
 from kube32_sim.storage.sqlite.journal import Journal
 from kube32_sim.storage.sqlite.ledger import Ledger
 from kube32_sim.storage.sqlite.rows import CorruptRecordError, decode_row, format_group_resource, parse_group_resource
@@ -63,11 +63,13 @@ class SqliteStore(MemoryStore):
 
     deferred = True
 
-    def __init__(self, path: Path, table: ResourceTable, clock: Clock, **history: Any) -> None:
+    def __init__(
+        self, path: Path, table: ResourceTable, clock: Clock, check: PrivateCheck | None = None, **history: Any
+    ) -> None:
         super().__init__(table, clock, **history)
         self._durable_listeners = Listeners()
         self._rolled_back_ranges: list[range] = []
-        file, ledger = StoreFile(path), Ledger()
+        file, ledger = StoreFile(path, check), Ledger()
         state = _load(self, table, file, ledger)
         self.journal = Journal(file, ledger, state, self, clock)
         if isinstance(clock, VirtualClock):
