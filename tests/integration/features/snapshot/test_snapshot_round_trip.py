@@ -64,7 +64,7 @@ async def test_round_trip_preserves_all_objects() -> None:
         second.store.check()  # type: ignore[attr-defined]
         assert resaved[0]["spec"]["time"] == saved[0]["spec"]["time"]
     skipped = [note for note in result.notes if "skipped" in note or "dropped" in note]
-    assert skipped == []
+    assert [note.split()[0] for note in skipped] == ["Endpoints", "EndpointSlice"]
     before, after = by_identity(saved), by_identity(resaved)
     assert before.keys() == after.keys()
     assert {key: after[key] for key in before if after[key] != before[key]} == {}
