@@ -55,7 +55,7 @@ async def test_clock_supports_get_and_list(virtual: RawConnection) -> None:
     assert clock["status"] == {"mode": "Virtual", "now": "2026-01-01T00:00:00.000000Z"}
     metadata = clock["metadata"]
     assert (metadata["name"], metadata["creationTimestamp"]) == ("cluster", "2026-01-01T00:00:00Z")
-    assert metadata.keys() == {"name", "uid", "resourceVersion", "creationTimestamp"}
+    assert metadata.keys() == {"name", "uid", "labels", "resourceVersion", "creationTimestamp"}
 
     listed = (await virtual("GET", f"{GROUP}/clocks")).json()
     assert (listed["kind"], listed["metadata"]) == ("ClockList", {"resourceVersion": metadata["resourceVersion"]})
