@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import annotations_of, get_nested
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apis.kube32 import WASM_SHA256, WASM_SIZE
 from kube32_sim.apiserver.registry.hooks import WriteHooks
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry, ensure_deleted
@@ -29,23 +31,30 @@ def limit_storage(registry: Registry, hooks: WriteHooks) -> None:
 
 
 class FlashUsage:
-    """The number of bytes that a store's objects would occupy on a board."""
+    """The number of bytes that a store's objects and the inline modules that they refer to would occupy on a board."""
 
     def __init__(self, store: Store) -> None:
-        self._sizes: dict[tuple[GroupResource, str], int] = {
-            (group_resource, stored.key): surface.stored_size(stored.object())
-            for group_resource in surface.PERSISTED
-            for stored in store.list_unordered(group_resource)
-        }
-        self._used = sum(self._sizes.values())
+        self._sizes: dict[tuple[GroupResource, str], int] = {}
+        self._modules: dict[tuple[GroupResource, str], tuple[str, int]] = {}
+        self._used = 0  # without modules
+        for group_resource in surface.PERSISTED:
+            for stored in store.list_unordered(group_resource):
+                self._add(stored)
         store.subscribe(self._handle_event, surface.PERSISTED)
 
     def _handle_event(self, event: Event) -> None:
         key = event.stored.group_resource, event.stored.key
         self._used -= self._sizes.pop(key, 0)
+        self._modules.pop(key, None)
         if event.type != "DELETED":
-            self._sizes[key] = surface.stored_size(event.stored.object())
-            self._used += self._sizes[key]
+            self._add(event.stored)
+
+    def _add(self, stored: StoredObject) -> None:
+        key = stored.group_resource, stored.key
+        self._sizes[key] = surface.stored_size(stored.object())
+        self._used += self._sizes[key]
+        if module := _find_module(stored.object()):
+            self._modules[key] = module
 
     def check(self, request: WriteRequest, obj: JsonObject) -> None:
         """Raise kube32's 500 if a client's write, or an object that a controller creates, does not fit."""
@@ -55,11 +64,21 @@ class FlashUsage:
         if group_resource not in surface.PERSISTED or not (request.strict or from_controller):
             return
         size = surface.stored_size(obj)
-        if size <= old_size:
+        modules, module = dict(self._modules.values()), _find_module(obj)
+        needed = size - old_size + (module[1] if module and module[0] not in modules else 0)
+        if needed <= 0:
             return
         if error := surface.check_object_size(size):
             raise error
-        if self._used + size - old_size > surface.MAX_STORE_BYTES:
-            usage = f"{self._used} of {surface.MAX_STORE_BYTES} bytes in use, {size - old_size} more needed"
+        used = self._used + sum(modules.values())
+        if used + needed > surface.MAX_STORE_BYTES:
+            usage = f"{used} of {surface.MAX_STORE_BYTES} bytes in use, {needed} more needed"
             details = {"name": request.name, "kind": request.resource_type.plural}
             raise ApiError(500, "InternalError", f"object store is full: {usage}", details)
+
+
+def _find_module(obj: JsonObject) -> tuple[str, int] | None:
+    """Return the digest and size of a pod's or workload's inline module, if it has one."""
+    annotations = get_nested(obj, "spec.template.metadata.annotations") or annotations_of(obj)
+    size = annotations.get(WASM_SIZE, "")[:10]
+    return (annotations[WASM_SHA256], int(size)) if WASM_SHA256 in annotations and size.isdecimal() else None

@@ -107,6 +107,17 @@ async def test_dry_runs_and_rejected_writes_store_no_module(cluster, api):
     assert await names(cluster, BLOBS) == []
 
 
+async def test_strict_store_counts_each_referenced_module_once():
+    first, second = inline(MODULE * 1200), inline(MODULE * 1000)
+    async with Cluster(clock="virtual", strict=True, nodes=0) as cluster, connected(cluster.port) as api:
+        for name, module, code in (("a", first, 201), ("b", first, 201), ("c", second, 500)):
+            assert (await api("POST", POD_PATH, wasm_pod(name, annotations=module))).status == code
+        assert len(await names(cluster, BLOBS)) == 1
+        for name in "ab":
+            await api("DELETE", f"{POD_PATH}/{name}")
+        assert (await api("POST", POD_PATH, wasm_pod(annotations=second))).status == 201
+
+
 async def test_only_referenced_and_recent_modules_are_retained(cluster):
     await cluster.client.create(DEPLOYMENTS, "default", deployment(MODULE, replicas=0))
     await cluster.client.create(PODS, "default", wasm_pod())
