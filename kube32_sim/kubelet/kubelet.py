@@ -300,12 +300,14 @@ class Kubelet:
                 self._node.report_deferred, self._report_succeeded = True, False
                 self._report_at = now + min(USAGE_REPORT_DELAY, self._heartbeat.report_interval)
             return
+        # A fork resumes from the reported timestamp, so the delay must not move later heartbeats off whole seconds.
+        reported_at = now // 1 if self._node.report_deferred else now
         self._node.report_deferred = False
         self._report_succeeded = await try_call(
             lambda: self._node.report(free), f"reporting the status of node {self.name}"
         )
         if self._report_succeeded:
-            self._report_at, self._report_backoff = now + self._heartbeat.report_interval, INITIAL_RETRY_DELAY
+            self._report_at, self._report_backoff = reported_at + self._heartbeat.report_interval, INITIAL_RETRY_DELAY
         else:
             self._report_at = now + self._report_backoff
             self._report_backoff = min(MAX_RETRY_DELAY, self._report_backoff * 2)

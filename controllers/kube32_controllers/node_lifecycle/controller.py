@@ -149,7 +149,7 @@ def _recover(observed: NodeObservation, now: float) -> tuple[Action, ...]:
     node, timestamp = observed.node, rfc3339(now)
     actions: list[Action] = []
     cause = _node_cause(node, "LeaseRenewed", f"node {node['metadata']['name']} resumed renewing its lease")
-    untaint = (*_taint_patch(node, {}, cause), _status_event(node, "NodeReady"))
+    untaint: tuple[Action, ...] = (*_taint_patch(node, {}, cause), _status_event(node, "NodeReady"))
     if not observed.rules.manages_readiness:
         return untaint if is_tainted(node) else ()
     if is_unknown(node):

@@ -141,7 +141,7 @@ async def test_imported_deployment_scales_and_rolls_out(cluster: Cluster) -> Non
     assert len(remaining) == 4
     assert not remaining & scaled.keys()
     web = await cluster.client.get(DEPLOYMENTS, "shop", "web")
-    assert web["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == "3"
+    assert web["status"]["updatedReplicas"] == web["status"]["availableReplicas"] == 4
 
 
 async def test_imported_service_ips_are_reserved(cluster: Cluster) -> None:
