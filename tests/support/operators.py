@@ -20,7 +20,6 @@ OPERATORS = CLONE / "examples/operators"
 OPERATOR_SERVER_OPTIONS = (
     *("--profile", "kubernetes"),
     *("--authorization-mode", "RBAC", "--tls-self-signed", "--nodes", "esp32-s3=2,esp32-c3=1"),
-    *("--scheduler-profile", "kube32"),
     *("--reconcile-interval", "100ms", "--lease-check-interval", "100ms"),
 )
 """Server options with RBAC, TLS and short reconcile intervals."""
