@@ -62,7 +62,7 @@ async def test_resuming_components_writes_nothing() -> None:
             await cluster.client.create(PODS, "default", pod(f"p{number}"))
         crashes = {"sim.kube32.io/run-seconds": "7", "sim.kube32.io/exit-code": "1"}
         await cluster.client.create(PODS, "default", pod("crashes", annotations=crashes))
-        await cluster.advance("61s")
+        await cluster.advance("63s")  # No status report is due within this second.
         async with cluster.fork() as fork:
             await fork.settle()
             assert keys_written_since(fork, cluster.store.revision) == []
