@@ -9,6 +9,7 @@ import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import lru_cache
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
@@ -58,7 +59,8 @@ class Claims:
         return Counter(self.counts) + Counter(resource for resource, _ in self.named)
 
 
-def parse_amount(text: object) -> int:
+@lru_cache(maxsize=1024)
+def parse_amount(text: str | float | None) -> int:
     """Parse a quantity. A missing or invalid one counts as 0."""
     try:
         return quantity.value(str(text)) if text else 0
@@ -76,8 +78,9 @@ def read_claims(spec: JsonObject) -> Claims:
                 _add_request(claims, "esp32.io/" + name.partition("/")[2], parse_amount(text))
             elif name == SD and parse_amount(text):
                 claims.needs_card = True
-        added = ((container.get("securityContext") or {}).get("capabilities") or {}).get("add") or ()
-        claims.needs_card |= "SD" in added or "SD_CARD" in added
+        if context := container.get("securityContext"):
+            added = (context.get("capabilities") or {}).get("add") or ()
+            claims.needs_card |= "SD" in added or "SD_CARD" in added
     if claims.needs_card or spec.get("volumes"):
         _add_volumes(claims, spec.get("volumes") or [])
     return claims

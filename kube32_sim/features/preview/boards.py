@@ -102,13 +102,17 @@ class KubeletAdmission:
             if (node := self._get_node(name)) is not None and (node_type := _node_type(node)) is not None:
                 from kube32_sim.kubelet.admission import create_ledger, restore_order
 
-                self._ledgers[name] = create_ledger(node_type)
-                pods = [pod for pod in self._pods_on(name) if not is_finished(pod)]
-                for pod in sorted(filter(_is_running, pods), key=restore_order):
+                ledger = self._ledgers[name] = create_ledger(node_type)
+                deferred = []  # pods whose grant depends on the other pods
+                for pod in self._pods_on(name):
+                    if is_finished(pod):
+                        continue
+                    if _is_running(pod) and not (grant := ledger.restore(pod)).units:
+                        self._hold(ledger, pod, name, grant)
+                    else:
+                        deferred.append(pod)
+                for pod in sorted(deferred, key=lambda pod: (0, restore_order(pod)) if _is_running(pod) else (1,)):
                     self.add(pod, name)
-                for pod in pods:
-                    if not _is_running(pod):
-                        self.add(pod, name)
         return self._ledgers[name]
 
     def add(self, pod: JsonObject, node: str) -> None:

@@ -251,3 +251,12 @@ async def test_malformed_pin_annotation_is_rejected(cluster: Cluster, name: str,
 @upstream
 async def test_kubernetes_profile_ignores_pin_annotations(cluster: Cluster) -> None:
     assert (await run(cluster, objects.pod("p", annotations={"kube32.io/rmt-tx": "?"})))["phase"] == "Running"
+
+
+@pytest.mark.parametrize(("cluster", "ready"), [("kube32", "False"), ("kubernetes", "True")], indirect=["cluster"])
+async def test_only_linux_kubelet_reverts_edited_condition(cluster: Cluster, ready: str) -> None:
+    await run(cluster, objects.pod("p"))
+    patch = {"status": {"conditions": [{"type": "Ready", "status": "False"}]}}
+    await cluster.client.patch(PODS, "default", "p", patch, subresource="status")
+    conditions = (await status_after(cluster, 20))["conditions"]
+    assert [item["status"] for item in conditions if item["type"] == "Ready"] == [ready]

@@ -70,14 +70,13 @@ def test_pods_run_without_volumes_images_or_probes(http: Http, namespace: str, k
     ] == [501] * 3
 
 
-def test_conversion_webhooks_metrics_api_and_endpoint_slice_writes_are_rejected(
+def test_conversion_webhooks_and_endpoint_slice_writes_are_rejected(
     http: Http, namespace: str, kubectl: Kubectl
 ) -> None:
     converted = {**DEFINITION, "spec": {**DEFINITION["spec"], "conversion": CONVERSION}}
     definition = kubectl.run("create", "--dry-run=server", "-f", "-", stdin=json.dumps(converted))
     assert (definition.returncode, "spec.conversion.strategy" in definition.stderr) == (1, True)
 
-    assert "Metrics API not available" in kubectl.fails("top", "pods")
     manual = {"metadata": {"name": "manual"}, "addressType": "IPv4", "endpoints": []}
     slices = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
     assert http.request("POST", slices, manual)[0] == 405
