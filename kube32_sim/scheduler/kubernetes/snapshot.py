@@ -50,9 +50,12 @@ class Topology(NamedTuple):
 
     labeled: Mask
     domains: Numbers
+    per_node: bool  # Every node is a domain of its own, as is usual for hostnames.
 
     def totals(self, counts: Numbers) -> Numbers:
         """Return the sum of `counts` over each node's domain, or 0 for a node without the label."""
+        if self.per_node:
+            return counts
         sums = np.bincount(self.domains, weights=counts * self.labeled).astype(np.int64)
         return sums[self.domains] * self.labeled
 
@@ -195,7 +198,8 @@ def _map_nodes(snapshot: Snapshot, dtype: type, function: Callable[..., int], ar
 def _build_topology(snapshot: Snapshot, key: str) -> Topology:
     values, numbers = [snapshot.nodes[name].labels.get(key) for name in snapshot.names], dict[str, int]()
     domains = [numbers.setdefault(value or "", len(numbers)) for value in values]
-    return Topology(np.array([value is not None for value in values], np.bool_), np.array(domains, np.int64))
+    labeled = np.array([value is not None for value in values], np.bool_)
+    return Topology(labeled, np.array(domains, np.int64), len(numbers) == len(values) and None not in values)
 
 
 def _add(counts: Counter[T], key: T, amount: int) -> None:

@@ -28,7 +28,7 @@ def filter_affinity(cycle: Cycle) -> Iterator[Rejection]:
 def filter_anti_affinity(cycle: Cycle) -> Iterator[Rejection]:
     """Reject the domains of the pods that the incoming pod avoids."""
     if cycle.pod.anti_affinity:
-        conflicts = np.any([_count_matches(cycle, term) for term in cycle.pod.anti_affinity], axis=0)
+        conflicts = sum((_count_matches(cycle, term) for term in cycle.pod.anti_affinity), cycle.snapshot.zeros()) > 0
         yield Rejection(conflicts, "node(s) didn't match pod anti-affinity rules", resolvable=True)
 
 
