@@ -16,6 +16,12 @@ from benchmarks.measurement import BARE, Bench, Measurement
 HOSTNAME, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 APPS, ZONES = 20, 10
 TIMEOUT = 600.0
+CREDENTIAL_FILES = {
+    "--tls-cert": "tls-cert-file",
+    "--tls-key": "tls-private-key-file",
+    "--token-file": "token-auth-file",
+}
+"""The simulator reuses these files of kube-apiserver, so that both pay for TLS and authentication."""
 
 
 def _node(number: int) -> dict[str, Any]:
@@ -40,11 +46,11 @@ def _pod(number: int, constrained: bool) -> dict[str, Any]:
     return obj
 
 
-async def _measure(bench: Bench, constrained: bool, port: int, tls: SSLContext | None = None, token: str = "") -> float:
+async def _measure(bench: Bench, constrained: bool, port: int, tls: SSLContext, token: str) -> float:
     """Return the pods per second from the first create request until no pod is pending."""
 
     def authorize(raw: bytes) -> bytes:
-        return raw.replace(b"\r\n", f"\r\nAuthorization: Bearer {token}\r\n".encode(), 1) if token else raw
+        return raw.replace(b"\r\n", f"\r\nAuthorization: Bearer {token}\r\n".encode(), 1)
 
     async def get(path: str) -> bytes:
         return await send_request(port, authorize(request("GET", path)), tls)
@@ -68,14 +74,13 @@ async def compare(bench: Bench) -> list[Measurement]:
 
     results = []
     for name, constraints in (("plain", ""), ("spread", ", with spreading and anti-affinity")):
-        with (
-            tempfile.TemporaryDirectory(prefix="benchmarks-kubernetes-") as directory,
-            running_control_plane(Path(directory)) as plane,
-            plane.running_scheduler(),
-        ):
-            real = await _measure(bench, bool(constraints), plane.port, plane.tls, plane.token)
-        async with bench.server(*BARE, "--profile", "kubernetes") as server:
-            rate = await _measure(bench, bool(constraints), server.port)
+        # The simulator stores in memory, so etcd should not wait for a disk either.
+        with tempfile.TemporaryDirectory(prefix="benchmarks-kubernetes-", dir="/dev/shm") as directory:
+            with running_control_plane(Path(directory)) as plane, plane.running_scheduler():
+                real = await _measure(bench, bool(constraints), plane.port, plane.tls, plane.token)
+            credentials = [f"{option}={directory}/{file}" for option, file in CREDENTIAL_FILES.items()]
+            async with bench.server(*BARE, "--profile", "kubernetes", *credentials) as server:
+                rate = await _measure(bench, bool(constraints), server.port, plane.tls, plane.token)
         title = f"{bench.amount(2000):,} pods on {bench.amount(1000):,} nodes, profile kubernetes{constraints}"
         reference, note = f"{real:,.0f}/s in this run", f"{rate / real:.1f} times as fast"
         results.append(
