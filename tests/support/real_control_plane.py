@@ -37,7 +37,7 @@ class Component:
     def check_running(self) -> None:
         assert self._process.poll() is None, self._path.read_text(errors="replace")[-4000:]
 
-    def read_log_until(self, *markers: str, timeout: float = WAIT_TIMEOUT) -> list[str]:
+    def read_log_until(self, *markers: str) -> list[str]:
         """Return the unread log lines, up to and including the first that contains one of the markers."""
         lines = []
 
@@ -51,7 +51,7 @@ class Component:
                     return True
             return False
 
-        until(read_lines, f"{self._path} contains one of {markers}", timeout)
+        until(read_lines, f"{self._path} contains one of {markers}")
         return lines
 
     def close(self) -> None:
@@ -80,16 +80,13 @@ class RealControlPlane:
 
     def request(self, method: str, path: str, body: JsonObject | None = None) -> Any:
         """Send a request that must succeed, and return the decoded response. PATCH sends a merge patch."""
-        status, response = self._send(method, path, body)
-        assert status < 300, f"{method} {path}: {response.decode()}"
-        return orjson.loads(response)
-
-    def _send(self, method: str, path: str, body: JsonObject | None = None) -> tuple[int, bytes]:
         content_type = "application/merge-patch+json" if method == "PATCH" else "application/json"
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": content_type}
         self._connection.request(method, path, None if body is None else orjson.dumps(body), headers)
         response = self._connection.getresponse()
-        return response.status, response.read()
+        content = response.read()
+        assert response.status < 300, f"{method} {path}: {content.decode()}"
+        return orjson.loads(content)
 
     def create(self, obj: JsonObject) -> JsonObject:
         """Create an object, including its status, and return it as stored."""
@@ -102,23 +99,35 @@ class RealControlPlane:
         """Delete an object immediately."""
         self.request("DELETE", f"{object_path(obj)}?gracePeriodSeconds=0&propagationPolicy=Background")
 
-    def is_ready(self) -> bool:
-        try:
-            return all(self._send("GET", path)[0] == 200 for path in ("/readyz", "/api/v1/namespaces/default"))
-        except (OSError, HTTPException):
-            self.close()
-            return False
+    def serving_flags(self, port: int) -> list[str]:
+        """Return the flags that make a component serve HTTPS on a port from `reserve_port`."""
+        files = (f"--{flag}={self.directory / flag}" for flag in ("tls-cert-file", "tls-private-key-file"))
+        return ["--bind-address=127.0.0.1", f"--secure-port={port}", "--permit-address-sharing", *files]
+
+    def wait_until_ready(self, component: Component, port: int, path: str = "/readyz") -> None:
+        def is_ready() -> bool:
+            component.check_running()
+            try:
+                connection.request("GET", path, headers={"Authorization": f"Bearer {self.token}"})
+                response = connection.getresponse()
+                response.read()
+            except (OSError, HTTPException):
+                connection.close()
+                return False
+            return response.status == 200
+
+        with closing(HTTPSConnection("127.0.0.1", port, timeout=WAIT_TIMEOUT, context=self.tls)) as connection:
+            until(is_ready, f"port {port} serves {path}", START_TIMEOUT)
 
     def close(self) -> None:
         self._connection.close()
 
     @contextmanager
-    def running_scheduler(self, *flags: str, vmodule: str = "", **settings: Any) -> Iterator[Component]:
+    def running_scheduler(self, *flags: str, **settings: Any) -> Iterator[Component]:
         """Run kube-scheduler without client rate limits, and wait until it has loaded all existing objects.
 
         Args:
             *flags: Additional command-line flags.
-            vmodule: Log levels by source file.
             **settings: Fields of the KubeSchedulerConfiguration.
         """
         config = {
@@ -129,9 +138,10 @@ class RealControlPlane:
         }
         path = self.directory / "scheduler.json"
         path.write_bytes(orjson.dumps(config | settings))
-        flags = (f"--config={path}", "--secure-port=0", f"--vmodule=server=3,{vmodule}", *flags)
+        port = reserve_port()
+        flags = (f"--config={path}", *self.serving_flags(port), *flags)
         with closing(Component(KUBE_SCHEDULER, self.directory, *flags)) as scheduler:
-            scheduler.read_log_until("Handlers synced", timeout=START_TIMEOUT)
+            self.wait_until_ready(scheduler, port)
             yield scheduler
 
 
@@ -150,9 +160,7 @@ def running_control_plane(directory: Path, disabled_admission: tuple[str, ...] =
     with running_etcd(directory) as etcd, closing(RealControlPlane(directory, ca)) as plane:
         flags = [
             f"--etcd-servers=http://127.0.0.1:{etcd.port}",
-            f"--secure-port={plane.port}",
-            "--permit-address-sharing",  # See `reserve_port`.
-            "--bind-address=127.0.0.1",
+            *plane.serving_flags(plane.port),
             "--advertise-address=127.0.0.1",
             "--endpoint-reconciler-type=none",
             "--service-cluster-ip-range=10.96.0.0/16",
@@ -170,6 +178,6 @@ def running_control_plane(directory: Path, disabled_admission: tuple[str, ...] =
             (directory / flag).write_bytes(content)
             flags.append(f"--{flag}={directory / flag}")
         with closing(Component(KUBE_APISERVER, directory, *flags)) as server:
-            server.read_log_until("Serving securely", timeout=START_TIMEOUT)
-            until(plane.is_ready, "kube-apiserver is ready", START_TIMEOUT)
+            plane.wait_until_ready(server, plane.port)
+            plane.wait_until_ready(server, plane.port, "/api/v1/namespaces/default")
             yield plane

@@ -34,7 +34,7 @@ SETTINGS = {
     "podMaxBackoffSeconds": 3600,
     "profiles": [{"plugins": {point: {"disabled": [{"name": "VolumeBinding"}]} for point in ("reserve", "preBind")}}],
 }
-LOG_LEVELS = "schedule_one=10,eventhandlers=4,preemption=2"
+LOG_LEVELS = "--vmodule=schedule_one=10,eventhandlers=4,preemption=2"
 SENTINEL = build("v1", "Pod", "sentinel", {"namespace": "default"}, spec=pod_spec(nodeName="nowhere"))
 _updates = count()
 
@@ -60,12 +60,27 @@ def list_pods(plane: RealControlPlane) -> list[JsonObject]:
     return [with_kind("Pod", pod | {"spec": pod["spec"] | {"schedulingGates": []}}) for pod in pods]
 
 
+def drop_used_ports(pod: JsonObject, used: set[object]) -> JsonObject:
+    """Remove the host ports that are in `used` from a pod, and add the others to it.
+
+    A kubelet would reject the duplicate. kube-scheduler relies on that, and frees the port when either pod is removed.
+    """
+    for container in pod["spec"]["containers"] + pod["spec"].get("initContainers", []):
+        for port in container.get("ports", ()):
+            key = port["hostPort"], port.get("protocol"), port.get("hostIP", "0.0.0.0")
+            if key in used:
+                del port["hostPort"]
+            used.add(key)
+    return pod
+
+
 def create_cluster(plane: RealControlPlane, generator: ObjectGenerator) -> list[JsonObject]:
     """Create nodes with running, terminating and nominated pods, and return the nodes."""
     names = NODE_NAMES[: generator.randint(2, len(NODE_NAMES))]
     nodes = [plane.create(generator.node(name)) for name in names]
+    ports: dict[str, set[object]] = {name: set() for name in names}
     for name in generator.choices(names, k=generator.randint(0, 4 * len(names))):
-        pod = plane.create(generator.bound_pod(name))
+        pod = plane.create(drop_used_ports(generator.bound_pod(name), ports[name]))
         if generator.random() < 0.1:
             plane.request("DELETE", object_path(pod))
     for name in generator.choices(names, k=generator.randint(0, 2)):
@@ -127,7 +142,7 @@ def run_cluster(
 def run_seed(plane: RealControlPlane, seed: int) -> Iterator[JsonObject]:
     generator = ObjectGenerator(seed)
     related = [plane.create(obj) for obj in generator.related_objects()]
-    with plane.running_scheduler(FEATURE_GATES, vmodule=LOG_LEVELS, **SETTINGS) as scheduler:
+    with plane.running_scheduler(FEATURE_GATES, LOG_LEVELS, **SETTINGS) as scheduler:
         for _ in range(CLUSTERS):
             yield from run_cluster(plane, scheduler, generator, related)
     for obj in related:
