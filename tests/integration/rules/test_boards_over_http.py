@@ -133,7 +133,7 @@ async def test_gracefully_restarted_kubelet_keeps_its_node_and_pods(env: Process
 async def test_kubelets_reregister_with_replacement_server(tmp_path: Path) -> None:
     port = reserve_port()
     url, uids = f"http://127.0.0.1:{port}", set()
-    with running_boards(url, tmp_path, ("bench-0", "bench-1"), *BOARD_OPTIONS) as boards:
+    with running_boards(url, tmp_path, ("bench-0", "bench-1"), *BOARD_OPTIONS, "--board", "esp32-s3") as boards:
         for start in ("first", "second"):
             (tmp_path / start).mkdir()
             with running_server(tmp_path / start, "--nodes", "0", "--port", str(port), *SERVER_OPTIONS):

@@ -367,9 +367,9 @@ async def layout(env: ClusterEnv) -> dict[str, str]:
     }
 
 
-@pytest.mark.rule("E4")
+@pytest.mark.upstream
 @pytest.mark.slow
-async def test_e4_pods_keep_their_slice_under_churn(bare: ClusterEnv) -> None:
+async def test_pods_keep_their_slice_under_churn(bare: ClusterEnv) -> None:
     rng = random.Random(1)
     await create_service(bare)
     for number in range(1000):
@@ -392,9 +392,9 @@ async def test_e4_pods_keep_their_slice_under_churn(bare: ClusterEnv) -> None:
     assert len((await verified_addresses(bare))[0]) == len(before) == 985
 
 
-@pytest.mark.rule("E1", "E4")
+@pytest.mark.upstream
 @pytest.mark.slow
-async def test_e4_pod_change_updates_only_its_slice(bare: ClusterEnv) -> None:
+async def test_pod_change_updates_only_its_slice(bare: ClusterEnv) -> None:
     await create_service(bare)
     for number in range(1000):
         await start_pod(bare, f"p{number}", f"10.0.{number // 250}.{number % 250}")
