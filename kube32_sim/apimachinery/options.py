@@ -113,7 +113,7 @@ def _first_param(query: Query, key: str) -> str:
     return values[0] if values else ""
 
 
-def _int_param(query: Query, key: str) -> int | None:
+def _parse_int_param(query: Query, key: str) -> int | None:
     """Parse an optional int64 parameter, raising a 400 with Go's ParseInt message if it is invalid."""
     values = query.get(key)
     if not values:
@@ -165,7 +165,7 @@ def parse_list_options(
     """Parse list or watch options. `name` selects a single object, as in the legacy `/watch/` paths."""
     if not query and not name and not watch:
         return DEFAULT_LIST_OPTIONS
-    limit, timeout = _int_param(query, "limit"), _int_param(query, "timeoutSeconds")
+    limit, timeout = _parse_int_param(query, "limit"), _parse_int_param(query, "timeoutSeconds")
     labels = parse_label_selector(_first_param(query, "labelSelector"))
     version, match, continue_ = (
         _first_param(query, key) for key in ("resourceVersion", "resourceVersionMatch", "continue")
@@ -300,7 +300,7 @@ def parse_delete_options(query: Query, body: JsonObject | None = None) -> Delete
         return DEFAULT_DELETE_OPTIONS
     return _build_delete_options(
         list(query.get("dryRun", ())),
-        _int_param(query, "gracePeriodSeconds"),
+        _parse_int_param(query, "gracePeriodSeconds"),
         query["propagationPolicy"][0] if query.get("propagationPolicy") else None,
         _bool_param(query, "orphanDependents"),
         {},
@@ -309,8 +309,8 @@ def parse_delete_options(query: Query, body: JsonObject | None = None) -> Delete
 
 def parse_log_options(query: Query, name: str) -> LogOptions:
     """Parse and validate the options of a log request for the pod `name`."""
-    tail, limit, since = (_int_param(query, key) for key in ("tailLines", "limitBytes", "sinceSeconds"))
-    since_time = _time_param(_first_param(query, "sinceTime"))
+    tail, limit, since = (_parse_int_param(query, key) for key in ("tailLines", "limitBytes", "sinceSeconds"))
+    since_time = _parse_time_param(_first_param(query, "sinceTime"))
     errors = []
     if tail is not None and tail < 0:
         errors.append(invalid_value("tailLines", tail, NON_NEGATIVE_MSG))
@@ -326,7 +326,7 @@ def parse_log_options(query: Query, name: str) -> LogOptions:
     return LogOptions(_first_param(query, "container"), previous, follow, timestamps, tail, limit, since, since_time)
 
 
-def _time_param(text: str) -> float | None:
+def _parse_time_param(text: str) -> float | None:
     """Parse a time parameter as Unix seconds. Return None if it is empty or Go's zero time."""
     try:
         timestamp = canonicalize(text) if text not in ("", "null") else None

@@ -107,14 +107,14 @@ class OperationRunner:
         return outcome.node.name if outcome is not None else UNSCHEDULABLE
 
     def delete_pod(self, name: Any) -> bool:
-        self._cluster.delete(self._pod(name))
+        self._cluster.delete(self._get_pod(name))
         return True
 
     def retry_pending(self) -> list[list[str]]:
         return [list(placed) for placed in self._cluster.retry_pending()]
 
     def where(self, name: Any) -> str:
-        node = self._pod(name).node
+        node = self._get_pod(name).node
         return node.name if node is not None else "pending"
 
     def node_status(self, name: Any) -> dict[str, Any]:
@@ -177,7 +177,7 @@ class OperationRunner:
         self._progress(params.count % PROGRESS_INTERVAL if params.count else 1)
         return results
 
-    def _pod(self, name: Any) -> Pod:
+    def _get_pod(self, name: Any) -> Pod:
         pod = self._cluster.pods.get(name) if isinstance(name, str) else None
         if pod is None:
             raise OperationError(NO_POD)

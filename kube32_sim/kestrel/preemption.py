@@ -64,7 +64,7 @@ class PreemptionEvaluator:
         """Evaluate the deferred nodes up to `bound` (None for no limit), and return the best candidate."""
         while deferred and (bound is None or deferred[0] <= bound) and (best is None or deferred[0] < best[0]):
             node = heappop(deferred).node
-            best = self._pick_cheaper(best, node, self._victims_with_affinity(pod, node))
+            best = self._pick_cheaper(best, node, self._select_victims_with_affinity(pod, node))
         return best
 
     @staticmethod
@@ -138,7 +138,7 @@ class PreemptionEvaluator:
     def _victims_by_requests(self, pod: Pod, name: str) -> list[Pod]:
         return select_victims_by_requests(pod, self._bindings.table.nodes[name], self._lower_priority_pods(pod, name))
 
-    def _victims_with_affinity(self, pod: Pod, name: str) -> list[Pod]:
+    def _select_victims_with_affinity(self, pod: Pod, name: str) -> list[Pod]:
         """Select victims by temporarily removing pods from the affinity index. Return [] if none suffice."""
         affinity, request = self._bindings.affinity, pod.spec.request
         node = self._bindings.table.nodes[name]

@@ -41,7 +41,7 @@ log = logging.getLogger(__name__)
 
 
 class NodeStatusManager:
-    """Maintainer of one Node and its Lease. It calls `on_change` when a new status report is needed."""
+    """Manager of one Node and its Lease. It calls `on_change` when a new status report is needed."""
 
     def __init__(
         self,

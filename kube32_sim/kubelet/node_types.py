@@ -210,44 +210,44 @@ class _BoardParser:
         for key in self._table:
             if key not in self._FIELDS:
                 self._fail(key, f"unknown field; {one_of(self._FIELDS)}")
-        memory, reserved, extra = map(self._size, ("memory", "reserved", "control-plane-reserved"))
+        memory, reserved, extra = map(self._parse_size, ("memory", "reserved", "control-plane-reserved"))
         if not memory:
             self._fail("memory", 'must be set to a positive size such as "256Ki"')
         if reserved + extra >= memory:
             self._fail("reserved" if reserved >= memory else "control-plane-reserved", "must leave memory for pods")
         return NodeType(
             name=self._name,
-            arch=self._label_value("arch", self._table.get("arch", "xtensa")),
-            cores=self._integer("cores", minimum=1) or 2,
+            arch=self._parse_label_value("arch", self._table.get("arch", "xtensa")),
+            cores=self._parse_integer("cores", minimum=1) or 2,
             memory=memory,
             reserved=reserved,
             control_plane_reserved=extra,
-            chip=self._chip(memory),
-            labels=self._labels(),
+            chip=self._parse_chip(memory),
+            labels=self._parse_labels(),
         )
 
-    def _chip(self, memory: int) -> Chip:
+    def _parse_chip(self, memory: int) -> Chip:
         shared = self._table.get("psram") == "shared"
-        pins = frozenset(self._pins("pins", self._table.get("pins", [])))
-        adc_pins = self._pins("adc", self._table.get("adc", []))
+        pins = frozenset(self._parse_pins("pins", self._table.get("pins", [])))
+        adc_pins = self._parse_pins("adc", self._table.get("adc", []))
         return Chip(
-            psram=memory if shared else self._size("psram"),
+            psram=memory if shared else self._parse_size("psram"),
             shared_pool=shared,
-            sd=self._size("sd"),
+            sd=self._parse_size("sd"),
             pins=pins,
             adc={channel: pin for channel, pin in enumerate(adc_pins) if pin in pins},
-            i2c=self._buses("i2c", pins),
-            uart=self._buses("uart", pins),
-            rmt_tx=self._integer("rmt-tx") or 0,
-            rmt_rx=self._integer("rmt-rx") or 0,
-            rmt_tx_pin=self._integer("rmt-tx-pin"),
-            rmt_rx_pin=self._integer("rmt-rx-pin"),
+            i2c=self._parse_buses("i2c", pins),
+            uart=self._parse_buses("uart", pins),
+            rmt_tx=self._parse_integer("rmt-tx") or 0,
+            rmt_rx=self._parse_integer("rmt-rx") or 0,
+            rmt_tx_pin=self._parse_integer("rmt-tx-pin"),
+            rmt_rx_pin=self._parse_integer("rmt-rx-pin"),
         )
 
     def _fail(self, key: str, reason: str) -> NoReturn:
         raise ValueError(f"{self._name}.{key}: {reason}")
 
-    def _size(self, key: str) -> int:
+    def _parse_size(self, key: str) -> int:
         try:
             size = quantity.value(str(self._table.get(key, 0)))
         except quantity.QuantityError:
@@ -256,13 +256,13 @@ class _BoardParser:
             self._fail(key, f'{self._table[key]!r} must be a multiple of 1Ki up to 1Ti, such as "256Ki"')
         return size
 
-    def _integer(self, key: str, minimum: int = 0) -> int | None:
+    def _parse_integer(self, key: str, minimum: int = 0) -> int | None:
         value: int | None = self._table.get(key)
         if value is not None and (type(value) is not int or not minimum <= value <= MAX_PIN):
             self._fail(key, f"{value!r} must be an integer from {minimum} to {MAX_PIN}")
         return value
 
-    def _pins(self, key: str, items: Any) -> tuple[int, ...]:
+    def _parse_pins(self, key: str, items: Any) -> tuple[int, ...]:
         if not isinstance(items, list):
             self._fail(key, 'must be a list of pins and ranges, such as [1, "4-7"]')
         pins: list[int] = []
@@ -275,33 +275,33 @@ class _BoardParser:
             self._fail(key, "must list each pin only once")
         return tuple(pins)
 
-    def _subtable(self, key: str, example: str) -> dict[str, Any]:
+    def _get_subtable(self, key: str, example: str) -> dict[str, Any]:
         table = self._table.get(key, {})
         if not isinstance(table, dict):
             self._fail(key, f"must be a table such as {example}")
         return table
 
-    def _buses(self, key: str, offered: frozenset[int]) -> dict[int, tuple[int, ...]]:
+    def _parse_buses(self, key: str, offered: frozenset[int]) -> dict[int, tuple[int, ...]]:
         buses = {}
-        for number, items in sorted(self._subtable(key, "{ 1 = [8, 9] }").items()):
+        for number, items in sorted(self._get_subtable(key, "{ 1 = [8, 9] }").items()):
             if not re.fullmatch("[0-7]", number):
                 self._fail(f"{key}.{number}", "must be a bus number from 0 to 7")
-            pins = buses[int(number)] = self._pins(f"{key}.{number}", items)
+            pins = buses[int(number)] = self._parse_pins(f"{key}.{number}", items)
             if len(pins) not in (0, 2) or not offered.issuperset(pins):
                 self._fail(f"{key}.{number}", "must be two of the board's pins, or [] for no default pins")
         return buses
 
-    def _labels(self) -> dict[str, str]:
-        labels = self._subtable("labels", '{ room = "kitchen" }')
+    def _parse_labels(self) -> dict[str, str]:
+        labels = self._get_subtable("labels", '{ room = "kitchen" }')
         for name, value in labels.items():
             if problems := validate_qualified_name(name):
                 self._fail(f"labels.{name}", problems[0])
             if name == BOARD_LABEL or name.startswith(("kubernetes.io/", "node-role.kubernetes.io/")):
                 self._fail(f"labels.{name}", "is reserved for the kubelet; remove it")
-            self._label_value(f"labels.{name}", value)
+            self._parse_label_value(f"labels.{name}", value)
         return labels
 
-    def _label_value(self, key: str, value: Any) -> str:
+    def _parse_label_value(self, key: str, value: Any) -> str:
         if problems := validate_label_value(value) if isinstance(value, str) else ["must be a string"]:
             self._fail(key, problems[0])
         return str(value)

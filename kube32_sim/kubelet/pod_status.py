@@ -213,32 +213,34 @@ def _container_status(pod: JsonObject, spec: JsonObject, container: ContainerSta
         "containerID": _container_id(pod, container.name, container.restarts),
     }
     if container.last_terminated is not None:
-        runs = container.restarts if container.waiting_until is not None else container.restarts - 1
-        status["lastState"] = {"terminated": _terminated_status(pod, container.name, container.last_terminated, runs)}
+        attempt = container.restarts if container.waiting_until is not None else container.restarts - 1
+        status["lastState"] = {
+            "terminated": _terminated_status(pod, container.name, container.last_terminated, attempt)
+        }
     return status
 
 
-def _container_state(pod: JsonObject, container: ContainerState, runs: int) -> JsonObject:
+def _container_state(pod: JsonObject, container: ContainerState, attempt: int) -> JsonObject:
     if container.running_since is not None:
         return {"running": {"startedAt": rfc3339(container.running_since)}}
     if container.terminated is not None:
-        return {"terminated": _terminated_status(pod, container.name, container.terminated, runs)}
+        return {"terminated": _terminated_status(pod, container.name, container.terminated, attempt)}
     return {"waiting": {"reason": "CrashLoopBackOff", "message": backoff_message(pod, container)}}
 
 
-def _terminated_status(pod: JsonObject, name: str, terminated: TerminatedState, run: int) -> JsonObject:
+def _terminated_status(pod: JsonObject, name: str, terminated: TerminatedState, attempt: int) -> JsonObject:
     return {
         "exitCode": terminated.code,
         "reason": terminated.reason or ("Completed" if terminated.code == 0 else "Error"),
         **({"message": terminated.message} if terminated.message else {}),
         "startedAt": rfc3339(terminated.started),
         "finishedAt": rfc3339(terminated.finished),
-        "containerID": _container_id(pod, name, run),
+        "containerID": _container_id(pod, name, attempt),
     }
 
 
-def _container_id(pod: JsonObject, name: str, run: int) -> str:
-    return f"kube32://{_digest(pod['metadata'].get('uid', ''), name, str(run))}"
+def _container_id(pod: JsonObject, name: str, attempt: int) -> str:
+    return f"kube32://{_digest(pod['metadata'].get('uid', ''), name, str(attempt))}"
 
 
 def _digest(*parts: str) -> str:

@@ -62,7 +62,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
         pytest.fail(f"{reason}, such as {NAME}_nodes", pytrace=False)
 
 
-def _marker_options(request: pytest.FixtureRequest) -> list[Mapping[str, Any]]:
+def _read_marker_options(request: pytest.FixtureRequest) -> list[Mapping[str, Any]]:
     markers = list(request.node.iter_markers(NAME))
     if any(marker.args for marker in markers):
         pytest.fail(f"@pytest.mark.{NAME} takes only keyword arguments, such as {NAME}(nodes=3)", pytrace=False)
@@ -102,7 +102,7 @@ def kube32(
 
     The clock is virtual by default. Set options with `@pytest.mark.kube32(...)`.
     """
-    cluster = _start_cluster(request, _marker_options(request), tmp_path / "kubeconfig")
+    cluster = _start_cluster(request, _read_marker_options(request), tmp_path / "kubeconfig")
     try:
         use_kubeconfig(cluster.kubeconfig, monkeypatch)
         yield cluster
@@ -145,7 +145,7 @@ def kube32_factory(
 
     def start(**options: Any) -> BlockingCluster:
         path = tmp_path / f"{NAME}-{len(clusters)}" / "kubeconfig"
-        clusters.append(_start_cluster(request, [options, *_marker_options(request)], path))
+        clusters.append(_start_cluster(request, [options, *_read_marker_options(request)], path))
         return clusters[-1]
 
     try:

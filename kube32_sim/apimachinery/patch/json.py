@@ -117,7 +117,7 @@ def _put(container: Any, name: str, value: Any) -> None:
         container.insert(index + length + 1 if index < 0 else index, value)
 
 
-def _pointer(operation: Mapping[str, Any], name: str) -> str:
+def _get_pointer(operation: Mapping[str, Any], name: str) -> str:
     path = operation.get(name)
     if not isinstance(path, str):
         raise _MissingPathError(name)
@@ -125,7 +125,7 @@ def _pointer(operation: Mapping[str, Any], name: str) -> str:
 
 
 def _add(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
-    container, name = draft.parent(_pointer(operation, "path"), write=True)
+    container, name = draft.parent(_get_pointer(operation, "path"), write=True)
     _put(container, name, operation.get("value"))
 
 
@@ -139,11 +139,11 @@ def _pop(draft: _CopyOnWriteDocument, path: str) -> Any:
 
 
 def _remove(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
-    _pop(draft, _pointer(operation, "path"))
+    _pop(draft, _get_pointer(operation, "path"))
 
 
 def _replace(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
-    path, value = _pointer(operation, "path"), operation.get("value")
+    path, value = _get_pointer(operation, "path"), operation.get("value")
     if path == "":
         if not isinstance(value, dict | list):
             raise _OperationError("replace operation on the root requires an object or array")
@@ -154,13 +154,13 @@ def _replace(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
 
 
 def _move(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
-    value = _pop(draft, _pointer(operation, "from"))
-    container, name = draft.parent(_pointer(operation, "path"), write=True)
+    value = _pop(draft, _get_pointer(operation, "from"))
+    container, name = draft.parent(_get_pointer(operation, "path"), write=True)
     _put(container, name, value)
 
 
 def _copy(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
-    source, key = draft.parent(_pointer(operation, "from"), write=False)
+    source, key = draft.parent(_get_pointer(operation, "from"), write=False)
     # Make a deep copy, because a later operation may modify either value.
     try:
         encoded = orjson.dumps(get(source, key))
@@ -173,12 +173,12 @@ def _copy(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
             f"{draft.copied}, exceeding the limit {MAX_COPY_BYTES}"
         )
     value = orjson.loads(encoded)
-    container, name = draft.parent(_pointer(operation, "path"), write=True)
+    container, name = draft.parent(_get_pointer(operation, "path"), write=True)
     _put(container, name, value)
 
 
 def _test(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
-    path = _pointer(operation, "path")
+    path = _get_pointer(operation, "path")
     if path == "":
         actual = draft.root
     else:

@@ -236,7 +236,7 @@ def merge_list(current: list[Any], patch: list[Any], meta: PatchMeta) -> list[An
     """Merge objects by merge key and scalars as a set, or return `patch` if the list is not mergeable."""
     if not meta.merge or not (current or patch):
         return patch if not meta.merge else current
-    if _element_type(current, patch) is not dict:
+    if _infer_element_type(current, patch) is not dict:
         merged = list(dict.fromkeys([*current, *patch]))
         return normalize_order(merged, patch, current, "")
     if not meta.merge_key:
@@ -246,7 +246,7 @@ def merge_list(current: list[Any], patch: list[Any], meta: PatchMeta) -> list[An
     return normalize_order(merged, patch, current, meta.merge_key)
 
 
-def _element_type(current: Sequence[Any], patch: Sequence[Any]) -> type:
+def _infer_element_type(current: Sequence[Any], patch: Sequence[Any]) -> type:
     kinds = {type(item) for item in (*current, *patch)}
     if list in kinds:
         raise PatchNotApplicableError

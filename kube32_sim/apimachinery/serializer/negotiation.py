@@ -142,7 +142,9 @@ def _select_format(accept: str, convert: TransformSelector, server_version: str 
     return protobuf
 
 
-def _meta_transform(protobuf: bool, table: bool, requested: dict[str, str], media: str) -> tuple[str, str] | None:
+def _select_meta_transform(
+    protobuf: bool, table: bool, requested: dict[str, str], media: str
+) -> tuple[str, str] | None:
     """Select a meta.k8s.io transform. Custom resources support protobuf only for their metadata."""
     if not requested:
         return ("object", "") if protobuf or media != PROTOBUF else None
@@ -152,7 +154,7 @@ def _meta_transform(protobuf: bool, table: bool, requested: dict[str, str], medi
     return None if form == "table" and (media == PROTOBUF or not table) else (form, version)
 
 
-def _no_transform(requested: dict[str, str], _: str) -> tuple[str, str] | None:
+def _select_no_transform(requested: dict[str, str], _: str) -> tuple[str, str] | None:
     return None if requested else ("object", "")
 
 
@@ -190,7 +192,7 @@ def has_protobuf(resource_type: ResourceType) -> bool:
 @lru_cache(maxsize=512)
 def _negotiate(accept: str, protobuf: bool, table: bool, watch: bool, streams: bool) -> NegotiatedFormat:
     check_route_accept(accept, *(_ROUTE_STREAMS if streams else _ROUTE_MEDIA_TYPES))
-    accepted = _select_format(accept, partial(_meta_transform, protobuf, table), "v1")
+    accepted = _select_format(accept, partial(_select_meta_transform, protobuf, table), "v1")
     if accepted is None:
         raise _not_acceptable_error(*_ROUTE_MEDIA_TYPES)
     if watch and accepted.encoding == "yaml":
@@ -219,16 +221,16 @@ def negotiate_error(accept: str) -> NegotiatedFormat:
     """Choose the encoding of an error Status, falling back to JSON."""
     if not accept or accept == JSON:
         return DEFAULT_FORMAT
-    return _select_format(accept, _no_transform) or DEFAULT_FORMAT
+    return _select_format(accept, _select_no_transform) or DEFAULT_FORMAT
 
 
 @lru_cache(maxsize=128)
 def accepts_status(accept: str) -> bool:
     """Return whether an Accept header allows a plain Status. If not, upstream sends errors as indented JSON."""
-    return not accept or _select_format(accept, _no_transform) is not None
+    return not accept or _select_format(accept, _select_no_transform) is not None
 
 
-def _discovery_transform(requested: dict[str, str], _: str) -> tuple[str, str] | None:
+def _select_discovery_transform(requested: dict[str, str], _: str) -> tuple[str, str] | None:
     if not requested:
         return "object", ""
     version = requested.get("v", "")
@@ -247,7 +249,7 @@ def negotiate_discovery(accept: str, *, aggregated: bool, routed: bool = True) -
         return DEFAULT_FORMAT
     if routed:
         check_route_accept(accept, *_ROUTE_MEDIA_TYPES)
-    accepted = _select_format(accept, _discovery_transform if aggregated else _no_transform)
+    accepted = _select_format(accept, _select_discovery_transform if aggregated else _select_no_transform)
     if accepted is None:
         raise _not_acceptable_error(*_ROUTE_MEDIA_TYPES)
     if accepted.form == "discovery":

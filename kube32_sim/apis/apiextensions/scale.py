@@ -29,17 +29,17 @@ class AccessError(ValueError):
 
 def nested_int(obj: JsonObject, path: Sequence[str]) -> int | None:
     """Return the integer at `path`, or None if it is missing. Raise `AccessError` for another type."""
-    value: int | None = _nested_field(obj, path, "int64")
+    value: int | None = _get_nested_field(obj, path, "int64")
     return value
 
 
 def nested_string(obj: JsonObject, path: Sequence[str]) -> str | None:
     """Return the string at `path`, or None if it is missing. Raise `AccessError` for another type."""
-    value: str | None = _nested_field(obj, path, "string")
+    value: str | None = _get_nested_field(obj, path, "string")
     return value
 
 
-def _nested_field(obj: JsonObject, path: Sequence[str], kind: str) -> Any:
+def _get_nested_field(obj: JsonObject, path: Sequence[str], kind: str) -> Any:
     value: Any = obj
     for depth, name in enumerate(path):
         if value is None:

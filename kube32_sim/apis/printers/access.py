@@ -207,7 +207,7 @@ COLUMNS = {
         string_column("Type", "Whether requests are limited or exempt."),
         string_column("NominalConcurrencyShares", "The share of the server's concurrency limit."),
         string_column("Queues", "The number of queues."),
-        string_column("HandSize", "How many queues a flow may use."),
+        string_column("HandSize", "The number of queues that a flow may use."),
         string_column("QueueLengthLimit", "The maximum number of requests per queue."),
         AGE,
     ),

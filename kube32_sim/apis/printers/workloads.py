@@ -249,7 +249,7 @@ COLUMNS = {
         string_column("Schedule", "When jobs start, in cron format."),
         string_column("Timezone", "The time zone of the schedule."),
         boolean_column("Suspend", "Whether the creation of new jobs is suspended."),
-        integer_column("Active", "How many jobs are running."),
+        integer_column("Active", "The number of jobs that are running."),
         string_column("Last Schedule", "Time since the last job was started."),
         AGE,
         CONTAINERS,
@@ -259,9 +259,9 @@ COLUMNS = {
     ("policy", "PodDisruptionBudget"): build_table(
         _print_disruption_budget,
         NAME,
-        string_column("Min Available", "How many pods must stay available."),
-        string_column("Max Unavailable", "How many pods may be unavailable."),
-        integer_column("Allowed Disruptions", "How many pods may be evicted now."),
+        string_column("Min Available", "The number of pods that must stay available."),
+        string_column("Max Unavailable", "The number of pods that may be unavailable."),
+        integer_column("Allowed Disruptions", "The number of pods that may be evicted now."),
         AGE,
     ),
     ("scheduling.k8s.io", "PriorityClass"): build_table(

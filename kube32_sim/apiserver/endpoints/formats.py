@@ -195,7 +195,7 @@ class TableFormat:
         self._include = include
         self._version = version
 
-    def _columns(self, resource_type: ResourceType) -> tables.Columns:
+    def _get_columns(self, resource_type: ResourceType) -> tables.Columns:
         if resource_type.columns is None:
             raise ValueError(f"{resource_type.plural} has no columns")
         return resource_type.columns
@@ -205,7 +205,7 @@ class TableFormat:
         cached = stored.table_row
         if cached is not None and cached[0] is resource_type:
             return cached[1]  # type: ignore[no-any-return]
-        template = tables.row_template(self._columns(resource_type), stored.object())
+        template = tables.row_template(self._get_columns(resource_type), stored.object())
         stored.table_row = (resource_type, template)
         return template
 
@@ -226,10 +226,10 @@ class TableFormat:
         )
 
     def encode_object(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
-        return self._table(resource_type, stored, self._columns(resource_type))
+        return self._table(resource_type, stored, self._get_columns(resource_type))
 
     def encode_unstored(self, resource_type: ResourceType, obj: JsonObject) -> bytes:
-        columns = self._columns(resource_type)
+        columns = self._get_columns(resource_type)
         embedded = orjson.dumps(
             obj["metadata"] if self._include == "Metadata" else self._codec.to_versioned(resource_type, obj)
         )
@@ -245,7 +245,7 @@ class TableFormat:
         ]
         return tables.table_list(
             rows,
-            self._columns(resource_type),
+            self._get_columns(resource_type),
             str(page.revision),
             self._include,
             self._clock.now(),
@@ -261,10 +261,10 @@ class TableFormat:
             yield tables.table_row(template, embedded, self._include, now, self._version)
 
     def encode_event(self, resource_type: ResourceType, kind: str, stored: StoredObject, *, first: bool) -> bytes:
-        return self._table(resource_type, stored, self._columns(resource_type) if first else None)
+        return self._table(resource_type, stored, self._get_columns(resource_type) if first else None)
 
     def encode_bookmark(self, resource_type: ResourceType, metadata: JsonObject) -> bytes:
-        columns = self._columns(resource_type)
+        columns = self._get_columns(resource_type)
         bookmark = _build_bookmark_object(resource_type, metadata)
         embedded = orjson.dumps(metadata if self._include == "Metadata" else bookmark)
         template, revision = tables.row_template(columns, bookmark), metadata["resourceVersion"]

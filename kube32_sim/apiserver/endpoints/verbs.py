@@ -83,7 +83,7 @@ class ResourceHandler:
         if context.resource_type.unlisted or context.info.subresource in ("activate", "data"):
             return await self._kube32_handler(context)
         if context.subresource is not None:
-            return await self._subresource(context, accept)
+            return await self._handle_subresource(context, accept)
         verb = context.info.verb
         if verb not in READ_VERBS:
             self._registry.reject_if_computed(context.resource_type, verb)
@@ -364,7 +364,7 @@ class ResourceHandler:
         page = replace(page, revision=self._registry.store.revision)
         return self._respond(context.accepted, response_format.encode_list(resource_type, page), 200, warnings)
 
-    async def _subresource(self, context: RequestContext, accept: str) -> web.StreamResponse:
+    async def _handle_subresource(self, context: RequestContext, accept: str) -> web.StreamResponse:
         name, verb = context.info.subresource, context.info.verb
         if name == "log":
             negotiation.check_log_accept(accept)
@@ -375,7 +375,7 @@ class ResourceHandler:
             raise await connections.connect_error(self._registry, context.to_write_request(), container)
         context.accepted = negotiation.negotiate(accept, context.resource_type, created=verb == "create")
         if name == "scale":
-            return await self._scale(context)
+            return await self._handle_scale(context)
         if verb == "create" and context.subresource is not None:
             return await self._post_subresource(context, context.subresource)
         return await self._verbs[verb](context)
@@ -399,7 +399,7 @@ class ResourceHandler:
         obj = await subresources.create(self._registry, context.to_write_request(opts), body)
         return self._respond_with_object(context, obj, 201, warnings)
 
-    async def _scale(self, context: RequestContext) -> web.StreamResponse:
+    async def _handle_scale(self, context: RequestContext) -> web.StreamResponse:
         sub = context.subresource
         if sub is None:
             raise errors.path_not_found()

@@ -80,7 +80,7 @@ class DynamicAdmissionRunner:
         self, request: WriteRequest, transform: TransformFunc, update: UpdateMode, view: SubresourceView | None
     ) -> AdmissionResult:
         """Compute and admit an update of the current object. Raise KeyNotFoundError or ApiError on failure."""
-        current, pipeline = self._current(request), self._pipeline
+        current, pipeline = self._get_current(request), self._pipeline
         old = current.object()
         obj = transform(old) if update.patch else orjson.loads(orjson.dumps(transform({})))  # copied for retries
         warnings = pipeline.begin_update(request, obj, old, update)
@@ -93,7 +93,7 @@ class DynamicAdmissionRunner:
 
     async def admit_delete(self, request: WriteRequest, options: DeleteOptions) -> AdmissionResult:
         """Admit the deletion of the current object. Raise KeyNotFoundError or ApiError on failure."""
-        current = self._current(request)
+        current = self._get_current(request)
         old = current.object()
         check_preconditions(request.resource_type, request.name, old["metadata"], options)
         self._pipeline.admit_deletion(request, old)
@@ -112,7 +112,7 @@ class DynamicAdmissionRunner:
         await attempt.validate(request.name, attempt.obj)
         return attempt.obj
 
-    def _current(self, request: WriteRequest) -> StoredObject:
+    def _get_current(self, request: WriteRequest) -> StoredObject:
         current = self._store.get(request.resource_type.group_resource, request.key)
         if current is None:
             raise KeyNotFoundError(request.key)

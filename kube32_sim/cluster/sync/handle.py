@@ -26,7 +26,7 @@ T = TypeVar("T")
 EXPECTED_ERRORS = (AssertionError, TimeoutError, ApiError, ValueError)  # re-raised without the internal traceback
 
 
-def _blocking_method(
+def _build_blocking_method(
     operation: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[BlockingCluster, P], T]:
     @wraps(operation)
@@ -40,7 +40,7 @@ def _blocking_method(
     return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
 
 
-def _async_method(
+def _build_async_method(
     operation: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[AsyncCluster, P], Coroutine[Any, Any, T]]:
     @wraps(operation)
@@ -54,7 +54,7 @@ def _async_method(
     return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
 
 
-def _client_method(
+def _build_client_method(
     call: Callable[Concatenate[LocalClient, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[BlockingClient, P], T]:
     @wraps(call)
@@ -74,12 +74,12 @@ class BlockingClient:
     def __init__(self, cluster: BlockingCluster) -> None:
         self.cluster = cluster
 
-    get = _client_method(LocalClient.get)
-    list = _client_method(LocalClient.list)
-    create = _client_method(LocalClient.create)
-    update = _client_method(LocalClient.update)
-    patch = _client_method(LocalClient.patch)
-    delete = _client_method(LocalClient.delete)
+    get = _build_client_method(LocalClient.get)
+    list = _build_client_method(LocalClient.list)
+    create = _build_client_method(LocalClient.create)
+    update = _build_client_method(LocalClient.update)
+    patch = _build_client_method(LocalClient.patch)
+    delete = _build_client_method(LocalClient.delete)
 
 
 class AsyncCluster:
@@ -97,20 +97,20 @@ class AsyncCluster:
             raise RuntimeError("aio requires an asyncio event loop; call the blocking methods in a thread") from None
         return await asyncio.wrap_future(self._loop.submit(coroutine))
 
-    settle = _async_method(ClusterOperations.settle)
-    advance = _async_method(ClusterOperations.advance)
-    get = _async_method(ClusterOperations.get)
-    list = _async_method(ClusterOperations.list)
-    create = _async_method(ClusterOperations.create)
-    apply = _async_method(ClusterOperations.apply)
-    patch = _async_method(ClusterOperations.patch)
-    delete = _async_method(ClusterOperations.delete)
-    events = _async_method(ClusterOperations.events)
-    fault = _async_method(ClusterOperations.fault)
-    heal = _async_method(ClusterOperations.heal)
-    wait_for = _async_method(ClusterOperations.wait_for)
-    wait_for_watch = _async_method(ClusterOperations.wait_for_watch)
-    assert_object = _async_method(ClusterOperations.assert_object)
+    settle = _build_async_method(ClusterOperations.settle)
+    advance = _build_async_method(ClusterOperations.advance)
+    get = _build_async_method(ClusterOperations.get)
+    list = _build_async_method(ClusterOperations.list)
+    create = _build_async_method(ClusterOperations.create)
+    apply = _build_async_method(ClusterOperations.apply)
+    patch = _build_async_method(ClusterOperations.patch)
+    delete = _build_async_method(ClusterOperations.delete)
+    events = _build_async_method(ClusterOperations.events)
+    fault = _build_async_method(ClusterOperations.fault)
+    heal = _build_async_method(ClusterOperations.heal)
+    wait_for = _build_async_method(ClusterOperations.wait_for)
+    wait_for_watch = _build_async_method(ClusterOperations.wait_for_watch)
+    assert_object = _build_async_method(ClusterOperations.assert_object)
 
 
 class BlockingCluster:
@@ -197,17 +197,17 @@ class BlockingCluster:
             write_kubeconfig(Path(temp_dir) / "kubeconfig", self.cluster.access)
         return Path(self._temp_dir) / "kubeconfig"
 
-    settle = _blocking_method(ClusterOperations.settle)
-    advance = _blocking_method(ClusterOperations.advance)
-    get = _blocking_method(ClusterOperations.get)
-    list = _blocking_method(ClusterOperations.list)
-    create = _blocking_method(ClusterOperations.create)
-    apply = _blocking_method(ClusterOperations.apply)
-    patch = _blocking_method(ClusterOperations.patch)
-    delete = _blocking_method(ClusterOperations.delete)
-    events = _blocking_method(ClusterOperations.events)
-    fault = _blocking_method(ClusterOperations.fault)
-    heal = _blocking_method(ClusterOperations.heal)
-    wait_for = _blocking_method(ClusterOperations.wait_for)
-    wait_for_watch = _blocking_method(ClusterOperations.wait_for_watch)
-    assert_object = _blocking_method(ClusterOperations.assert_object)
+    settle = _build_blocking_method(ClusterOperations.settle)
+    advance = _build_blocking_method(ClusterOperations.advance)
+    get = _build_blocking_method(ClusterOperations.get)
+    list = _build_blocking_method(ClusterOperations.list)
+    create = _build_blocking_method(ClusterOperations.create)
+    apply = _build_blocking_method(ClusterOperations.apply)
+    patch = _build_blocking_method(ClusterOperations.patch)
+    delete = _build_blocking_method(ClusterOperations.delete)
+    events = _build_blocking_method(ClusterOperations.events)
+    fault = _build_blocking_method(ClusterOperations.fault)
+    heal = _build_blocking_method(ClusterOperations.heal)
+    wait_for = _build_blocking_method(ClusterOperations.wait_for)
+    wait_for_watch = _build_blocking_method(ClusterOperations.wait_for_watch)
+    assert_object = _build_blocking_method(ClusterOperations.assert_object)

@@ -98,7 +98,10 @@ class ClusterOperations:
     async def create(self, obj: Mapping[str, Any], namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
         """Create an object and return the stored version. Unknown fields are rejected, as by `kubectl create`."""
         (manifest,) = load_objects(obj)
-        resource_type, target_namespace = self._resource_type(manifest), self._namespace_for(manifest, namespace)
+        resource_type, target_namespace = (
+            self._resolve_resource_type(manifest),
+            self._namespace_for(manifest, namespace),
+        )
         if resource_type.schema:
             bodies.decode_body(orjson.dumps(manifest), "application/json", resource_type, field_validation.STRICT)
         await self._wait_until_idle()
@@ -118,7 +121,7 @@ class ClusterOperations:
         return [await self._apply(obj, namespace) for obj in tuple(load_objects(manifests))]
 
     async def _apply(self, obj: JsonObject, namespace: str) -> JsonObject:
-        resource_type, name = self._resource_type(obj), (obj.get("metadata") or {}).get("name")
+        resource_type, name = self._resolve_resource_type(obj), (obj.get("metadata") or {}).get("name")
         if not isinstance(name, str):
             raise ValueError(f"{resource_type.kind}: metadata.name is missing; use create() with generateName")
         target_namespace = self._namespace_for(obj, namespace) if resource_type.namespaced else ""
@@ -130,7 +133,7 @@ class ClusterOperations:
             log.warning("%s/%s: %s", resource_type.singular, name, text)
         return await self._client.get(Reference(resource_type, target_namespace, name).resource, target_namespace, name)
 
-    def _resource_type(self, obj: Mapping[str, Any]) -> ResourceType:
+    def _resolve_resource_type(self, obj: Mapping[str, Any]) -> ResourceType:
         group, _, version = obj["apiVersion"].rpartition("/")
         resource_type = self.cluster.registry.table.by_kind(group, version, obj["kind"])
         if resource_type is None:

@@ -282,7 +282,7 @@ class ClockDriver:
 
 
 class ConditionWaiter:
-    """A wait for a condition on one or more objects, with diagnostics on timeout."""
+    """Helper that waits until objects meet a condition and reports diagnostics on timeout."""
 
     def __init__(
         self,

@@ -224,7 +224,7 @@ class _StepParser:
     def _apply(self, fields: _FieldReader, namespace: str, name: str = "apply") -> Action:
         value = fields.value[name]
         items = value if isinstance(value, list) else [value]
-        manifests = [self._manifest(item, f"{fields.path(name)}") for item in items]
+        manifests = [self._parse_manifest(item, f"{fields.path(name)}") for item in items]
         if not manifests:
             raise ScenarioValidationError(f"{fields.path(name)}: must not be empty")
         return steps.Apply(tuple(manifests), namespace, create=name == "create")
@@ -232,7 +232,7 @@ class _StepParser:
     def _create(self, fields: _FieldReader, namespace: str) -> Action:
         return self._apply(fields, namespace, "create")
 
-    def _manifest(self, item: Any, location: str) -> Path | dict[str, Any]:
+    def _parse_manifest(self, item: Any, location: str) -> Path | dict[str, Any]:
         if isinstance(item, dict):
             for name in ("apiVersion", "kind"):
                 if not isinstance(item.get(name), str):

@@ -125,7 +125,7 @@ def test_cli_is_exempt_from_scenario_that_fails_all_requests(faults: Callable[..
             json.dumps(scenario(rule(), rule("b", {"status": 418}))),
             "spec.rules[1].effect.status: Unsupported value: 418",
         ),
-        (json.dumps(scenario(rule(chance=1))), 'unknown field "spec.rules[0].chance"'),
+        (json.dumps(scenario(rule(bogus=1))), 'unknown field "spec.rules[0].bogus"'),
         (json.dumps(scenario(rule(probability=2))), "spec.rules[0].probability: Invalid value: 2"),
         (json.dumps({**scenario(rule()), "kind": "Pod"}), "Pod"),
         ("spec: [", "yaml: line 2"),

@@ -1,4 +1,4 @@
-"""Tests for fencing a leader that has not noticed the loss of its lease."""
+"""Tests for fencing a leader that has not detected the loss of its lease."""
 
 from __future__ import annotations
 

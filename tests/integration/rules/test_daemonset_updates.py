@@ -253,10 +253,10 @@ async def test_ds8_on_delete_replaces_only_deleted_pods(env: ClusterEnv):
     before = await by_node(env, owner)
     await update(env)
 
-    async def noticed() -> bool:
+    async def change_observed() -> bool:
         return bool((await get_daemonset(env))["status"]["observedGeneration"] == 2)
 
-    await env.until(noticed, "the controller has seen the change", 5)
+    await env.until(change_observed, "the controller has seen the change", 5)
     await env.wait(5 * env.timings.reconcile)
     assert names(await owned_pods(env, owner)) == names(before.values())
     first, second = env.nodes

@@ -1,6 +1,6 @@
-"""Generate reproducible random operation sequences from a flavour and a seed.
+"""Generate reproducible random operation sequences from a preset and a seed.
 
-Most flavours use small, crowded clusters to force preemption. The `rows` flavours exercise the vectorized code.
+Most presets use small, crowded clusters to force preemption. The `rows` presets exercise the vectorized code.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ MAX_BULK_COUNT = 80  # upper limit for a mutated `count`
 
 
 @dataclass(frozen=True)
-class Flavour:
+class Preset:
     """Generator settings. Ranges are inclusive, and float fields are probabilities."""
 
     name: str
@@ -61,20 +61,20 @@ class Flavour:
     weights: dict[str, int] = field(default_factory=lambda: DEFAULT_WEIGHTS)
 
 
-ALL_FLAVOURS = (
-    Flavour("mixed", odd_names=0.2),
-    Flavour("preemption", nodes=(1, 4), capacity=(6, 12), static=0.05, affinity=0.0, anti=0.0, odd=0.0),
-    Flavour("affinity", nodes=(2, 8), zones=(1, 4), capacity=(6, 14), affinity=0.4, anti=0.35, static=0.0, odd=0.0),
-    Flavour("repelled", nodes=(1, 5), capacity=(4, 9), request=(0, 3), affinity=0.3, anti=0.4, static=0.05, odd=0.0),
-    Flavour(
+ALL_PRESETS = (
+    Preset("mixed", odd_names=0.2),
+    Preset("preemption", nodes=(1, 4), capacity=(6, 12), static=0.05, affinity=0.0, anti=0.0, odd=0.0),
+    Preset("affinity", nodes=(2, 8), zones=(1, 4), capacity=(6, 14), affinity=0.4, anti=0.35, static=0.0, odd=0.0),
+    Preset("repelled", nodes=(1, 5), capacity=(4, 9), request=(0, 3), affinity=0.3, anti=0.4, static=0.05, odd=0.0),
+    Preset(
         "stacks", nodes=(1, 3), capacity=(9, 20), request=(1, 9), priorities=tuple(range(-1, 6)), bulk=12, static=0.0
     ),
-    Flavour("lonely", nodes=(1, 3), zones=(1, 3), capacity=(4, 9), affinity=0.6, anti=0.1, static=0.0, odd=0.0),
-    Flavour("ties", nodes=(3, 8), capacity=(6, 6), request=(1, 2), anti=0.3, static=0.0, odd=0.0, odd_names=0.9),
-    Flavour("static", static=0.7, affinity=0.05, anti=0.05),
-    Flavour("odd", operations=(20, 50), odd=0.4, odd_names=0.5, huge=True),
-    Flavour("huge", huge=True, priorities=HUGE_PRIORITIES, odd=0.0, static=0.05),
-    Flavour(
+    Preset("lonely", nodes=(1, 3), zones=(1, 3), capacity=(4, 9), affinity=0.6, anti=0.1, static=0.0, odd=0.0),
+    Preset("ties", nodes=(3, 8), capacity=(6, 6), request=(1, 2), anti=0.3, static=0.0, odd=0.0, odd_names=0.9),
+    Preset("static", static=0.7, affinity=0.05, anti=0.05),
+    Preset("odd", operations=(20, 50), odd=0.4, odd_names=0.5, huge=True),
+    Preset("huge", huge=True, priorities=HUGE_PRIORITIES, odd=0.0, static=0.05),
+    Preset(
         "equal",
         operations=(60, 150),
         nodes=(2, 5),
@@ -87,7 +87,7 @@ ALL_FLAVOURS = (
         odd=0.0,
         weights={**DEFAULT_WEIGHTS, "delete_pod": 35, "retry_pending": 12, "bulk_submit": 0},
     ),
-    Flavour(
+    Preset(
         "rows",
         operations=(15, 40),
         nodes=(0, 2),
@@ -98,7 +98,7 @@ ALL_FLAVOURS = (
         bulk=60,
         weights={**DEFAULT_WEIGHTS, "bulk_submit": 12, "bulk_nodes": 0},
     ),
-    Flavour(
+    Preset(
         "wide-rows",
         operations=(50, 100),
         nodes=(0, 2),
@@ -115,36 +115,36 @@ ALL_FLAVOURS = (
         weights={**DEFAULT_WEIGHTS, "bulk_nodes": 0},
     ),
 )
-FLAVOURS = {flavour.name: flavour for flavour in ALL_FLAVOURS}
+PRESETS = {preset.name: preset for preset in ALL_PRESETS}
 
 
-def sequence(flavour: str, seed: int) -> Operations:
+def sequence(preset: str, seed: int) -> Operations:
     """Generate a sequence that ends by querying the entire cluster state."""
-    return SequenceGenerator(FLAVOURS[flavour], random.Random(f"{flavour}:{seed}")).sequence()
+    return SequenceGenerator(PRESETS[preset], random.Random(f"{preset}:{seed}")).sequence()
 
 
 class SequenceGenerator:
     """Generator of one sequence. It tracks the names that it has used, but not the results."""
 
-    def __init__(self, flavour: Flavour, rng: random.Random) -> None:
-        self.flavour = flavour
+    def __init__(self, preset: Preset, rng: random.Random) -> None:
+        self.preset = preset
         self.rng = rng
-        self.growing = flavour.huge and self.chance(0.3)
-        self.scale = rng.choice(SCALES) if flavour.huge and not self.growing else 1
-        self.zones = [f"zone-{i}" for i in range(rng.randint(*flavour.zones))]
+        self.growing = preset.huge and self.random_bool(0.3)
+        self.scale = rng.choice(SCALES) if preset.huge and not self.growing else 1
+        self.zones = [f"zone-{i}" for i in range(rng.randint(*preset.zones))]
         self.nodes: list[str] = []
         self.pods: list[str] = []
-        self.templates = [self.pod_spec() for _ in range(flavour.templates)]
+        self.templates = [self.pod_spec() for _ in range(preset.templates)]
 
     def sequence(self) -> Operations:
-        operations: Operations = [self.add_node() for _ in range(self.rng.randint(*self.flavour.nodes))]
-        operations += self.row(self.rng.randint(*self.flavour.row))
-        weights = self.flavour.weights
+        operations: Operations = [self.add_node() for _ in range(self.rng.randint(*self.preset.nodes))]
+        operations += self.row(self.rng.randint(*self.preset.row))
+        weights = self.preset.weights
         for kind in self.rng.choices(
-            list(weights), list(weights.values()), k=self.rng.randint(*self.flavour.operations)
+            list(weights), list(weights.values()), k=self.rng.randint(*self.preset.operations)
         ):
             operation = getattr(self, kind)()
-            operations.append(self.mutate_operation(operation) if self.chance(self.flavour.odd) else operation)
+            operations.append(self.mutate_operation(operation) if self.random_bool(self.preset.odd) else operation)
         return [*operations, *self.final_queries()]
 
     def final_queries(self) -> Operations:
@@ -154,12 +154,12 @@ class SequenceGenerator:
     # Operations
 
     def submit(self) -> list[Any]:
-        name = self.rng.choice(self.pods) if self.pods and self.chance(0.1) else self.name("p", len(self.pods))
+        name = self.rng.choice(self.pods) if self.pods and self.random_bool(0.1) else self.name("p", len(self.pods))
         self.pods.append(name)
         return ["submit", name, self.rng.choice(self.templates) if self.templates else self.pod_spec()]
 
     def add_node(self) -> list[Any]:
-        name = self.rng.choice(self.nodes) if self.nodes and self.chance(0.05) else self.name("n", len(self.nodes))
+        name = self.rng.choice(self.nodes) if self.nodes and self.random_bool(0.05) else self.name("n", len(self.nodes))
         self.nodes.append(name)
         return ["add_node", name, self.node_spec()]
 
@@ -182,17 +182,17 @@ class SequenceGenerator:
         return ["retry_pending"]
 
     def row(self, count: int) -> Operations:
-        identical = self.chance(0.5)
+        identical = self.random_bool(0.5)
         return [self.bulk_nodes(count)] if identical else [self.add_node() for _ in range(count)]
 
     def bulk_nodes(self, count: int | None = None) -> list[Any]:
         prefix = f"n{self.rng.choice(('', '-a', '-b'))}"
         params = {
             "prefix": prefix,
-            "count": self.rng.randint(0, self.flavour.bulk) if count is None else count,
-            "zones": self.rng.randint(*self.flavour.zones),
-            "cpu": self.amount(self.flavour.capacity, minimum=1),
-            "mem": self.amount(self.flavour.capacity, minimum=1),
+            "count": self.rng.randint(0, self.preset.bulk) if count is None else count,
+            "zones": self.rng.randint(*self.preset.zones),
+            "cpu": self.amount(self.preset.capacity, minimum=1),
+            "mem": self.amount(self.preset.capacity, minimum=1),
         }
         self.nodes += [f"{prefix}-{i}" for i in range(params["count"])]
         return ["bulk_nodes", params]
@@ -201,12 +201,12 @@ class SequenceGenerator:
         prefix = f"b{self.rng.randrange(4)}"
         params = {
             "prefix": prefix,
-            "count": self.rng.randint(0, self.flavour.bulk),
+            "count": self.rng.randint(0, self.preset.bulk),
             "seed": self.rng.choice((0, self.rng.randrange(1000), self.rng.randrange(2**70))),
             "groups": self.rng.choice((1, 2, 3, 4, 8, 8, 2**70)),
-            "cpu": self.amount(self.flavour.request, minimum=1),
-            "mem": self.amount(self.flavour.request, minimum=1),
-            "priorities": [self.rng.choice(self.flavour.priorities) for _ in range(self.rng.randint(1, 3))],
+            "cpu": self.amount(self.preset.request, minimum=1),
+            "mem": self.amount(self.preset.request, minimum=1),
+            "priorities": [self.rng.choice(self.preset.priorities) for _ in range(self.rng.randint(1, 3))],
         }
         self.pods += [f"{prefix}-{i}" for i in range(params["count"])]
         return ["bulk_submit", params]
@@ -215,13 +215,13 @@ class SequenceGenerator:
 
     def node_spec(self) -> dict[str, Any]:
         spec: dict[str, Any] = {
-            "cpu": self.amount(self.flavour.capacity, minimum=1),
-            "mem": self.amount(self.flavour.capacity, minimum=1),
+            "cpu": self.amount(self.preset.capacity, minimum=1),
+            "mem": self.amount(self.preset.capacity, minimum=1),
             "zone": self.rng.choice(self.zones),
         }
-        if self.chance(self.flavour.static):
+        if self.random_bool(self.preset.static):
             spec["labels"] = self.node_labels()
-        if self.chance(self.flavour.static):
+        if self.random_bool(self.preset.static):
             spec["taints"] = [self.taint() for _ in range(self.rng.randint(0, 2))]
         return spec
 
@@ -229,35 +229,35 @@ class SequenceGenerator:
         rng = self.rng
         requests = {"cpu": self.request(), "mem": self.request()}
         spec: dict[str, Any] = {"requests": requests}
-        if self.chance(0.7):
-            spec["priority"] = rng.choice(self.flavour.priorities)
-        if self.chance(0.8):
+        if self.random_bool(0.7):
+            spec["priority"] = rng.choice(self.preset.priorities)
+        if self.random_bool(0.8):
             spec["labels"] = self.pod_labels()
-        if self.chance(0.1):
-            spec["limits"] = {key: requests[key] + rng.randint(0, 9) for key in ("cpu", "mem") if self.chance(0.7)}
-        if self.chance(self.flavour.static / 2):
+        if self.random_bool(0.1):
+            spec["limits"] = {key: requests[key] + rng.randint(0, 9) for key in ("cpu", "mem") if self.random_bool(0.7)}
+        if self.random_bool(self.preset.static / 2):
             spec["selector"] = self.node_labels()
-        if self.chance(self.flavour.static):
+        if self.random_bool(self.preset.static):
             spec["tolerations"] = [self.toleration() for _ in range(rng.randint(0, 3))]
         affinity = self.affinity()
         if affinity:
             spec["affinity"] = affinity
-        if self.chance(self.flavour.never):
+        if self.random_bool(self.preset.never):
             spec["preemption"] = "Never"
-        elif self.chance(0.1):
+        elif self.random_bool(0.1):
             spec["preemption"] = "PreemptLowerPriority"
         return spec
 
     def affinity(self) -> dict[str, Any]:
-        chances = {"pod_affinity": self.flavour.affinity, "pod_anti_affinity": self.flavour.anti}
+        probabilities = {"pod_affinity": self.preset.affinity, "pod_anti_affinity": self.preset.anti}
         return {
             kind: [self.term() for _ in range(self.rng.choice((0, 1, 1, 1, 1, 2)))]
-            for kind, chance in chances.items()
-            if self.chance(chance)
+            for kind, probability in probabilities.items()
+            if self.random_bool(probability)
         }
 
     def term(self) -> dict[str, Any]:
-        match = {} if self.chance(0.03) else self.pod_labels() or {"app": "x"}
+        match = {} if self.random_bool(0.03) else self.pod_labels() or {"app": "x"}
         return {"match": match, "topology": self.rng.choice(("node", "zone"))}
 
     def pod_labels(self) -> dict[str, str]:
@@ -270,40 +270,40 @@ class SequenceGenerator:
 
     def taint(self) -> dict[str, str]:
         taint = {"key": self.rng.choice(("hw", "team")), "effect": self.rng.choice(("NoSchedule", "NoExecute"))}
-        if self.chance(0.5):
+        if self.random_bool(0.5):
             taint["value"] = self.rng.choice(("", "gpu"))
         return taint
 
     def toleration(self) -> dict[str, str]:
         toleration: dict[str, str] = {}
-        if self.chance(0.5):
+        if self.random_bool(0.5):
             toleration["operator"] = self.rng.choice(("Exists", "Exists", "Equal"))
         exists = toleration.get("operator") == "Exists"
-        if not exists or self.chance(0.6):
+        if not exists or self.random_bool(0.6):
             toleration["key"] = self.rng.choice(("hw", "team", "hw") if not exists else ("", "hw", "team"))
-        if self.chance(0.4):
+        if self.random_bool(0.4):
             toleration["value"] = "" if exists else self.rng.choice(("", "gpu"))
-        if self.chance(0.4):
+        if self.random_bool(0.4):
             toleration["effect"] = self.rng.choice(("", "NoSchedule", "NoExecute"))
         return toleration
 
     # Values
 
-    def chance(self, probability: float) -> bool:
+    def random_bool(self, probability: float) -> bool:
         return self.rng.random() < probability
 
     def request(self) -> int:
-        return 0 if self.chance(self.flavour.zero) else self.amount(self.flavour.request, minimum=0)
+        return 0 if self.random_bool(self.preset.zero) else self.amount(self.preset.request, minimum=0)
 
     def amount(self, limits: tuple[int, int], minimum: int) -> int:
         """Return a scaled random amount. Huge amounts are sometimes off by one, to test exact and near fits."""
-        scale = self.rng.choice(SCALES) if self.growing and self.chance(0.05) else self.scale
+        scale = self.rng.choice(SCALES) if self.growing and self.random_bool(0.05) else self.scale
         amount = self.rng.randint(*limits) * scale
         return max(minimum, amount + self.rng.choice((0, 0, 0, 1, -1)) if scale > 1 else amount)
 
     def name(self, stem: str, number: int) -> str:
         """Return a name without zero padding, so that p10 sorts before p9."""
-        if self.chance(self.flavour.odd_names):
+        if self.random_bool(self.preset.odd_names):
             stem = self.rng.choice(ODD_STEMS)
             return self.rng.choice((f"{stem}{number}", f"{number}{stem}", stem or f"{number}"))
         return f"{stem}{number}"
@@ -324,13 +324,13 @@ class SequenceGenerator:
 
     def mutate(self, value: Any) -> Any:
         """Return a copy with one element replaced, removed or added."""
-        if not isinstance(value, dict | list) or not value or self.chance(0.1):
+        if not isinstance(value, dict | list) or not value or self.random_bool(0.1):
             return self.odd_value()
         copy = json.loads(json.dumps(value))
         key = self.rng.choice(list(copy) if isinstance(copy, dict) else range(len(copy)))
-        if self.chance(0.15):
+        if self.random_bool(0.15):
             del copy[key]
-        elif self.chance(0.15):
+        elif self.random_bool(0.15):
             self.add_to(copy)
         else:
             copy[key] = self.mutate(copy[key])

@@ -11,10 +11,10 @@ from tests.support.seeds import seeds
 from tests.unit.kestrel import reference
 from tests.unit.kestrel.golden import first_difference
 from tests.unit.kestrel.instrumented import count_situations
-from tests.unit.kestrel.sequences import FLAVOURS, sequence, shrink
+from tests.unit.kestrel.sequences import PRESETS, sequence, shrink
 
-SLICE = dict.fromkeys(FLAVOURS, 130) | {"rows": 25, "wide-rows": 50}
-SOAK = dict.fromkeys(FLAVOURS, 1750) | {"rows": 300, "wide-rows": 500}
+SLICE = dict.fromkeys(PRESETS, 130) | {"rows": 25, "wide-rows": 50}
+SOAK = dict.fromkeys(PRESETS, 1750) | {"rows": 300, "wide-rows": 500}
 SOAK_FROM = 10_000  # first seed of the soak test, so that it does not repeat the short test
 
 
@@ -26,29 +26,29 @@ def difference(operations) -> str:
     return first_difference(operations, results, reference.run(operations))
 
 
-def assert_matches_reference(flavour: str, seed: int) -> None:
-    operations = sequence(flavour, seed)
+def assert_matches_reference(preset: str, seed: int) -> None:
+    operations = sequence(preset, seed)
     if mismatch := difference(operations):
         minimal = shrink(operations, lambda subset: bool(difference(subset)))
         lines = "\n".join(json.dumps(operation) for operation in minimal)
-        pytest.fail(f"flavour {flavour!r}, seed {seed}, {mismatch}\nminimized:\n{lines}\n{difference(minimal)}")
+        pytest.fail(f"preset {preset!r}, seed {seed}, {mismatch}\nminimized:\n{lines}\n{difference(minimal)}")
 
 
-@pytest.mark.parametrize("flavour", FLAVOURS)
+@pytest.mark.parametrize("preset", PRESETS)
 @pytest.mark.parametrize("offset", seeds(range(5)))
-def test_random_sequences_match_reference(flavour, offset):
-    for seed in range(offset, SLICE[flavour], 5):
-        assert_matches_reference(flavour, seed)
+def test_random_sequences_match_reference(preset, offset):
+    for seed in range(offset, SLICE[preset], 5):
+        assert_matches_reference(preset, seed)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("flavour", FLAVOURS)
-def test_soak_sequences_match_reference(flavour):
-    for seed in range(SOAK_FROM, SOAK_FROM + SOAK[flavour]):
-        assert_matches_reference(flavour, seed)
+@pytest.mark.parametrize("preset", PRESETS)
+def test_soak_sequences_match_reference(preset):
+    for seed in range(SOAK_FROM, SOAK_FROM + SOAK[preset]):
+        assert_matches_reference(preset, seed)
 
 
-# The situations that each flavour is designed to exercise.
+# The situations that each preset is designed to exercise.
 REACHED = {
     "mixed": {"evicted", "left pending", "nodes rejected by affinity", "unschedulable"},
     "preemption": {"evicted", "left pending"},
@@ -66,12 +66,12 @@ REACHED = {
 }
 
 
-@pytest.mark.parametrize("flavour", FLAVOURS)
+@pytest.mark.parametrize("preset", PRESETS)
 @pytest.mark.slow
-def test_flavours_exercise_their_target_situations(flavour):
+def test_presets_exercise_their_target_situations(preset):
     """Require 40% of sequences. The measured rates are about 50% or more."""
-    seen = [count_situations(sequence(flavour, seed)).keys() for seed in range(20)]
-    shares = {situation: sum(situation in item for item in seen) for situation in REACHED[flavour]}
+    seen = [count_situations(sequence(preset, seed)).keys() for seed in range(20)]
+    shares = {situation: sum(situation in item for item in seen) for situation in REACHED[preset]}
     assert min(shares.values()) >= 8, shares
 
 

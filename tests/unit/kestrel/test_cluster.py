@@ -109,7 +109,7 @@ def evaluated_nodes(monkeypatch):
     names = []
     by_size, by_affinity = (
         preemption.PreemptionEvaluator._victims_by_requests,
-        preemption.PreemptionEvaluator._victims_with_affinity,
+        preemption.PreemptionEvaluator._select_victims_with_affinity,
     )
     monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", 0)
     monkeypatch.setattr(
@@ -119,7 +119,7 @@ def evaluated_nodes(monkeypatch):
     )
     monkeypatch.setattr(
         preemption.PreemptionEvaluator,
-        "_victims_with_affinity",
+        "_select_victims_with_affinity",
         lambda self, pod, name: names.append(name) or by_affinity(self, pod, name),
     )
     return names

@@ -14,7 +14,7 @@ from kube32_sim.scheduler import kestrel
 from kube32_sim.scheduler.framework import Framework
 from tests.integration.features.preview.translated import node_object, pod_object
 from tests.support.seeds import seeds
-from tests.unit.kestrel.sequences import FLAVOURS, SequenceGenerator
+from tests.unit.kestrel.sequences import PRESETS, SequenceGenerator
 
 
 class Churn:
@@ -22,7 +22,7 @@ class Churn:
 
     def __init__(self, seed: int) -> None:
         self.rng = random.Random(seed)
-        self.writer = SequenceGenerator(FLAVOURS["mixed"], random.Random(f"churn:{seed}"))
+        self.writer = SequenceGenerator(PRESETS["mixed"], random.Random(f"churn:{seed}"))
         self.framework = Framework(kestrel.PLUGINS)
         self.cache = self.framework.cache
         self.nodes: dict[str, tuple[JsonObject, int]] = {}

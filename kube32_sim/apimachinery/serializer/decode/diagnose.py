@@ -150,13 +150,13 @@ class DiagnosticDecoder:
         if not isinstance(value, list):
             self._record_type_error(go_type, value)
             return None
-        return [self._decode_at(f"[{index}]", _elem(go_type), item) for index, item in enumerate(value)]
+        return [self._decode_at(f"[{index}]", _get_elem(go_type), item) for index, item in enumerate(value)]
 
     def decode_map(self, go_type: GoType, value: Any) -> Any:
         if not isinstance(value, dict):
             self._record_type_error(go_type, value)
             return None
-        return {name: self._decode_at(f".{name}", _elem(go_type), item) for name, item in value.items()}
+        return {name: self._decode_at(f".{name}", _get_elem(go_type), item) for name, item in value.items()}
 
     def decode_string(self, go_type: GoType, value: Any) -> Any:
         if isinstance(value, str):
@@ -264,7 +264,7 @@ def _drop_zeroed_limits(resources: dict[str, Any], original: dict[str, Any]) -> 
         resources.pop("limits", None)
 
 
-def _elem(go_type: GoType) -> GoType:
+def _get_elem(go_type: GoType) -> GoType:
     if go_type.elem is None:
         raise TypeError(f"{go_type.go_name} has no elements")
     return go_type.elem

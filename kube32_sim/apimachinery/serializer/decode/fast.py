@@ -98,7 +98,7 @@ def decoder_for(go_type: GoType) -> Decoder:
     if go_type.kind == "list" and go_type.elem is not None:
         return _list_decoder(go_type.elem)
     if go_type.kind == "map" and go_type.elem is not None:
-        return _map_decoder(go_type.elem)
+        return _build_map_decoder(go_type.elem)
     if go_type.kind == "int":
         return _INTS[go_type.bits]
     return _LEAVES.get(go_type.kind, _require_slow_path)
@@ -128,7 +128,7 @@ def _list_decoder(elem: GoType) -> Decoder:
     return copy_items if exact is not None else decode_items
 
 
-def _map_decoder(elem: GoType) -> Decoder:
+def _build_map_decoder(elem: GoType) -> Decoder:
     exact = _EXACT.get(elem.kind)
     inner = decoder_for(elem)
 

@@ -72,7 +72,7 @@ def normalize_base64(value: str) -> str:
     try:
         binascii.a2b_base64(value, strict_mode=True)
     except ValueError:
-        return _base64_slow(value)
+        return _decode_base64_slow(value)
     return value if value == "" or _is_canonical_tail(value) else _reencode_base64(value)
 
 
@@ -89,7 +89,7 @@ def _reencode_base64(value: str) -> str:
     return encode_base64(binascii.a2b_base64(value))
 
 
-def _base64_slow(value: str) -> str:
+def _decode_base64_slow(value: str) -> str:
     chars = [
         (offset, char)
         for offset, char in enumerate(value.encode("utf-8", "surrogatepass").decode("latin-1"))

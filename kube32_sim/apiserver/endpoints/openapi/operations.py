@@ -100,7 +100,7 @@ _WRITE_PARAMETERS = (
     _DRY_RUN,
     *_build_query_parameters(
         ("fieldManager", "string", "The name of the actor that makes the change."),
-        ("fieldValidation", "string", "What to do about unknown and duplicate fields: Ignore, Warn or Strict."),
+        ("fieldValidation", "string", "How to handle unknown and duplicate fields: Ignore, Warn or Strict."),
     ),
 )
 _COLLECTION_PARAMETERS = _build_query_parameters(
@@ -108,12 +108,12 @@ _COLLECTION_PARAMETERS = _build_query_parameters(
     ("fieldSelector", "string", "Restrict the list by fields."),
     ("labelSelector", "string", "Restrict the list by labels."),
     ("limit", "integer", "The maximum number of items to return."),
-    ("resourceVersion", "string", "Which version of the data may be served."),
-    ("resourceVersionMatch", "string", "How resourceVersion is applied."),
+    ("resourceVersion", "string", "Constraint on the resource versions from which the request may be served."),
+    ("resourceVersionMatch", "string", "The matching rule for resourceVersion: Exact or NotOlderThan."),
     ("sendInitialEvents", "boolean", "Start a watch with events for all existing objects."),
     ("timeoutSeconds", "integer", "Timeout for the call, in seconds."),
 )
-_BOOKMARKS = Parameter("allowWatchBookmarks", "boolean", "Ask for BOOKMARK events in a watch.")
+_BOOKMARKS = Parameter("allowWatchBookmarks", "boolean", "Request BOOKMARK events in a watch.")
 _WATCH = Parameter("watch", "boolean", "Watch for changes instead of listing.")
 _LIST_PARAMETERS = (_BOOKMARKS, *_COLLECTION_PARAMETERS, _WATCH)
 _DELETE_PARAMETERS = (
@@ -121,7 +121,7 @@ _DELETE_PARAMETERS = (
     *_build_query_parameters(
         ("gracePeriodSeconds", "integer", "The time before the object is deleted."),
         ("orphanDependents", "boolean", "Deprecated: use propagationPolicy."),
-        ("propagationPolicy", "string", "What happens to dependents: Orphan, Background or Foreground."),
+        ("propagationPolicy", "string", "The deletion policy for dependents: Orphan, Background or Foreground."),
     ),
 )
 _FORCE = Parameter("force", "boolean", "Take over fields that others manage (apply only).")

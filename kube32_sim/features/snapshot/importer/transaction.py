@@ -228,7 +228,7 @@ class ImportTransaction:
         """Drop custom resources whose CRD is not served because of a naming conflict."""
         served = frozenset(self._registry.table.group_resources())
         unserved = Counter(obj.resource_type.kind for obj in objects if obj.resource_type.group_resource not in served)
-        self._result.notes += [f"{kind}: {n} skipped: their CRD has a naming conflict" for kind, n in unserved.items()]
+        self._result.notes += [f"{kind}: {n} skipped: the CRD has a naming conflict" for kind, n in unserved.items()]
         return [obj for obj in objects if obj.resource_type.group_resource in served]
 
     def _register_uid(self, validated: ValidatedObject) -> None:

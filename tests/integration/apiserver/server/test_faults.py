@@ -92,8 +92,8 @@ async def test_invalid_scenario_is_rejected_with_field_path(wire: RawConnection,
     assert rejected.status == 422
     (cause,) = rejected.json()["details"]["causes"]
     assert cause["field"] == "spec.rules[1].effect.status"
-    unknown = await wire(method, path, scenario(rule(chance=0.5)))
-    assert (unknown.status, 'unknown field "spec.rules[0].chance"' in unknown.json()["message"]) == (400, True)
+    unknown = await wire(method, path, scenario(rule(bogus=0.5)))
+    assert (unknown.status, 'unknown field "spec.rules[0].bogus"' in unknown.json()["message"]) == (400, True)
     assert (await wire("GET", SCENARIO)).status == 404
 
 
@@ -379,8 +379,8 @@ async def test_in_process_controllers_and_kubelets_are_exempt() -> None:
 
 
 async def test_python_api_loads_and_clears_faults(bare: Cluster, wire: RawConnection) -> None:
-    with pytest.raises(ApiError, match=r'unknown field "spec.rules\[0\].chance"'):
-        bare.faults.load(scenario(rule(chance=0.5)))
+    with pytest.raises(ApiError, match=r'unknown field "spec.rules\[0\].bogus"'):
+        bare.faults.load(scenario(rule(bogus=0.5)))
     with pytest.raises(ApiError, match="of type float64"):
         bare.faults.load(scenario(rule(probability="often")))
     assert (await wire("GET", MAPS_PATH)).status == 200

@@ -157,10 +157,10 @@ def test_empty_cluster_reports_no_nodes_available():
     assert (actual.node, actual.message) == ("", "no nodes available to schedule pods")
 
 
-def random_operations(flavour: str, seed: int):
+def random_operations(preset: str, seed: int):
     """Return the valid add_node and submit operations of a random sequence, one per name."""
     nodes, pods = {}, {}
-    for operation in sequence(flavour, seed):
+    for operation in sequence(preset, seed):
         with suppress(InvalidSpecError):
             match operation:
                 case ["add_node", str(name), spec] if parse_node(name, spec):
@@ -184,28 +184,28 @@ def expected_outcomes(events):
     return [f"{name} {outcomes[name]}" for name in evicted]
 
 
-FLAVOURS = ("preemption", "affinity", "repelled", "stacks", "lonely", "static")
+PRESETS = ("preemption", "affinity", "repelled", "stacks", "lonely", "static")
 
 
-@pytest.mark.parametrize("flavour", FLAVOURS)
-def test_random_sequences_match_kestrel(flavour):
+@pytest.mark.parametrize("preset", PRESETS)
+def test_random_sequences_match_kestrel(preset):
     placed = evicted = 0
     for seed in range(25):
-        nodes, pods = random_operations(flavour, seed)
+        nodes, pods = random_operations(preset, seed)
         results = run([*nodes, *pods])[len(nodes) :]
         actual = preview_operations([*nodes, *pods])
         assert [placement.node or "error: unschedulable" for placement in actual] == results, seed
         placed += sum(bool(placement.node) for placement in actual)
         evicted += sum(len(placement.victims) for placement in actual)
     assert placed > 100
-    assert evicted or flavour not in ("preemption", "stacks")
+    assert evicted or preset not in ("preemption", "stacks")
 
 
-@pytest.mark.parametrize("flavour", FLAVOURS)
-def test_preview_from_partially_filled_cluster_matches_kestrel(flavour):
+@pytest.mark.parametrize("preset", PRESETS)
+def test_preview_from_partially_filled_cluster_matches_kestrel(preset):
     evicted = 0
     for seed in range(25):
-        nodes, pods = random_operations(flavour, seed)
+        nodes, pods = random_operations(preset, seed)
         cluster = Cluster()
         for _, name, spec in nodes:
             cluster.add_node(parse_node(name, spec))
@@ -227,7 +227,7 @@ def test_preview_from_partially_filled_cluster_matches_kestrel(flavour):
             assert placement.node == (expected_node.name if expected_node else ""), (seed, name)
             assert victim_outcomes(placement) == expected_outcomes(cluster.log[before:]), (seed, name)
             evicted += len(placement.victims)
-    assert evicted or flavour not in ("preemption", "stacks")
+    assert evicted or preset not in ("preemption", "stacks")
 
 
 def test_ties_and_scores_match_node_results():

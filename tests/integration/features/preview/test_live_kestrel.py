@@ -15,10 +15,10 @@ from kube32_sim.features.preview.placements import CandidatePod, ClusterState, P
 from kube32_sim.features.preview.placer import create_placer, place_all
 from tests.integration.features.preview.translated import node_object, pod_object
 from tests.support.seeds import seeds
-from tests.unit.kestrel.sequences import FLAVOURS, SequenceGenerator
+from tests.unit.kestrel.sequences import PRESETS, SequenceGenerator
 
 CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
-TESTED_FLAVOURS = ("mixed", "preemption", "affinity", "repelled", "stacks", "lonely", "static")
+TESTED_PRESETS = ("mixed", "preemption", "affinity", "repelled", "stacks", "lonely", "static")
 
 
 def class_name(spec: JsonObject) -> str:
@@ -45,9 +45,9 @@ def build_priority_classes(pods: list[JsonObject]) -> list[JsonObject]:
     return list(created.values())
 
 
-def random_cluster(flavour: str, seed: int, pod_count: int = 14) -> tuple[list[JsonObject], list[JsonObject]]:
+def random_cluster(preset: str, seed: int, pod_count: int = 14) -> tuple[list[JsonObject], list[JsonObject]]:
     """Generate random nodes and pods."""
-    writer = SequenceGenerator(replace(FLAVOURS[flavour], odd=0.0, odd_names=0.0), random.Random(f"{flavour}:{seed}"))
+    writer = SequenceGenerator(replace(PRESETS[preset], odd=0.0, odd_names=0.0), random.Random(f"{preset}:{seed}"))
     nodes = [node_object(f"n{number}", writer.node_spec()) for number in range(writer.rng.randint(1, 6))]
     for node in nodes:
         unique = {(taint["key"], taint["effect"]): taint for taint in node["spec"]["taints"]}
@@ -55,17 +55,17 @@ def random_cluster(flavour: str, seed: int, pod_count: int = 14) -> tuple[list[J
     return nodes, [with_priority_class(pod_object(f"p{number}", writer.pod_spec())) for number in range(pod_count)]
 
 
-@pytest.mark.parametrize("flavour", TESTED_FLAVOURS)
-async def test_placements_match_preview(flavour: str) -> None:
+@pytest.mark.parametrize("preset", TESTED_PRESETS)
+async def test_placements_match_preview(preset: str) -> None:
     evicting = 0
     for seed in range(6):
-        nodes, pods = random_cluster(flavour, seed)
+        nodes, pods = random_cluster(preset, seed)
         state = ClusterState(nodes, (), build_priority_classes(pods))
         candidates = [CandidatePod(pod) for pod in pods]
         placements = place_all(create_placer("kestrel", state, candidates), candidates, details=False)
-        assert await find_mismatches(placements, state, "kestrel") == [], (flavour, seed)
+        assert await find_mismatches(placements, state, "kestrel") == [], (preset, seed)
         evicting += any(placement.victims for placement in placements)
-    assert evicting or flavour in ("static", "lonely")
+    assert evicting or preset in ("static", "lonely")
 
 
 async def preview_pod(cluster: Cluster, pod: JsonObject) -> Placement:
@@ -81,10 +81,10 @@ async def force_delete(cluster: Cluster, names: set[str]) -> None:
         await cluster.client.delete(PODS, "default", name, options={"gracePeriodSeconds": 0})
 
 
-@pytest.mark.parametrize("flavour", ["mixed", "preemption", "repelled"])
+@pytest.mark.parametrize("preset", ["mixed", "preemption", "repelled"])
 @pytest.mark.parametrize("seed", seeds(range(3)))
-async def test_each_new_pod_matches_preview_of_current_state(flavour: str, seed: int) -> None:
-    nodes, pods = random_cluster(flavour, 100 + seed, pod_count=24)
+async def test_each_new_pod_matches_preview_of_current_state(preset: str, seed: int) -> None:
+    nodes, pods = random_cluster(preset, 100 + seed, pod_count=24)
     options = {"nodes": 0, "clock": "virtual", "controllers": "scheduler", "scheduler_profile": "kestrel"}
     async with Cluster(**options) as cluster:
         client = cluster.client
