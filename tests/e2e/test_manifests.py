@@ -20,7 +20,7 @@ MANIFESTS = CLONE / "manifests"
 def kubectl(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kubectl]:
     """Use a dedicated server, because the examples create nodes."""
     directory = tmp_path_factory.mktemp("manifests")
-    with running_server(directory, "--reconcile-interval", "100ms") as server:
+    with running_server(directory, "--strict", "--reconcile-interval", "100ms") as server:
         yield Kubectl(server.kubeconfig, directory)
 
 

@@ -2,12 +2,15 @@
 
 import json
 from collections.abc import Iterator
+from contextlib import closing
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
+import yaml
 
 from kube32_sim import Cluster
-from kube32_sim.client import NODES, PODS, ApiError
+from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.sync import BlockingCluster
 from tests.support.objects import node, pod, with_kind
 from tests.support.servers import CLONE
@@ -26,6 +29,19 @@ def cluster() -> Iterator[BlockingCluster]:
 def peripherals(**amounts: object) -> dict[str, str]:
     amounts |= {"rmt-tx": 4, "rmt-rx": 4}
     return {f"{domain}/{name}": str(amount) for name, amount in amounts.items() for domain in ("esp32.io", "esp.io")}
+
+
+def create_over_http(cluster: BlockingCluster, path: Path) -> list[tuple[int, str]]:
+    """Create a file's objects as an external client, and return each status code and warning."""
+    results = []
+    for obj in yaml.safe_load_all(path.read_text()):
+        prefix = "/api/v1" if obj["apiVersion"] == "v1" else f"/apis/{obj['apiVersion']}"
+        plural = "nodes" if obj["kind"] == "Node" else f"namespaces/default/{obj['kind'].lower()}s"
+        with closing(HTTPConnection(cluster.url.removeprefix("http://"))) as connection:
+            connection.request("POST", f"{prefix}/{plural}", json.dumps(obj), {"Content-Type": "application/json"})
+            with connection.getresponse() as response:
+                results.append((response.status, response.getheader("Warning", "")))
+    return results
 
 
 def conditions(cluster: BlockingCluster, name: str) -> dict[str, str]:
@@ -113,10 +129,15 @@ async def test_imported_board_offers_the_pins_of_its_labeled_type(tmp_path: Path
         assert [item["status"]["phase"] for item in (await cluster.client.list(PODS)).items] == ["Running", "Failed"]
 
 
+def test_default_mode_warns_about_stateful_sets(cluster: BlockingCluster) -> None:
+    code, warning = create_over_http(cluster, MANIFESTS / "10-not-supported.yaml")[1]
+    assert code == 201
+    assert "--profile kubernetes" in warning
+
+
 def test_strict_mode_rejects_container_images_and_stateful_sets() -> None:
     with Cluster(clock="virtual", strict=True) as cluster:
-        with pytest.raises(ApiError, match="StatefulSet"):
-            cluster.apply(MANIFESTS / "10-not-supported.yaml")
+        assert [code for code, _ in create_over_http(cluster, MANIFESTS / "10-not-supported.yaml")] == [201, 404]
         cluster.advance("10s")
         status = cluster.get("pod/web-server")["status"]
         assert (status["phase"], status["reason"]) == ("Failed", "ErrImagePull")
@@ -126,7 +147,7 @@ def test_strict_mode_rejects_container_images_and_stateful_sets() -> None:
 def test_example_manifests_run_on_the_default_boards(strict: bool) -> None:
     with Cluster(clock="virtual", strict=strict) as cluster:
         for path in sorted((CLONE / "manifests").glob("*.yaml")):
-            cluster.apply(path)
+            assert set(create_over_http(cluster, path)) == {(201, "")}, path.name
         cluster.advance("1m")
         phases = [(item["spec"]["containers"][0]["name"], item["status"]["phase"]) for item in cluster.list("pods")]
     assert phases == [
