@@ -36,7 +36,7 @@ def run(operations: Sequence[Any], progress: ProgressCallback | None = None) -> 
         progress: Called with the number of pods, nodes or other operations processed since the last call.
 
     Returns:
-        One JSON value per operation. A failed operation changes nothing and returns a string `error: ...`.
+        One JSON value per operation. A failed operation changes nothing and returns a string ``error: ...``.
     """
     runner = OperationRunner(progress or (lambda done: None))
     return [runner.perform(operation) for operation in operations]

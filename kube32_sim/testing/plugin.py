@@ -1,4 +1,4 @@
-"""Provide pytest fixtures that run a simulated cluster in the test process. See docs/testing.md.
+"""Provide pytest fixtures that run a simulated cluster in the test process. See docs/how-to/testing.md.
 
     def test_deployment_becomes_available(kube32):
         kube32.apply("manifests/web.yaml")
@@ -111,7 +111,7 @@ def kube32(
 
 
 def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Collector | None:
-    """Collect scenario files as tests. See docs/scenarios.md."""
+    """Collect scenario files as tests. See docs/how-to/scenarios.md."""
     if not file_path.name.endswith(SCENARIO_SUFFIXES):
         return None
     from kube32_sim.testing.scenarios.collector import ScenarioFile

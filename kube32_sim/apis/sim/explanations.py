@@ -1,4 +1,4 @@
-"""Schemas of `explanations`, served by `features/why` (see docs/why.md)."""
+"""Schemas of `explanations`, served by `features/why` (see docs/how-to/why.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Schemas of `forks`, served by `features/fork/resource` (see docs/forks.md)."""
+"""Schemas of `forks`, served by `features/fork/resource` (see docs/how-to/forks.md)."""
 
 from __future__ import annotations
 

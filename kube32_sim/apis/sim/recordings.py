@@ -1,4 +1,4 @@
-"""Schemas of `recordings`, which capture client writes and pod placements (see docs/replay.md)."""
+"""Schemas of `recordings`, which capture client writes and pod placements (see docs/how-to/replay.md)."""
 
 from __future__ import annotations
 

@@ -95,7 +95,7 @@ function drawConnection() {
 
 /** Format the retry delay. It is not a live countdown, which screen readers would keep announcing. */
 function formatRetryDelay(lost) {
-  const seconds = Math.round((Math.max(...lost.map((resource) => details[resource])) - Date.status()) / 1000);
+  const seconds = Math.round((Math.max(...lost.map((resource) => details[resource])) - Date.now()) / 1000);
   return seconds > 1 ? ` in ${seconds} s` : "";
 }
 

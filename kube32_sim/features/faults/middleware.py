@@ -1,4 +1,4 @@
-"""Inject API faults into requests and watch streams (see docs/faults.md).
+"""Inject API faults into requests and watch streams (see docs/how-to/faults.md).
 
 Faults affect only resource requests over HTTP, not in-process controllers and kubelets. The `sim.kube32.io` group and
 the kube32-sim CLI are exempt, so that a scenario can always be inspected and removed.

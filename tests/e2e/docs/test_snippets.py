@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.cli.arguments import build_parser
-from kube32_sim.features.faults.scenario import decode_scenario, parse_scenario
+from kube32_sim.features.faults.scenario import decode_scenario, parse_spec
 from tests.support.documents import Page, blocks, run, user_environment
 from tests.support.servers import CLONE
 
@@ -62,7 +62,7 @@ def test_readme_pytest_example_passes(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("name", ["flaky-api.yaml", "busy-api.yaml"])
 def test_example_fault_scenario_is_valid(name: str) -> None:
-    assert parse_scenario(decode_scenario((CLONE / "examples" / name).read_bytes())["spec"])[1] == []
+    assert parse_spec(decode_scenario((CLONE / "examples" / name).read_bytes())["spec"])[1] == []
 
 
 def test_faults_guide_quotes_example_file() -> None:

@@ -81,8 +81,8 @@ def replace_with_foreign_database(path: Path) -> None:
 
 
 CORRUPTIONS: list[tuple[str, Callable[[Path], object]]] = [
-    ("is damaged (", flip_bit),
-    ("is no store", lambda path: path.write_text("Dear diary, " * 100)),
+    ("is corrupt (", flip_bit),
+    ("is not a kube32-sim store", lambda path: path.write_text("Dear diary, " * 100)),
     ("is another program's database", replace_with_foreign_database),
     ("has format 99", set_future_format),
 ]
@@ -130,5 +130,5 @@ def test_locked_store_and_missing_directory_are_reported(tmp_path: Path, capsys:
         with closing(server.http()) as http:
             assert http.get("/readyz") == "ok"
     messages = [message, capture_startup_error(tmp_path / "nowhere" / "store", capsys)]
-    for message, fragment in zip(messages, ("is in use by another process", "there is no directory"), strict=True):
+    for message, fragment in zip(messages, ("is in use by another process", "does not exist"), strict=True):
         assert fragment in message
