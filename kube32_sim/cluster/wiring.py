@@ -162,9 +162,8 @@ def register_virtual_resources(deps: SimApiDependencies) -> Sequence[Stoppable]:
     Most clusters never use these resources, so the larger implementations are imported on first use.
     """
     registry = deps.registry
-    clocks = ClockResource(
-        registry.clock, registry.ids, registry.store.persist_time, resolve_profile(deps.options).name
-    )
+    profile = resolve_profile(deps.options)
+    clocks = ClockResource(registry.clock, registry.ids, registry.store.persist_time, profile.name, profile.scheduler)
     registry.virtual.register(CLOCKS.group, CLOCKS.plural, clocks)
     registry.virtual.register_post_handler(GROUP, "recordings", deps.recording_buffer.post)
     registry.virtual.register_post_handler(GROUP, "snapshots", _LazySnapshotResource(deps).post)
@@ -284,5 +283,6 @@ class _LazyPreviewResource:
         if self._previews is None:
             from kube32_sim.features.preview.resource import PreviewResource
 
-            self._previews = PreviewResource(self._dependencies.registry, self._dependencies.scheduler)
+            deps, profile = self._dependencies, resolve_profile(self._dependencies.options)
+            self._previews = PreviewResource(deps.registry, deps.scheduler, profile.name, profile.scheduler)
         return self._previews.preview(request, obj)

@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import MAX_TIME, Clock, ClockNotVirtualError, rfc3339, rfc3339_micro
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apis.sim import API_VERSION, GROUP, PROFILE_LABEL
+from kube32_sim.apis.sim import API_VERSION, GROUP, PROFILE_LABEL, SCHEDULER_LABEL
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import CLOCKS
 
@@ -22,7 +22,7 @@ class ClockResource:
     """The virtual resource for the Clock singleton. `persist` stores the new time before an advance responds."""
 
     def __init__(
-        self, clock: Clock, ids: IdGenerator, persist: Callable[[float], Awaitable[None]], profile: str
+        self, clock: Clock, ids: IdGenerator, persist: Callable[[float], Awaitable[None]], profile: str, scheduler: str
     ) -> None:
         self._clock = clock
         self._persist = persist
@@ -30,7 +30,7 @@ class ClockResource:
             "name": NAME,
             "uid": ids.uid(),
             "creationTimestamp": clock.timestamp(),
-            "labels": {PROFILE_LABEL: profile},
+            "labels": {PROFILE_LABEL: profile, SCHEDULER_LABEL: scheduler},
         }
         self._in_flight: set[asyncio.Task[float]] = set()
         self._stopped = False

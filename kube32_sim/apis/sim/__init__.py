@@ -14,6 +14,7 @@ _TYPES = (blobs, clocks, explanations, faults, forks, previews, recordings, snap
 
 
 PROFILE_LABEL = f"{GROUP}/profile"  # on the Clock, so that clients can look up the profile of a server
+SCHEDULER_LABEL = f"{GROUP}/scheduler-profile"  # also on the Clock
 
 
 def definitions() -> dict[str, JsonObject]:

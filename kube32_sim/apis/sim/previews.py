@@ -27,7 +27,7 @@ def _spec_schema() -> JsonObject:
     return object_schema(
         "The pods to schedule and the scheduler profile to use.",
         {
-            "profile": string("Scheduler profile: kube32 (default) or kestrel."),
+            "profile": string("Scheduler profile: kube32, kestrel or kubernetes. Defaults to the server's scheduler."),
             "pods": _array("Pods to schedule, in order.", reference(POD, "A pod.")),
             "objects": _array("Manifests of any kind. Their pods are scheduled in order, after spec.pods.", manifest),
             "limit": integer("Maximum number of top-ranked nodes to report per pod, or 0 for all."),
@@ -49,6 +49,7 @@ def _node_result_schema() -> JsonObject:
             "reason": string("Reason given by the first failing filter."),
             "score": integer("Score of the node, if it is feasible."),
             "percentages": percentages,
+            "plugins": {**percentages, "description": "Weighted score of each plugin of the kubernetes profile."},
             "detail": string("Details of the reason, such as the requested and free amounts."),
         },
     )
@@ -61,7 +62,7 @@ def _victim_schema() -> JsonObject:
             "pod": string("Namespace and name of the pod."),
             "priority": integer("Priority of the pod."),
             "node": string("Node to which the pod would be rescheduled."),
-            "phase": string("Pending if the pod would not fit on any node."),
+            "phase": string("Pending if the pod would not fit on any node, or Deleted if nothing recreates it."),
         },
     )
 

@@ -44,18 +44,20 @@ export class Preview {
   }
 }
 
-function placement({ pod, namespace, owner, node, score, message, note, victims, nodes, nodesOmitted }) {
+function placement({ pod, namespace, owner, node, score, message, note, victims, tieBreak, nodes, nodesOmitted }) {
   nodes ??= [];
   const title = node ? `${pod} → ${node}` : `${pod}: unschedulable`;
   const evicts = victims?.length ? `evicts ${victims.map((entry) => entry.pod).join(", ")}` : "";
   if (node && message?.startsWith("Successfully assigned")) message = ""; // already shown in the title
-  const about = [namespace, owner, node && `score ${score}`, evicts, message, note].filter(Boolean).join(", ");
+  const tied = new Set(tieBreak);
+  const plugins = Object.keys(nodes.find((result) => result.plugins)?.plugins ?? {});
+  const about = [namespace, owner, Number.isInteger(score) && `score ${score}`, evicts, message, note].filter(Boolean).join(", ");
   const body = h("tbody", {});
   const ordered = [...nodes].sort((a, b) => Number(b.feasible) - Number(a.feasible));
-  const show = (results) => body.append(...results.map(nodeRow));
+  const show = (results) => body.append(...results.map((result) => nodeRow(result, plugins, tied)));
   show(ordered.slice(0, MAX_NODES));
   const table = h("table", {}, h("caption", { class: "hidden" }, `Per-node results for ${pod}`),
-    h("thead", {}, h("tr", {}, ...["Node", "Score", "Result"].map((text) => h("th", { scope: "col" }, text)))), body);
+    h("thead", {}, h("tr", {}, ...["Node", "Score", ...plugins.map((name) => name.replace(/\B(?=[A-Z])/g, " ")), "Result"].map((text) => h("th", { scope: "col" }, text)))), body);
   const details = h("details", { class: "placement", "data-placed": String(Boolean(node)), open: !node && nodes.length <= MAX_NODES },
     h("summary", {}, h("strong", {}, title), h("span", { class: "about" }, about)), table);
   if (ordered.length > MAX_NODES) {
@@ -69,8 +71,9 @@ function placement({ pod, namespace, owner, node, score, message, note, victims,
   return details;
 }
 
-function nodeRow({ name, feasible, reason, score, detail }) {
-  const text = feasible ? detail || "fits" : [reason, detail].filter(Boolean).join(": ");
+function nodeRow({ name, feasible, reason, score, detail, plugins }, columns, tied) {
+  const text = feasible ? detail || (tied.has(name) ? "fits, tied for the best score" : "fits") : [reason, detail].filter(Boolean).join(": ");
   return h("tr", { "data-feasible": String(Boolean(feasible)) },
-    h("th", { scope: "row" }, name), h("td", {}, feasible ? String(score) : "–"), h("td", {}, text));
+    h("th", { scope: "row" }, name), h("td", {}, feasible ? String(score) : "–"),
+    ...columns.map((plugin) => h("td", {}, String(plugins?.[plugin] ?? "–"))), h("td", {}, text));
 }

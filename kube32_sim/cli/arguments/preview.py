@@ -18,12 +18,12 @@ def add(commands: Commands) -> None:
             "Supports Pods, Deployments, ReplicaSets, ReplicationControllers, StatefulSets, DaemonSets and Jobs.",
             SERVER_LOOKUP_HELP,
             "To work offline, pass --nodes a file with the output of this command:",
-            "`kubectl get nodes,pods,limitranges,priorityclasses -A -o yaml`",
+            "`kubectl get all,nodes,ns,limits,quota,pc,pdb,pv,pvc,sc -A -o yaml`",
         ],
         examples={
             "Preview a manifest on the running simulator": "-f manifests/blinky.yaml",
             "Show the result for every pod on every node": "-f app/ -o wide",
-            "Preview on another cluster": "-f app.yaml --kubeconfig ~/.kube/config --profile kestrel",
+            "Preview on another cluster": "-f app.yaml --kubeconfig ~/.kube/config",
             "Preview on the nodes and pods in a file": "-f app.yaml --nodes state.yaml",
             "Suggest changes that would make a pod in the manifest fit": "-f app.yaml --explain web-2",
             "Suggest changes for a Pending pod in the cluster": "--explain web-2",
@@ -60,10 +60,10 @@ def _add_scheduling_options(parser: argparse.ArgumentParser) -> None:
     """Add the options that control scheduling and its output."""
     parser.add_argument(
         "--profile",
-        choices=("kube32", "kestrel"),
+        choices=("kube32", "kestrel", "kubernetes"),
         metavar="NAME",
-        help="Scheduler profile: kube32 (memory and pins) or kestrel (CPU, memory, taints, affinity and "
-        "preemption). (default: kube32)",
+        help="Scheduler profile: kube32 (memory and pins), kubernetes (kube-scheduler's default plugins) or kestrel. "
+        "(default: the simulator's scheduler; otherwise kube32 for boards and kubernetes for other nodes)",
     )
     parser.add_argument(
         "-o",

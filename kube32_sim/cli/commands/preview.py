@@ -60,7 +60,11 @@ def _check_operations_options(parsed: argparse.Namespace) -> None:
         ("--board-file", parsed.board_file, empty),
         ("--limit", parsed.limit, "there are no per-node results"),
         ("--verify", parsed.verify, "only manifest previews can be verified"),
-        ("--profile kube32", parsed.profile == "kube32", "operations always use the kestrel profile"),
+        (
+            f"--profile {parsed.profile}",
+            parsed.profile not in (None, "kestrel"),
+            "operations always use the kestrel profile",
+        ),
     ):
         if given:
             raise OptionError(f"{option} cannot be used with --operations: {reason}")
@@ -128,7 +132,8 @@ def _expand_manifests(
     from kube32_sim.features.preview.workloads import expand_manifests
 
     loaded = read_manifests(parsed.filename, parsed.namespace or namespace)
-    return expand_manifests(loaded, state, upstream=not PROFILES[_profile(parsed)].models_boards)
+    profile = PROFILES[parsed.profile]
+    return expand_manifests(loaded, state, upstream=not profile.models_boards, lenient=profile.lenient)
 
 
 def run_preview(parsed: argparse.Namespace) -> int:
@@ -142,7 +147,7 @@ def run_preview(parsed: argparse.Namespace) -> int:
     from kube32_sim.features.preview.printer import render
 
     state, namespace = read_state(parsed)
-    profile = parsed.profile or "kube32"
+    profile = parsed.profile
     pods, state = _expand_manifests(parsed, state, namespace)
     placer = create_placer(profile, state, pods)
     output = parsed.output or "table"
@@ -163,8 +168,17 @@ def run_preview(parsed: argparse.Namespace) -> int:
 
 
 def read_state(parsed: argparse.Namespace) -> tuple[ClusterState, str]:
-    """Return the cluster state and the default namespace for manifests."""
+    """Return the cluster state and the default namespace for manifests. Set `parsed.profile` if it is missing."""
+    from kube32_sim.features.preview.profiles import detect_profile
+    from kube32_sim.features.preview.state import assume_pod_limits
+
     state, namespace = _read_objects(parsed)
+    parsed.profile = parsed.profile or state.server_scheduler
+    if not parsed.profile:
+        parsed.profile, reason = detect_profile(state.nodes)
+        print_stderr(f"Using --profile {parsed.profile} because {reason}")
+    if parsed.nodes and parsed.profile == "kubernetes":
+        state = assume_pod_limits(state)
     if parsed.board_file is None:
         return state, namespace
     from kube32_sim.features.preview.node_changes import add_board_types
@@ -267,10 +281,6 @@ def _print_result(text: str, warnings: Iterable[str]) -> int:
     return 0
 
 
-def _profile(parsed: argparse.Namespace) -> str:
-    return parsed.profile or "kube32"
-
-
 def _explain(parsed: argparse.Namespace) -> int:
     from kube32_sim.features.preview.changes_printer import render
     from kube32_sim.features.preview.explain import build_explanation
@@ -281,7 +291,7 @@ def _explain(parsed: argparse.Namespace) -> int:
         state, pod = _find_manifest_pod(parsed, state, namespace)
     else:
         state, pod = _find_pending_pod(parsed.explain, state, namespace)
-    explanation = build_explanation(state, pod, _profile(parsed))
+    explanation = build_explanation(state, pod, parsed.profile)
     return _print_result(render(explanation, parsed.output or "table"), (*state.warnings, *explanation.warnings))
 
 
@@ -301,7 +311,7 @@ def _find_manifest_pod(
     """Find the manifest pod to explain. Return the state after placing all earlier pods, and the pod."""
     from kube32_sim.features.preview.explain import state_after_placing
 
-    profile = _profile(parsed)
+    profile = parsed.profile
     pods, state = _expand_manifests(parsed, state, namespace)
     index = _find_pod_index(parsed.explain, pods, namespace)
     return state_after_placing(state, pods[:index], pods[index], profile), pods[index]
@@ -365,7 +375,7 @@ def _analyze_capacity(parsed: argparse.Namespace) -> int:
     from kube32_sim.features.preview.node_failure import estimate_resilient_capacity
 
     state, namespace = read_state(parsed)
-    profile = _profile(parsed)
+    profile = parsed.profile
     # Hide the existing pods, so that none is treated as replaced by the manifests.
     pods, expanded = _expand_manifests(parsed, replace(state, pods=()), namespace)
     state = replace(expanded, pods=state.pods)
@@ -386,7 +396,7 @@ def _analyze_node_failure(parsed: argparse.Namespace) -> int:
     from kube32_sim.features.preview.node_failure import analyze_failures
 
     state, namespace = read_state(parsed)
-    profile = _profile(parsed)
+    profile = parsed.profile
     pods, state = _expand_manifests(parsed, state, namespace)
     result = analyze_failures(state, pods, profile, parsed.survive)
     return _print_result(render(profile, None, result, parsed.output or "table"), (*state.warnings, *result.warnings))

@@ -12,6 +12,8 @@ from collections.abc import Iterable, Sequence
 from copy import deepcopy
 from typing import TYPE_CHECKING, Any
 
+from kube32_controllers.util.pod_control import get_controller_ref
+
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
@@ -19,7 +21,9 @@ from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import NAMESPACES, PODS
 from kube32_sim.features.preview.boards import release_pods, revision_of
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement
-from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES
+from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES, resolve_priorities
+from kube32_sim.features.preview.state import OTHER_KINDS
+from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
 from kube32_sim.scheduler.kestrel import binding_order
 from kube32_sim.scheduler.translation.affinity import namespaced_name
 
@@ -48,15 +52,18 @@ async def find_mismatches(
 
     # With a virtual clock, only our own requests change the cluster.
     options = ServeOptions(port=0, nodes=0, controllers="scheduler", clock="virtual", scheduler_profile=profile)
-    state = release_pods(state, state.replaced)  # the node statuses still include the replaced pods
+    state = release_pods(resolve_priorities(state), state.replaced)  # The node statuses include the replaced pods.
+    plugins = load_plugin_set(profile)
     async with Cluster(options) as cluster:
+        for kind in (*plugins.model.related_kinds.values(), "RuntimeClass"):
+            await _load(cluster, ((OTHER_KINDS[kind], obj) for obj in state.objects.get(kind, ())))
         await _load(cluster, _order_by_revision(state) if PROFILES[profile].models_boards else _order_by_age(state))
         namespaces = {placement.pod.namespace for placement in placements}
         await _create_namespaces(cluster, namespaces if state.namespaces is None else namespaces & {*state.namespaces})
         if PROFILES[profile].models_boards:
             messages = [await _verify_placement(cluster, placement) for placement in placements]
         else:
-            messages = await KestrelVerifier(cluster, state).compare(placements)
+            messages = await PreemptionVerifier(cluster, state, plugins).compare(placements)
     return [line for line in messages if line]
 
 
@@ -100,8 +107,9 @@ async def _load(cluster: Cluster, items: Iterable[StoreItem]) -> None:
         metadata = {key: value for key, value in obj["metadata"].items() if key != "resourceVersion"}
         key = "/".join(filter(None, (metadata.get("namespace"), metadata["name"])))
         plain = {name: value for name, value in obj.items() if name not in ("apiVersion", "kind")}
-        if cluster.store.get(group_resource, key) is None:
-            await cluster.store.create(group_resource, key, {**plain, "metadata": metadata})
+        if cluster.store.get(group_resource, key) is not None:
+            await cluster.store.delete(group_resource, key, lambda _: None)
+        await cluster.store.create(group_resource, key, {**plain, "metadata": {"uid": key, **metadata}})
 
 
 async def _create_namespaces(cluster: Cluster, names: Iterable[str]) -> None:
@@ -126,6 +134,8 @@ async def create_pod(cluster: Cluster, pod: CandidatePod) -> JsonObject:
     """Create a previewed pod through the API under a generated name."""
     metadata = {key: value for key, value in pod.obj["metadata"].items() if key != "name"}
     obj = {"metadata": {**metadata, "generateName": "preview-"}, "spec": deepcopy(pod.obj["spec"])}
+    if any(volume.get("ephemeral") for volume in obj["spec"].get("volumes") or ()):
+        obj["metadata"]["name"] = pod.name  # The claims are named after the pod.
     unmerge_label_keys(obj)
     return await cluster.client.create(PODS, pod.namespace, obj)
 
@@ -152,11 +162,11 @@ def message_mismatch(placement: Placement, pending_pod: JsonObject) -> str:
     return f"{pod.namespace}/{pod.name}: previewed with {placement.message!r}, rejected with {message!r}"
 
 
-class KestrelVerifier:
-    """Verifier for the kestrel profile. The cluster must use a virtual clock and run only the scheduler."""
+class PreemptionVerifier:
+    """Verifier for profiles that preempt. The cluster must use a virtual clock and run only the scheduler."""
 
-    def __init__(self, cluster: Cluster, state: ClusterState) -> None:
-        self._cluster = cluster
+    def __init__(self, cluster: Cluster, state: ClusterState, plugins: PluginSet) -> None:
+        self._cluster, self._upstream = cluster, plugins.event_driven
         bound = (pod for pod in state.pods if pod["spec"].get("nodeName") and not is_finished(pod))
         self._bind_order = {namespaced_name(pod): number for number, pod in enumerate(sorted(bound, key=binding_order))}
         self._previewed = {name: name for name in self._bind_order}  # maps names in the cluster to names in the preview
@@ -183,6 +193,9 @@ class KestrelVerifier:
         except ApiError as error:
             return "", f"{pod.namespace}/{pod.name}: rejected: {error.message}"
         name = namespaced_name(created)
+        if self._upstream:
+            await self._cluster.advance(0)
+            created = self._get_pod(name) or created
         if not created["spec"].get("nodeName") and not created["status"].get("nominatedNodeName"):
             line = message_mismatch(placement, created) if not placement.node and not placement.note else ""
             await self._cluster.client.delete(PODS, pod.namespace, created["metadata"]["name"])
@@ -210,7 +223,8 @@ class KestrelVerifier:
         await self._cluster.advance(SCHEDULING_INTERVAL)
         nodes = {}
         for victim in order:
-            await self._update_pod(victim, _ungate_victim)
+            if not self._upstream or get_controller_ref(victim):
+                await self._update_pod(victim, _ungate_victim)
             await self._cluster.advance(SCHEDULING_INTERVAL)
             current = self._get_pod(namespaced_name(victim))
             nodes[self._previewed[namespaced_name(victim)]] = node = (

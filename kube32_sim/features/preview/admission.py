@@ -1,8 +1,4 @@
-"""Run mutating admission on previewed pods: LimitRange defaults, priority and default tolerations.
-
-These are the API server's own plugins. ResourceQuota, Pod Security and ServiceAccount admission are skipped because
-they need objects that a preview does not load.
-"""
+"""Run the API server's admission plugins on previewed pods, except for Pod Security and ServiceAccount."""
 
 from __future__ import annotations
 
@@ -11,7 +7,7 @@ from dataclasses import replace
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apiserver.admission.plugins import AdmissionConfig, limit_ranger, priority, tolerations
+from kube32_sim.apiserver.admission.plugins import AdmissionConfig, limit_ranger, priority, runtime_class, tolerations
 from kube32_sim.features.preview.objects import (
     POD,
     PRIORITY_CLASS,
@@ -20,18 +16,20 @@ from kube32_sim.features.preview.objects import (
     prepare_and_validate,
 )
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
+from kube32_sim.features.preview.state import OTHER_KINDS
 
 _CONFIG = AdmissionConfig()
 SYSTEM_PRIORITY_CLASSES = (("system-cluster-critical", 2_000_000_000), ("system-node-critical", 2_000_001_000))
 
 
 class StateLookup:
-    """An `ObjectReader` over the PriorityClasses and LimitRanges of a `ClusterState`."""
+    """An `ObjectReader` over the objects of a `ClusterState` that admission reads."""
 
     def __init__(self, state: ClusterState) -> None:
         self._objects = {
             priority.PRIORITY_CLASSES: {("", _name(item)): item for item in state.priority_classes},
             limit_ranger.LIMIT_RANGES: {(_namespace(item), _name(item)): item for item in state.limit_ranges},
+            OTHER_KINDS["RuntimeClass"]: state.index("RuntimeClass"),
         }
 
     def get(self, group_resource: GroupResource, namespace: str, name: str) -> JsonObject | None:
@@ -99,6 +97,8 @@ def admit(pod: JsonObject, cluster: StateLookup, title: str, *, lenient: bool = 
     try:
         for mutate in (limit_ranger.mutate, priority.mutate, tolerations.mutate):
             mutate("create", pod, None, context, _CONFIG)
+        if cluster.list(OTHER_KINDS["RuntimeClass"]):  # A state file may omit the kind.
+            runtime_class.mutate("create", pod, None, context, _CONFIG)
         prepare_and_validate(pod, POD, cluster, f"{title}: pod {context.name}")
         limit_ranger.validate("create", pod, context)
     except ApiError as error:

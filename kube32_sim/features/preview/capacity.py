@@ -246,7 +246,7 @@ class CapacityPlanner:
 
     def _consumes_capacity(self, template: Template) -> bool:
         spec = self.simulation.spec(template.pod.obj)
-        return any(spec.request.amounts) or bool(spec.anti_terms)
+        return self.simulation.is_upstream or any(spec.request.amounts) or bool(spec.anti_terms)
 
     def _stop_reason(self, template: Template, rejection: str) -> StopReason:
         obj = template.pod.obj
@@ -274,7 +274,7 @@ class CapacityPlanner:
         return tuple(Usage(*row) for row in rows)
 
     def _pod_limit_warnings(self, nodes: Mapping[str, tuple[int, ...]]) -> list[str]:
-        """Warn about nodes that exceed their pod limit, which the scheduler profiles do not enforce."""
+        """Warn about nodes that exceed their pod limit, which only the kubernetes profile enforces."""
         limits = {_name(node): _pod_limit(node) for node in self.state.nodes}
         existing = {name: len(bound_pods) for name, bound_pods in self.simulation.existing_pods.items()}
         exceeded = [

@@ -21,6 +21,7 @@ from kube32_sim.features.preview.objects import POD, WORKLOADS, resource_type_fo
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
 from kube32_sim.features.preview.profiles import kube32_warnings
 from kube32_sim.features.preview.simulation import SchedulingSimulation
+from kube32_sim.features.preview.state import OTHER_KINDS
 from kube32_sim.kestrel.models import Node
 from kube32_sim.scheduler.cache import pod_key
 from kube32_sim.scheduler.framework import Framework
@@ -72,6 +73,7 @@ def build_state(store: Store, nodes: Sequence[JsonObject], pods: Sequence[JsonOb
         priority_classes=StoredObjects(store, PRIORITY_CLASSES),
         limit_ranges=StoredObjects(store, LIMIT_RANGES),
         namespaces=[stored.name for stored in store.list(("", "namespaces"))],
+        objects={kind: StoredObjects(store, group_resource) for kind, group_resource in OTHER_KINDS.items()},
     )
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from kube32_controllers.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import node_type_name
+from kube32_sim.apis.core.node_state import node_type_name, reports_free_resources
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.features.preview.boards import KubeletAdmission
 from kube32_sim.features.preview.placements import ClusterState
@@ -18,7 +18,6 @@ from kube32_sim.features.preview.pod_changes import Change, Edit, propose_pod_ch
 from kube32_sim.features.preview.profiles import PROFILES
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.filters import evaluate, static_reason
-from kube32_sim.kestrel.models import Node
 from kube32_sim.scheduler.cache import ZONE_LABEL
 from kube32_sim.scheduler.kestrel import UNSCHEDULABLE
 from kube32_sim.scheduler.translation.affinity import namespaced_name
@@ -35,16 +34,16 @@ def propose_node_fixes(state: ClusterState, simulation: SchedulingSimulation, po
     for obj in state.nodes:
         name = obj["metadata"]["name"]
         for change, fixed in _fixes_for_node(obj):
-            scores, _ = simulation.framework.evaluate(simulation.spec(pod), [_with_current_usage(simulation, fixed)])
-            if scores:
-                ranked.append((-scores[name], name, change))
+            if (score := _score_fixed_node(simulation, pod, fixed)) is not None:
+                ranked.append((-score, name, change))
     yield from (change for _, _, change in sorted(ranked, key=lambda item: item[:2]))
 
 
-def _with_current_usage(simulation: SchedulingSimulation, obj: JsonObject) -> Node:
-    """Convert a modified Node object, keeping the free resources of the simulated node."""
-    record = simulation.cache.model.read_node(obj)
-    return replace(record, free=simulation.table.nodes[record.name].free)
+def _score_fixed_node(simulation: SchedulingSimulation, pod: JsonObject, obj: JsonObject) -> int | None:
+    """Return the pod's score on a modified Node, or None if it does not fit."""
+    name = obj["metadata"]["name"]
+    with simulation.override_node(obj):
+        return simulation.framework.evaluate(simulation.spec(pod), [simulation.table.nodes[name]])[0].get(name)
 
 
 def _fixes_for_node(obj: JsonObject) -> Iterator[tuple[Change, JsonObject]]:
@@ -84,16 +83,12 @@ def propose_paired_fixes(
     state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject
 ) -> Iterator[tuple[Change, Change]]:
     """Yield ordered pairs of changes: a pod change and a node fix, or two fixes to the same node."""
-    fixed = ((obj, change, after) for obj in state.nodes for change, after in _fixes_for_node(obj))
-    for obj, change, after in islice(fixed, _MAX_NODE_FIXES):
-        record = simulation.cache.model.read_node(after)
+    fixes = (fix for obj in state.nodes for fix in _fixes_for_node(obj))
+    for change, after in islice(fixes, _MAX_NODE_FIXES):
         for second, last in _fixes_for_node(after):
-            if not isinstance(
-                evaluate(simulation.policy, simulation.request(pod), _with_current_usage(simulation, last)), str
-            ):
+            if _score_fixed_node(simulation, pod, last) is not None:
                 yield change, second
-        with simulation.cache.transaction():
-            simulation.cache.restrict_node(obj["metadata"]["name"], record.unschedulable_reason, record.taints)
+        with simulation.override_node(after):
             for first in propose_pod_changes(simulation, pod):
                 yield first, change
 
@@ -135,7 +130,7 @@ def _build_deletion(victim: JsonObject) -> Change:
     hint = f" (scale down {owner.get('kind')} {owner.get('name')})" if owner is not None else ""
 
     def edit(state: ClusterState, pod: JsonObject) -> tuple[ClusterState, JsonObject]:
-        remaining = [other for other in state.pods if other is not victim]
+        remaining = [other for other in state.pods if namespaced_name(other) != name]
         return replace(state, pods=remaining, replaced=[*state.replaced, victim]), pod
 
     text = f"delete pod {name} on {node}{hint}"
@@ -164,7 +159,8 @@ def propose_node_additions(state: ClusterState, simulation: SchedulingSimulation
     from kube32_sim.kubelet.node_types import load_board_types, load_machine_types, node_type_of
 
     models_boards = PROFILES[simulation.framework.plugins.name].models_boards
-    node_types = {**load_board_types(), **({} if models_boards else load_machine_types())}
+    boards = {} if simulation.is_upstream and not any(map(reports_free_resources, state.nodes)) else load_board_types()
+    node_types = {**boards, **({} if models_boards else load_machine_types())}
     known = (*map(node_type_of, state.nodes), *state.board_types)
     node_types |= {board.name: replace(board, control_plane=False) for board in known if board and board.definition}
     for node_type in sorted(node_types.values(), key=lambda item: _size_key(item.allocatable())):

@@ -30,6 +30,7 @@ from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
 from kube32_sim.apis.kube32_strategies import KUBE32_STRATEGIES
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.placements import PreviewError
+from kube32_sim.features.preview.state import OTHER_KINDS
 
 PLACEHOLDER_UID = "00000000-0000-0000-0000-000000000000"  # fixed, so that previews are reproducible
 
@@ -44,12 +45,13 @@ _STRATEGIES: Mapping[tuple[str, str], Strategy] = {
 _SERVER_FIELDS = ("resourceVersion", "uid", "creationTimestamp", "generation", "managedFields", "selfLink")
 _DELETION_FIELDS = ("deletionTimestamp", "deletionGracePeriodSeconds")
 _QUANTITY_ERRORS = (quantity.INVALID_FORMAT_MSG, quantity.INVALID_SUFFIX_MSG, quantity.INVALID_NUMBER_MSG)
+_CLUSTER_SCOPED = ("Namespace", "PersistentVolume", "RuntimeClass", "StorageClass")
 _SCHEDULING_GROUP = "scheduling.k8s.io"
 
 
 def _resource_type(group: str, kind: str, plural: str, *, namespaced: bool = True) -> ResourceType:
     key = f"io.k8s.api.{group.partition('.')[0] or 'core'}.v1.{kind}"
-    strategy = _STRATEGIES[group, kind]
+    strategy = _STRATEGIES.get((group, kind)) or Strategy()
     group_resource = (group, plural)
     return ResourceType(
         group, "v1", kind, plural, kind.lower(), namespaced, key, group_resource=group_resource, strategy=strategy
@@ -70,10 +72,16 @@ LIMIT_RANGE = _resource_type("", "LimitRange", "limitranges")
 PRIORITY_CLASS = _resource_type(_SCHEDULING_GROUP, "PriorityClass", "priorityclasses", namespaced=False)
 NODE = _resource_type("", "Node", "nodes", namespaced=False)
 CRON_JOB = _resource_type("batch", "CronJob", "cronjobs")
+RELATED_TYPES = tuple(
+    _resource_type(group, kind, plural, namespaced=kind not in _CLUSTER_SCOPED)
+    for kind, (group, plural) in OTHER_KINDS.items()
+    if all(workload.kind != kind for workload in WORKLOADS)
+)
+"""Types that are decoded but not validated."""
 RESOURCE_TYPES: Mapping[tuple[str, str, str], ResourceType] = MappingProxyType(
     {
         (resource_type.group, resource_type.version, resource_type.kind): resource_type
-        for resource_type in (*WORKLOADS, NODE, LIMIT_RANGE, PRIORITY_CLASS, CRON_JOB)
+        for resource_type in (*WORKLOADS, NODE, LIMIT_RANGE, PRIORITY_CLASS, CRON_JOB, *RELATED_TYPES)
     }
 )
 
@@ -172,6 +180,8 @@ def decode_existing(manifest: Manifest, resource_type: ResourceType) -> tuple[Js
     metadata = obj["metadata"]
     if resource_type.namespaced:
         metadata["namespace"] = manifest.namespace
+    else:
+        metadata.pop("namespace", None)
     identity = {key: metadata[key] for key in ("name", "namespace") if key in metadata}
     field_errors = collect_field_errors(lambda: validate_metadata(identity, resource_type))
     if field_errors:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from heapq import nsmallest
 from typing import TYPE_CHECKING
 
@@ -52,6 +52,8 @@ class ClusterState:
         replaced: Pods that were removed from `pods` because candidate pods replace them.
         namespaces: The names of all namespaces, or None if unknown.
         board_types: The user-defined types from `--board-file`.
+        objects: The objects of `state.OTHER_KINDS`, by kind.
+        server_profile, server_scheduler: The settings of the simulator that the state was read from, if any.
     """
 
     nodes: Sequence[JsonObject]
@@ -62,15 +64,37 @@ class ClusterState:
     replaced: Sequence[JsonObject] = ()
     namespaces: Sequence[str] | None = None
     board_types: Sequence[NodeType] = ()
+    objects: Mapping[str, Sequence[JsonObject]] = field(default_factory=dict)
+    server_profile: str = ""
+    server_scheduler: str = ""
+
+    def index(self, kind: str) -> dict[tuple[str, str], JsonObject]:
+        """Return the `objects` of a kind by namespace and name."""
+        return {object_key(obj): obj for obj in self.objects.get(kind, ())}
+
+    def with_objects(self, kind: str, objects: Iterable[JsonObject]) -> ClusterState:
+        """Return the state with objects of one kind added or replaced."""
+        added = {object_key(obj): obj for obj in objects}
+        return replace(self, objects={**self.objects, kind: [*(self.index(kind) | added).values()]}) if added else self
+
+
+def object_key(obj: JsonObject) -> tuple[str, str]:
+    return obj["metadata"].get("namespace", ""), obj["metadata"]["name"]
 
 
 @dataclass(frozen=True, slots=True)
 class Victim:
-    """A preempted pod (`namespace/name`) and its new node, which is "" if the pod stays pending."""
+    """A preempted pod (`namespace/name`) and its new node, which is "" if the pod stays pending or is deleted."""
 
     pod: str
     priority: int
     node: str = ""
+    deleted: bool = False
+
+    @property
+    def phase(self) -> str:
+        """The state of a victim that has no new node."""
+        return "Deleted" if self.deleted else "Pending"
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +105,7 @@ class NodeResult:
         reason: The first failing filter's reason, or "" if the node is feasible.
         percentages: The share of each scored resource that would remain free.
         detail: Specifics of the reason, such as the taint or the free amount.
+        plugins: The weighted score of each plugin, if the plugin set names them.
     """
 
     node: str
@@ -88,6 +113,7 @@ class NodeResult:
     score: int | None = None
     percentages: tuple[tuple[str, int], ...] = ()
     detail: str = ""
+    plugins: tuple[tuple[str, int], ...] = ()
 
     @property
     def feasible(self) -> bool:

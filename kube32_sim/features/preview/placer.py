@@ -6,6 +6,8 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import lru_cache
 
+from kube32_controllers.util.pod_control import get_controller_ref
+
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.placements import (
@@ -40,9 +42,10 @@ class Placer:
         self.warnings = simulation.warnings
         self.rejected = 0  # pods that their kubelet would not start
         self._simulation, self._framework, self._cache = simulation, simulation.framework, simulation.cache
-        self._evaluator = NodeEvaluator(self._framework)
+        self._evaluator = (PluginEvaluator if simulation.is_upstream else NodeEvaluator)(self._framework)
         self._placed: list[Pod] = []
         self._names: dict[Pod, str] = {}
+        self._objects: dict[Pod, JsonObject] = {}
         self._used_names: set[str] = set()
         self._preemptors: dict[Pod, str] = {}
         # Existing pods matter only as potential victims.
@@ -70,17 +73,25 @@ class Placer:
         evicted = [self._cache.bindings.pods_on(node)[key] for key in decision.victims]
         for victim in evicted:
             self._cache.forget(victim)
+            self._simulation.admission.remove(self._objects[victim], node)
+        self._simulation.reserve_volumes(pod.namespace, decision)
         note = self._bind(pod, entry, node)
         for victim in sorted(evicted, key=highest_priority_first):
-            if selected := self._framework.select_node(victim.spec):
+            if self._is_recreated(victim) and (selected := self._framework.select_node(victim.spec)):
                 self._cache.assume(victim, selected[1].name)
         victims = tuple(self._record_victim(victim, name) for victim in evicted)
         self._check_pod_limits({node, *(victim.node for victim in victims)})
         message = f"Successfully assigned {name} to {node}"
-        if victims:
+        if victims and self._simulation.is_upstream:
+            message = decision.message
+        elif victims:
             message += f" after evicting {len(victims)} pod{'s' if len(victims) > 1 else ''}"
         score = decision.score if decision.node else None
         return Placement(pod, node, score, message, tuple(tied) if len(tied) > 1 else (), victims, results, note)
+
+    def _is_recreated(self, victim: Pod) -> bool:
+        """Return whether a victim needs a new node. Kestrel requeues victims, whereas kube-scheduler deletes them."""
+        return not self._simulation.is_upstream or get_controller_ref(self._objects[victim]) is not None
 
     def finalize(self, placements: Sequence[Placement]) -> Sequence[Placement]:
         """Update the placements of pods that a later pod preempted."""
@@ -91,13 +102,16 @@ class Placer:
         if preemptor is None:
             return placement
         node = pod.node.name if pod.node is not None else ""
-        note = f"evicted from {placement.node} for {preemptor}" + ("" if node else ", now pending")
+        note = f"evicted from {placement.node} for {preemptor}" + (
+            "" if node or not self._is_recreated(pod) else ", now pending"
+        )
         message = f"Preempted by {preemptor} on node {placement.node}"
         if node:
             message = f"Successfully assigned {namespaced_name(placement.pod.obj)} to {node}"
         return replace(placement, node=node, score=None, message=message, tied=(), note=note)
 
     def _register(self, entry: Pod, obj: JsonObject) -> str:
+        self._objects[entry] = obj
         name = self._names[entry] = namespaced_name(obj)
         if name in self._used_names and self._simulation.policy.preemption:  # Victims are reported by name.
             self._warn(f"multiple pods are named {name}; all of them are counted")
@@ -117,11 +131,16 @@ class Placer:
 
     def _record_victim(self, pod: Pod, preemptor: str) -> Victim:
         self._preemptors[pod] = preemptor
-        if pod in self._existing:
+        if pod in self._existing and not self._simulation.is_upstream:
             self._warn("pods would be preempted, and Kestrel ignores PodDisruptionBudgets")
             for constraint in self._ignored_constraints(self._existing[pod]):
                 self._warn(f"pod {self._names[pod]} is evicted, and rescheduling it ignores {constraint}")
-        return Victim(self._names[pod], pod.spec.priority, pod.node.name if pod.node is not None else "")
+        return Victim(
+            self._names[pod],
+            pod.spec.priority,
+            pod.node.name if pod.node is not None else "",
+            not self._is_recreated(pod),
+        )
 
     def _ignored_constraints(self, victim: BoundPod) -> Iterator[str]:
         yield from map(str, victim.ignored)
@@ -196,6 +215,32 @@ class NodeEvaluator:
                 text = f"{requested} requested, {free} free of {capacity}"
                 shortages.append(text if message == reason else f"{message}: {text}")
         return "; ".join(shortages)
+
+
+class PluginEvaluator(NodeEvaluator):
+    """Builds per-node results with the score of each of kube-scheduler's plugins."""
+
+    def evaluate(self, spec: PodSpec) -> tuple[NodeResult, ...]:
+        nodes = self._framework.cache.table.nodes
+        rejected, scores = self._framework.run_filters(spec, nodes.values()), self._framework.plugin_scores(spec)
+        results = []
+        for name, node in sorted(nodes.items()):
+            if reason := rejected.get(name):
+                results.append(NodeResult(name, reason, detail=self._describe(reason, spec.request, node)))
+                continue
+            plugins = {plugin: by_node[name] for plugin, by_node in scores.items()}
+            free = tuple(zip(self._scored, free_percentages(self._model.policy, spec.request, node), strict=True))
+            results.append(NodeResult(name, "", sum(plugins.values()), free, plugins=tuple(plugins.items())))
+        return tuple(results)
+
+    def _describe(self, reason: str, request: Request, node: Node) -> str:
+        if "taint" in reason or "selector" in reason:
+            return super()._describe(REASON_TAINT if "taint" in reason else REASON_NODE_SELECTOR, request, node)
+        return "; ".join(
+            "{} {} requested, {} free of {}".format(resource, *(_format_amount(resource, value) for value in amounts))
+            for resource, *amounts in zip(self._model.resources, request.amounts, node.free, node.capacity, strict=True)
+            if f"Insufficient {resource}" in reason
+        )
 
 
 @lru_cache(maxsize=4096)

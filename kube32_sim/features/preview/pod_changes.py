@@ -24,6 +24,7 @@ CHANGE_KINDS = (
     "request",
     "selector",
     "affinity",
+    "port",
     "scheduling",
     "toleration",
     "uncordon",
@@ -231,8 +232,29 @@ def propose_relaxations(simulation: SchedulingSimulation, pod: JsonObject) -> It
     if simulation.policy.taints or simulation.policy.affinity:
         yield from _propose_affinity_removals(target, pod)
         yield from _propose_tolerations(simulation, target, pod)
-    else:
+    if simulation.is_upstream:
+        yield from _propose_spread_and_port_changes(target, pod)
+    if not simulation.policy.affinity:
         yield from _unblock_scheduling(target, pod)
+
+
+def _propose_spread_and_port_changes(target: str, pod: JsonObject) -> Iterator[Change]:
+    constraints, containers = pod["spec"].get("topologySpreadConstraints") or [], pod["spec"]["containers"]
+    for index, constraint in enumerate(constraints):
+        if constraint.get("whenUnsatisfiable") == "DoNotSchedule":
+            edit = pod_edit(
+                partial(_with_spec, topologySpreadConstraints=constraints[:index] + constraints[index + 1 :])
+            )
+            text = f"remove the spread constraint on {constraint.get('topologyKey')}"
+            yield Change("affinity", target, f"spec.topologySpreadConstraints[{index}]", constraint, None, text, edit)
+    for index, container in enumerate(containers):
+        if ports := [port["hostPort"] for port in container.get("ports") or () if port.get("hostPort")]:
+            changed = [{**other, "ports": []} if other is container else other for other in containers]
+            edit, text = (
+                pod_edit(partial(_with_spec, containers=changed)),
+                f"remove host port {', '.join(map(str, ports))}",
+            )
+            yield Change("port", target, f"spec.containers[{index}].ports", ports, None, text, edit)
 
 
 def _with_spec(pod: JsonObject, **fields: Any) -> JsonObject:
@@ -253,13 +275,13 @@ def _propose_affinity_removals(target: str, pod: JsonObject) -> Iterator[Change]
             edit = pod_edit(partial(_without_term, kind=kind, index=index))
             text = f"remove the {label} term for {_format_selector(term)} on {term.get('topologyKey', '')}"
             yield Change("affinity", target, f"spec.affinity.{kind}.{REQUIRED}[{index}]", term, None, text, edit)
-    if node := pinned_node(pod["spec"]):
+    if (affinity.get("nodeAffinity") or {}).get(REQUIRED):
+        node = pinned_node(pod["spec"])
+        text = f"remove the affinity to node {node}" if node else "remove the node affinity"
         rest = {kind: value for kind, value in affinity.items() if kind != "nodeAffinity"}
         edit = pod_edit(partial(_with_spec, affinity=rest or None))
         field = "spec.affinity.nodeAffinity"
-        yield Change(
-            "affinity", target, field, affinity["nodeAffinity"], None, f"remove the affinity to node {node}", edit
-        )
+        yield Change("affinity", target, field, affinity["nodeAffinity"], None, text, edit)
 
 
 def _format_selector(term: JsonObject) -> str:
@@ -308,7 +330,7 @@ def _propose_priority(simulation: SchedulingSimulation, pod: JsonObject) -> Iter
         return
     existing_pods = (bound_pod for bound_pods in simulation.existing_pods.values() for bound_pod in bound_pods)
     priorities = sorted(
-        {bound_pod.entry.spec.priority + 1 for bound_pod in existing_pods} - set(range(spec.priority + 1))
+        {other.entry.spec.priority + 1 for other in existing_pods if other.entry.spec.priority >= spec.priority}
     )
     if not priorities or not simulation.can_run(_with_spec(pod, priority=priorities[-1])):
         return

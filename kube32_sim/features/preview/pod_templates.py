@@ -17,6 +17,7 @@ from kube32_controllers.workloads import daemonset, deployment, job
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.runtime.controller import object_reference
+from kube32_sim.scheduler.kubernetes.constraints import REQUIRED, parse_node_selector
 
 TEMPLATE_LABEL = deployment.HASH_LABEL  # its value is also the name suffix of a Deployment's ReplicaSet
 REVISION_LABEL = "controller-revision-hash"
@@ -46,6 +47,7 @@ class PodFactory:
         prefix: The prefix of generated names.
         name: Returns the fixed name for an index. None if names are generated.
         identical: The pods differ only in their names.
+        controller: The object whose selector the default topology spread constraints use.
     """
 
     count: int
@@ -55,6 +57,7 @@ class PodFactory:
     name: Callable[[int], str] | None = None
     identical: bool = True
     volume_paths: Sequence[str] = ()
+    controller: JsonObject | None = None
 
 
 def create_pod_factory(obj: JsonObject, nodes: Sequence[JsonObject], *, upstream: bool = False) -> PodFactory:
@@ -84,7 +87,16 @@ def _deployment_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFact
 
 
 def _upstream_deployment_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    factory = _replicated_factory(obj, {TEMPLATE_LABEL: template_hash(obj["spec"]["template"])})
+    spec, prefix = obj["spec"], _name_prefix(obj)
+    revision = spec["template"]["metadata"].get("labels", {}).get(TEMPLATE_LABEL) or template_hash(spec["template"])
+    labels = {**spec["selector"].get("matchLabels", {}), TEMPLATE_LABEL: revision}
+    replica_set = {
+        **obj,
+        "kind": "ReplicaSet",
+        "metadata": {**obj["metadata"], "name": prefix + revision},
+        "spec": {**spec, "selector": {**spec["selector"], "matchLabels": labels}},
+    }
+    factory = replace(_replicated_factory(replica_set, {TEMPLATE_LABEL: revision}), prefix=prefix)
     return replace(factory, count=0, empty_reason="spec.paused is true") if obj["spec"].get("paused") else factory
 
 
@@ -98,7 +110,7 @@ def _replicated_factory(obj: JsonObject, labels: dict[str, str]) -> PodFactory:
     def build_pod(index: int) -> JsonObject:
         return pod_from_template(spec["template"], owner, prefix, labels)
 
-    return PodFactory(spec["replicas"], build_pod, "spec.replicas is 0", prefix)
+    return PodFactory(spec["replicas"], build_pod, "spec.replicas is 0", prefix, controller=obj)
 
 
 def _stateful_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
@@ -116,6 +128,7 @@ def _stateful_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFa
         name=lambda index: f"{prefix}{start + index}",
         identical=False,
         volume_paths=_volume_paths(spec),
+        controller=obj,
     )
 
 
@@ -163,10 +176,17 @@ def _upstream_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -
 
     owner, revision = _reference_to(obj), template_hash(obj["spec"]["template"])
     tolerated = [*(obj["spec"]["template"]["spec"].get("tolerations") or ()), *DAEMON_TOLERATIONS]
+    affinity = obj["spec"]["template"]["spec"].get("affinity") or {}
+    node_affinity = affinity.get("nodeAffinity") or {}
+    terms = parse_node_selector(node_affinity.get(REQUIRED))
     targets = [
         node["metadata"]["name"]
         for node in eligible_nodes(obj, nodes)
         if find_untolerated_taint(translate_node(node)[0].taints, tuple(tolerations(tolerated))) is None
+        and (
+            terms is None
+            or any(term.matches(node["metadata"]["name"], node["metadata"].get("labels") or {}) for term in terms)
+        )
     ]
 
     def build_pod(index: int) -> JsonObject:
@@ -174,10 +194,7 @@ def _upstream_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -
         spec = pod["spec"]
         spec["tolerations"] = tolerated
         term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [targets[index]]}]}
-        node_affinity = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
-        affinity = spec.get("affinity") or {}
-        if not affinity.get("nodeAffinity"):  # keep the user's own affinity so that validation reports it
-            spec["affinity"] = {**affinity, "nodeAffinity": node_affinity}
+        spec.setdefault("affinity", {})["nodeAffinity"] = {**node_affinity, REQUIRED: {"nodeSelectorTerms": [term]}}
         return pod
 
     return PodFactory(

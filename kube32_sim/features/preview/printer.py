@@ -16,7 +16,6 @@ from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_tab
 from kube32_sim.features.preview.placements import NodeResult, Placement
 
 NONE = "<none>"
-PENDING = "<pending>"
 ASSIGNED_PREFIX = "Successfully assigned "  # such messages only repeat the other columns
 
 MAX_NAMES = 3  # names listed in a message before "and N more"
@@ -80,7 +79,8 @@ def _format_message(placement: Placement) -> str:
         notes.append(f"tied with {abbreviate_names(others)}, first by name")
     if placement.victims:
         victims = [
-            f"{victim.pod} ({f'to {victim.node}' if victim.node else 'pending'})" for victim in placement.victims
+            f"{victim.pod} ({f'to {victim.node}' if victim.node else victim.phase.lower()})"
+            for victim in placement.victims
         ]
         notes.append(f"evicts {len(victims)}: {abbreviate_names(victims)}")
     return "; ".join(filter(None, [*notes, placement.note]))
@@ -108,18 +108,22 @@ def _format_details(placement: Placement) -> str:
         lines.append(f"  and {placement.omitted} more node{'' if placement.omitted == 1 else 's'}")
     if placement.victims:
         rows = [("EVICTED", "PRIORITY", "NODE")]
-        rows += [(victim.pod, str(victim.priority), victim.node or PENDING) for victim in placement.victims]
+        rows += [
+            (victim.pod, str(victim.priority), victim.node or f"<{victim.phase.lower()}>")
+            for victim in placement.victims
+        ]
         lines += [f"  {line}" for line in format_table(rows)]
     return "\n".join(lines)
 
 
 def _result_rows(placement: Placement) -> list[Row]:
-    """Return the header and one row per node, with a percentage column for each scored resource."""
+    """Return the header and one row per node, with a column for each scored resource and plugin."""
     resources = list(dict.fromkeys(name for result in placement.node_results for name, _ in result.percentages))
-    rows: list[Row] = [("NODE", "SCORE", *(f"{name.upper()}%" for name in resources), "REASON")]
+    plugins = list(dict.fromkeys(name for result in placement.node_results for name, _ in result.plugins))
+    rows: list[Row] = [("NODE", "SCORE", *plugins, *(f"{name.upper()}%" for name in resources), "REASON")]
     for result in placement.node_results:
         percentages = dict(result.percentages)
-        numbers = [result.score, *map(percentages.get, resources)]
+        numbers = [result.score, *map(dict(result.plugins).get, plugins), *map(percentages.get, resources)]
         texts = ["-" if number is None else str(number) for number in numbers]
         rows.append((result.node, *texts, _format_reason(result, placement)))
     return rows
@@ -173,7 +177,7 @@ def _placement_object(placement: Placement, cache: _ResultObjectCache) -> JsonOb
     if placement.victims:
         obj["victims"] = [
             {"pod": victim.pod, "priority": victim.priority, "node": victim.node or None}
-            | ({} if victim.node else {"phase": "Pending"})
+            | ({} if victim.node else {"phase": victim.phase})
             for victim in placement.victims
         ]
     if placement.node_results:
@@ -192,6 +196,8 @@ def _result_object(result: NodeResult) -> JsonObject:
     }
     if result.feasible:
         obj["percentages"] = dict(result.percentages)
+    if result.plugins:
+        obj["plugins"] = dict(result.plugins)
     if result.detail:
         obj["detail"] = result.detail
     return obj

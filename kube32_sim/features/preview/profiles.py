@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
@@ -13,7 +14,7 @@ from kube32_sim.features.preview.boards import KubeletAdmission, release_pods, r
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError, format_names
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.models import NODE, ZONE, Node
-from kube32_sim.scheduler import kestrel, kube32
+from kube32_sim.scheduler import kestrel, kube32, kubernetes
 from kube32_sim.scheduler.cache import (
     HOSTNAME_LABEL,
     ZONE_LABEL,
@@ -23,8 +24,9 @@ from kube32_sim.scheduler.cache import (
     needs_scheduling,
     pod_key,
 )
-from kube32_sim.scheduler.framework import Framework
+from kube32_sim.scheduler.framework import Framework, PluginSet
 from kube32_sim.scheduler.kestrel import Translation, Translator, binding_order, soft_taints, validate_new_pod
+from kube32_sim.scheduler.kubernetes.model import claims_problem
 from kube32_sim.scheduler.translation.affinity import namespaced_name
 from kube32_sim.scheduler.translation.resources import RESOURCES, pod_limit
 from kube32_sim.scheduler.translation.unsupported import Problem
@@ -50,10 +52,12 @@ class PreviewProfile:
     Attributes:
         load: Builds a simulation from the state and the pods that will be placed.
         models_boards: Follow kube32's controllers, node reports and kubelet admission instead of upstream's behavior.
+        lenient: Accept the manifests that only kube32's API accepts.
     """
 
     load: Callable[[ClusterState, Sequence[CandidatePod], Translator], SchedulingSimulation]
     models_boards: bool
+    lenient: bool = True
 
 
 def create_simulation(
@@ -70,8 +74,30 @@ def create_simulation(
 def _load_kube32(
     state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator
 ) -> SchedulingSimulation:
-    state, framework = release_pods(state, state.replaced), Framework(kube32.PLUGINS)
+    return _load_cache(kube32.PLUGINS, state, partial(kube32_warnings, state.nodes))
+
+
+def _load_kubernetes(
+    state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator
+) -> SchedulingSimulation:
+    if problems := [f"{pod.source}: {reason}" for pod in candidates if (reason := claims_problem(pod.obj["spec"]))]:
+        raise PreviewError("\n".join(dict.fromkeys(problems)))
+    return _load_cache(kubernetes.PLUGINS, resolve_priorities(state), pending_pod_warnings)
+
+
+def resolve_priorities(state: ClusterState) -> ClusterState:
+    return replace(state, pods=[_with_priority(pod, state) for pod in state.pods])
+
+
+def _load_cache(
+    plugins: PluginSet, state: ClusterState, warn: Callable[[list[str]], Iterable[str]]
+) -> SchedulingSimulation:
+    """Load the state as the live scheduler does. `warn` receives the names of the pending pods."""
+    state, framework = release_pods(state, state.replaced), plugins.create_framework()
     cache = framework.cache
+    for kind in plugins.model.related_kinds.values():
+        for obj in state.objects.get(kind, ()):
+            cache.put_object(kind, obj)
     for node in state.nodes:
         cache.put_node(node, revision_of(node))
     for pod in state.pods:
@@ -79,10 +105,10 @@ def _load_kube32(
 
     def list_existing() -> Iterator[BoundPod]:
         for pod in sorted({pod_key(pod): pod for pod in state.pods}.values(), key=binding_order):
-            if entry := cache.assigned_pod(pod_key(pod)):
+            if _is_bound(pod) and (entry := cache.assigned_pod(pod_key(pod))):
                 yield BoundPod(pod, pod["spec"]["nodeName"], entry)
 
-    warnings = kube32_warnings(state.nodes, sorted(cache.waiting))
+    warnings = warn(sorted(cache.waiting))
     return SchedulingSimulation(framework, KubeletAdmission.from_state(state), warnings, list_existing)
 
 
@@ -125,8 +151,16 @@ def _load_kestrel(
 PROFILES = {
     kestrel.PLUGINS.name: PreviewProfile(_load_kestrel, models_boards=False),
     kube32.PLUGINS.name: PreviewProfile(_load_kube32, models_boards=True),
+    kubernetes.PLUGINS.name: PreviewProfile(_load_kubernetes, models_boards=False, lenient=False),
 }
 DEFAULT_PROFILE = kube32.PLUGINS.name
+
+
+def detect_profile(nodes: Sequence[JsonObject]) -> tuple[str, str]:
+    """Return the profile for a file or a cluster other than a simulator, and the reason for choosing it."""
+    if any(map(reports_free_resources, nodes)):
+        return kube32.PLUGINS.name, "the cluster has kube32 boards"
+    return kubernetes.PLUGINS.name, "no node is a board"
 
 
 def _translate_candidate(pod: CandidatePod, translator: Translator) -> TranslatedPod:
@@ -233,7 +267,7 @@ def _assume_existing(
 def kube32_warnings(nodes: Sequence[JsonObject], pending: Sequence[str]) -> Iterator[str]:
     """Yield warnings about pending pods and about using the kube32 profile without boards."""
     if nodes and not any(map(reports_free_resources, nodes)):
-        yield "no node is a board: this profile ignores cpu, taints and affinity; use --profile kestrel instead"
+        yield "no node is a board: this profile ignores cpu, taints and affinity; use --profile kubernetes instead"
     yield from pending_pod_warnings(pending)
 
 

@@ -41,6 +41,7 @@ from kube32_sim.features.preview.placer import (
 from kube32_sim.features.preview.printer import build_document
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES
 from kube32_sim.features.preview.workloads import expand_manifests
+from kube32_sim.scheduler import kestrel
 from kube32_sim.storage.gc_pause import pause_gc
 
 KIND = "SchedulingPreview"
@@ -66,7 +67,8 @@ class _PreviewRequest:
 class PreviewResource:
     """The handler for SchedulingPreview requests. `scheduler` is None if the scheduler is disabled."""
 
-    def __init__(self, registry: Registry, scheduler: Scheduler | None) -> None:
+    def __init__(self, registry: Registry, scheduler: Scheduler | None, profile: str, scheduler_profile: str) -> None:
+        self._profile, self._scheduler_profile = profile, scheduler_profile
         self._registry = registry
         self._scheduler = scheduler
         self._translations: TranslationCache | None = None
@@ -80,7 +82,7 @@ class PreviewResource:
         metadata, spec = obj.setdefault("metadata", {}), obj.get("spec") or {}
         ensure_namespace_matches(request, metadata)
         name = metadata.get("name", "")
-        preview_request = _parse_request(name, spec)
+        preview_request = _parse_request(name, spec, self._scheduler_profile)
         try:
             with pause_gc():
                 status = self._compute_status(preview_request)
@@ -94,7 +96,7 @@ class PreviewResource:
 
     def _compute_status(self, request: _PreviewRequest) -> JsonObject:
         store, scheduler = self._registry.store, self._scheduler
-        if not PROFILES[request.profile].models_boards:
+        if request.profile == kestrel.PLUGINS.name:
             translations = self._refresh_translations()
             candidates, state = self._expand_manifests(
                 request, build_state(store, translations.nodes, translations.pods)
@@ -102,7 +104,7 @@ class PreviewResource:
             return _build_status(
                 create_placer(request.profile, state, candidates, translations), candidates, state, request
             )
-        if scheduler is None or scheduler.framework.plugins.name != request.profile:
+        if scheduler is None or not request.profile == self._scheduler_profile == DEFAULT_PROFILE:
             candidates, state = self._expand_manifests(request, read_full_state(store))
             return _build_status(create_placer(request.profile, state, candidates), candidates, state, request)
         candidates, state = self._expand_manifests(request, read_related_state(store, request.manifests))
@@ -114,7 +116,9 @@ class PreviewResource:
     ) -> tuple[list[CandidatePod], ClusterState]:
         max_pods = min(MAX_PODS, MAX_NODE_RESULTS // max(1, len(state.nodes)))
         upstream = not PROFILES[request.profile].models_boards
-        return expand_manifests(request.manifests, state, upstream=upstream, max_pods=max_pods)
+        return expand_manifests(
+            request.manifests, state, upstream=upstream, lenient=PROFILES[request.profile].lenient, max_pods=max_pods
+        )
 
     def _refresh_translations(self) -> TranslationCache:
         """Return up-to-date Kestrel translations, and cache them for `CACHE_TTL` unless they are too large."""
@@ -142,9 +146,9 @@ def _build_status(
     return {**status, "warnings": list(warnings)} if warnings else status
 
 
-def _parse_request(name: str, spec: JsonObject) -> _PreviewRequest:
+def _parse_request(name: str, spec: JsonObject, default_profile: str) -> _PreviewRequest:
     """Parse and validate a spec. Raise ApiError (422) with one cause per invalid field."""
-    profile, limit = spec.get("profile") or DEFAULT_PROFILE, spec.get("limit") or 0
+    profile, limit = spec.get("profile") or default_profile, spec.get("limit") or 0
     field_errors = []
     if profile not in PROFILES:
         field_errors.append(errors.not_supported("spec.profile", profile, sorted(PROFILES)))

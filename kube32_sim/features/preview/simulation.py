@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import cached_property
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.boards import KubeletAdmission
+from kube32_sim.features.preview.boards import KubeletAdmission, revision_of
+from kube32_sim.features.preview.volumes import CLAIM, VOLUME
 from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.filters import static_reason
 from kube32_sim.kestrel.models import Amounts, PodSpec, Request
-from kube32_sim.scheduler.framework import Framework
+from kube32_sim.scheduler.framework import SELECTED_NODE, Decision, Framework
+from kube32_sim.scheduler.kubernetes import KubernetesFramework
 from kube32_sim.scheduler.translation.affinity import ParsedTerm
 from kube32_sim.scheduler.translation.unsupported import Problem
 
@@ -55,6 +59,7 @@ class SchedulingSimulation:
         self.framework, self.cache, self.table = framework, framework.cache, framework.cache.table
         self.policy, self.resources = self.cache.model.policy, self.cache.model.resources
         self.admission = admission
+        self.is_upstream = isinstance(framework, KubernetesFramework)  # `policy` covers only some of its filters.
         self.warnings = tuple(warnings)
         self.list_existing = list_existing
         self.pod_limits = pod_limits or {}
@@ -102,6 +107,29 @@ class SchedulingSimulation:
         self.admission.remove(pod.obj, pod.node)
         self.cache.on_rollback(self.admission.add, pod.obj, pod.node)
 
+    def reserve_volumes(self, namespace: str, decision: Decision) -> None:
+        """Record the volumes and the node that a decision selects for a pod's unbound claims."""
+        for claim, volume in decision.volumes:
+            reference = {"namespace": namespace, "name": claim}
+            if volume:
+                obj = self.cache.objects(VOLUME)[volume]
+                self.cache.put_object(VOLUME, {**obj, "spec": {**obj["spec"], "claimRef": reference}})
+            else:
+                obj = self.cache.objects(CLAIM, namespace)[claim]
+                annotations = {**(obj["metadata"].get("annotations") or {}), SELECTED_NODE: decision.node}
+                self.cache.put_object(CLAIM, {**obj, "metadata": {**obj["metadata"], "annotations": annotations}})
+
+    @contextmanager
+    def override_node(self, obj: JsonObject) -> Iterator[None]:
+        """Apply the cordon, taints and conditions of a modified Node until the block exits."""
+        with self.cache.transaction():
+            if self.is_upstream:
+                self.cache.put_node(obj, revision_of(obj))
+            else:
+                record = self.cache.model.read_node(obj)
+                self.cache.restrict_node(record.name, record.unschedulable_reason, record.taints)
+            yield
+
     def feasible_nodes(self, obj: JsonObject) -> Iterator[str]:
         """Yield the nodes that pass both the filters and kubelet admission."""
         rejected = self.framework.run_filters(self.spec(obj), self.table.nodes.values())
@@ -119,6 +147,10 @@ class SchedulingSimulation:
 def count_shortages(simulation: SchedulingSimulation, obj: JsonObject) -> dict[str, int]:
     """Count, per resource, the otherwise eligible nodes that have too little of it for a pod."""
     request, shortages = simulation.request(obj), Counter[str]()
+    if simulation.is_upstream:
+        for reasons in simulation.framework.run_filters(simulation.spec(obj), simulation.table.nodes.values()).values():
+            shortages.update(re.findall(r"(?:Insufficient|Too many) ([^,]+)", reasons))
+        return dict(shortages.most_common())
     for node in simulation.table.nodes.values():
         if not static_reason(simulation.policy, request, node):
             insufficient = {index for index, minimum, _ in request.checks if minimum > node.free[index]}

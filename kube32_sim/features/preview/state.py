@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import NAMESPACES, NODES, PODS, Resource, UnreachableError
-from kube32_sim.features.preview.placements import ClusterState, PreviewError
+from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.sim import PROFILE_LABEL, SCHEDULER_LABEL
+from kube32_sim.client import CLOCKS, NODES, PODS, Resource, UnreachableError
+from kube32_sim.features.preview.placements import ClusterState, PreviewError, format_names
+from kube32_sim.scheduler.kubernetes.model import RELATED_KINDS
 
 if TYPE_CHECKING:
     from kube32_sim.client.http import HttpClient
@@ -18,6 +23,15 @@ if TYPE_CHECKING:
 
 PRIORITY_CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
 LIMIT_RANGES = Resource("", "v1", "limitranges")
+OTHER_KINDS = {
+    **{kind: group_resource for group_resource, kind in RELATED_KINDS.items()},
+    "DaemonSet": ("apps", "daemonsets"),
+    "Deployment": ("apps", "deployments"),
+    "Job": ("batch", "jobs"),
+    "ResourceQuota": ("", "resourcequotas"),
+    "RuntimeClass": ("node.k8s.io", "runtimeclasses"),
+}
+"""The kinds in `ClusterState.objects`, which the scheduler, controllers or admission read."""
 
 
 async def read_cluster(access: Access) -> ClusterState:
@@ -27,23 +41,29 @@ async def read_cluster(access: Access) -> ClusterState:
     async with HttpClient(access) as client:
         try:
             nodes = await client.list(NODES)
-            pods, classes, ranges, namespaces = await asyncio.gather(
-                client.list(PODS, at=nodes.resource_version),
-                _read_if_allowed(client, PRIORITY_CLASSES),
-                _read_if_allowed(client, LIMIT_RANGES),
-                _read_if_allowed(client, NAMESPACES),
+            pods = await client.list(PODS, at=nodes.resource_version)
+            resources = [Resource(group, "v1", plural) for group, plural in OTHER_KINDS.values()]
+            classes, ranges, *others = await asyncio.gather(
+                *(_read_if_allowed(client, resource) for resource in (PRIORITY_CLASSES, LIMIT_RANGES, *resources))
             )
+            settings: dict[str, str] = {}
+            with suppress(ApiError):  # Only a simulator has a Clock.
+                settings = (await client.get(CLOCKS, "", "cluster"))["metadata"].get("labels", {})
         except ApiError as error:
             raise PreviewError(f"cannot read the cluster at {access.server}: {error.message}") from error
         except UnreachableError as error:
             raise PreviewError(f"cannot reach the cluster: {error}") from error
+    objects = {kind: items for kind, (items, _) in zip(OTHER_KINDS, others, strict=True)}
     return ClusterState(
         nodes.items,
         pods.items,
         priority_classes=classes[0],
         limit_ranges=ranges[0],
-        namespaces=None if namespaces[1] else [namespace["metadata"]["name"] for namespace in namespaces[0]],
-        warnings=[warning for _, warning in (classes, ranges) if warning],
+        namespaces=[namespace["metadata"]["name"] for namespace in objects["Namespace"]] or None,
+        warnings=[warning for _, warning in (classes, ranges, *others) if warning],
+        objects=objects,
+        server_profile=settings.get(PROFILE_LABEL, ""),
+        server_scheduler=settings.get(SCHEDULER_LABEL, ""),
     )
 
 
@@ -52,7 +72,7 @@ async def _read_if_allowed(client: HttpClient, resource: Resource) -> tuple[list
     try:
         return (await client.list(resource)).items, ""
     except ApiError as error:
-        return [], f"{resource.plural} cannot be read and are ignored: {error.message}"
+        return [], "" if error.code == 404 else f"{resource.plural} cannot be read and are ignored: {error.message}"
 
 
 def read_file(path: str) -> ClusterState:
@@ -78,14 +98,29 @@ def read_file(path: str) -> ClusterState:
         priority_classes=collector.by_kind["PriorityClass"],
         limit_ranges=collector.by_kind["LimitRange"],
         warnings=collector.warnings,
+        objects={kind: collector.by_kind[kind] for kind in OTHER_KINDS},
     )
+
+
+def assume_pod_limits(state: ClusterState) -> ClusterState:
+    """Give handwritten Nodes the kubelet's default pod limit. kube-scheduler would take a missing one as 0."""
+    nodes, names = list(state.nodes), []
+    for index, node in enumerate(nodes):
+        allocatable = (node.get("status") or {}).get("allocatable")
+        if allocatable and "pods" not in allocatable and not reports_free_resources(node):
+            nodes[index] = {**node, "status": {**node["status"], "allocatable": {**allocatable, "pods": "110"}}}
+            names.append(node["metadata"]["name"])
+    warning = f"no status.allocatable.pods on node {format_names(names)}: assuming 110"
+    return replace(state, nodes=nodes, warnings=[*state.warnings, warning]) if names else state
 
 
 class _StateCollector:
     """The decoded and defaulted objects of a state file, grouped by kind."""
 
     def __init__(self) -> None:
-        self.by_kind: dict[str, list[JsonObject]] = {"Node": [], "Pod": [], "PriorityClass": [], "LimitRange": []}
+        self.by_kind: dict[str, list[JsonObject]] = {
+            kind: [] for kind in ("Node", "Pod", "PriorityClass", "LimitRange", *OTHER_KINDS)
+        }
         self.warnings: list[str] = []
         self.problems: list[str] = []
         self._seen: dict[tuple[str, str, str], str] = {}
@@ -93,9 +128,8 @@ class _StateCollector:
     def add(self, manifest: Manifest) -> None:
         from kube32_sim.features.preview.objects import decode_existing, resource_type_for
 
-        resource_type = resource_type_for(manifest)
-        if resource_type is None or manifest.kind not in self.by_kind:
-            raise PreviewError(f"{manifest.title}: --nodes accepts only these kinds: {', '.join(self.by_kind)}")
+        if manifest.kind not in self.by_kind or (resource_type := resource_type_for(manifest)) is None:
+            return
         obj, warnings = decode_existing(manifest, resource_type)
         self.warnings += warnings
         key = (manifest.kind, manifest.namespace if resource_type.namespaced else "", manifest.name)

@@ -33,12 +33,15 @@ from kube32_sim.features.preview.objects import (
     NODE,
     POD,
     PRIORITY_CLASS,
+    RELATED_TYPES,
     WORKLOADS,
     accept_manifest,
+    decode_existing,
     resource_type_for,
 )
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError, object_key
 from kube32_sim.features.preview.pod_templates import TEMPLATE_LABEL, PodFactory, create_pod_factory
+from kube32_sim.features.preview.volumes import CLAIM, VOLUME, generate_claims, with_claims
 
 _POD_REPLACED_WARNING = "is already bound to a node; the preview replaces it"
 MAX_PODS = 50_000  # makes a huge replica count fail instead of hang
@@ -89,13 +92,14 @@ def expand_manifests(
         lenient: Accept large inline modules, and requests for kube32's resources without limits.
 
     Returns:
-        The pods and the state to place them on. The state includes warnings and the manifests' Nodes, PriorityClasses
-            and LimitRanges, and excludes replaced pods. Other kinds are ignored.
+        The pods and the state to place them on. The state includes warnings and the manifests' other objects that
+            affect scheduling, and excludes replaced pods.
 
     Raises:
         PreviewError: A manifest is invalid, or the result has no pods or more than `max_pods`.
     """
-    state, workloads, skipped = _collect_manifests(manifests, with_system_classes(state), upstream, lenient)
+    collected = _collect_manifests(manifests, with_system_classes(state), upstream, lenient)
+    state, workloads, skipped = collected.state, collected.workloads, collected.warnings
     state, replaced = _remove_replaced_pods(state, workloads)
     factories = [create_pod_factory(workload.obj, state.nodes, upstream=upstream) for workload in workloads]
     _check_pod_count(workloads, factories, max_pods)
@@ -108,6 +112,12 @@ def expand_manifests(
     if not pods:
         reasons = [*skipped, *empty] or [f"no pods to place: the manifests must contain one of {_WORKLOAD_KINDS}"]
         raise PreviewError("\n".join(reasons))
+    if upstream:
+        for owner in filter(None, (factory.controller for factory in factories)):
+            state = state.with_objects(owner["kind"], [owner])
+        sources = {workload.manifest.title: workload.obj for workload in workloads}
+        generated = (claim for pod in pods for claim in generate_claims(sources[pod.source], pod.obj))
+        state = with_claims(state, [*collected.claims, *generated])
     parse_warnings = [f"{manifest.source}: {text}" for manifest in manifests for text in manifest.warnings]
     missing = _namespace_warnings(manifests, workloads, state)
     order = _order_warnings(pods)
@@ -144,6 +154,7 @@ class _ManifestCollector:
     lenient: bool
     workloads: list[_Workload] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
+    claims: list[JsonObject] = field(default_factory=list)
     seen: dict[_ObjectKey, str] = field(default_factory=dict)
 
     def add_manifest(self, manifest: Manifest, cluster: StateLookup) -> None:
@@ -152,6 +163,10 @@ class _ManifestCollector:
             return
         if resource_type is CRON_JOB:
             self.warnings.append(f"{manifest.title}: {_CRON_JOB_WARNING}")
+            return
+        if resource_type in RELATED_TYPES:
+            if manifest.obj["metadata"].get("name"):
+                self._add_related(manifest, resource_type)
             return
         obj = accept_manifest(
             manifest, resource_type, cluster, self.warnings, upstream=self.upstream, lenient=self.lenient
@@ -165,6 +180,17 @@ class _ManifestCollector:
         else:
             self._add_workload(_Workload(manifest, resource_type, obj))
 
+    def _add_related(self, manifest: Manifest, resource_type: ResourceType) -> None:
+        obj, warnings = decode_existing(manifest, resource_type)
+        self.warnings += warnings
+        existing = self.state.index(manifest.kind).get(object_key(obj), {})
+        if manifest.kind == CLAIM:
+            self.claims.append(obj)
+        elif manifest.kind == VOLUME:
+            self.state = self.state.with_objects(VOLUME, [existing or {**obj, "status": {"phase": "Available"}}])
+        else:
+            self.state = self.state.with_objects(manifest.kind, [{**obj, "status": existing.get("status", {})}])
+
     def _add_workload(self, workload: _Workload) -> None:
         key, manifest = workload.key, workload.manifest
         if key is not None:
@@ -176,10 +202,10 @@ class _ManifestCollector:
 
 def _collect_manifests(
     manifests: Iterable[Manifest], state: ClusterState, upstream: bool, lenient: bool
-) -> tuple[ClusterState, list[_Workload], Sequence[str]]:
+) -> _ManifestCollector:
     """Validate manifests, and return the updated state, the workloads and warnings."""
     collector, problems = _ManifestCollector(state, upstream, lenient), list[str]()
-    if upstream:  # The state is read before the profile is known.
+    if upstream and lenient:  # Kestrel rejects amounts that it cannot count.
         problems += [text for text in state.warnings if text.endswith(UNKNOWN_SUFFIX_MSG)]
     cluster = StateLookup(state)
     for manifest in manifests:
@@ -189,7 +215,7 @@ def _collect_manifests(
             problems.append(str(error))
     if problems:
         raise PreviewError("\n".join(problems))
-    return collector.state, collector.workloads, collector.warnings
+    return collector
 
 
 def _remove_replaced_pods(state: ClusterState, workloads: Iterable[_Workload]) -> tuple[ClusterState, list[str]]:

@@ -217,6 +217,11 @@ def _parse_pod(encoded: bytes) -> Requirements:
 def _blocked_reason(spec: JsonObject) -> str:
     if gates := spec.get("schedulingGates"):
         return f"waiting for scheduling gates: [{' '.join(gate.get('name', '') for gate in gates)}]"
+    return claims_problem(spec)
+
+
+def claims_problem(spec: JsonObject) -> str:
+    """Return the error for a pod that has dynamic resource claims, or ""."""
     if claims := spec.get("resourceClaims"):
         names = ", ".join(claim.get("name", "") for claim in claims)
         return (

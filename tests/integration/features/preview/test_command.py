@@ -146,7 +146,7 @@ def test_count_steps_counts_invalid_bulk_operation_as_one() -> None:
 def test_default_output_is_placement_table(capsys: pytest.CaptureFixture[str]) -> None:
     assert preview("-f", "app.yaml", "--nodes", "nodes.yaml") == 0
     out, err = capsys.readouterr()
-    assert err == ""
+    assert err == "Using --profile kube32 because the cluster has kube32 boards\n"
     assert out.splitlines() == [
         "POD     NODE     SCORE    MESSAGE",
         "web-0   n1       77",
@@ -208,7 +208,7 @@ def test_missing_or_invalid_nodes_file_exits_with_1(files: Path, capsys: pytest.
     assert "none.yaml" in capsys.readouterr().err
     (files / "pods.yaml").write_text(yaml.safe_dump({**NODE, "kind": "Service"}))
     assert preview("-f", "app.yaml", "--nodes", "pods.yaml") == 1
-    assert "--nodes accepts only these kinds: Node, Pod," in capsys.readouterr().err
+    assert "the file contains no Node" in capsys.readouterr().err
 
 
 @pytest.mark.usefixtures("files")

@@ -158,12 +158,13 @@ SIDECAR = {"name": "sidecar", "image": "i", "resources": {"requests": {"memory":
         ({"overhead": {"memory": "3Gi"}}, 4),
     ],
 )
+@pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
 def test_preview_counts_sidecars_pod_level_resources_and_overhead(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], spec: dict[str, Any], used_gib: int
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], spec: dict[str, Any], used_gib: int, profile: str
 ) -> None:
     resident = make_pod("resident", "1Gi", "linux-0")
     resident["spec"] |= spec
     nodes = write(tmp_path / "nodes.yaml", make_node(), resident)
     manifest = write(tmp_path / "pod.yaml", make_pod("new", "1Gi"))
-    assert main.run(["preview", "-f", manifest, "--nodes", nodes, "--how-many"]) == 0
+    assert main.run(["preview", "-f", manifest, "--nodes", nodes, "--how-many", "--profile", profile]) == 0
     assert f"pod/new    {15 - used_gib}\n" in capsys.readouterr().out

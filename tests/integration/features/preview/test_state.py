@@ -52,10 +52,6 @@ def test_unknown_suffix_in_state_is_an_error_only_upstream(tmp_path: Path) -> No
         (node(status={"allocatable": {"memory": "lots"}}), "quantities must match the regular expression"),
         ({**node(), "metadata": {"name": "my node"}}, 'metadata.name: Invalid value: "my node"'),
         ({**node(), "apiVersion": "v2"}, 'no matches for kind "Node" in version "v2"'),
-        (
-            objects.service("s", {}) | {"apiVersion": "v1", "kind": "Service"},
-            "--nodes accepts only these kinds: Node,",
-        ),
     ],
 )
 def test_invalid_objects_are_reported_with_location(tmp_path: Path, invalid: JsonObject, expected: str) -> None:

@@ -1,0 +1,157 @@
+"""Test previews with the `kubernetes` profile."""
+
+from collections import Counter
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.client import DEPLOYMENTS, EXPLANATIONS, NODES, PODS
+from kube32_sim.features.preview.state import read_cluster
+from tests.conformance.scheduler.results import RECORDED_CASES, cluster_objects, load_case
+from tests.integration.features.preview.test_api import preview
+from tests.support import objects
+from tests.support.objects import container, with_kind
+
+HOSTNAME = "kubernetes.io/hostname"
+HOST_PORT = {"containers": [container(ports=[{"containerPort": 8080, "hostPort": 8080}])]}
+WEB = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": "web"}}}
+PREFER_APART = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 50, "podAffinityTerm": WEB}]}
+
+
+def machine(name, **spec):
+    amounts = {"cpu": "4", "memory": "32Gi", "pods": "10"}
+    node = objects.node(name, metadata={"labels": {HOSTNAME: name}}, capacity=amounts, allocatable=amounts)
+    return with_kind("Node", {**node, "spec": spec})
+
+
+def web(replicas, **spec):
+    return with_kind("Deployment", objects.deployment("web", replicas, template=objects.pod_template("web", **spec)))
+
+
+def require_node(name):
+    terms = [{"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": [name]}]}]
+    return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}}
+
+
+def nodes_of(status):
+    return [placement["node"] for placement in status["placements"]]
+
+
+@pytest.mark.parametrize(
+    "number", [pytest.param(number, marks=[pytest.mark.slow] * bool(number % 10)) for number in range(RECORDED_CASES)]
+)
+def test_preview_matches_recorded_decision(preview_files, number):
+    case = load_case(number)
+    expected, verify = case["expected"], number % 30 == 0 or "victims" in case["expected"]
+    _, status, err = preview_files(cluster_objects(case), [with_kind("Pod", case["pod"])], *["--verify"] * verify)
+    assert err.startswith("Using --profile kubernetes")
+    assert ("verified against" in err) == verify, err
+    (placement,) = status["placements"]
+    feasible = [node for node in placement["nodes"] if node["feasible"]]
+    top = placement.get("tieBreak", [placement["node"]] if placement["node"] else [])
+    actual = {"outcome": "scheduled", "feasible": [node["name"] for node in feasible], "top": top}
+    if len(feasible) > 1:
+        actual["totals"] = [node["score"] for node in feasible]
+        actual["plugins"] = {name: [node["plugins"][name] for node in feasible] for name in feasible[0]["plugins"]}
+    if not feasible:
+        actual |= {"outcome": "unschedulable", "message": placement["message"]}
+    if "victims" in placement:
+        actual |= {"outcome": "preempts", "victims": sorted(victim["pod"] for victim in placement["victims"])}
+    assert actual == expected
+
+
+@pytest.mark.parametrize(
+    ("spec", "nodes", "reason"),
+    [
+        ({"containers": [container(resources={"requests": {"cpu": "100"}})]}, [None], "Insufficient cpu"),
+        ({"affinity": {"podAntiAffinity": PREFER_APART}}, ["linux-0", "linux-1"], ""),
+        ({}, ["linux-0", "linux-1"] * 2, ""),
+        (HOST_PORT, ["linux-0", "linux-1", None], "node(s) didn't have free ports for the requested pod ports"),
+        ({"containers": [container(resources={"limits": {"example.com/gpu": "1"}})]}, ["linux-1"], ""),
+    ],
+    ids=["cpu", "preferred-anti-affinity", "small-replicas", "host-port", "extended-resource"],
+)
+async def test_preview_scheduler_and_why_agree_with_kubernetes(spec, nodes, reason):
+    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        gpu = {field: {"example.com/gpu": "1"} for field in ("capacity", "allocatable")}
+        await cluster.client.patch(NODES, "", "linux-1", {"status": gpu}, subresource="status")
+        status = await preview(cluster, objects=[web(len(nodes), **spec)])
+        assert nodes_of(status) == nodes
+        await cluster.client.create(DEPLOYMENTS, "default", web(len(nodes), **spec))
+        await cluster.advance(5)
+        pods = (await cluster.client.list(PODS, "default")).items
+        assert Counter(pod["spec"].get("nodeName") for pod in pods) == Counter(nodes)
+        for pod in (pod for pod in pods if pod["status"]["phase"] != "Running"):
+            message = status["placements"][-1]["message"]
+            assert message.startswith(f"0/2 nodes are available: 2 {reason}.")
+            assert pod["status"]["conditions"][0]["message"] == message
+            why = await cluster.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": pod["metadata"]["name"]}}})
+            assert [node["reason"] for node in why["status"]["nodes"]] == [reason, reason]
+
+
+async def test_state_of_simulator_names_its_scheduler():
+    async with Cluster(scheduler_profile="kestrel", nodes=0, clock="virtual") as cluster:
+        state = await read_cluster(cluster.access)
+    assert (state.server_profile, state.server_scheduler) == ("kube32", "kestrel")
+
+
+def test_unusual_running_pod_counts_and_other_kinds_are_ignored(preview_files):
+    claims = {"resourceClaims": [{"name": "gpu", "resourceClaimName": "gpu"}]}
+    resident = objects.pod(
+        "old", requests={"memory": "24Gi"}, spec={"nodeName": "a", **claims}, status={"phase": "Running"}
+    )
+    existing = [machine("a"), with_kind("Pod", resident), objects.config_map_manifest()]
+    new = with_kind("Pod", objects.pod("new", requests={"memory": "24Gi"}))
+    _, status, err = preview_files(existing, [new], "--verify")
+    assert status["placements"][0]["nodes"][0]["detail"] == "memory 24Gi requested, 8Gi free of 32Gi"
+    assert "verified against" in err
+    assert "spec.resourceClaims (gpu)" in preview_files(existing, [web(1, **claims)])[2]
+
+
+def test_wide_output_shows_plugins_and_ties(preview_files):
+    _, out, _ = preview_files(map(machine, "ab"), [web(1)], output="wide")
+    assert "PodTopologySpread" in out
+    assert "first by name of 2 tied" in out
+
+
+def test_daemon_set_follows_node_affinity(preview_files):
+    daemon = objects.workload("web", template=objects.pod_template("web", affinity=require_node("b")))
+    assert nodes_of(preview_files(map(machine, "abc"), [with_kind("DaemonSet", daemon)])[1]) == ["b"]
+
+
+def test_claim_templates_use_volumes_or_default_class(preview_files):
+    stateful = web(2) | {"kind": "StatefulSet"}
+    stateful["spec"]["volumeClaimTemplates"] = [objects.claim_manifest("data")]
+    volume = objects.manifest(
+        "PersistentVolume", "v", spec={"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"]}
+    )
+    assert nodes_of(preview_files([machine("a")], [stateful, volume])[1]) == ["a", None]
+    metadata = {"name": "fast", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
+    default = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": metadata, "provisioner": "csi"}
+    code, status, err = preview_files([machine("a"), default], [stateful], "--verify")
+    assert (code, nodes_of(status)) == (0, ["a", "a"]), err
+
+
+@pytest.mark.parametrize(
+    ("spec", "change"),
+    [
+        (HOST_PORT, "remove host port 8080"),
+        ({"affinity": require_node("b")}, "remove the node affinity"),
+        (
+            {"topologySpreadConstraints": [{**WEB, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}]},
+            f"remove the spread constraint on {HOSTNAME}",
+        ),
+    ],
+)
+def test_explain_suggests_pod_and_node_changes(preview_files, spec, change):
+    _, status, _ = preview_files(
+        [machine("a"), machine("b", unschedulable=True)], [web(2, **spec)], "--explain", "web-1"
+    )
+    assert {change, "uncordon node b"} <= {item["text"] for item in status["changes"]}
+
+
+@pytest.mark.parametrize(("spec", "fit", "survive", "lacking"), [({}, 30, 20, {"pods": 3}), (HOST_PORT, 3, 2, {})])
+def test_capacity_respects_pod_limit_and_host_ports(preview_files, spec, fit, survive, lacking):
+    _, status, _ = preview_files(map(machine, "abc"), [web(1, **spec)], "--how-many", "--survive", "node")
+    assert (status["capacity"]["rounds"], status["survival"]["rounds"]) == (fit, survive)
+    assert status["capacity"]["stop"]["lacking"] == lacking
