@@ -340,7 +340,7 @@ def read_board_file(path: Path | None) -> dict[str, Any]:
         raise OptionError(f"--board-file {path}: not valid TOML: {error}") from None
     for name in tables:
         if name in BOARDS:
-            raise OptionError(f"--board-file {path}: {name}: is a built-in type; choose another name")
+            raise OptionError(f"--board-file {path}: {name} is a built-in type; choose another name")
         if not re.fullmatch("[a-z0-9]([-a-z0-9]{0,48}[a-z0-9])?", name):
             raise OptionError(f"--board-file {path}: {name!r}: must be at most 50 lowercase letters, digits and dashes")
     return tables

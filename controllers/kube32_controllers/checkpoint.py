@@ -76,7 +76,7 @@ class CheckpointController(Controller):
         facts = {"nodeName": source, "takenAt": rfc3339(now), "imageSha256": digest}
         saving = patch_status(CHECKPOINTS, checkpoint, phase="Saving", **facts)
         if spec["action"] == "Save":
-            saved = _event(checkpoint, pod, "Checkpointed", f"saved on node {source}")
+            saved = _build_event(checkpoint, pod, "Checkpointed", f"saved on node {source}")
             return saving, _finish(checkpoint, "Saved", "", now), saved
         target, problem = self._select_target(spec.get("target", {}), pod)
         if not target:
@@ -86,8 +86,8 @@ class CheckpointController(Controller):
         return (
             saving,
             patch_status(CHECKPOINTS, checkpoint, phase="Moving", **outcome),
-            _recreate(checkpoint, pod, target, now, restore=True),
-            _event(checkpoint, pod, "Moving", message),
+            _build_recreate_action(checkpoint, pod, target, now, restore=True),
+            _build_event(checkpoint, pod, "Moving", message),
         )
 
     def _select_target(self, target: JsonObject, pod: JsonObject) -> tuple[str, str]:
@@ -133,19 +133,19 @@ def _track_move(checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: fl
         message = f"moved from node {source} to node {target}"
         patch = {"metadata": {"annotations": {RESTORE_FROM: None}}}
         unmark = Patch(PODS, pod["metadata"]["namespace"], name_of(pod), patch)
-        moved = _event(checkpoint, pod, "Moved", message)
+        moved = _build_event(checkpoint, pod, "Moved", message)
         return ReconcileResult((_finish(checkpoint, "Completed", message, now), unmark, moved))
     deadline = _time_of(checkpoint, "takenAt") + MOVE_TIMEOUT
     if not is_finished(pod) and now < deadline:
         return ReconcileResult(requeue_at=deadline)
     reason = pod["status"].get("reason", "it exited") if is_finished(pod) else f"timed out after {MOVE_TIMEOUT}s"
     message = f"the pod did not run on node {target}: {reason}"
-    back = _recreate(checkpoint, pod, source if _is_node_ready(source, lister) else "", now, restore=False)
-    failed = _event(checkpoint, pod, "MoveFailed", message)
+    back = _build_recreate_action(checkpoint, pod, source if _is_node_ready(source, lister) else "", now, restore=False)
+    failed = _build_event(checkpoint, pod, "MoveFailed", message)
     return ReconcileResult((back, _finish(checkpoint, "Failed", message, now), failed))
 
 
-def _recreate(checkpoint: JsonObject, pod: JsonObject, node: str, now: float, *, restore: bool) -> Update:
+def _build_recreate_action(checkpoint: JsonObject, pod: JsonObject, node: str, now: float, *, restore: bool) -> Update:
     """Return the action that replaces a pod with a new one on `node`, or with an unbound one if `node` is ""."""
     metadata = {key: value for key, value in pod["metadata"].items() if key != "annotations"}
     annotations = {key: value for key, value in annotations_of(pod).items() if key != RESTORE_FROM}
@@ -170,7 +170,7 @@ def _reject(
 ) -> tuple[Action, ...]:
     """Fail a Checkpoint. If an eviction requested it, delete the pod instead of moving it."""
     reason = "MoveFailed" if checkpoint["spec"]["action"] == "Move" else "CheckpointFailed"
-    event = _event(checkpoint, pod, reason, "; ".join((message, *blockers)))
+    event = _build_event(checkpoint, pod, reason, "; ".join((message, *blockers)))
     actions = _finish(checkpoint, "Failed", message, now, blockers), event
     if checkpoint["metadata"].get("labels", {}).get(TRIGGER_LABEL) != EVICTION or not _was_evicted(pod):
         return actions
@@ -192,6 +192,6 @@ def _time_of(checkpoint: JsonObject, field: str) -> float:
     return parse_optional_time(checkpoint["status"].get(field) or checkpoint["metadata"]["creationTimestamp"]) or 0.0
 
 
-def _event(checkpoint: JsonObject, pod: JsonObject, reason: str, message: str) -> Emit:
+def _build_event(checkpoint: JsonObject, pod: JsonObject, reason: str, message: str) -> Emit:
     kind, text = "Warning" if reason.endswith("Failed") else "Normal", f"Checkpoint {name_of(checkpoint)}: {message}"
     return Emit(object_reference("v1", "Pod", pod), kind, reason, text, COMPONENT)

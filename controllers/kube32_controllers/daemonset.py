@@ -98,17 +98,17 @@ def reconcile_daemonset(
     budget = BURST
     for group in groups:
         to_delete += ((pod, "TooMany") for pod in group.surplus)
-        expired, due = _expired_pods(daemonset, group, now)
+        expired, due = _find_expired_pods(daemonset, group, now)
         expired = expired[: max(0, BURST - len(to_delete))]
         to_delete += ((pod, "Finished") for pod in expired)
-        actions += _finished_pod_events(reference, group, expired)
+        actions += _build_finished_pod_events(reference, group, expired)
         if due is not None:
             requeue_times.append(due)
         if budget and group.pod is None and not group.has_terminating and not group.finished:
             budget -= 1
             pod, cause = build_daemon_pod(daemonset, group, current_hash, reference), create_cause(owner, group.node)
             actions.append(create_pod(pod, reference, COMPONENT, emit_success=True, cause=cause))
-    to_delete += ((pod, "OldTemplate") for pod in _pods_to_replace(daemonset, groups, current_hash, now))
+    to_delete += ((pod, "OldTemplate") for pod in _select_pods_to_replace(daemonset, groups, current_hash, now))
     for pod, reason in to_delete[:BURST]:
         actions += delete_pod_with_event(pod, reference, COMPONENT, delete_cause(owner, reason))
     min_ready = daemonset["spec"].get("minReadySeconds", 0)
@@ -191,11 +191,11 @@ def build_daemon_pod(daemonset: JsonObject, group: NodePods, current_hash: str, 
     pod = pod_from_template(daemonset["spec"]["template"], reference, f"{name}-", {HASH_LABEL: current_hash})
     spec = pod["spec"]
     spec["nodeSelector"] = {**spec.get("nodeSelector", {}), HOSTNAME_LABEL: group.hostname}
-    spec["tolerations"] = _tolerations(spec.get("tolerations", []))
+    spec["tolerations"] = _build_tolerations(spec.get("tolerations", []))
     return pod
 
 
-def _tolerations(existing: Sequence[JsonObject]) -> list[JsonObject]:
+def _build_tolerations(existing: Sequence[JsonObject]) -> list[JsonObject]:
     """Return the template's tolerations, overriding those for `TOLERATED_TAINTS` to have no time limit."""
     added = [{"key": key, "operator": "Exists", "effect": "NoExecute"} for key in TOLERATED_TAINTS]
     return [toleration for toleration in existing if not _is_node_failure_toleration(toleration)] + added
@@ -205,7 +205,7 @@ def _is_node_failure_toleration(toleration: JsonObject) -> bool:
     return toleration.get("key") in TOLERATED_TAINTS and toleration.get("effect") == "NoExecute"
 
 
-def _expired_pods(daemonset: JsonObject, group: NodePods, now: float) -> tuple[list[JsonObject], float | None]:
+def _find_expired_pods(daemonset: JsonObject, group: NodePods, now: float) -> tuple[list[JsonObject], float | None]:
     """Return the finished pods whose backoff has expired, and the time of the next expiry.
 
     The backoff grows with the DaemonSet's age, up to a minute, so a failing pod is not recreated in a tight loop.
@@ -221,7 +221,7 @@ def _expired_pods(daemonset: JsonObject, group: NodePods, now: float) -> tuple[l
     return expired, min(expiry_times, default=None)
 
 
-def _finished_pod_events(reference: JsonObject, group: NodePods, expired: Iterable[JsonObject]) -> list[Emit]:
+def _build_finished_pod_events(reference: JsonObject, group: NodePods, expired: Iterable[JsonObject]) -> list[Emit]:
     events = []
     for pod in expired:
         phase = pod["status"]["phase"]
@@ -244,7 +244,7 @@ def max_unavailable(spec: JsonObject, desired: int) -> int:
     return max(1, int_or_percent(rolling.get("maxUnavailable", 1), desired, up=True))
 
 
-def _pods_to_replace(
+def _select_pods_to_replace(
     daemonset: JsonObject, groups: Sequence[NodePods], current_hash: str, now: float
 ) -> list[JsonObject]:
     """Return all unavailable outdated pods, plus as many available ones as maxUnavailable allows."""

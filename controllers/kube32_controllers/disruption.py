@@ -201,23 +201,25 @@ class DisruptionController(Controller):
             return ()
         pod_metadata = metadata if resource == PODS else ((obj["spec"].get("template") or {}).get("metadata") or {})
         labels = pod_metadata.get("labels") or {}
-        return [_key(budget) for budget in budgets if _selector(budget).matches(labels)]
+        return [_key(budget) for budget in budgets if _parse_selector(budget).matches(labels)]
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
         budget = lister.get(BUDGETS, namespace, name)
         if budget is None:
             return ReconcileResult()
-        selector = _selector(budget)
+        selector = _parse_selector(budget)
         pods = [pod for pod in lister.list(PODS, namespace) if selector.matches(pod["metadata"].get("labels") or {})]
-        return reconcile_budget(budget, pods, self._scales(pods, lister), now)
+        return reconcile_budget(budget, pods, self._get_scales(pods, lister), now)
 
-    def _scales(self, pods: Iterable[JsonObject], lister: Lister) -> ScaleByUid:
+    def _get_scales(self, pods: Iterable[JsonObject], lister: Lister) -> ScaleByUid:
         owners = {owner["uid"]: (owner, pod) for pod in pods if (owner := get_controller_of(pod)) is not None}
-        scales = {uid: self._scale(owner, pod["metadata"]["namespace"], lister) for uid, (owner, pod) in owners.items()}
+        scales = {
+            uid: self._get_scale(owner, pod["metadata"]["namespace"], lister) for uid, (owner, pod) in owners.items()
+        }
         return {uid: scale for uid, scale in scales.items() if scale is not None}
 
-    def _scale(self, owner: JsonObject, namespace: str, lister: Lister) -> ControllerScale | str | None:
+    def _get_scale(self, owner: JsonObject, namespace: str, lister: Lister) -> ControllerScale | str | None:
         group, _, version = owner["apiVersion"].rpartition("/")
         resource_type = self._table.by_kind(group, version, owner["kind"])
         if resource_type is None:
@@ -229,11 +231,11 @@ class DisruptionController(Controller):
             return None
         parent = get_controller_of(controller) if resource_type.kind == "ReplicaSet" else None
         if parent is not None and parent["kind"] == "Deployment":
-            return self._scale(parent, namespace, lister)
+            return self._get_scale(parent, namespace, lister)
         return ControllerScale(owner["uid"], to_scale(resource_type, controller)["spec"].get("replicas", 0))
 
 
-def _selector(budget: JsonObject) -> Any:
+def _parse_selector(budget: JsonObject) -> Any:
     return label_selector(budget["spec"].get("selector"))
 
 

@@ -55,7 +55,9 @@ class FirmwareRolloutController(Controller):
         for other in active[1:]:
             actions += _finish(other, "Failed", f"FirmwareRollout {name_of(rollout)} is already in progress")
         if "phase" not in rollout["status"]:
-            actions.append(_event(rollout, "Started", f"Updating {len(nodes)} node(s) to {_digest_of(rollout)[:12]}"))
+            actions.append(
+                _build_event(rollout, "Started", f"Updating {len(nodes)} node(s) to {_digest_of(rollout)[:12]}")
+            )
         result = self._advance(rollout, nodes, lister, now)
         return replace(result, actions=(*actions, *result.actions))
 
@@ -116,10 +118,10 @@ def _describe_update(node: JsonObject) -> str:
 
 def _finish(rollout: JsonObject, phase: str, message: str, **status: object) -> tuple[Action, ...]:
     patch = patch_status(FIRMWARE_ROLLOUTS, rollout, phase=phase, message=message, **status)
-    return patch, _event(rollout, phase, message)
+    return patch, _build_event(rollout, phase, message)
 
 
-def _event(rollout: JsonObject, outcome: str, message: str) -> Emit:
+def _build_event(rollout: JsonObject, outcome: str, message: str) -> Emit:
     reference = object_reference(kube32.API_VERSION, "FirmwareRollout", rollout)
     kind = "Warning" if outcome == "Failed" else "Normal"
     return Emit(reference, kind, f"FirmwareRollout{outcome}", message, COMPONENT)

@@ -136,7 +136,7 @@ class GarbageCollector(SweepingController):
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         stored = self._store.by_uid(key)
-        resource_type = self._resource_type(stored) if stored is not None else None
+        resource_type = self._find_resource_type(stored) if stored is not None else None
         if stored is None or resource_type is None:
             return ReconcileResult()
         if not stored.deleting:
@@ -148,7 +148,7 @@ class GarbageCollector(SweepingController):
             return _limit_batch(self._delete_dependents(stored, resource_type), now)
         return ReconcileResult()
 
-    def _resource_type(self, stored: ObjectRevision) -> ResourceType | None:
+    def _find_resource_type(self, stored: ObjectRevision) -> ResourceType | None:
         if stored.group_resource in self._computed:
             return None
         try:
@@ -160,7 +160,7 @@ class GarbageCollector(SweepingController):
         """Remove the owner reference from all dependents, or the orphan finalizer once none remain."""
         dependents = list(self._store.by_owner(stored.uid))
         for dependent in dependents:
-            dependent_type = self._resource_type(dependent)
+            dependent_type = self._find_resource_type(dependent)
             if dependent_type is not None:
                 yield _remove_owners_patch(dependent, dependent_type, {stored.uid})
         if not dependents:
@@ -169,7 +169,7 @@ class GarbageCollector(SweepingController):
     def _delete_dependents(self, stored: ObjectRevision, resource_type: ResourceType) -> Iterator[Action]:
         blocking = False
         for dependent in self._store.by_owner(stored.uid):
-            dependent_type = self._resource_type(dependent)
+            dependent_type = self._find_resource_type(dependent)
             if dependent_type is None:
                 continue
             blocking = blocking or _blocks_owner_deletion(dependent, stored.uid)
@@ -227,29 +227,29 @@ class GarbageCollector(SweepingController):
         )
 
     def _classify_reference(
-        self, stored: ObjectRevision, resource_type: ResourceType, owner: JsonObject, into: ClassifiedOwners
+        self, stored: ObjectRevision, resource_type: ResourceType, owner: JsonObject, classified: ClassifiedOwners
     ) -> None:
-        """Add a reference to the matching lists of `into`. The owner's UID, kind, name and namespace must match."""
+        """Add a reference to `classified`. The owner's UID, kind, name and namespace must match."""
         group, _, version = owner["apiVersion"].rpartition("/")
         kind = self._table.by_kind(group, version, owner["kind"])
         if kind is None or not kind.stored:
             was_deleted = self._absent_owners.get(owner["uid"]) == (group, owner["name"])
-            (into.dangling if was_deleted else into.solid).append(owner)
+            (classified.dangling if was_deleted else classified.solid).append(owner)
             return
         actual = self._store.by_uid(owner["uid"])
         if kind.namespaced and not resource_type.namespaced:
-            into.invalid_namespace.append(owner)
-            into.solid.append(owner)
+            classified.invalid_namespace.append(owner)
+            classified.solid.append(owner)
             return
         if actual is None or actual.group_resource != kind.group_resource or actual.name != owner["name"]:
-            into.dangling.append(owner)
+            classified.dangling.append(owner)
         elif kind.namespaced and actual.namespace != stored.namespace:
-            into.invalid_namespace.append(owner)
-            into.dangling.append(owner)
+            classified.invalid_namespace.append(owner)
+            classified.dangling.append(owner)
         elif is_deleting_dependents(actual):
-            into.waiting.append(owner)
+            classified.waiting.append(owner)
         else:
-            into.solid.append(owner)
+            classified.solid.append(owner)
 
 
 def _delete_cause(stored: ObjectRevision, owner: JsonObject, *, foreground: bool) -> Cause:

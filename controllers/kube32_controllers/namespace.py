@@ -163,16 +163,20 @@ class NamespaceController(SweepingController):
         namespace = lister.get(NAMESPACES, "", key)
         if namespace is None:
             return ReconcileResult()
-        return reconcile_namespace(namespace, self._content(key), now)
+        return reconcile_namespace(namespace, self._list_remaining(key), now)
 
-    def _content(self, namespace: str) -> list[RemainingObjects]:
+    def _list_remaining(self, namespace: str) -> list[RemainingObjects]:
         types = (
             self._table.by_group_resource(key) for key in self._table.group_resources() if key not in self._computed
         )
-        kinds = (self._content_of(resource_type, namespace) for resource_type in types if resource_type.namespaced)
+        kinds = (
+            self._list_remaining_of_type(resource_type, namespace)
+            for resource_type in types
+            if resource_type.namespaced
+        )
         return [kind for kind in kinds if kind.objects]
 
-    def _content_of(self, resource_type: ResourceType, namespace: str) -> RemainingObjects:
+    def _list_remaining_of_type(self, resource_type: ResourceType, namespace: str) -> RemainingObjects:
         """Decode only the next batch of objects to delete."""
         objects = self._store.list(resource_type.group_resource, namespace)
         if len(objects) > DELETE_BATCH_SIZE:

@@ -58,8 +58,8 @@ def _mark_failed(pod: JsonObject, now: float) -> Patch:
     return Patch(PODS, metadata["namespace"], metadata["name"], patch, "status")
 
 
-def _force_delete(pod: JsonObject, reason: str, message: str, about: ObjectRef | None = None) -> Delete:
-    metadata, cause = pod["metadata"], Cause(COMPONENT, reason, message, about)
+def _force_delete(pod: JsonObject, reason: str, message: str, trigger: ObjectRef | None = None) -> Delete:
+    metadata, cause = pod["metadata"], Cause(COMPONENT, reason, message, trigger)
     return Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], grace_period_seconds=0, cause=cause)
 
 

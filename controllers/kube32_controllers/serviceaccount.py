@@ -59,18 +59,18 @@ def reconcile_token(
     account_uid = metadata["annotations"].get(UID_ANNOTATION, "")
     if account is None or account_uid not in ("", account["metadata"]["uid"]):
         return ReconcileResult((Delete(SECRETS, metadata["namespace"], metadata["name"], metadata["uid"]),))
-    desired = {"namespace": _base64(metadata["namespace"]), **({"ca.crt": _base64(ca)} if ca else {})}
+    desired = {"namespace": _encode_base64(metadata["namespace"]), **({"ca.crt": _encode_base64(ca)} if ca else {})}
     existing = secret.get("data") or {}
     data = {key: value for key, value in desired.items() if existing.get(key) != value}
     if not existing.get("token"):
-        data["token"] = _base64(sign_token(legacy_claims(account["metadata"], metadata["name"]), key))
+        data["token"] = _encode_base64(sign_token(legacy_claims(account["metadata"], metadata["name"]), key))
     if not data and account_uid:
         return ReconcileResult()
     patch = {"metadata": {"annotations": {UID_ANNOTATION: account["metadata"]["uid"]}}, "data": data}
     return ReconcileResult((Patch(SECRETS, metadata["namespace"], metadata["name"], patch),))
 
 
-def _base64(text: str) -> str:
+def _encode_base64(text: str) -> str:
     return base64.b64encode(text.encode()).decode()
 
 

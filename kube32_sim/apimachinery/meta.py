@@ -51,7 +51,7 @@ def format_field_value(value: Any) -> str:
     return str(value) if isinstance(value, int) else ""
 
 
-def field_reader(resource_type: ResourceType) -> Callable[[JsonObject], tuple[str, ...]]:
+def build_field_reader(resource_type: ResourceType) -> Callable[[JsonObject], tuple[str, ...]]:
     """Build a function that extracts the values of `resource_type.fields`, in order, from a stored object.
 
     `Strategy.fields` takes precedence over looking up each field by its path.

@@ -136,14 +136,14 @@ def parse_resource_version(text: str) -> int | None:
     if not text:
         return None
     if not _UINT(text):
-        raise _bad_version(text, "invalid syntax")
+        raise _invalid_version_error(text, "invalid syntax")
     value = int(text) if len(text) < 25 else 2**64
     if value >= 2**64:
-        raise _bad_version(text, "value out of range")
+        raise _invalid_version_error(text, "value out of range")
     return value
 
 
-def _bad_version(text: str, reason: str) -> ApiError:
+def _invalid_version_error(text: str, reason: str) -> ApiError:
     quoted = go_value(text)
     detail = f"resourceVersion: Invalid value: {quoted}: strconv.ParseUint: parsing {quoted}: {reason}"
     return bad_request(f"invalid resource version: {detail}")

@@ -57,7 +57,7 @@ def _compare(key: str, operator: str, threshold: int) -> Callable[[Labels], bool
     return matches
 
 
-def _predicate(requirement: Requirement) -> Callable[[Labels], bool]:
+def _build_predicate(requirement: Requirement) -> Callable[[Labels], bool]:
     key, operator, values = requirement
     if operator == "exists":
         return lambda labels: key in labels
@@ -97,7 +97,7 @@ class LabelSelector:
         self.requirements = tuple(sorted(requirements, key=lambda requirement: requirement.key))
         self.matches_all = not self.requirements
         self.text = ",".join(str(requirement) for requirement in self.requirements)
-        self.matches = all_of([_predicate(requirement) for requirement in self.requirements])
+        self.matches = all_of([_build_predicate(requirement) for requirement in self.requirements])
 
     def __repr__(self) -> str:
         return f"LabelSelector({self.text!r})"

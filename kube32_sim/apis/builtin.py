@@ -44,7 +44,7 @@ class _Kind:
     short_names: str = ""
     category: str = ""
     namespaced: bool = True
-    subs: tuple[_Subresource, ...] = ()
+    subresources: tuple[_Subresource, ...] = ()
     fields: str = ""
     indexed: tuple[str, ...] = ()
     generation: bool = False
@@ -99,7 +99,7 @@ _CORE = (
         "Namespace",
         "ns",
         namespaced=False,
-        subs=(_Subresource("finalize", ("update",)), *_STATUS),
+        subresources=(_Subresource("finalize", ("update",)), *_STATUS),
         fields="status.phase",
         verbs=_NO_DELETE_COLLECTION_VERBS,
     ),
@@ -107,32 +107,44 @@ _CORE = (
         "Node",
         "no",
         namespaced=False,
-        subs=(_Subresource("proxy", PROXY, "NodeProxyOptions"), *_STATUS),
+        subresources=(_Subresource("proxy", PROXY, "NodeProxyOptions"), *_STATUS),
         fields="spec.unschedulable",
     ),
-    _Kind("PersistentVolume", "pv", namespaced=False, subs=_STATUS),
-    _Kind("PersistentVolumeClaim", "pvc", subs=_STATUS),
-    _Kind("Pod", "po", "all", subs=_POD_SUBRESOURCES, fields=_POD_FIELDS, indexed=("spec.nodeName",), generation=True),
+    _Kind("PersistentVolume", "pv", namespaced=False, subresources=_STATUS),
+    _Kind("PersistentVolumeClaim", "pvc", subresources=_STATUS),
+    _Kind(
+        "Pod",
+        "po",
+        "all",
+        subresources=_POD_SUBRESOURCES,
+        fields=_POD_FIELDS,
+        indexed=("spec.nodeName",),
+        generation=True,
+    ),
     _Kind("PodTemplate", generation=True),
-    _Kind("ReplicationController", "rc", "all", subs=_SCALE, fields="status.replicas", generation=True),
-    _Kind("ResourceQuota", "quota", subs=_STATUS),
+    _Kind("ReplicationController", "rc", "all", subresources=_SCALE, fields="status.replicas", generation=True),
+    _Kind("ResourceQuota", "quota", subresources=_STATUS),
     _Kind("Secret", fields="type"),
     _Kind(
         "Service",
         "svc",
         "all",
-        subs=(_Subresource("proxy", PROXY, "ServiceProxyOptions"), *_STATUS),
+        subresources=(_Subresource("proxy", PROXY, "ServiceProxyOptions"), *_STATUS),
         fields="spec.clusterIP spec.type",
     ),
-    _Kind("ServiceAccount", "sa", subs=(_Subresource("token", CREATE, "TokenRequest", "authentication.k8s.io", "v1"),)),
+    _Kind(
+        "ServiceAccount",
+        "sa",
+        subresources=(_Subresource("token", CREATE, "TokenRequest", "authentication.k8s.io", "v1"),),
+    ),
 )
 
 _APPS = (
     _Kind("ControllerRevision"),
-    _Kind("DaemonSet", "ds", "all", subs=_STATUS, generation=True),
-    _Kind("Deployment", "deploy", "all", subs=_SCALE, generation=True),
-    _Kind("ReplicaSet", "rs", "all", subs=_SCALE, generation=True),
-    _Kind("StatefulSet", "sts", "all", subs=_SCALE, generation=True),
+    _Kind("DaemonSet", "ds", "all", subresources=_STATUS, generation=True),
+    _Kind("Deployment", "deploy", "all", subresources=_SCALE, generation=True),
+    _Kind("ReplicaSet", "rs", "all", subresources=_SCALE, generation=True),
+    _Kind("StatefulSet", "sts", "all", subresources=_SCALE, generation=True),
 )
 
 _AUTHORIZATION = (
@@ -143,11 +155,11 @@ _AUTHORIZATION = (
 )
 
 _NETWORKING = (
-    _Kind("Ingress", "ing", subs=_STATUS, generation=True),
+    _Kind("Ingress", "ing", subresources=_STATUS, generation=True),
     _Kind("IngressClass", namespaced=False, generation=True),
     _Kind("IPAddress", "ip", namespaced=False),
     _Kind("NetworkPolicy", "netpol", generation=True),
-    _Kind("ServiceCIDR", namespaced=False, subs=_STATUS),
+    _Kind("ServiceCIDR", namespaced=False, subresources=_STATUS),
 )
 
 _EXTENSION = "api-extensions"
@@ -155,7 +167,7 @@ _ADMISSION = (
     _Kind("MutatingAdmissionPolicy", "", _EXTENSION, namespaced=False, generation=True),
     _Kind("MutatingAdmissionPolicyBinding", "", _EXTENSION, namespaced=False, generation=True),
     _Kind("MutatingWebhookConfiguration", "", _EXTENSION, namespaced=False, generation=True),
-    _Kind("ValidatingAdmissionPolicy", "", _EXTENSION, namespaced=False, subs=_STATUS, generation=True),
+    _Kind("ValidatingAdmissionPolicy", "", _EXTENSION, namespaced=False, subresources=_STATUS, generation=True),
     _Kind("ValidatingAdmissionPolicyBinding", "", _EXTENSION, namespaced=False, generation=True),
     _Kind("ValidatingWebhookConfiguration", "", _EXTENSION, namespaced=False, generation=True),
 )
@@ -165,13 +177,13 @@ _STORAGE = (
     _Kind("CSINode", namespaced=False),
     _Kind("CSIStorageCapacity"),
     _Kind("StorageClass", "sc", namespaced=False),
-    _Kind("VolumeAttachment", namespaced=False, subs=_STATUS),
+    _Kind("VolumeAttachment", namespaced=False, subresources=_STATUS),
     _Kind("VolumeAttributesClass", "vac", namespaced=False),
 )
 
 _RESOURCE = (
     _Kind("DeviceClass", namespaced=False, generation=True),
-    _Kind("ResourceClaim", subs=_STATUS),
+    _Kind("ResourceClaim", subresources=_STATUS),
     _Kind("ResourceClaimTemplate"),
     _Kind("ResourceSlice", namespaced=False, fields="spec.nodeName spec.driver", generation=True),
 )
@@ -183,17 +195,17 @@ _RBAC = (
     _Kind("RoleBinding"),
 )
 
-_HPA = _Kind("HorizontalPodAutoscaler", "hpa", "all", subs=_STATUS)
+_HPA = _Kind("HorizontalPodAutoscaler", "hpa", "all", subresources=_STATUS)
 _EVENTS_V1_EVENT = _Kind("Event", "ev", fields=_EVENTS_V1_FIELDS, storage_group="")
 _CSR_SUBRESOURCES = (_Subresource("approval"), _Subresource("status"))
 _FLOW_CONTROL = (
-    _Kind("FlowSchema", namespaced=False, subs=_STATUS, generation=True),
-    _Kind("PriorityLevelConfiguration", namespaced=False, subs=_STATUS, generation=True),
+    _Kind("FlowSchema", namespaced=False, subresources=_STATUS, generation=True),
+    _Kind("PriorityLevelConfiguration", namespaced=False, subresources=_STATUS, generation=True),
 )
 _KUBE32 = (
-    _Kind("Checkpoint", "ckpt", subs=(_Subresource("data", ("get", "update")), *_STATUS), generation=True),
-    _Kind("Device", "dev", subs=(_Subresource("activate", CREATE), *_STATUS), generation=True),
-    _Kind("FirmwareRollout", "fwr", namespaced=False, subs=_STATUS, generation=True),
+    _Kind("Checkpoint", "ckpt", subresources=(_Subresource("data", ("get", "update")), *_STATUS), generation=True),
+    _Kind("Device", "dev", subresources=(_Subresource("activate", CREATE), *_STATUS), generation=True),
+    _Kind("FirmwareRollout", "fwr", namespaced=False, subresources=_STATUS, generation=True),
 )
 _KUBE32_ENDPOINTS = {"images": ("get",), "firmware": ("deletecollection", "get", "list", "update")}
 _SIM = (
@@ -201,7 +213,7 @@ _SIM = (
     _Kind(
         "Clock",
         namespaced=False,
-        subs=(_Subresource("advance", CREATE, "ClockAdvance"),),
+        subresources=(_Subresource("advance", CREATE, "ClockAdvance"),),
         verbs=("get", "list"),
         stored=False,
     ),
@@ -217,12 +229,16 @@ _AUTHENTICATION = (
     _Kind("TokenReview", namespaced=False, verbs=CREATE, stored=False),
 )
 _BATCH = (
-    _Kind("CronJob", "cj", "all", subs=_STATUS, generation=True),
-    _Kind("Job", "", "all", subs=_STATUS, fields="status.successful", generation=True),
+    _Kind("CronJob", "cj", "all", subresources=_STATUS, generation=True),
+    _Kind("Job", "", "all", subresources=_STATUS, fields="status.successful", generation=True),
 )
-_CSR = _Kind("CertificateSigningRequest", "csr", namespaced=False, subs=_CSR_SUBRESOURCES, fields="spec.signerName")
-_API_SERVICE = _Kind("APIService", "", _EXTENSION, namespaced=False, subs=_STATUS)
-_CRD = _Kind("CustomResourceDefinition", "crd crds", _EXTENSION, namespaced=False, subs=_STATUS, generation=True)
+_CSR = _Kind(
+    "CertificateSigningRequest", "csr", namespaced=False, subresources=_CSR_SUBRESOURCES, fields="spec.signerName"
+)
+_API_SERVICE = _Kind("APIService", "", _EXTENSION, namespaced=False, subresources=_STATUS)
+_CRD = _Kind(
+    "CustomResourceDefinition", "crd crds", _EXTENSION, namespaced=False, subresources=_STATUS, generation=True
+)
 
 _GROUP_VERSIONS = (
     _GroupVersion("", "v1", _CORE),
@@ -236,7 +252,7 @@ _GROUP_VERSIONS = (
     _GroupVersion("batch", "v1", _BATCH),
     _GroupVersion("certificates.k8s.io", "v1", (_CSR,)),
     _GroupVersion("networking.k8s.io", "v1", _NETWORKING),
-    _GroupVersion("policy", "v1", (_Kind("PodDisruptionBudget", "pdb", subs=_STATUS, generation=True),)),
+    _GroupVersion("policy", "v1", (_Kind("PodDisruptionBudget", "pdb", subresources=_STATUS, generation=True),)),
     _GroupVersion("rbac.authorization.k8s.io", "v1", _RBAC),
     _GroupVersion("storage.k8s.io", "v1", _STORAGE),
     _GroupVersion("admissionregistration.k8s.io", "v1", _ADMISSION),
@@ -306,7 +322,9 @@ def _build_resource_type(version: _GroupVersion, kind: _Kind) -> ResourceType:
         short_names=tuple(kind.short_names.split()),
         categories=tuple(kind.category.split()),
         verbs=kind.verbs,
-        subresources=tuple(Subresource(s.name, s.verbs, s.kind or kind.kind, s.group, s.version) for s in kind.subs),
+        subresources=tuple(
+            Subresource(s.name, s.verbs, s.kind or kind.kind, s.group, s.version) for s in kind.subresources
+        ),
         group_resource=(group, plural) if kind.stored else ("", ""),
         fields=tuple(kind.fields.split()),
         indexed=kind.indexed,

@@ -26,7 +26,7 @@ UNRECONCILED_KINDS: Mapping[tuple[str, str], tuple[str, str]] = {
     ("", "persistentvolumes"): ("PersistentVolumes", _NO_BINDING_MSG),
     (_NETWORK, "ingresses"): ("Ingresses", _NOT_ENFORCED_MSG),
     (_NETWORK, "networkpolicies"): ("NetworkPolicies", _NOT_ENFORCED_MSG),
-    ("certificates.k8s.io", "certificatesigningrequests"): ("CertificateSigningRequests", "signs none of them"),
+    ("certificates.k8s.io", "certificatesigningrequests"): ("CertificateSigningRequests", "does not sign them"),
     ("apiregistration.k8s.io", "apiservices"): ("APIServices", "does not forward requests to aggregated API servers"),
     ("resource.k8s.io", "resourceclaims"): ("ResourceClaims", "allocates no devices"),
 }

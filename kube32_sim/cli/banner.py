@@ -27,14 +27,14 @@ def format_banner(options: ServeOptions, url: str, port: int, kubeconfig: Path) 
         f"Web UI:  {scheme}://{client_host(options.host)}:{port}/ui/  in a browser",
     ]
     if is_wildcard_address(options.host):
-        lines.append(_remote_access_hint(options, scheme, port))
+        lines.append(_format_remote_access_hint(options, scheme, port))
     if options.clock == "virtual":
         program = os.environ.get(PROGRAM_ENV_VAR) or "kube32-sim"
         lines.append(f"The clock is virtual. To advance it, run:  {program} clock advance 10s")
     return lines
 
 
-def _remote_access_hint(options: ServeOptions, scheme: str, port: int) -> str:
+def _format_remote_access_hint(options: ServeOptions, scheme: str, port: int) -> str:
     """Describe how other machines can connect to a server that listens on all addresses."""
     if options.tls_cert is not None:
         return f"Remote:  any hostname in the certificate, port {port}"

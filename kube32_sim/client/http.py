@@ -310,7 +310,7 @@ async def _read_events(response: aiohttp.ClientResponse) -> AsyncIterator[WatchE
                 if line.strip():
                     yield _parse_event(response, line)
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
-        raise UnreachableError(f"watch of {response.url} broke: {error}") from error
+        raise UnreachableError(f"watch of {response.url} was interrupted: {error}") from error
     if rest.strip():
         yield _parse_event(response, rest)
 

@@ -132,7 +132,7 @@ def read_server_url(path: Path) -> str:
     foreign = [name for name in clusters if name != CONTEXT_NAME]
     if foreign:
         raise KubeconfigError(
-            f"the kubeconfig {path} holds other clusters ({', '.join(foreign)}) and will not be overwritten; "
+            f"the kubeconfig {path} contains other clusters ({', '.join(foreign)}) and will not be overwritten; "
             "choose another file with --kubeconfig"
         )
     return str(clusters.get(CONTEXT_NAME, {}).get("server") or "")
@@ -153,7 +153,7 @@ def find_access(
     present = [path for path in paths if path.exists()]
     if not present and not listed:
         raise KubeconfigError(
-            f"there is no kubeconfig {' or '.join(map(str, paths))}: is a simulator running? "
+            f"no kubeconfig found at {' or '.join(map(str, paths))}: is a simulator running? "
             "Use --server or --kubeconfig to select another cluster"
         )
     return read_access(present or paths[:1], context, server)
@@ -169,7 +169,7 @@ def find_servers(
     """
     urls = [url.strip() for value in servers if value for url in value.split(",")]
     if not all(urls):
-        raise OptionError(f"--server: {','.join(servers)!r} has an empty address between its commas")
+        raise OptionError(f"--server: {','.join(servers)!r} contains an empty address")
     replicas = [find_access(url, "", environ, context=context) for url in urls]
     replicas = replicas or [find_access("", path, environ, context=context) for path in kubeconfigs or [""]]
     by_url: dict[str, Access] = {}
@@ -311,7 +311,7 @@ def _load(path: Path) -> JsonObject:
     except OSError as error:
         raise KubeconfigError(f"cannot read the kubeconfig {path}: {error.strerror}") from None
     except (yaml.YAMLError, UnicodeDecodeError):
-        raise KubeconfigError(f"the kubeconfig {path} is not YAML") from None
+        raise KubeconfigError(f"the kubeconfig {path} is not valid YAML") from None
     if document is None:
         return {}
     if not isinstance(document, dict):
@@ -351,7 +351,7 @@ def _read_data_or_file(entry: JsonObject, field: str, base_dir: Path) -> bytes |
         try:
             return base64.b64decode(str(inline), validate=True)
         except binascii.Error:
-            raise KubeconfigError(f"{field}-data in the kubeconfig is not base64") from None
+            raise KubeconfigError(f"{field}-data in the kubeconfig is not valid base64") from None
     if not entry.get(field):
         return None
     path = base_dir / Path(str(entry[field])).expanduser()

@@ -36,9 +36,9 @@ class ClockResource:
         self._stopped = False
 
     def objects(self) -> Iterable[JsonObject]:
-        yield {"metadata": dict(self._metadata), "status": self._status(self._clock.now())}
+        yield {"metadata": dict(self._metadata), "status": self._build_status(self._clock.now())}
 
-    def _status(self, now: float) -> JsonObject:
+    def _build_status(self, now: float) -> JsonObject:
         return {"mode": self._clock.mode, "now": rfc3339_micro(now)}
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
@@ -55,17 +55,17 @@ class ClockResource:
             "apiVersion": API_VERSION,
             "metadata": {"name": NAME, "creationTimestamp": rfc3339(now)},
             "spec": {"duration": obj["spec"]["duration"]},
-            "status": self._status(now),
+            "status": self._build_status(now),
         }
 
     def _parse_duration(self, spec: JsonObject) -> float:
         duration = spec.get("duration", "")
         if not duration:
-            raise _invalid(errors.required(DURATION_FIELD, "how far to advance, such as 330s"))
+            raise _invalid_error(errors.required(DURATION_FIELD, "how far to advance, such as 330s"))
         try:
             seconds = parse_duration(duration)
         except ValueError as error:
-            raise _invalid(errors.invalid_value(DURATION_FIELD, duration, str(error))) from None
+            raise _invalid_error(errors.invalid_value(DURATION_FIELD, duration, str(error))) from None
         if self._clock.now() + seconds > MAX_TIME:
             raise _out_of_range_error(duration)
         return seconds
@@ -96,11 +96,11 @@ class ClockResource:
             task.cancel()
 
 
-def _invalid(error: errors.FieldError) -> errors.ApiError:
+def _invalid_error(error: errors.FieldError) -> errors.ApiError:
     return errors.invalid(GROUP, "ClockAdvance", NAME, [error])
 
 
 def _out_of_range_error(duration: str) -> errors.ApiError:
-    return _invalid(
+    return _invalid_error(
         errors.invalid_value(DURATION_FIELD, duration, f"the clock cannot advance past {rfc3339(MAX_TIME)}")
     )

@@ -188,13 +188,13 @@ class AffinityIndex:
             entry = self._selectors[match] = SelectorEntry(match)
             rarest = min(match, key=lambda item: len(self._selectors_by_label.get(item, ())), default=None)
             self._selectors_by_label.setdefault(rarest, []).append(entry)
-            for label_set in self._candidates(match):
+            for label_set in self._find_candidates(match):
                 if selector_matches(match, label_set.labels):
                     label_set.selected_by.append(entry)
                     entry.counts.merge(label_set.counts)
         return entry
 
-    def _candidates(self, match: Labels) -> Iterable[LabelSet]:
+    def _find_candidates(self, match: Labels) -> Iterable[LabelSet]:
         """Return a superset of the label sets that a selector matches."""
         if not match:
             return self._label_sets.values()

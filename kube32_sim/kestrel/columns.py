@@ -164,7 +164,7 @@ class NodeColumns:
 
     def choose(self, request: Request, affinity: AffinityFilter | None = None) -> tuple[int, Node] | None:
         """Return the highest score and its node, or None if no node is feasible."""
-        scores = self._last_scores = self._scores_of_feasible(request, affinity)
+        scores = self._last_scores = self._score_feasible_nodes(request, affinity)
         row = int(scores.argmax())
         best = int(scores[row])
         return None if best == INFEASIBLE_SCORE else (best, self._table.nodes[self.names[row]])
@@ -178,20 +178,20 @@ class NodeColumns:
 
     def nodes_with_score(self, request: Request, score: int, affinity: AffinityFilter | None = None) -> list[str]:
         """Return the sorted names of the feasible nodes that have this score."""
-        return [self.names[row] for row in np.flatnonzero(self._scores_of_feasible(request, affinity) == score)]
+        return [self.names[row] for row in np.flatnonzero(self._score_feasible_nodes(request, affinity) == score)]
 
-    def _scores_of_feasible(self, request: Request, affinity: AffinityFilter | None) -> IntArray:
+    def _score_feasible_nodes(self, request: Request, affinity: AffinityFilter | None) -> IntArray:
         """Return each node's score, or INFEASIBLE_SCORE if a filter rejects it."""
         rejected = self._static_rejections(request).copy()
         if affinity is not None:
             self._apply_affinity(rejected, affinity)
         for index, minimum, _ in request.checks:
             rejected |= self.free[index] < minimum
-        scores = self._scores(request)
+        scores = self._compute_scores(request)
         scores[rejected] = INFEASIBLE_SCORE
         return scores
 
-    def _scores(self, request: Request) -> IntArray:
+    def _compute_scores(self, request: Request) -> IntArray:
         (first, second), amounts = self._policy.scored_indexes, request.amounts
         remaining = self.free[first] - amounts[first], self.free[second] - amounts[second]
         scores: IntArray

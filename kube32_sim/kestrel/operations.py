@@ -44,10 +44,10 @@ def run(operations: Sequence[Any], progress: ProgressCallback | None = None) -> 
 
 def count_steps(operations: Sequence[Any]) -> int:
     """Return the expected total of the progress steps that `run` reports."""
-    return sum(_operation_steps(operation) for operation in operations)
+    return sum(_count_operation_steps(operation) for operation in operations)
 
 
-def _operation_steps(operation: Any) -> int:
+def _count_operation_steps(operation: Any) -> int:
     if isinstance(operation, list) and len(operation) == 2:
         try:
             if operation[0] == "bulk_nodes":

@@ -45,7 +45,7 @@ class PreemptionEvaluator:
         conflicts_with = cache(rules.conflicts_with) if rules is not None else lambda other: False
         deferred: list[PreemptionCost] = []
         best: Candidate | None = None
-        for bound in self._bounds(pod, rules, sensitive):
+        for bound in self._compute_lower_bounds(pod, rules, sensitive):
             best = self._evaluate_deferred(bound, pod, deferred, best)
             if best is not None and bound >= best[0]:
                 break
@@ -74,7 +74,9 @@ class PreemptionEvaluator:
         cost = PreemptionCost(max(victim.spec.priority for victim in victims), len(victims), node)
         return (cost, victims) if best is None or cost < best[0] else best
 
-    def _bounds(self, pod: Pod, rules: AffinityFilter | None, sensitive: set[str]) -> Iterable[PreemptionCost]:
+    def _compute_lower_bounds(
+        self, pod: Pod, rules: AffinityFilter | None, sensitive: set[str]
+    ) -> Iterable[PreemptionCost]:
         """Return lower bounds on the cost of the candidate nodes, in ascending order."""
         columns = self._picker.columns(pod.spec.request)
         if columns is not None and self._candidates is None:
@@ -83,9 +85,11 @@ class PreemptionEvaluator:
             self._candidates = CandidateIndex(self._bindings, columns)
         if columns is not None and self._candidates is not None and self._candidates.supports(pod):
             return self._candidates.lower_bounds(pod, rules, sensitive)
-        return sorted(self._per_node_bounds(pod, rules, sensitive))
+        return sorted(self._iter_per_node_bounds(pod, rules, sensitive))
 
-    def _per_node_bounds(self, pod: Pod, rules: AffinityFilter | None, sensitive: set[str]) -> Iterable[PreemptionCost]:
+    def _iter_per_node_bounds(
+        self, pod: Pod, rules: AffinityFilter | None, sensitive: set[str]
+    ) -> Iterable[PreemptionCost]:
         """Yield a simple lower bound for each node: evicting only its lowest-priority pod."""
         for name, node in self._bindings.table.nodes.items():
             pods = self._bindings.lowest_priority_first(name)

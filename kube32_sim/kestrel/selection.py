@@ -64,7 +64,7 @@ class NodePicker:
             if len(candidates) <= MAX_SCAN_NODES:
                 return self._scan((self._table.nodes[name] for name in candidates), request, affinity)
         if affinity is None:
-            ranking = self._ranking(request)
+            ranking = self._track_and_get_ranking(request)
             if ranking is not None:
                 self._last_backend = ranking
                 return ranking.best()
@@ -85,7 +85,7 @@ class NodePicker:
         if request.selector:
             candidates = self._table.label_candidates(request.selector)
             if len(candidates) <= MAX_SCAN_NODES:
-                return self._candidate_reasons(candidates, request, affinity)
+                return self._count_candidate_reasons(candidates, request, affinity)
         stats = self._stats.get(request)
         if affinity is None and stats is not None and stats.ranking is not None:
             return stats.ranking.reasons()
@@ -129,7 +129,7 @@ class NodePicker:
                 reasons[reason] += 1
         return reasons
 
-    def _candidate_reasons(
+    def _count_candidate_reasons(
         self, candidates: set[str], request: Request, affinity: AffinityFilter | None
     ) -> Counter[str]:
         """Count rejections by evaluating only `candidates`. Other nodes are unschedulable or fail the selector."""
@@ -160,7 +160,7 @@ class NodePicker:
         columns.refresh()
         return columns if columns.supports(request) else None
 
-    def _ranking(self, request: Request) -> Ranking | None:
+    def _track_and_get_ranking(self, request: Request) -> Ranking | None:
         """Record a use of the request, and return its ranking if it is frequent enough to have one."""
         position, count = self._table.position, len(self._table.nodes)
         stats = self._stats.get(request)

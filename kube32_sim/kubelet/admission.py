@@ -83,7 +83,7 @@ class ResourceLedger:
                 used = self._used.get(name, 0)
                 capacity = self._total[name] if name in self._total else _advertised_amount(node or {}, name)
                 if requested + used > capacity:
-                    return _out_of(name, requested, used, capacity)
+                    return _build_out_of_resource_rejection(name, requested, used, capacity)
         return grant
 
     def allocatable(self, grants: Iterable[Grant]) -> Amounts:
@@ -95,15 +95,17 @@ class BoardLedger(ResourceLedger):
     """The memory, pins and buses that running pods hold on a board. Only counts are known for an unknown type."""
 
     def restore(self, pod: JsonObject) -> Grant:
-        return self._allocate(pod, self._memory(pod["spec"]), read_claims(pod["spec"]), running=True)
+        return self._allocate(pod, self._compute_memory_usage(pod["spec"]), read_claims(pod["spec"]), running=True)
 
     def check(self, pod: JsonObject, node: JsonObject | None = None) -> Grant | Rejection:
-        memory = self._memory(pod["spec"])
+        memory = self._compute_memory_usage(pod["spec"])
         for name, needed in memory.items():
             if needed > self._total.get(name, 0):
-                return _out_of("memory", needed, self._used.get(name, 0), self._total.get(name, 0))
+                return _build_out_of_resource_rejection(
+                    "memory", needed, self._used.get(name, 0), self._total.get(name, 0)
+                )
         for name, needed in memory.items():
-            if needed > self._free(name):
+            if needed > self._free_amount(name):
                 message = f"the container needs {-(-needed // KIB)}Ki of {name}, which is more than the node has free"
                 return Rejection(INSUFFICIENT_MEMORY, message)
         claims = read_claims(pod["spec"])
@@ -127,10 +129,10 @@ class BoardLedger(ResourceLedger):
             free[name] -= free[name] % KIB
         return free
 
-    def _free(self, name: str) -> int:
+    def _free_amount(self, name: str) -> int:
         return self._total.get(name, 0) - self._used.get(name, 0)
 
-    def _memory(self, spec: JsonObject) -> Amounts:
+    def _compute_memory_usage(self, spec: JsonObject) -> Amounts:
         """Return the bytes that a pod takes from memory and from PSRAM."""
         memory, psram = _memory_requests(spec)
         if PSRAM not in self._total:
@@ -145,8 +147,8 @@ class BoardLedger(ResourceLedger):
         chip, metadata = self._node_type.chip, pod["metadata"]
         if chip is None:
             for name, count in () if running else claims.totals().items():
-                if count > self._free(name):
-                    raise FirewallError(f"Insufficient {name}: requested {count}, available {self._free(name)}")
+                if count > self._free_amount(name):
+                    raise FirewallError(f"Insufficient {name}: requested {count}, available {self._free_amount(name)}")
             return Grant({**memory, **claims.totals()})
         allocator = UnitAllocator(self._node_type.name, chip, self._owners, running=running)
         counts = allocator.allocate(claims, annotations_of(pod))
@@ -208,6 +210,6 @@ def _advertised_amount(node: JsonObject, name: str) -> int:
     return parse_amount((status.get("allocatable") or {}).get(name) or (status.get("capacity") or {}).get(name))
 
 
-def _out_of(name: str, requested: int, used: int, capacity: int) -> Rejection:
+def _build_out_of_resource_rejection(name: str, requested: int, used: int, capacity: int) -> Rejection:
     numbers = f"requested: {requested}, used: {used}, capacity: {capacity}"
     return Rejection(f"OutOf{name}", f"Pod was rejected: Node didn't have enough resource: {name}, {numbers}")

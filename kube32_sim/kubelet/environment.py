@@ -21,7 +21,7 @@ async def check_environment(client: Client, pod: JsonObject) -> Rejection | None
     """Return a rejection for the first required object or key that cannot be read, or None."""
     namespace = pod["metadata"]["namespace"]
     objects: dict[tuple[str, str], JsonObject] = {}
-    for container, kind, reference in _required_references(pod["spec"]):
+    for container, kind, reference in _iter_required_references(pod["spec"]):
         name, key = reference.get("name", ""), reference.get("key")
         if (kind, name) not in objects:
             try:
@@ -34,7 +34,7 @@ async def check_environment(client: Client, pod: JsonObject) -> Rejection | None
     return None
 
 
-def _required_references(spec: JsonObject) -> Iterator[tuple[str, str, JsonObject]]:
+def _iter_required_references(spec: JsonObject) -> Iterator[tuple[str, str, JsonObject]]:
     for container in (*(spec.get("initContainers") or ()), *spec["containers"]):
         values = [variable.get("valueFrom") or {} for variable in container.get("env") or ()]
         for source in (*(container.get("envFrom") or ()), *values):

@@ -79,7 +79,7 @@ def metadata_patch(node: JsonObject, node_type: NodeType) -> JsonObject:
     return {field: changes for field, changes in patch.items() if changes}
 
 
-def full_status_patch(node: JsonObject, node_type: NodeType, free: Mapping[str, int], now: float) -> JsonObject:
+def build_full_status_patch(node: JsonObject, node_type: NodeType, free: Mapping[str, int], now: float) -> JsonObject:
     """Build a strategic merge patch of the whole status that also removes the entries of a previous node type."""
     before, status = node.get("status") or {}, build_node_status(node["metadata"]["name"], node_type, free, node, now)
     # Nodes in older stores have a label and a resource for each capability.
@@ -116,8 +116,8 @@ def build_node_status(
         "capacity": _format_resources(node_type, node_type.capacity()),
         "addresses": [{"type": "InternalIP", "address": addresses.node_ip(addresses.node_cidr_index(name))}],
         "daemonEndpoints": {"kubeletEndpoint": {"Port": 7000 if node_type.chip else 10250}},
-        "nodeInfo": _preserve_boot_id(_BOARD_INFO if node_type.chip else _linux_info(name, node_type), node),
-        **heartbeat_patch(node_type, free, node, now),
+        "nodeInfo": _preserve_boot_id(_BOARD_INFO if node_type.chip else _build_linux_info(name, node_type), node),
+        **build_heartbeat_patch(node_type, free, node, now),
     }
     if node_type.chip is None:
         status["addresses"].append({"type": "Hostname", "address": name})
@@ -140,7 +140,9 @@ def _conditions_by_type(node: JsonObject | None) -> dict[str, JsonObject]:
     return {item.get("type"): item for item in ((node or {}).get("status") or {}).get("conditions") or ()}
 
 
-def heartbeat_patch(node_type: NodeType, free: Mapping[str, int], node: JsonObject | None, now: float) -> JsonObject:
+def build_heartbeat_patch(
+    node_type: NodeType, free: Mapping[str, int], node: JsonObject | None, now: float
+) -> JsonObject:
     """Build a strategic merge patch of the node status with allocatable resources and conditions."""
     before = _conditions_by_type(node)
     return {
@@ -166,7 +168,7 @@ def last_report_time(node: JsonObject, node_type: NodeType, free: Mapping[str, i
     timestamp = next((item.get("lastHeartbeatTime") for item in conditions if item.get("type") == "Ready"), None)
     if not timestamp:
         return ""
-    expected = heartbeat_patch(node_type, free, node, parse_time(timestamp))
+    expected = build_heartbeat_patch(node_type, free, node, parse_time(timestamp))
     same = expected["allocatable"].items() <= (status.get("allocatable") or {}).items()
     return timestamp if same and all(condition in conditions for condition in expected["conditions"]) else ""
 
@@ -197,9 +199,9 @@ def _format_amount(name: str, value: int) -> str:
     return quantity.from_nanos(value * quantity.NANO, notation).text
 
 
-def _linux_info(name: str, node_type: NodeType) -> JsonObject:
+def _build_linux_info(name: str, node_type: NodeType) -> JsonObject:
     identity = hashlib.sha256(f"{node_type.name}/{name}".encode()).hexdigest()
-    uuid = _uuid(identity)
+    uuid = _format_uuid(identity)
     return {
         "architecture": node_type.arch,
         "bootID": uuid,
@@ -223,10 +225,10 @@ def _preserve_boot_id(info: JsonObject, node: JsonObject | None) -> JsonObject:
 
 def boot_id(name: str, now: float) -> str:
     """Derive a boot ID from the node name and boot time."""
-    return _uuid(hashlib.sha256(f"{name} booted {rfc3339_micro(now)}".encode()).hexdigest())
+    return _format_uuid(hashlib.sha256(f"{name} booted {rfc3339_micro(now)}".encode()).hexdigest())
 
 
-def _uuid(identity: str) -> str:
+def _format_uuid(identity: str) -> str:
     return f"{identity[:8]}-{identity[8:12]}-4{identity[13:16]}-8{identity[17:20]}-{identity[20:32]}"
 
 

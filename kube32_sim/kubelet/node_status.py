@@ -20,11 +20,11 @@ from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet.node_object import (
     LEASE_NAMESPACE,
     boot_id,
+    build_full_status_patch,
+    build_heartbeat_patch,
     build_lease,
     build_node,
-    full_status_patch,
     heartbeat_conditions,
-    heartbeat_patch,
     last_report_time,
     lease_spec,
     metadata_patch,
@@ -131,17 +131,17 @@ class NodeStatusManager:
         metadata = metadata_patch(node, self.node_type) if self.node_type.fully_specified else {}
         if metadata:
             node = await self._client.patch(NODES, "", self.name, {"metadata": metadata})
-        status = {"status": self._full_status(free, node, now)}
+        status = {"status": self._build_full_status(free, node, now)}
         return await self._client.patch(NODES, "", self.name, status, subresource="status", kind="strategic")
 
-    def _full_status(self, free: Amounts, node: JsonObject, now: float) -> JsonObject:
+    def _build_full_status(self, free: Amounts, node: JsonObject, now: float) -> JsonObject:
         """Build a complete status patch. An imported Node keeps its capacity, addresses and system info."""
         boot = {"bootID": self._boot_id} if self._boot_id else {}
         if self.node_type.fully_specified:
-            status = full_status_patch(node, self.node_type, free, now)
+            status = build_full_status_patch(node, self.node_type, free, now)
             status["nodeInfo"] |= boot
             return status
-        return heartbeat_patch(self.node_type, free, node, now) | ({"nodeInfo": boot} if boot else {})
+        return build_heartbeat_patch(self.node_type, free, node, now) | ({"nodeInfo": boot} if boot else {})
 
     def renew_nowait(self) -> bool:
         """Renew the lease through `HeartbeatClient`. Return False if a normal write is needed."""
@@ -218,9 +218,9 @@ class NodeStatusManager:
             return
         now = self._clock.now()
         status = (
-            self._full_status(free, self.node, now)
+            self._build_full_status(free, self.node, now)
             if self.reported is None
-            else heartbeat_patch(self.node_type, free, self.node, now)
+            else build_heartbeat_patch(self.node_type, free, self.node, now)
         )
         try:
             node = await self._client.patch(

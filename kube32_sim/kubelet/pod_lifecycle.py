@@ -146,13 +146,13 @@ def start_pod(pod: JsonObject, now: float) -> tuple[PodState, tuple[PodLifecycle
     events: list[PodLifecycleEvent] = []
     init = []
     for container in spec.get("initContainers") or ():
-        events.extend(_start_events(pod, container))
+        events.extend(_build_start_events(pod, container))
         if is_sidecar(container):
             init.append(ContainerState(container["name"], running_since=now))
         else:
             init.append(ContainerState(container["name"], terminated=TerminatedState(0, now, now)))
     for container in spec["containers"]:
-        events.extend(_start_events(pod, container))
+        events.extend(_build_start_events(pod, container))
     containers = tuple(ContainerState(container["name"], running_since=now) for container in spec["containers"])
     return PodState(now, now, tuple(init), containers), tuple(events)
 
@@ -250,7 +250,7 @@ def restart_after_reset(
         restartable = is_sidecar(container) or should_restart(pod, container, terminated.code)
         if not restartable or state.stopping_since is not None:
             return replace(before, running_since=None, waiting_until=None, terminated=terminated, last_terminated=None)
-        events.extend(_start_events(pod, container))
+        events.extend(_build_start_events(pod, container))
         return ContainerState(before.name, running_since=now, last_terminated=terminated, restarts=before.restarts + 1)
 
     init = tuple(restart(*pair) for pair in zip(spec.get("initContainers") or (), state.init, strict=True))
@@ -267,10 +267,10 @@ def is_sidecar(container: JsonObject) -> bool:
 
 
 def _next_transition_time(pod: JsonObject, state: PodState, behavior: PodBehavior) -> float | None:
-    return None if state.is_terminal else min(_transition_times(pod, state, behavior), default=None)
+    return None if state.is_terminal else min(_iter_transition_times(pod, state, behavior), default=None)
 
 
-def _transition_times(pod: JsonObject, state: PodState, behavior: PodBehavior) -> Iterator[float]:
+def _iter_transition_times(pod: JsonObject, state: PodState, behavior: PodBehavior) -> Iterator[float]:
     if state.stopping_since is not None:
         yield state.stopping_since + _pre_stop_seconds(pod, state)
     deadline = _deadline(pod, state)
@@ -351,7 +351,7 @@ def _step_container(
     events: list[PodLifecycleEvent],
 ) -> ContainerState:
     if container.waiting_until is not None and container.waiting_until <= now:
-        events.extend(_start_events(pod, spec))
+        events.extend(_build_start_events(pod, spec))
         return replace(container, running_since=now, waiting_until=None, restarts=container.restarts + 1)
     seconds = run_duration(pod, spec, behavior)
     if container.running_since is None or seconds is None or container.running_since + seconds > now:
@@ -392,7 +392,7 @@ def _restart(
     delay = _next_backoff(container, terminated.finished - terminated.started) or first_delay
     container = replace(container, last_terminated=terminated, backoff=delay)
     if delay == 0.0:
-        events.extend(_start_events(pod, spec))
+        events.extend(_build_start_events(pod, spec))
         return replace(container, running_since=terminated.finished, restarts=container.restarts + 1)
     message = f"Back-off restarting failed container {container.name} in pod {format_pod(pod)}"
     events.append(PodLifecycleEvent("Warning", "BackOff", message, _field_path(pod, spec)))
@@ -428,7 +428,7 @@ def _stop_container(container: ContainerState, now: float, code: int = EXIT_SIGT
     return container
 
 
-def _start_events(pod: JsonObject, spec: JsonObject) -> Iterator[PodLifecycleEvent]:
+def _build_start_events(pod: JsonObject, spec: JsonObject) -> Iterator[PodLifecycleEvent]:
     field = _field_path(pod, spec)
     present = f'Container image "{spec.get("image", "")}" already present on machine and can be accessed by the pod'
     yield PodLifecycleEvent("Normal", "Pulled", present, field)

@@ -183,7 +183,7 @@ class PodManager:
             self._advance(entry, entry.state)  # The old annotations apply up to now.
         entry.pod, entry.due = pod, 0.0
 
-    def _view(self, entry: PodEntry) -> JsonObject:
+    def _effective_pod(self, entry: PodEntry) -> JsonObject:
         return board_view(entry.pod) if self._on_board else entry.pod
 
     def _set_grant(self, entry: PodEntry, grant: Grant | None) -> None:
@@ -194,7 +194,7 @@ class PodManager:
         entry.grant = grant
 
     def _advance(self, entry: PodEntry, state: PodState) -> AdvanceResult:
-        step = advance(self._view(entry), state, self._clock.now())
+        step = advance(self._effective_pod(entry), state, self._clock.now())
         entry.state = step.state
         entry.pending_events.extend(step.events)
         if not _holds_resources(step.state):
@@ -215,7 +215,7 @@ class PodManager:
             self._restore(entry)
         admit_at = 0.0 if entry.state is None else entry.state.admit_at
         if admit_at is not None and admit_at <= self._clock.now() and not is_terminating(entry.pod):
-            config_error = await check_environment(self._client, self._view(entry))
+            config_error = await check_environment(self._client, self._effective_pod(entry))
             if self._entries.get(_key(entry.pod)) is not entry or is_finished(entry.pod):
                 return  # The pod changed during the requests.
             self._admit(entry, node, config_error)
@@ -231,7 +231,7 @@ class PodManager:
 
     def _restore(self, entry: PodEntry) -> None:
         """Adopt a pod's stored status, if it has one from a kubelet."""
-        pod = self._view(entry)
+        pod = self._effective_pod(entry)
         state = entry.state = restore_pod_state(pod, self._clock.now(), on_board=self._on_board)
         if state is None:
             return
@@ -245,7 +245,7 @@ class PodManager:
 
     def _admit(self, entry: PodEntry, node: JsonObject | None, config_error: Rejection | None) -> None:
         """Start or reject a pod. Resources are checked first, then the environment, then the image."""
-        pod, now = self._view(entry), self._clock.now()
+        pod, now = self._effective_pod(entry), self._clock.now()
         entry.ip = entry.ip or self._allocate_ip(pod)
         result = entry.grant or self._ledger.check(entry.pod, node)
         if isinstance(result, Grant):
@@ -293,7 +293,7 @@ class PodManager:
         if is_finished(pod):
             return
         old = pod.get("status") or {}
-        changes = status_patch(old, generate_pod_status(self._view(entry), state, self._host_ip, entry.ip))
+        changes = status_patch(old, generate_pod_status(self._effective_pod(entry), state, self._host_ip, entry.ip))
         if not changes:
             return
         patch = {"metadata": {"uid": meta["uid"], "resourceVersion": meta["resourceVersion"]}, "status": changes}

@@ -40,36 +40,36 @@ def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: 
     behavior = parse_behavior(pod)
     spec, old = pod["spec"], pod.get("status") or {}
     specs = spec.get("initContainers") or ()
-    status: JsonObject = {**old, "phase": _phase(state), "startTime": rfc3339(state.started)}
+    status: JsonObject = {**old, "phase": _compute_phase(state), "startTime": rfc3339(state.started)}
     if state.failure is not None:
         status |= {"reason": state.failure.reason, "message": state.failure.message}
     rejection = state.blocked or (state.failure if state.on_board else None)
     if rejection is not None:
-        status |= _rejected_container_statuses(pod, state, rejection)
+        status |= _build_rejected_container_statuses(pod, state, rejection)
         status["conditions"] = _merge_conditions(
-            pod, old.get("conditions") or [], _conditions(pod, state, behavior), state.updated_at
+            pod, old.get("conditions") or [], _build_conditions(pod, state, behavior), state.updated_at
         )
     if rejection is not None or not _has_started(state):
         return _with_generation(pod, status)
     status |= {"hostIP": host_ip, "hostIPs": [{"ip": host_ip}], "podIP": pod_ip, "podIPs": [{"ip": pod_ip}]}
     if specs:
         status["initContainerStatuses"] = [
-            _container_status(
+            _build_container_status(
                 pod, spec, container, container.terminated is not None or container.running_since is not None
             )
             for spec, container in zip(specs, state.init, strict=True)
         ]
     status["containerStatuses"] = [
-        _container_status(pod, spec, container, _is_ready(container, behavior, state))
+        _build_container_status(pod, spec, container, _is_ready(container, behavior, state))
         for spec, container in zip(spec["containers"], state.containers, strict=True)
     ]
     status["conditions"] = _merge_conditions(
-        pod, old.get("conditions") or [], _conditions(pod, state, behavior), state.updated_at
+        pod, old.get("conditions") or [], _build_conditions(pod, state, behavior), state.updated_at
     )
     return _with_generation(pod, status)
 
 
-def _rejected_container_statuses(pod: JsonObject, state: PodState, rejection: Rejection) -> JsonObject:
+def _build_rejected_container_statuses(pod: JsonObject, state: PodState, rejection: Rejection) -> JsonObject:
     """Return the container status lists of a pod that waits for admission, or that a board has rejected."""
     cause: JsonObject = {"waiting": {"reason": rejection.reason, "message": rejection.message}}
     if rejection.reason == CAPABILITY_FAILURE:
@@ -81,13 +81,13 @@ def _rejected_container_statuses(pod: JsonObject, state: PodState, rejection: Re
     reached = False
     for kind, containers in (("initContainer", state.init), ("container", state.containers)):
         for spec, container in zip(pod["spec"].get(f"{kind}s") or (), containers, strict=True):
-            status = _container_status(pod, spec, container, False) | {"imageID": "", "state": waiting}
+            status = _build_container_status(pod, spec, container, False) | {"imageID": "", "state": waiting}
             del status["containerID"]
             if rejection.container in ("", container.name):
                 status["state"], reached = cause, True
             elif kind == "initContainer" and not reached:
                 done = replace(container, terminated=TerminatedState(0, state.started, state.started))
-                status = _container_status(pod, spec, done, True)
+                status = _build_container_status(pod, spec, done, True)
             lists.setdefault(f"{kind}Statuses", []).append(status)
     return lists
 
@@ -112,11 +112,11 @@ def restore_pod_state(pod: JsonObject, now: float, *, on_board: bool = False) ->
     A terminating pod keeps its original grace period.
     """
     status = pod.get("status") or {}
-    phase, statuses = status.get("phase"), _by_name(status.get("containerStatuses"))
+    phase, statuses = status.get("phase"), _index_by_name(status.get("containerStatuses"))
     spec = pod["spec"]
     if phase not in ("Succeeded", "Failed") and not statuses:
         return None
-    inits = _by_name(status.get("initContainerStatuses"))
+    inits = _index_by_name(status.get("initContainerStatuses"))
     meta = pod["metadata"]
     end = _parse_time_or(meta.get("deletionTimestamp"), now)
     state = PodState(
@@ -171,7 +171,7 @@ def _mark_finished(state: PodState, now: float) -> PodState:
     return replace(state, init=tuple(replace(c, running_since=None) for c in state.init), containers=terminated)
 
 
-def _phase(state: PodState) -> str:
+def _compute_phase(state: PodState) -> str:
     if state.failure is not None:
         return "Failed"
     if not state.is_terminal:
@@ -199,7 +199,7 @@ def _with_generation(pod: JsonObject, status: JsonObject) -> JsonObject:
     return status
 
 
-def _container_status(pod: JsonObject, spec: JsonObject, container: ContainerState, ready: bool) -> JsonObject:
+def _build_container_status(pod: JsonObject, spec: JsonObject, container: ContainerState, ready: bool) -> JsonObject:
     image = container.image or spec.get("image", "")
     status: JsonObject = {
         "name": container.name,
@@ -208,27 +208,27 @@ def _container_status(pod: JsonObject, spec: JsonObject, container: ContainerSta
         "ready": ready,
         "restartCount": container.restarts,
         "started": container.running_since is not None,
-        "state": _container_state(pod, container, container.restarts),
+        "state": _build_container_state(pod, container, container.restarts),
         "lastState": {},
         "containerID": _container_id(pod, container.name, container.restarts),
     }
     if container.last_terminated is not None:
         attempt = container.restarts if container.waiting_until is not None else container.restarts - 1
         status["lastState"] = {
-            "terminated": _terminated_status(pod, container.name, container.last_terminated, attempt)
+            "terminated": _build_terminated_status(pod, container.name, container.last_terminated, attempt)
         }
     return status
 
 
-def _container_state(pod: JsonObject, container: ContainerState, attempt: int) -> JsonObject:
+def _build_container_state(pod: JsonObject, container: ContainerState, attempt: int) -> JsonObject:
     if container.running_since is not None:
         return {"running": {"startedAt": rfc3339(container.running_since)}}
     if container.terminated is not None:
-        return {"terminated": _terminated_status(pod, container.name, container.terminated, attempt)}
+        return {"terminated": _build_terminated_status(pod, container.name, container.terminated, attempt)}
     return {"waiting": {"reason": "CrashLoopBackOff", "message": backoff_message(pod, container)}}
 
 
-def _terminated_status(pod: JsonObject, name: str, terminated: TerminatedState, attempt: int) -> JsonObject:
+def _build_terminated_status(pod: JsonObject, name: str, terminated: TerminatedState, attempt: int) -> JsonObject:
     return {
         "exitCode": terminated.code,
         "reason": terminated.reason or ("Completed" if terminated.code == 0 else "Error"),
@@ -247,11 +247,11 @@ def _digest(*parts: str) -> str:
     return hashlib.sha256("/".join(parts).encode()).hexdigest()
 
 
-def _conditions(pod: JsonObject, state: PodState, behavior: PodBehavior) -> Iterator[Condition]:
+def _build_conditions(pod: JsonObject, state: PodState, behavior: PodBehavior) -> Iterator[Condition]:
     """Yield the pod's conditions with the real kubelet's order, reasons and messages."""
     yield Condition("PodReadyToStartContainers", not state.is_terminal)
     if state.is_terminal:
-        reason = "PodFailed" if _phase(state) == "Failed" else "PodCompleted"
+        reason = "PodFailed" if _compute_phase(state) == "Failed" else "PodCompleted"
         yield Condition("Initialized", True, "" if reason == "PodFailed" else reason)
         yield Condition("Ready", False, reason)
         yield Condition("ContainersReady", False, reason)
@@ -314,7 +314,7 @@ def _build_condition(old: JsonObject | None, desired: Condition, generation: Any
     return condition
 
 
-def _by_name(statuses: Any) -> dict[str, JsonObject]:
+def _index_by_name(statuses: Any) -> dict[str, JsonObject]:
     return {status["name"]: status for status in statuses or () if isinstance(status.get("name"), str)}
 
 

@@ -20,12 +20,14 @@ def simulate_usage(store: Store, resource: GroupResource, obj: JsonObject) -> di
     """
     if resource == _PODS:
         node = store.get(_NODES, obj["spec"].get("nodeName", ""))
-        return _pod_usage(obj) if node is not None and _is_reporting(node.object()) else {}
+        return _simulate_pod_usage(obj) if node is not None and _is_reporting(node.object()) else {}
     if not _is_reporting(obj):
         return {}
     pods = store.by_field(_PODS, "spec.nodeName", name_of(obj))
-    containers = [usage for pod in pods for usage in _pod_usage(pod.object()).values()]
-    return {name_of(obj): {name: sum(usage[name] for usage in containers) for name in _ANNOTATIONS} | _overrides(obj)}
+    containers = [usage for pod in pods for usage in _simulate_pod_usage(pod.object()).values()]
+    return {
+        name_of(obj): {name: sum(usage[name] for usage in containers) for name in _ANNOTATIONS} | _parse_overrides(obj)
+    }
 
 
 def _is_reporting(node: JsonObject) -> bool:
@@ -33,16 +35,16 @@ def _is_reporting(node: JsonObject) -> bool:
     return ready and bool(simulated_node_type(node) or RUNS_AS in annotations_of(node))
 
 
-def _pod_usage(pod: JsonObject) -> dict[str, dict[str, int]]:
+def _simulate_pod_usage(pod: JsonObject) -> dict[str, dict[str, int]]:
     spec, status = pod["spec"], pod.get("status") or {}
     statuses = (*status.get("containerStatuses", ()), *status.get("initContainerStatuses", ()))
     running = {item["name"] for item in statuses if "running" in item.get("state", ())}
-    containers, overrides = {}, _overrides(pod)
+    containers, overrides = {}, _parse_overrides(pod)
     for container in (*spec["containers"], *spec.get("initContainers", ())):
         if container["name"] in running:
             resources = container.get("resources", {})
             amounts = resources.get("limits", {}) | resources.get("requests", {})
-            usage = {name: _parse(name, amounts.get(name, "0")) for name in _ANNOTATIONS}
+            usage = {name: _parse_amount(name, amounts.get(name, "0")) for name in _ANNOTATIONS}
             if psram := amounts.get("esp32.io/psram") or amounts.get("esp.io/psram"):
                 usage["esp32.io/psram"] = quantity.value(psram)
             containers[container["name"]] = usage | overrides
@@ -50,12 +52,14 @@ def _pod_usage(pod: JsonObject) -> dict[str, dict[str, int]]:
     return containers
 
 
-def _overrides(obj: JsonObject) -> dict[str, int]:
+def _parse_overrides(obj: JsonObject) -> dict[str, int]:
     values = annotations_of(obj)
     return {
-        name: _parse(name, values[key]) for name, key in _ANNOTATIONS.items() if key in values and is_usage(values[key])
+        name: _parse_amount(name, values[key])
+        for name, key in _ANNOTATIONS.items()
+        if key in values and is_usage(values[key])
     }
 
 
-def _parse(resource: str, text: str) -> int:
+def _parse_amount(resource: str, text: str) -> int:
     return quantity.parse(text).nanos if resource == "cpu" else quantity.value(text)

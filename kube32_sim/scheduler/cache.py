@@ -252,7 +252,7 @@ class SchedulerCache:
             else:
                 info.revision = stored.revision
                 if stored.key in self._outdated:
-                    self._recount(info)
+                    self._rebuild_node_entry(info)
         elif kind := self.model.related_kinds.get(stored.group_resource):
             namespace, _, name = stored.key.rpartition("/")
             self._set_object(kind, namespace, name, None if event.type == "DELETED" else stored.object())
@@ -286,7 +286,7 @@ class SchedulerCache:
         if old is None or old.node.labels != info.node.labels:
             self._domains.clear()
         if old is None or old.reports_free or info.reports_free or old.node != info.node:
-            self._recount(info)
+            self._rebuild_node_entry(info)
         if old is not None:
             self.on_rollback(self.set_node, old)
             return
@@ -317,7 +317,7 @@ class SchedulerCache:
                 domains.setdefault(node.labels.get(label, name if label == HOSTNAME_LABEL else None), []).append(name)
         return self._domains[label]
 
-    def _recount(self, info: NodeInfo) -> None:
+    def _rebuild_node_entry(self, info: NodeInfo) -> None:
         """Rebuild a node's table entry from its report and its pods."""
         node, before = info.node, self.table.position
         credits, uncountable = [], []
@@ -409,7 +409,7 @@ class SchedulerCache:
             if info := self._nodes.get(source):
                 if rebind:
                     self._unbind(self.bindings.pods_on(source)[key])
-                self._credit(info, old, -1)
+                self._adjust_capacity(info, old, -1)
         if new is not None:
             self.pods[key] = new
             if new.pending:
@@ -421,13 +421,13 @@ class SchedulerCache:
             if info := self._nodes.get(target):
                 if rebind:
                     self._bind_stored(new, info.node)
-                self._credit(info, new, 1)
+                self._adjust_capacity(info, new, 1)
         self.position += rebind and bool(source or target or (old and new))
 
-    def _credit(self, info: NodeInfo, pod: PodInfo, sign: int) -> None:
-        """Apply `_recount` incrementally for a pod that was added (1) or removed (-1)."""
+    def _adjust_capacity(self, info: NodeInfo, pod: PodInfo, sign: int) -> None:
+        """Apply `_rebuild_node_entry` incrementally for a pod that was added (1) or removed (-1)."""
         if pod.requirements.uncountable:
-            self._recount(info)
+            self._rebuild_node_entry(info)
         elif info.includes(pod):
             node, usage = self.table.nodes[info.node.name], pod.requirements.usage
             if self.model.capacity_is_allocatable:

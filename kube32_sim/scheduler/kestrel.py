@@ -80,7 +80,7 @@ def translate_node(node: JsonObject) -> tuple[Node, list[Problem]]:
     """
     name, labels = node["metadata"]["name"], node["metadata"].get("labels") or {}
     zone = labels.get(ZONE_LABEL, f"/{name}")  # cannot collide: label values contain no slash
-    taints, problems = _taints(node), list(_validate_node(node))
+    taints, problems = _parse_taints(node), list(_validate_node(node))
     amounts = (0, 0) if problems else node_allocatable(node)
     hard_taints = tuple(taint for taint in taints if taint.effect in EFFECTS)
     if (node.get("spec") or {}).get("unschedulable") and UNSCHEDULABLE not in hard_taints:
@@ -92,7 +92,7 @@ def _validate_node(node: JsonObject) -> Iterator[Problem]:
     for resource, amount in node_quantities(node).items():
         if resource in (*RESOURCES, "pods") and (reason := quantity_error(amount)):
             yield Problem(f"status.allocatable[{resource}]", reason, unsupported=False)
-    for index, taint in enumerate(_taints(node)):
+    for index, taint in enumerate(_parse_taints(node)):
         if taint.effect not in (*EFFECTS, PREFER_NO_SCHEDULE):
             yield Problem(
                 f"spec.taints[{index}].effect", f"{taint.effect!r} is not a valid taint effect", unsupported=False
@@ -100,10 +100,10 @@ def _validate_node(node: JsonObject) -> Iterator[Problem]:
 
 
 def soft_taints(node: JsonObject) -> list[Taint]:
-    return [taint for taint in _taints(node) if taint.effect == PREFER_NO_SCHEDULE]
+    return [taint for taint in _parse_taints(node) if taint.effect == PREFER_NO_SCHEDULE]
 
 
-def _taints(node: JsonObject) -> list[Taint]:
+def _parse_taints(node: JsonObject) -> list[Taint]:
     taints = (node.get("spec") or {}).get("taints") or ()
     return [Taint(taint["key"], taint.get("value") or "", taint.get("effect") or "") for taint in taints]
 
@@ -135,14 +135,14 @@ def translate_pod(pod: JsonObject) -> Translation:
     """Convert a pod to Kestrel's model. For a pod that does not exist yet, also call `validate_new_pod`."""
     spec = pod["spec"]
     affinity, anti = required_terms(pod, "podAffinity"), required_terms(pod, "podAntiAffinity")
-    accounting_problems = list(_accounting_problems(pod))
+    accounting_problems = list(_find_accounting_problems(pod))
     try:
         amounts = effective_requests(pod)
     except QuantityError as error:
         amounts = (0, 0)
-        accounting_problems += _bad_quantities(spec) or [Problem("status", str(error), unsupported=False)]
+        accounting_problems += _find_invalid_quantities(spec) or [Problem("status", str(error), unsupported=False)]
     record = PodSpec(
-        _request(spec, amounts),
+        _translate_request(spec, amounts),
         spec.get("priority") or 0,
         labels_with_namespace(pod),
         tuple(parsed.term for parsed in affinity if parsed.term is not None),
@@ -153,7 +153,7 @@ def translate_pod(pod: JsonObject) -> Translation:
     placement_problems += [problem for parsed in (*affinity, *anti) for problem in parsed.problems]
     unsupported_terms = tuple(parsed for parsed in anti if parsed.term is None)
     return Translation(
-        record, tuple(accounting_problems), tuple(placement_problems), unsupported_terms, tuple(_notes(record))
+        record, tuple(accounting_problems), tuple(placement_problems), unsupported_terms, tuple(_collect_notes(record))
     )
 
 
@@ -187,7 +187,7 @@ def binding_order(pod: JsonObject) -> tuple[str, str]:
     return next(str(time) for time in times if time), namespaced_name(pod)
 
 
-def _request(spec: JsonObject, amounts: tuple[int, ...]) -> Request:
+def _translate_request(spec: JsonObject, amounts: tuple[int, ...]) -> Request:
     selector = tuple(sorted((spec.get("nodeSelector") or {}).items()))
     tolerated = tuple(tolerations(spec.get("tolerations") or ()))
     return build_request(amounts, selector, tolerated)._replace(node_name=pinned_node(spec))
@@ -202,7 +202,7 @@ def tolerations(items: Iterable[JsonObject]) -> Iterator[Toleration]:
             yield Toleration(key, operator, value, effect)
 
 
-def _accounting_problems(pod: JsonObject) -> Iterator[Problem]:
+def _find_accounting_problems(pod: JsonObject) -> Iterator[Problem]:
     spec = pod["spec"]
     if spec.get("resources"):
         yield unsupported_field("spec.resources", "counts only container requests")
@@ -214,7 +214,7 @@ def _accounting_problems(pod: JsonObject) -> Iterator[Problem]:
         )
 
 
-def _bad_quantities(spec: JsonObject) -> list[Problem]:
+def _find_invalid_quantities(spec: JsonObject) -> list[Problem]:
     return [
         Problem(field, reason, unsupported=False)
         for field, name, amount in iter_requests(spec)
@@ -222,7 +222,7 @@ def _bad_quantities(spec: JsonObject) -> list[Problem]:
     ]
 
 
-def _notes(spec: PodSpec) -> Iterator[Problem]:
+def _collect_notes(spec: PodSpec) -> Iterator[Problem]:
     if len({term.match for term in spec.affinity_terms}) > 1:
         yield unsupported_field(
             "spec.affinity.podAffinity",

@@ -44,16 +44,16 @@ def pod_request(spec: JsonObject, node_name: str = "") -> Request:
     resources = [container.get("resources") or {} for container in spec.get("containers") or ()]
     declared = [entry.get("requests") or entry.get("limits") or {} for entry in resources]
     relevant = declared, spec.get("overhead"), spec.get("nodeSelector")
-    return _request(orjson.dumps(relevant), node_name)
+    return _decode_request(orjson.dumps(relevant), node_name)
 
 
 @lru_cache(maxsize=4096)
-def _request(encoded: bytes, node_name: str) -> Request:
+def _decode_request(encoded: bytes, node_name: str) -> Request:
     """Build a request from a JSON-encoded partial spec. Most pods have equal requests, so cache the result."""
     declared, overhead, node_selector = orjson.loads(encoded)
     totals = Counter[str]()
     for quantities in declared:
-        totals.update(amounts_by_name(_amounts(quantities)))
+        totals.update(amounts_by_name(_read_tracked_amounts(quantities)))
         names = [name.replace(_ALIAS_PREFIX, _PREFIX) for name in quantities]
         totals.update(counted for name in names for prefix, counted in NAMED_BUSES.items() if name.startswith(prefix))
     totals["memory"] = (totals["memory"] or KUBE32.defaults["memory"]) + parse_amount((overhead or {}).get("memory", 0))
@@ -64,11 +64,11 @@ def _request(encoded: bytes, node_name: str) -> Request:
         if totals[name] > 0
     )
     selector = tuple(sorted((node_selector or {}).items()))
-    return _requirements(Request(amounts, checks, selector, node_name=node_name)).spec.request
+    return _intern_requirements(Request(amounts, checks, selector, node_name=node_name)).spec.request
 
 
 @lru_cache(maxsize=4096)
-def _requirements(request: Request) -> Requirements:
+def _intern_requirements(request: Request) -> Requirements:
     """Share one record among all pods with equal requests."""
     return Requirements(PodSpec(request), request.amounts)
 
@@ -79,10 +79,10 @@ def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
     spec = pod.get("spec") or {}
     request = pod_request(spec)
     if "initContainers" not in spec and "resources" not in spec:
-        return _requirements(request)
+        return _intern_requirements(request)
     # An ordinary kubelet also reserves memory for init containers and pod-level resources.
     effective = request._replace(amounts=(pod_totals(spec, container_memory)["memory"], *request.amounts[1:]))
-    return replace(_requirements(request), ordinary_spec=PodSpec(effective))
+    return replace(_intern_requirements(request), ordinary_spec=PodSpec(effective))
 
 
 def container_memory(container: JsonObject) -> dict[str, int]:
@@ -91,7 +91,7 @@ def container_memory(container: JsonObject) -> dict[str, int]:
     return {} if memory is None else {"memory": parse_amount(memory)}
 
 
-def _amounts(quantities: JsonObject) -> Amounts:
+def _read_tracked_amounts(quantities: JsonObject) -> Amounts:
     """Return the amount of each tracked resource. Its `esp.io/` name wins if both names are present."""
     return _parse_amounts(*[str(quantities.get(alias, quantities.get(name, "0"))) for alias, name in _NAMES])
 
@@ -115,13 +115,13 @@ def node_resources(node: JsonObject) -> Node:
     """Convert a Node object to the scheduler's model, without subtracting pods. Ignore taints and zones."""
     metadata, status = node["metadata"], node.get("status") or {}
     allocatable, capacity = status.get("allocatable") or {}, status.get("capacity") or {}
-    reported = _amounts(allocatable or capacity)
+    reported = _read_tracked_amounts(allocatable or capacity)
     return Node(
         metadata["name"],
         zone="",
         labels=metadata.get("labels") or {},
         taints=(),
-        capacity=_amounts(allocatable | capacity),
+        capacity=_read_tracked_amounts(allocatable | capacity),
         free=reported,
         allocatable=reported,
         unschedulable_reason=_unschedulable_reason(node),

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 import orjson
 from sortedcontainers import SortedDict
 
-from kube32_sim.apimachinery.meta import field_reader
+from kube32_sim.apimachinery.meta import build_field_reader
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
@@ -41,7 +41,7 @@ class Bucket:
     def __init__(self, group_resource: GroupResource, resource_type: ResourceType) -> None:
         self.group_resource = group_resource
         self.resource_type = resource_type
-        self.values = field_reader(resource_type)
+        self.values = build_field_reader(resource_type)
         self.objects: SortedDict = SortedDict()
         self.indexes: dict[tuple[str, str], dict[str, StoredObject]] = {}
         self.events: deque[Event] = deque()
@@ -49,7 +49,7 @@ class Bucket:
 
     def update_type(self, resource_type: ResourceType) -> None:
         """Replace the resource type and clear the indexes. The caller must `put` every object again."""
-        self.resource_type, self.values, self.indexes = resource_type, field_reader(resource_type), {}
+        self.resource_type, self.values, self.indexes = resource_type, build_field_reader(resource_type), {}
 
     def put(self, stored: StoredObject, previous: StoredObject | None) -> None:
         self.objects[stored.key] = stored

@@ -8,7 +8,7 @@ from copy import deepcopy
 import orjson
 import pytest
 
-from kube32_sim.apimachinery.meta import field_reader
+from kube32_sim.apimachinery.meta import build_field_reader
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.interface import Change, HeartbeatWriter, KeyExistsError, KeyNotFoundError, Remove
 from kube32_sim.storage.memory import MemoryStore
@@ -55,7 +55,10 @@ async def create(rng: random.Random, store: MemoryStore, group_resource, key: st
     """Create an object, randomly using either `create` or `create_encoded`."""
     if rng.random() < 0.5:
         return await store.create(group_resource, key, obj)
-    labels, values = obj["metadata"].get("labels") or {}, field_reader(TABLE.by_group_resource(group_resource))(obj)
+    labels, values = (
+        obj["metadata"].get("labels") or {},
+        build_field_reader(TABLE.by_group_resource(group_resource))(obj),
+    )
     change = await store.create_encoded(group_resource, key, encode_object(obj, labels, values, orjson.dumps))
     assert change.stored.values == values
     assert change.stored.copy() == {

@@ -116,7 +116,7 @@ class DeviceController(Controller):
         observed = {"nodeName": node and name_of(node), "podName": pod and name_of(pod), "chip": chip}
         patch = patch_status(DEVICES, device, phase=result.phase, message=result.message, **observed)
         patch = replace(patch, failure_patch={"status": {"phase": "Pending", "message": "{error}"}})
-        actions += (*result.actions, patch, *_phase_events(device, result))
+        actions += (*result.actions, patch, *_build_phase_events(device, result))
         return ReconcileResult(tuple(actions), None if result.requeue_at == inf else result.requeue_at)
 
     def _has_subscribers(self, key: str, lister: Lister) -> bool:
@@ -177,7 +177,7 @@ def _reconcile_driver(
     else:
         result = _run_driver(device, build_pod(device, node), pod, state, now)
         return replace(result, requeue_at=min(result.requeue_at, idle_at))
-    return _DriverResult(phase, message, _delete(PODS, pod, _cause(device, phase, f"is {phase}")) if pod else ())
+    return _DriverResult(phase, message, _delete(PODS, pod, _build_cause(device, phase, f"is {phase}")) if pod else ())
 
 
 def _run_driver(
@@ -185,8 +185,8 @@ def _run_driver(
 ) -> _DriverResult:
     namespace = device["metadata"]["namespace"]
     if pod is None:
-        created = _event(device, "SuccessfulCreate", "Created pod: {name}")
-        cause = _cause(device, "DriverNeeded", "needs a driver")
+        created = _build_event(device, "SuccessfulCreate", "Created pod: {name}")
+        cause = _build_cause(device, "DriverNeeded", "needs a driver")
         return _DriverResult("Pending", actions=(Create(PODS, namespace, desired, created, cause=cause),))
     if is_terminating(pod):
         return _DriverResult("Pending", "the previous driver pod is terminating")
@@ -198,8 +198,10 @@ def _run_driver(
         if now < state.replace_at[uid]:
             return _DriverResult("Failed", _describe_problem(pod), requeue_at=state.replace_at[uid])
     if outdated or is_finished(pod):
-        cause = _cause(device, "Replacing", "has changed" if outdated else "has a failed driver")
-        return _DriverResult("Pending", "", (*_delete(PODS, pod, cause), _event(device, "Replacing", cause.message)))
+        cause = _build_cause(device, "Replacing", "has changed" if outdated else "has a failed driver")
+        return _DriverResult(
+            "Pending", "", (*_delete(PODS, pod, cause), _build_event(device, "Replacing", cause.message))
+        )
     labels, current = desired["metadata"]["labels"], pod["metadata"].get("labels", {})
     patch = {} if labels == current else {"metadata": {"labels": dict.fromkeys(current) | labels}}
     relabel = (Patch(PODS, namespace, name_of(pod), patch),)
@@ -217,7 +219,7 @@ def _describe_problem(pod: JsonObject) -> str:
     return ""
 
 
-def _phase_events(device: JsonObject, result: _DriverResult) -> list[Emit]:
+def _build_phase_events(device: JsonObject, result: _DriverResult) -> list[Emit]:
     before, reason = device["status"].get("phase"), ""
     if before is None:
         reason = "Discovered" if _is_discovered(device) else ""
@@ -229,14 +231,14 @@ def _phase_events(device: JsonObject, result: _DriverResult) -> list[Emit]:
         reason = result.phase
     elif before == "Idle" and result.actions:
         reason = "Activated"
-    return [_event(device, reason, f"The Device is now {result.phase}")] if reason else []
+    return [_build_event(device, reason, f"The Device is now {result.phase}")] if reason else []
 
 
-def _event(device: JsonObject, reason: str, message: str) -> Emit:
+def _build_event(device: JsonObject, reason: str, message: str) -> Emit:
     return Emit(object_reference(API_VERSION, "Device", device), "Normal", reason, message, COMPONENT)
 
 
-def _cause(device: JsonObject, reason: str, predicate: str) -> Cause:
+def _build_cause(device: JsonObject, reason: str, predicate: str) -> Cause:
     return Cause(COMPONENT, reason, f"Device {name_of(device)} {predicate}", object_ref("Device", device))
 
 

@@ -101,7 +101,7 @@ def determine_outcome(
         condition = find_true_condition(status, kind)
         if condition is not None:
             return JobOutcome(kind, condition.get("reason", ""), condition.get("message", ""))
-    failure = _failure_reason(job, observed, counts, pods, now)
+    failure = _find_failure_reason(job, observed, counts, pods, now)
     if failure is not None:
         return JobOutcome("FailureTarget", *failure)
     message = match_success_policy(job, counts.completed)
@@ -112,7 +112,7 @@ def determine_outcome(
     )
 
 
-def _failure_reason(
+def _find_failure_reason(
     job: JsonObject, observed: JobPods, counts: JobCounts, pods: Sequence[JsonObject], now: float
 ) -> tuple[str, str] | None:
     """Return the (reason, message) for failing the Job, or None."""

@@ -94,7 +94,7 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
     else:
         requeue_times.append(active_deadline(job, status))
         if "deletionTimestamp" not in job["metadata"]:
-            pod_actions, resume_at = _pod_actions(job, reference, observed, counts, owned, now)
+            pod_actions, resume_at = _plan_pod_actions(job, reference, observed, counts, owned, now)
             actions += pod_actions
             requeue_times += resume_at
     return ReconcileResult(
@@ -163,7 +163,7 @@ def _delete_active_pods(
         yield from delete_pod_with_event(pod, reference, COMPONENT, cause)
 
 
-def _pod_actions(
+def _plan_pod_actions(
     job: JsonObject, reference: JsonObject, observed: JobPods, counts: JobCounts, pods: Sequence[JsonObject], now: float
 ) -> tuple[list[Action], list[float | None]]:
     """Return the actions that move the active pod count toward its target, and candidate requeue times."""

@@ -81,7 +81,7 @@ class NodeObservation:
     rules: NodeLifecycleRules = UPSTREAM_NODE_RULES
 
 
-def _conditions(node: JsonObject) -> Sequence[JsonObject]:
+def _get_conditions(node: JsonObject) -> Sequence[JsonObject]:
     return (node.get("status") or {}).get("conditions") or ()
 
 
@@ -90,7 +90,7 @@ def _is_ready_condition(condition: JsonObject) -> bool:
 
 
 def ready_condition(node: JsonObject) -> JsonObject:
-    return next(filter(_is_ready_condition, _conditions(node)), {})
+    return next(filter(_is_ready_condition, _get_conditions(node)), {})
 
 
 def unreachable_taint(node: JsonObject, effect: str) -> JsonObject | None:
@@ -129,7 +129,7 @@ def _node_cause(node: JsonObject, reason: str, message: str) -> Cause:
     return Cause(COMPONENT, reason, message, object_ref("Node", node))
 
 
-def _taint_patch(node: JsonObject, effects: dict[str, JsonObject], cause: Cause) -> tuple[Patch, ...]:
+def _build_taint_patch(node: JsonObject, effects: dict[str, JsonObject], cause: Cause) -> tuple[Patch, ...]:
     """Return a patch that sets the node's unreachable taints to exactly these, unless they already match."""
     old = (node.get("spec") or {}).get("taints") or []
     others = [taint for taint in old if taint.get("key") != UNREACHABLE]
@@ -139,7 +139,7 @@ def _taint_patch(node: JsonObject, effects: dict[str, JsonObject], cause: Cause)
     return (Patch(NODES, "", node["metadata"]["name"], {"spec": {"taints": new or None}}, cause=cause),)
 
 
-def _status_event(node: JsonObject, reason: str, kind: str = "Normal", suffix: str = "") -> Emit:
+def _build_status_event(node: JsonObject, reason: str, kind: str = "Normal", suffix: str = "") -> Emit:
     message = f"Node {node['metadata']['name']} status is now: {reason}{suffix}"
     return Emit(object_reference("v1", "Node", node), kind, reason, message, COMPONENT)
 
@@ -149,14 +149,14 @@ def _recover(observed: NodeObservation, now: float) -> tuple[Action, ...]:
     node, timestamp = observed.node, rfc3339(now)
     actions: list[Action] = []
     cause = _node_cause(node, "LeaseRenewed", f"node {node['metadata']['name']} resumed renewing its lease")
-    untaint: tuple[Action, ...] = (*_taint_patch(node, {}, cause), _status_event(node, "NodeReady"))
+    untaint: tuple[Action, ...] = (*_build_taint_patch(node, {}, cause), _build_status_event(node, "NodeReady"))
     if not observed.rules.manages_readiness:
         return untaint if is_tainted(node) else ()
     if is_unknown(node):
         message = "kubelet is renewing its lease again"
         ready = {"type": "Ready", "status": "True", "reason": "KubeletReady", "message": message}
         ready |= {"lastHeartbeatTime": timestamp, "lastTransitionTime": timestamp}
-        conditions = [ready if _is_ready_condition(condition) else condition for condition in _conditions(node)]
+        conditions = [ready if _is_ready_condition(condition) else condition for condition in _get_conditions(node)]
         actions.append(_update_conditions(node, conditions, cause))
     actions += untaint
     for pod in observed.pods:
@@ -169,7 +169,7 @@ def _mark_unknown(observed: NodeObservation, now: float) -> Action:
     node, expired, affected = observed.node, observed.expires, observed.rules.unknown_conditions
     unknown = {"status": "Unknown", "reason": REASON_STATUS_UNKNOWN, "message": "Kubelet stopped posting node status."}
     unknown["lastTransitionTime"] = rfc3339(now)
-    conditions = [old | unknown if old.get("type") in affected else old for old in _conditions(node)]
+    conditions = [old | unknown if old.get("type") in affected else old for old in _get_conditions(node)]
     if not ready_condition(node):
         conditions.append({"type": "Ready", **unknown, "message": "Kubelet never posted node status."})
     when = f" at {rfc3339(expired)}" if expired > 0 else ""
@@ -201,7 +201,7 @@ def _toleration_start(taint: JsonObject | None, due: float, now: float) -> float
     return due if added < due < added + 1 else added
 
 
-def _pod_actions(
+def _plan_pod_actions(
     observed: NodeObservation, added: float, lost_at: float, now: float
 ) -> tuple[tuple[Action, ...], float]:
     """Return the actions for an unreachable node's pods in eviction order, and the next eviction time."""
@@ -229,12 +229,14 @@ def reconcile_node(observed: NodeObservation, eviction_timeout: float, now: floa
     taints = _desired_taints(node, now >= due, now)
     name, effects = node["metadata"]["name"], " and ".join(taints)
     cause = _node_cause(node, "Tainted", f"node {name} is not Ready and was tainted {UNREACHABLE}:{effects}")
-    actions = (*(() if unknown else (_mark_unknown(observed, now),)), *_taint_patch(node, taints, cause))
+    actions = (*(() if unknown else (_mark_unknown(observed, now),)), *_build_taint_patch(node, taints, cause))
     if not unknown or not is_tainted(node):
-        actions += (_status_event(node, "NodeNotReady", *observed.rules.not_ready_event),)
+        actions += (_build_status_event(node, "NodeNotReady", *observed.rules.not_ready_event),)
     transition_time = parse_optional_time(ready_condition(node).get("lastTransitionTime")) if unknown else None
     added = _toleration_start(taints.get(NO_EXECUTE), due, now)
-    pod_actions, next_eviction = _pod_actions(observed, added, now if transition_time is None else transition_time, now)
+    pod_actions, next_eviction = _plan_pod_actions(
+        observed, added, now if transition_time is None else transition_time, now
+    )
     requeue_at = next_eviction if NO_EXECUTE in taints else due
     return ReconcileResult(actions + pod_actions, None if requeue_at == inf else requeue_at)
 
@@ -311,9 +313,9 @@ class NodeLifecycleController(Controller):
         health, renewal = self._nodes.get(name), self._renewals.get(name)
         if health is None or health.watched or renewal is None:
             return True
-        return renewal.at + self._duration(renewal) < health.deadline
+        return renewal.at + self._lease_duration(renewal) < health.deadline
 
-    def _duration(self, renewal: LeaseRenewal | None) -> float:
+    def _lease_duration(self, renewal: LeaseRenewal | None) -> float:
         return (renewal.duration if renewal is not None else None) or self._timeouts.not_ready
 
     def handle_heartbeat(self, event: Any) -> bool:
@@ -337,7 +339,7 @@ class NodeLifecycleController(Controller):
             return None
         if not health.deadline <= now <= health.deadline + self._timeouts.interval or renewal.at > now:
             return None
-        due = renewal.at + self._duration(renewal)
+        due = renewal.at + self._lease_duration(renewal)
         if due > now:
             health.deadline = due
         return due
@@ -355,7 +357,9 @@ class NodeLifecycleController(Controller):
         if health is None or health.uid != uid:
             health = self._nodes[key] = _NodeHealth(uid, self._started)
         down = is_down(node)
-        expires = self._last_heartbeat(health, node, is_unknown(node), now) + self._duration(self._renewals.get(key))
+        expires = self._last_heartbeat(health, node, is_unknown(node), now) + self._lease_duration(
+            self._renewals.get(key)
+        )
         lost = now >= expires
         if not lost:
             health.lost_at = None

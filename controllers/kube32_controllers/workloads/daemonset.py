@@ -73,7 +73,9 @@ def reconcile_daemonset(
             to_delete.append((pod, "TooMany"))
     revision, ready = revision_hash(daemonset), sum(map(is_running_and_ready, by_node.values()))
     stale = [pod for _, pod in sorted(by_node.items()) if not has_hash(pod, HASH_LABEL, revision)]
-    to_delete += ((pod, "OldTemplate") for pod in _pods_to_replace(daemonset["spec"], stale, len(eligible), ready))
+    to_delete += (
+        (pod, "OldTemplate") for pod in _select_pods_to_replace(daemonset["spec"], stale, len(eligible), ready)
+    )
     reference, owner = object_reference("apps/v1", "DaemonSet", daemonset), object_ref("DaemonSet", daemonset)
     actions: list[Action] = []
     for node in sorted(eligible.difference(map(_target_node, owned)))[:BURST]:
@@ -95,7 +97,9 @@ def reconcile_daemonset(
     return ReconcileResult((*actions, *patch_status(DAEMONSETS, daemonset, status)))
 
 
-def _pods_to_replace(spec: JsonObject, stale: Sequence[JsonObject], desired: int, ready: int) -> list[JsonObject]:
+def _select_pods_to_replace(
+    spec: JsonObject, stale: Sequence[JsonObject], desired: int, ready: int
+) -> list[JsonObject]:
     """Return all unready outdated pods, plus as many ready ones as maxUnavailable allows."""
     if spec.get("updateStrategy", {}).get("type") == "OnDelete":
         return []

@@ -58,7 +58,7 @@ def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now
     missing = deployment["spec"].get("replicas", 1) - len(active)
     budget, resume_at = creation_budget(active, now) if missing > 0 else (0, None)
     reference = object_reference("apps/v1", "Deployment", deployment)
-    name, cause = reference["name"], _scaling_cause(deployment, len(active), len(stale))
+    name, cause = reference["name"], _build_scaling_cause(deployment, len(active), len(stale))
     actions: list[Action] = []
     for number in range(min(missing, budget)):
         pod = pod_from_template(
@@ -78,7 +78,7 @@ def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now
     return ReconcileResult((*actions, *patch_status(DEPLOYMENTS, deployment, status, "replicas", created)), resume_at)
 
 
-def _scaling_cause(deployment: JsonObject, active: int, stale: int) -> Cause:
+def _build_scaling_cause(deployment: JsonObject, active: int, stale: int) -> Cause:
     """Explain why missing pods are created or surplus pods are deleted."""
     owner, desired = object_ref("Deployment", deployment), deployment["spec"].get("replicas", 1)
     status = deployment.get("status", {})

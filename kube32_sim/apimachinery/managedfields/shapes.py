@@ -94,10 +94,10 @@ def shape_of(field_schema: JsonObject) -> Shape:
         key = key or schema.ref_key(part)
     map_type = field_schema.get("x-kubernetes-map-type")
     if key is None:
-        return _inline_shape(field_schema, map_type)
+        return _build_inline_shape(field_schema, map_type)
     if map_type is None:
         return shape_of_definition(key)
-    return _inline_shape(schema.definition(key), map_type)
+    return _build_inline_shape(schema.definition(key), map_type)
 
 
 @cache
@@ -110,27 +110,27 @@ def shape_of_definition(key: str) -> Shape:
         definition = leniency.with_sd_source(definition)
     if not definition.get("properties") and "additionalProperties" not in definition:
         return ANY_LEAF
-    return _inline_shape(definition, definition.get("x-kubernetes-map-type"))
+    return _build_inline_shape(definition, definition.get("x-kubernetes-map-type"))
 
 
-def _inline_shape(field_schema: JsonObject, map_type: str | None) -> Shape:
+def _build_inline_shape(field_schema: JsonObject, map_type: str | None) -> Shape:
     if field_schema.get("x-kubernetes-int-or-string"):
         return _LEAVES["scalar"]
     kind = schema.json_type(field_schema)
     if kind in _LEAF_TYPES:
         return _LEAVES[_LEAF_TYPES[kind]]
     if kind == "array":
-        return _list_shape(field_schema)
+        return _build_list_shape(field_schema)
     if kind not in ("object", None):
         return ANY_LEAF
-    shape = _map_shape(field_schema)
+    shape = _build_map_shape(field_schema)
     if map_type == "atomic":
         item = FREE_SHAPE if shape is FREE_SHAPE else shape.item
         return Shape(LEAF, expects="map", properties=field_schema.get("properties"), item=item)
     return shape
 
 
-def _map_shape(field_schema: JsonObject) -> Shape:
+def _build_map_shape(field_schema: JsonObject) -> Shape:
     properties, additional = field_schema.get("properties"), field_schema.get("additionalProperties")
     item = shape_of(additional) if isinstance(additional, dict) and additional else None
     if item is None and (additional is not None or field_schema.get("x-kubernetes-preserve-unknown-fields")):
@@ -140,7 +140,7 @@ def _map_shape(field_schema: JsonObject) -> Shape:
     return Shape(MAP, properties=properties, item=item)
 
 
-def _list_shape(field_schema: JsonObject) -> Shape:
+def _build_list_shape(field_schema: JsonObject) -> Shape:
     kind, item = schema.list_type(field_schema), field_schema.get("items") or {}
     if kind == "set":
         return Shape(SET, item=shape_of(item))

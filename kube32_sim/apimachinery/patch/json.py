@@ -65,14 +65,14 @@ class _CopyOnWriteDocument:
         node = self.root
         try:
             for segment in segments[1:-1]:
-                node = self._step(node, _unescape(segment), write)
+                node = self._get_child(node, _unescape(segment), write)
         except _OperationError:
             raise _PathNotFoundError(path) from None
         if not isinstance(node, dict | list):
             raise _PathNotFoundError(path)
         return node, _unescape(segments[-1])
 
-    def _step(self, node: Any, name: str, write: bool) -> Any:
+    def _get_child(self, node: Any, name: str, write: bool) -> Any:
         inner = get(node, name)
         if not isinstance(inner, dict | list):
             raise _OperationError
@@ -270,7 +270,7 @@ def has_copy_or_move(operations: Any) -> bool:
     return any(isinstance(item, dict) and item.get("op") in ("copy", "move") for item in items)
 
 
-def unknown_members(operations: Any) -> list[str]:
+def find_unknown_members(operations: Any) -> list[str]:
     """Return the paths of unknown operation members. Raise a 400 if `op`, `path` or `from` is not a string."""
     check_operations(operations)
     paths = []

@@ -156,10 +156,10 @@ def _apply_map_directive(patch: JsonObject) -> JsonObject:
         return {name: value for name, value in patch.items() if name != DIRECTIVE}
     if directive == "delete":
         return {}
-    raise _bad_directive(directive, patch)
+    raise _invalid_directive_error(directive, patch)
 
 
-def _bad_directive(directive: Any, patch: JsonObject) -> ApiError:
+def _invalid_directive_error(directive: Any, patch: JsonObject) -> ApiError:
     return bad_request(f"unknown patch type [{format_value(directive)}] in map [{format_value(patch)}]")
 
 
@@ -281,7 +281,7 @@ def _apply_list_directives(current: list[Any], patch: list[Any], merge_key: str)
         elif directive == "merge":
             raise bad_request("merging lists cannot yet be specified in the patch")
         else:
-            raise _bad_directive(directive, item)
+            raise _invalid_directive_error(directive, item)
     if replace:
         return plain, []
     return [item for item in current if hashable_key(item[merge_key]) not in deleted] if deleted else current, plain
@@ -351,7 +351,7 @@ def _check_order(patch_items: list[Any], order: list[Any], merge_key: str) -> No
     items = [item for item in patch_items if not (isinstance(item, dict) and DIRECTIVE in item)]
     index = 0
     for item in order:
-        if index < len(items) and _equal(items[index], item, merge_key):
+        if index < len(items) and _is_same_item(items[index], item, merge_key):
             index += 1
     if index < len(items):
         raise bad_request(
@@ -360,7 +360,7 @@ def _check_order(patch_items: list[Any], order: list[Any], merge_key: str) -> No
         )
 
 
-def _equal(left: Any, right: Any, merge_key: str) -> bool:
+def _is_same_item(left: Any, right: Any, merge_key: str) -> bool:
     if not merge_key:
         return bool(left == right)
     return bool(merge_key_value(left, merge_key) == merge_key_value(right, merge_key))

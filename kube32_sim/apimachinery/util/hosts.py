@@ -87,7 +87,9 @@ def local_hostname() -> str:
 
 def local_addresses() -> list[str]:
     """Return this machine's addresses, default route first, excluding loopback and link-local ones."""
-    candidates = dict.fromkeys(normalize_host(address) for address in (*_outbound_addresses(), *_interface_addresses()))
+    candidates = dict.fromkeys(
+        normalize_host(address) for address in (*_list_outbound_addresses(), *_list_interface_addresses())
+    )
     return [
         text
         for text in candidates
@@ -95,14 +97,14 @@ def local_addresses() -> list[str]:
     ]
 
 
-def _outbound_addresses() -> Iterator[str]:
+def _list_outbound_addresses() -> Iterator[str]:
     for family, target in _PROBE_TARGETS:
         with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as sock:
             sock.connect((target, 9))  # connecting a UDP socket sends no packets
             yield sock.getsockname()[0]
 
 
-def _interface_addresses() -> Iterator[str]:
+def _list_interface_addresses() -> Iterator[str]:
     if sys.platform != "linux":
         return
     import fcntl

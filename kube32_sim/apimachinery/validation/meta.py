@@ -173,11 +173,11 @@ def validate_labels(labels: Mapping[str, str], path: str) -> list[FieldError]:
     """Validate label keys and values. As upstream, errors refer to the path of the whole map."""
     for key, value in labels.items():
         if len(key) + len(value) > _MAX_CACHED_LENGTH or not _is_valid_label(key, value):
-            return _label_errors(labels, path)
+            return _validate_label(labels, path)
     return []
 
 
-def _label_errors(labels: Mapping[str, str], path: str) -> list[FieldError]:
+def _validate_label(labels: Mapping[str, str], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for key in sorted(labels):
         errors += [invalid_value(path, key, reason) for reason in validate_qualified_name(key)]

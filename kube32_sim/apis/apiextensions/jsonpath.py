@@ -66,15 +66,15 @@ def _parse_steps(text: str) -> Iterator[Step]:
 
 def _parse_field(match: re.Match[str]) -> Step:
     name = re.sub(r"\\(.)", r"\1", match.group(1))
-    return _iter_children if name == "*" else _field_step(name)
+    return _iter_children if name == "*" else _build_field_step(name)
 
 
 def _parse_quoted(match: re.Match[str]) -> Step:
     text = match.group(1) if match.group(1) is not None else match.group(2)
-    return _field_step(re.sub(r"\\(.)", r"\1", text))
+    return _build_field_step(re.sub(r"\\(.)", r"\1", text))
 
 
-def _field_step(name: str) -> Step:
+def _build_field_step(name: str) -> Step:
     def step(value: Any) -> Iterator[Any]:
         if isinstance(value, dict) and name in value:
             yield value[name]
@@ -98,7 +98,7 @@ def _iter_descendants(value: Any) -> Iterator[Any]:
 def _parse_slice(match: re.Match[str]) -> Step:
     first, second, third = match.groups()
     if second is None and third is None:
-        return _index_step(int(first or 0))  # `[]` is the first item, as in client-go
+        return _build_index_step(int(first or 0))  # `[]` is the first item, as in client-go
     part = slice(*(int(text) if text else None for text in (first, second, third)))
     if part.step == 0:
         raise PathError("step must be > 0")
@@ -110,7 +110,7 @@ def _parse_slice(match: re.Match[str]) -> Step:
     return step
 
 
-def _index_step(index: int) -> Step:
+def _build_index_step(index: int) -> Step:
     def step(value: Any) -> Iterator[Any]:
         if isinstance(value, list) and -len(value) <= index < len(value):
             yield value[index]
@@ -145,7 +145,7 @@ def _parse_condition(text: str) -> Callable[[Any], bool]:
         exists = _parse_operand(text)
         return lambda item: bool(exists(item))
     left, operator, right = _parse_operand(match[1]), match[2], _parse_operand(match[3].strip())
-    compare = _comparator(_COMPARATORS[operator])
+    compare = _build_comparator(_COMPARATORS[operator])
     return lambda item: compare(left(item), right(item))
 
 
@@ -165,7 +165,7 @@ def _parse_operand(text: str) -> Callable[[Any], Sequence[Any]]:
     return lambda item: (literal,)
 
 
-def _comparator(compare: Callable[[Any, Any], bool]) -> Callable[[Sequence[Any], Sequence[Any]], bool]:
+def _build_comparator(compare: Callable[[Any, Any], bool]) -> Callable[[Sequence[Any], Sequence[Any]], bool]:
     """Wrap `compare` so that it is false unless both sides are single scalars of the same type."""
 
     def predicate(left: Sequence[Any], right: Sequence[Any]) -> bool:

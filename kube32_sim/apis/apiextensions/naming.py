@@ -79,7 +79,7 @@ def compute_status(crd: JsonObject, taken: UsedNames, now: str) -> JsonObject:
             desired.append(("Established", "True", "InitialNamesAccepted", "the initial names have been accepted"))
         else:
             desired.append(("Established", "False", "NotAccepted", "not all names are accepted"))
-    desired += _approval_conditions(crd)
+    desired += _build_approval_conditions(crd)
     conditions = conditions_of(crd)
     for condition in desired:
         conditions = with_condition(conditions, *condition, now)
@@ -109,7 +109,7 @@ def _new_names(field: str, requested: JsonObject, accepted: JsonObject) -> list[
     return [name for name in desired if name not in current]
 
 
-def _approval_conditions(crd: JsonObject) -> list[tuple[str, str, str, str]]:
+def _build_approval_conditions(crd: JsonObject) -> list[tuple[str, str, str, str]]:
     """Return the API approval condition, which applies only to groups under k8s.io and kubernetes.io."""
     group: str = crd["spec"]["group"]
     if not any(group == domain or group.endswith(f".{domain}") for domain in _PROTECTED_DOMAINS):

@@ -37,7 +37,7 @@ def build_columns(version: JsonObject) -> Columns:
     definitions, readers = [NAME], []
     for column in version.get("additionalPrinterColumns") or [_AGE]:
         try:
-            readers.append(_cell_reader(column))
+            readers.append(_build_cell_reader(column))
         except PathError:  # validation accepts some unparsable paths; upstream keeps the preceding columns
             break
         definitions.append(_build_definition(column))
@@ -56,7 +56,7 @@ def _build_definition(column: JsonObject) -> ColumnDefinition:
     )
 
 
-def _cell_reader(column: JsonObject) -> Callable[[JsonObject], Cell]:
+def _build_cell_reader(column: JsonObject) -> Callable[[JsonObject], Cell]:
     path = JSONPath(column["jsonPath"])
     convert = _CONVERTERS.get(column["type"], _format_value)
 

@@ -66,7 +66,7 @@ class CustomVersion:
             for entry in version.get("selectableFields") or ()
             if entry.get("jsonPath")
         )
-        self.deprecation = _deprecation_warning(version, spec)
+        self.deprecation = _build_deprecation_warning(version, spec)
 
     @property
     def openapi_schema(self) -> JsonObject:
@@ -148,7 +148,7 @@ def _parse_scale_paths(scale: JsonObject | None) -> ScalePaths | None:
     return ScalePaths(*map(parse_simple_path, paths))
 
 
-def _deprecation_warning(version: JsonObject, spec: JsonObject) -> str | None:
+def _build_deprecation_warning(version: JsonObject, spec: JsonObject) -> str | None:
     """Return the warning for a deprecated version. The default text recommends the best newer version, if any."""
     if not version.get("deprecated"):
         return None

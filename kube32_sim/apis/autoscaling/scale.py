@@ -31,7 +31,7 @@ def to_scale(resource_type: ResourceType, obj: JsonObject, default_replicas: int
         ApiError: A custom resource has no replicas field and `default_replicas` is None.
     """
     if resource_type.custom is not None:
-        return _custom_scale(resource_type, obj, default_replicas)
+        return _build_custom_scale(resource_type, obj, default_replicas)
     spec = obj.get("spec") or {}
     status = {
         "replicas": (obj.get("status") or {}).get("replicas", 0),
@@ -62,7 +62,7 @@ def replicas_path(resource_type: ResourceType) -> tuple[str, ...]:
     return paths.replicas if paths is not None else ("spec", "replicas")
 
 
-def _custom_scale(resource_type: ResourceType, obj: JsonObject, default_replicas: int | None) -> JsonObject:
+def _build_custom_scale(resource_type: ResourceType, obj: JsonObject, default_replicas: int | None) -> JsonObject:
     """Build the Scale of a custom resource from the paths in its CRD."""
     paths = _scale_paths(resource_type)
     if paths is None:

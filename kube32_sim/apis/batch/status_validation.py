@@ -144,7 +144,7 @@ def _validate_indexes(update: _StatusUpdate) -> Iterator[FieldError]:
         reason = "cannot set non-null failedIndexes when backoffLimitPerIndex is null"
         yield invalid_value("status.failedIndexes", failed, reason)
     if completions is not None and failed is not None and update.changed("failedIndexes", "completedIndexes"):
-        common = _first_overlap(parse_intervals(completed, completions), parse_intervals(failed, completions))
+        common = _find_first_overlap(parse_intervals(completed, completions), parse_intervals(failed, completions))
         if common is not None:
             reason = f"failedIndexes and completedIndexes overlap at index: {common}"
             yield invalid_value("status.failedIndexes", failed, reason)
@@ -155,7 +155,7 @@ def _validate_index_format(field: str, text: str, completions: int) -> list[Fiel
     return [invalid_value(f"status.{field}", text, f"error parsing {field}: {problem}")] if problem else []
 
 
-def _first_overlap(left: Sequence[tuple[int, int]], right: Sequence[tuple[int, int]]) -> int | None:
+def _find_first_overlap(left: Sequence[tuple[int, int]], right: Sequence[tuple[int, int]]) -> int | None:
     """Return the lowest number that two sorted lists of intervals have in common, or None."""
     i = j = 0
     while i < len(left) and j < len(right):

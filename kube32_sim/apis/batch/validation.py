@@ -382,7 +382,7 @@ def _validate_template_update(spec: JsonObject, old: JsonObject) -> list[FieldEr
     template, old_template = spec["template"], old["spec"]["template"]
     if template == old_template:
         return []
-    if _is_suspended_and_idle(old) and _immutable_fields(template) == _immutable_fields(old_template):
+    if _is_suspended_and_idle(old) and _strip_mutable_fields(template) == _strip_mutable_fields(old_template):
         return []
     return validate_immutable(template, old_template, "spec.template")
 
@@ -399,7 +399,7 @@ def _is_suspended_and_idle(job: JsonObject) -> bool:
     return has_condition or not status.get("startTime")
 
 
-def _immutable_fields(template: JsonObject) -> JsonObject:
+def _strip_mutable_fields(template: JsonObject) -> JsonObject:
     """Return a pod template without the fields that may change while a Job is suspended."""
     metadata, spec = template.get("metadata") or {}, template.get("spec") or {}
     immutable = {key: value for key, value in spec.items() if key not in _SCHEDULING_DIRECTIVES}

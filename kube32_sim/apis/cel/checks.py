@@ -27,7 +27,7 @@ def check_literals(tree: Tree, source: str, literal_error: Callable[[str, str], 
     """
     errors = [*_find_mixed_types(tree), *_find_invalid_literals(tree, literal_error)]
     if errors:
-        positions = _positions(tree)
+        positions = _decode_positions(tree)
         raise CompileError("\n".join(_format_error(source, positions.get(id_, 0), reason) for id_, reason in errors))
 
 
@@ -77,7 +77,7 @@ def _format_type(kind: Type) -> str:
     return f"{name}({', '.join(map(_format_type, kind.params))})" if kind.params else name
 
 
-def _positions(tree: Tree) -> dict[int, int]:
+def _decode_positions(tree: Tree) -> dict[int, int]:
     """Return the character offset of each expression, by expression ID."""
     return {entry.number(1): entry.number(2) for entry in (read(raw) for raw in read(tree.source_info).raws(4))}
 

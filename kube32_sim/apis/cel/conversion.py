@@ -39,11 +39,11 @@ def build_converter(schema: JsonObject) -> Converter | None:
             inner = build_converter(schema.get("items") or {})
             return None if inner is None else partial(_convert_list, inner)
         case "object":
-            return _object_converter(schema)
+            return _build_object_converter(schema)
     return None
 
 
-def _object_converter(schema: JsonObject) -> Converter | None:
+def _build_object_converter(schema: JsonObject) -> Converter | None:
     values = schema.get("additionalProperties")
     if isinstance(values, dict):
         inner = build_converter(values)
@@ -78,7 +78,7 @@ def _convert_number(value: Any) -> Any:
     return float(value) if isinstance(value, int) and not isinstance(value, bool) else value
 
 
-def _string_converter(parse: Callable[[str], Any]) -> Converter:
+def _build_string_converter(parse: Callable[[str], Any]) -> Converter:
     """Wrap a parser so that invalid strings pass through unchanged. Schema validation reports them."""
 
     def convert(value: Any) -> Any:
@@ -118,10 +118,10 @@ def _parse_unit(word: str) -> str:
 
 
 _FORMAT_CONVERTERS: dict[str, Converter] = {
-    "date-time": _string_converter(_parse_date_time),
-    "date": _string_converter(_parse_date),
-    "duration": _string_converter(_parse_duration),
-    "byte": _string_converter(partial(base64.b64decode, validate=True)),
+    "date-time": _build_string_converter(_parse_date_time),
+    "date": _build_string_converter(_parse_date),
+    "duration": _build_string_converter(_parse_duration),
+    "byte": _build_string_converter(partial(base64.b64decode, validate=True)),
 }
 
 

@@ -106,7 +106,7 @@ def _build_config(
 ) -> str:
     functions: dict[str, list[dict[str, str]]] = {}
     for overload in overloads:
-        declared = {"id": overload.id, "signature": _signature(overload), "return": overload.return_type}
+        declared = {"id": overload.id, "signature": _format_signature(overload), "return": overload.return_type}
         functions.setdefault(overload.name, []).append(declared)
     config = {
         "stdlib": {"exclude_functions": [{"name": name} for name in excluded]},
@@ -122,7 +122,7 @@ def _to_yaml(config: Mapping[str, Any]) -> str:
     return orjson.dumps(config).decode()
 
 
-def _signature(overload: Overload) -> str:
+def _format_signature(overload: Overload) -> str:
     """Format an overload in the library's signature syntax, escaping special characters in its name."""
     name = "".join(f"\\{letter}" if letter in ".<>@" else letter for letter in overload.name)
     if overload.method:

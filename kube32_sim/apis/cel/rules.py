@@ -322,10 +322,10 @@ class _RuleVariables:
     def activation(self, *, optional: bool) -> Activation:
         activation = self._activations.get(optional)
         if activation is None:
-            activation = self._activations[optional] = Activation(self._values(optional))
+            activation = self._activations[optional] = Activation(self._build_values(optional))
         return activation
 
-    def _values(self, optional: bool) -> JsonObject:
+    def _build_values(self, optional: bool) -> JsonObject:
         node, old = self._node, self._old
         values = {"self": self._convert(self._new)}
         if node.uses_old and old is not None:

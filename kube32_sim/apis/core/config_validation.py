@@ -97,7 +97,7 @@ def secret_warnings(secret: JsonObject) -> list[str]:
     if secret.get("type") != "kubernetes.io/tls":
         return []
     data = secret.get("data") or {}
-    certificate, key = (_pem_types(data.get(name, "")) for name in ("tls.crt", "tls.key"))
+    certificate, key = (_list_pem_types(data.get(name, "")) for name in ("tls.crt", "tls.key"))
     if "CERTIFICATE" not in certificate:
         return [f"tls: {_no_certificate_message(certificate)}"]
     if not any(kind.endswith("PRIVATE KEY") for kind in key):
@@ -105,7 +105,7 @@ def secret_warnings(secret: JsonObject) -> list[str]:
     return []
 
 
-def _pem_types(encoded: str) -> list[str]:
+def _list_pem_types(encoded: str) -> list[str]:
     marks = list(_PEM_MARK.finditer(base64.b64decode(encoded).decode("latin-1")))
     ends = {mark[2]: mark.start() for mark in marks if mark[1] == "END"}
     block_types, open_block = [], ""

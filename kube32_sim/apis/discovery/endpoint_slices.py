@@ -95,14 +95,14 @@ def _generate_names(metadata: JsonObject, taken: set[str]) -> Iterator[str]:
     """Yield unused slice names, derived deterministically from the Service's name and UID."""
     number = 0
     while True:
-        name = f"{metadata['name']}-{_suffix(metadata['uid'], number)}"
+        name = f"{metadata['name']}-{_generate_suffix(metadata['uid'], number)}"
         if name not in taken:
             taken.add(name)
             yield name
         number += 1
 
 
-def _suffix(uid: str, number: int) -> str:
+def _generate_suffix(uid: str, number: int) -> str:
     rest = zlib.crc32(f"{uid}/{number}".encode())
     letters = []
     for _ in range(5):

@@ -47,7 +47,7 @@ def pod_endpoints(service: JsonObject, pod: JsonObject) -> tuple[PodEndpoint, ..
     """Return a pod's endpoint for each IP family of the Service, or none if the pod is terminating."""
     if is_terminating(pod):
         return ()
-    addresses = ((family, _pod_ip(pod, family)) for family in ip_families(service))
+    addresses = ((family, _find_pod_ip(pod, family)) for family in ip_families(service))
     return tuple(
         _build_pod_endpoint(service, pod, family, address) for family, address in addresses if address is not None
     )
@@ -97,7 +97,7 @@ def with_headless_label(service: JsonObject, labels: dict[str, str]) -> dict[str
 
 
 def _build_pod_endpoint(service: JsonObject, pod: JsonObject, family: str, address: str) -> PodEndpoint:
-    common, serving = _common_fields(service, pod), _is_serving(pod)
+    common, serving = _build_common_fields(service, pod), _is_serving(pod)
     conditions = {"ready": serving, "serving": serving, "terminating": False}
     return PodEndpoint(
         family,
@@ -119,7 +119,7 @@ def group_by_ports(entries: Iterable[PodEndpoint], family: str) -> dict[Ports, l
     return groups
 
 
-def _pod_ip(pod: JsonObject, family: str) -> str | None:
+def _find_pod_ip(pod: JsonObject, family: str) -> str | None:
     """Return the pod's IP in the given family, or None."""
     status = pod.get("status", {})
     for entry in (status.get("podIP"), *(item.get("ip") for item in status.get("podIPs", ()))):
@@ -132,14 +132,14 @@ def _pod_ip(pod: JsonObject, family: str) -> str | None:
 def _resolve_ports(service: JsonObject, pod: JsonObject) -> Ports:
     resolved = []
     for port in service["spec"].get("ports", ()):
-        number = _port_number(port, pod)
+        number = _resolve_target_port(port, pod)
         if number is not None:
             protocol = port.get("protocol", "TCP")
             resolved.append((port.get("name", ""), number, protocol, port.get("appProtocol", "")))
     return tuple(resolved)
 
 
-def _port_number(port: JsonObject, pod: JsonObject) -> int | None:
+def _resolve_target_port(port: JsonObject, pod: JsonObject) -> int | None:
     """Resolve a Service port's `targetPort` on a pod, or return None if the pod has no port of that name.
 
     The first port with a matching name and protocol wins. Sidecars are searched last.
@@ -161,16 +161,16 @@ def _is_serving(pod: JsonObject) -> bool:
     return pod.get("status", {}).get("phase") == "Running" and is_ready(pod)
 
 
-def _hostname(service: JsonObject, pod: JsonObject) -> dict[str, str]:
+def _build_hostname_field(service: JsonObject, pod: JsonObject) -> dict[str, str]:
     spec = pod["spec"]
     if spec.get("hostname") and spec.get("subdomain") == service["metadata"]["name"]:
         return {"hostname": spec["hostname"]}
     return {}
 
 
-def _common_fields(service: JsonObject, pod: JsonObject) -> JsonObject:
+def _build_common_fields(service: JsonObject, pod: JsonObject) -> JsonObject:
     """Return the fields that Endpoints addresses and EndpointSlice endpoints share."""
-    common: JsonObject = dict(_hostname(service, pod))
+    common: JsonObject = dict(_build_hostname_field(service, pod))
     if pod["spec"].get("nodeName"):
         common["nodeName"] = pod["spec"]["nodeName"]
     metadata = pod["metadata"]

@@ -21,14 +21,17 @@ _ANY_VALUE = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSON"
 
 def definitions() -> dict[str, JsonObject]:
     """Return the group's schemas by qualified name."""
-    return {f"{PREFIX}.{name}": entry for name, entry in (_device() | _checkpoint() | _rollout()).items()}
+    return {
+        f"{PREFIX}.{name}": entry
+        for name, entry in (_build_device_schemas() | _build_checkpoint_schemas() | _build_rollout_schemas()).items()
+    }
 
 
-def _map(description: str, values: JsonObject) -> JsonObject:
+def _build_map_schema(description: str, values: JsonObject) -> JsonObject:
     return {"description": description, "additionalProperties": values, "type": ["object", "null"]}
 
 
-def _kind(name: str, description: str, spec: JsonObject, status: JsonObject) -> dict[str, JsonObject]:
+def _build_kind_schemas(name: str, description: str, spec: JsonObject, status: JsonObject) -> dict[str, JsonObject]:
     fields = {
         "spec": reference(f"{PREFIX}.{name}Spec", "The desired state."),
         "status": reference(f"{PREFIX}.{name}Status", "The observed state."),
@@ -41,15 +44,15 @@ def _kind(name: str, description: str, spec: JsonObject, status: JsonObject) -> 
     }
 
 
-def _device() -> dict[str, JsonObject]:
+def _build_device_schemas() -> dict[str, JsonObject]:
     spec = {
         "driver": string("One of bme688, button, chip-temp, miniscale, rfid and switch. Required."),
         "nodeName": string("The node that has the hardware. Either this or nodeSelector is required."),
-        "nodeSelector": _map("Labels of the node that has the hardware.", {"type": "string"}),
+        "nodeSelector": _build_map_schema("Labels of the node that has the hardware.", {"type": "string"}),
         "i2c": reference(f"{PREFIX}.DeviceI2C", "The location of an I2C device."),
-        "pins": _map("GPIO numbers by name. button and switch require `pin`.", integer("A GPIO number.")),
+        "pins": _build_map_schema("GPIO numbers by name. button and switch require `pin`.", integer("A GPIO number.")),
         "intervalMs": integer("Milliseconds between readings, 50 to 3600000. The default depends on the driver."),
-        "config": _map("Strings, numbers or booleans for the driver.", {"$ref": f"#/$defs/{_ANY_VALUE}"}),
+        "config": _build_map_schema("Strings, numbers or booleans for the driver.", {"$ref": f"#/$defs/{_ANY_VALUE}"}),
         "image": string("A wasm:// image that overrides the built-in driver."),
         "activation": string("OnDemand (default) runs the driver only after a use. Always never stops it."),
         "idleSeconds": integer("Seconds until an unused OnDemand driver stops, 10 to 86400. Defaults to 300."),
@@ -69,13 +72,15 @@ def _device() -> dict[str, JsonObject]:
     }
     mux = {"address": reference(_INT_OR_STRING, "0x70 (default) to 0x77."), "channel": integer("0 to 7. Required.")}
     return {
-        **_kind("Device", "A sensor or actuator on a node, exposed by a driver pod and a Service.", spec, status),
+        **_build_kind_schemas(
+            "Device", "A sensor or actuator on a node, exposed by a driver pod and a Service.", spec, status
+        ),
         "DeviceI2C": object_schema("An I2C bus and address.", i2c),
         "DeviceMux": object_schema("A channel of an I2C multiplexer.", mux),
     }
 
 
-def _checkpoint() -> dict[str, JsonObject]:
+def _build_checkpoint_schemas() -> dict[str, JsonObject]:
     spec = {
         "podName": string("A running pod in the same namespace. Required."),
         "containerName": string("Required if the pod has several containers."),
@@ -96,14 +101,19 @@ def _checkpoint() -> dict[str, JsonObject]:
         "message": string("Details about the phase."),
         "blockers": string_array("The reasons why the pod cannot be saved or moved."),
     }
-    target = {"nodeName": string("A node name."), "nodeSelector": _map("Required node labels.", {"type": "string"})}
+    target = {
+        "nodeName": string("A node name."),
+        "nodeSelector": _build_map_schema("Required node labels.", {"type": "string"}),
+    }
     return {
-        **_kind("Checkpoint", "A request to save a running pod, or to move it to another node.", spec, status),
+        **_build_kind_schemas(
+            "Checkpoint", "A request to save a running pod, or to move it to another node.", spec, status
+        ),
         "CheckpointTarget": object_schema("Constraints on the destination node.", target),
     }
 
 
-def _rollout() -> dict[str, JsonObject]:
+def _build_rollout_schemas() -> dict[str, JsonObject]:
     spec = {
         "sha256": string("Hex digest of the staged firmware image. Required."),
         "nodeTimeoutSeconds": integer("Time limit for updating one node. Defaults to 900."),
@@ -116,4 +126,6 @@ def _rollout() -> dict[str, JsonObject]:
         "totalNodes": integer("Number of nodes."),
         "message": string("Details about the phase."),
     }
-    return _kind("FirmwareRollout", "An update of all nodes, one at a time, to the staged firmware.", spec, status)
+    return _build_kind_schemas(
+        "FirmwareRollout", "An update of all nodes, one at a time, to the staged firmware.", spec, status
+    )

@@ -44,7 +44,7 @@ NODE_METRICS = _build_type("NodeMetrics", "nodes", namespaced=False)
 POD_METRICS = _build_type("PodMetrics", "pods", namespaced=True)
 
 
-def _definitions() -> dict[str, JsonObject]:
+def _build_definitions() -> dict[str, JsonObject]:
     def array(name: str) -> JsonObject:
         return {"description": f"A list of {name}.", "items": {"$ref": f"#/$defs/{_PREFIX}.{name}"}, "type": "array"}
 
@@ -72,4 +72,4 @@ def _definitions() -> dict[str, JsonObject]:
     return definitions
 
 
-schema.register(_definitions)
+schema.register(_build_definitions)

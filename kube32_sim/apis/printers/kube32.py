@@ -14,7 +14,7 @@ _PHASE = string_column("Phase", "The current phase.")
 _MESSAGE = string_column("Message", "Details about the phase.", wide=True)
 
 
-def _cells(obj: JsonObject, *paths: str) -> list[str]:
+def _format_cells(obj: JsonObject, *paths: str) -> list[str]:
     return [str(get_nested(obj, path) or "<none>") for path in paths]
 
 
@@ -26,19 +26,24 @@ def _format_address(spec: JsonObject) -> str:
 
 
 def _print_device(obj: JsonObject) -> Sequence[Cell]:
-    driver, node, phase = _cells(obj, "spec.driver", "status.nodeName", "status.phase")
-    wide = _cells(obj, "status.chip", "status.podName", "spec.activation", "status.message")
+    driver, node, phase = _format_cells(obj, "spec.driver", "status.nodeName", "status.phase")
+    wide = _format_cells(obj, "status.chip", "status.podName", "spec.activation", "status.message")
     return name_of(obj), driver, node, _format_address(nested_map(obj, "spec")), phase, age_of(obj), *wide
 
 
 def _print_checkpoint(obj: JsonObject) -> Sequence[Cell]:
-    cells = _cells(obj, "spec.podName", "spec.action", "status.phase", "status.nodeName", "status.sizeBytes")
-    return name_of(obj), *cells, age_of(obj), *_cells(obj, "status.targetNode", "status.newPodName", "status.message")
+    cells = _format_cells(obj, "spec.podName", "spec.action", "status.phase", "status.nodeName", "status.sizeBytes")
+    return (
+        name_of(obj),
+        *cells,
+        age_of(obj),
+        *_format_cells(obj, "status.targetNode", "status.newPodName", "status.message"),
+    )
 
 
 def _print_rollout(obj: JsonObject) -> Sequence[Cell]:
     status = nested_map(obj, "status")
-    version, phase, node, message = _cells(status, "version", "phase", "node", "message")
+    version, phase, node, message = _format_cells(status, "version", "phase", "node", "message")
     image = nested_map(obj, "spec").get("sha256", "")[:12]
     updated = f"{status.get('updatedNodes', 0)}/{status.get('totalNodes', 0)}"
     return name_of(obj), version, image, phase, node, updated, age_of(obj), message

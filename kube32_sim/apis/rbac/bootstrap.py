@@ -45,10 +45,10 @@ def bootstrap_objects() -> tuple[BootstrapObject, ...]:
         objects.append(
             BootstrapObject("clusterrolebindings", "", _build_binding(name, "", "ClusterRole", name, subjects))
         )
-    return (*objects, *_namespaced_objects(data))
+    return (*objects, *_build_namespaced_objects(data))
 
 
-def _namespaced_objects(data: Mapping[str, Any]) -> Iterator[BootstrapObject]:
+def _build_namespaced_objects(data: Mapping[str, Any]) -> Iterator[BootstrapObject]:
     for namespace, roles in data["roles"].items():
         for name, text in roles.items():
             yield BootstrapObject("roles", namespace, _build_role(name, namespace, text))

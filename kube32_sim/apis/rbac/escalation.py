@@ -74,23 +74,23 @@ class _RuleIndex:
     def find_uncovered(self, rule: JsonObject) -> Iterator[JsonObject]:
         """Yield the subrules of `rule` that no indexed rule covers."""
         # The rule has not been validated yet, so it may have no verbs.
-        verbs = [(verb, self._matching("verbs", verb, "*")) for verb in rule.get("verbs") or ()]
-        yield from self._missing_resources(rule, verbs)
+        verbs = [(verb, self._match_rules("verbs", verb, "*")) for verb in rule.get("verbs") or ()]
+        yield from self._find_missing_resources(rule, verbs)
         for path in rule.get("nonResourceURLs") or ():
-            allowing = self._matching_path(path)
+            allowing = self._match_path_rules(path)
             for verb, mask in verbs:
                 if not allowing & mask:
                     yield {"nonResourceURLs": [path], "verbs": [verb]}
 
-    def _missing_resources(self, rule: JsonObject, verbs: Masks) -> Iterator[JsonObject]:
-        groups = [(group, self._matching("apiGroups", group, "*")) for group in rule.get("apiGroups") or ()]
+    def _find_missing_resources(self, rule: JsonObject, verbs: Masks) -> Iterator[JsonObject]:
+        groups = [(group, self._match_rules("apiGroups", group, "*")) for group in rule.get("apiGroups") or ()]
         resources = [
-            (name, self._matching("resources", name, "*", _wildcard_subresource(name)))
+            (name, self._match_rules("resources", name, "*", _wildcard_subresource(name)))
             for name in rule.get("resources") or ()
         ]
         names: Masks = [("", self._any_name_mask)]
         if named := rule.get("resourceNames"):
-            names = [(name, self._any_name_mask | self._matching("resourceNames", name)) for name in named]
+            names = [(name, self._any_name_mask | self._match_rules("resourceNames", name)) for name in named]
         if reduce(and_, (mask for _, mask in chain(verbs, groups, resources, names))):
             return  # one rule covers everything, so skip the potentially huge expansion
         for group, group_mask in groups:
@@ -102,12 +102,12 @@ class _RuleIndex:
                         if not allowing & name_mask:
                             yield {**subrule, "resourceNames": [name]} if named else subrule
 
-    def _matching(self, field: str, *values: str) -> int:
+    def _match_rules(self, field: str, *values: str) -> int:
         """Return the bitmask of rules that allow any of the values."""
         allowing = self._masks[field]
         return reduce(or_, (allowing.get(value, 0) for value in values))
 
-    def _matching_path(self, path: str) -> int:
+    def _match_path_rules(self, path: str) -> int:
         """Return the bitmask of rules that allow a non-resource path. Rules with resourceNames never do."""
         mask = self._masks["nonResourceURLs"].get(path, 0)
         for length in self._lengths:

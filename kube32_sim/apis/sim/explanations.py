@@ -26,7 +26,7 @@ _TIME = f"{META}.MicroTime"
 _IDENTITY = {"namespace": NAMESPACE, "name": NAME, "uid": string("UID of the object.")}
 
 
-def _cause_schema() -> JsonObject:
+def _build_cause_schema() -> JsonObject:
     return object_schema(
         "An event that affected the pod, directly or indirectly.",
         {
@@ -48,7 +48,7 @@ def _cause_schema() -> JsonObject:
     )
 
 
-def _status_schema() -> JsonObject:
+def _build_status_schema() -> JsonObject:
     return object_schema(
         "Why the pod is on its node, is pending, or was deleted.",
         {
@@ -82,10 +82,10 @@ def definitions() -> dict[str, JsonObject]:
             status=sim_reference("ExplanationStatus", "The explanation."),
         ),
         "ExplanationSpec": object_schema("The pod to explain, which may have been deleted.", {"pod": pod}),
-        "ExplanationStatus": _status_schema(),
+        "ExplanationStatus": _build_status_schema(),
         "ExplainedPod": object_schema("A reference to a pod.", _IDENTITY),
         "ExplainedState": object_schema("The state of a pod.", state),
-        "ExplainedCause": _cause_schema(),
+        "ExplainedCause": _build_cause_schema(),
         "ExplainedObject": object_schema(
             "A reference to an object.", {"kind": string("Kind of the object."), **_IDENTITY}
         ),

@@ -41,12 +41,12 @@ def definitions() -> dict[str, JsonObject]:
         "FaultScenario": scenario,
         "FaultScenarioList": list_schema("FaultScenario"),
         "FaultScenarioSpec": spec,
-        **_rule_schemas(),
-        **_status_schemas(),
+        **_build_rule_schemas(),
+        **_build_status_schemas(),
     }
 
 
-def _rule_schemas() -> dict[str, JsonObject]:
+def _build_rule_schemas() -> dict[str, JsonObject]:
     probability = {
         "description": "Probability, from 0 to 1, that a matching request is affected. Defaults to 1.",
         "format": "double",
@@ -106,7 +106,7 @@ def _rule_schemas() -> dict[str, JsonObject]:
     return {"FaultRule": rule, "FaultMatch": match, "FaultEffect": effect, "FaultWatch": watch}
 
 
-def _status_schemas() -> dict[str, JsonObject]:
+def _build_status_schemas() -> dict[str, JsonObject]:
     status = object_schema(
         "The faults injected since the scenario was set.",
         {

@@ -18,24 +18,26 @@ POD = "io.k8s.api.core.v1.Pod"
 RAW_EXTENSION = "io.k8s.apimachinery.pkg.runtime.RawExtension"
 
 
-def _array(description: str, items: JsonObject) -> JsonObject:
+def _build_array_schema(description: str, items: JsonObject) -> JsonObject:
     return {"description": description, "items": items, "type": ["array", "null"]}
 
 
-def _spec_schema() -> JsonObject:
+def _build_spec_schema() -> JsonObject:
     manifest = reference(RAW_EXTENSION, "A manifest.")
     return object_schema(
         "The pods to schedule and the scheduler profile to use.",
         {
             "profile": string("Scheduler profile: kube32, kestrel or kubernetes. Defaults to the server's scheduler."),
-            "pods": _array("Pods to schedule, in order.", reference(POD, "A pod.")),
-            "objects": _array("Manifests of any kind. Their pods are scheduled in order, after spec.pods.", manifest),
+            "pods": _build_array_schema("Pods to schedule, in order.", reference(POD, "A pod.")),
+            "objects": _build_array_schema(
+                "Manifests of any kind. Their pods are scheduled in order, after spec.pods.", manifest
+            ),
             "limit": integer("Maximum number of top-ranked nodes to report per pod, or 0 for all."),
         },
     )
 
 
-def _node_result_schema() -> JsonObject:
+def _build_node_result_schema() -> JsonObject:
     percentages = {
         "additionalProperties": {"format": "int32", "type": "integer"},
         "description": "Percentage of each of the two scored resources that would remain free.",
@@ -55,7 +57,7 @@ def _node_result_schema() -> JsonObject:
     )
 
 
-def _victim_schema() -> JsonObject:
+def _build_victim_schema() -> JsonObject:
     return object_schema(
         "A pod that would be evicted.",
         {
@@ -67,7 +69,7 @@ def _victim_schema() -> JsonObject:
     )
 
 
-def _placement_schema() -> JsonObject:
+def _build_placement_schema() -> JsonObject:
     return object_schema(
         "The predicted placement of a pod.",
         {
@@ -79,17 +81,21 @@ def _placement_schema() -> JsonObject:
             "message": string("The scheduler's message."),
             "note": string("Additional information, for example that the kubelet would reject the pod."),
             "tieBreak": string_array("The nodes tied for the best score, if any. The first by name is selected."),
-            "victims": _array(
+            "victims": _build_array_schema(
                 "Pods that would be preempted.", sim_reference("SchedulingPreviewVictim", "A preempted pod.")
             ),
-            "nodes": _array("Results for each node.", sim_reference("SchedulingPreviewNode", "A node result.")),
+            "nodes": _build_array_schema(
+                "Results for each node.", sim_reference("SchedulingPreviewNode", "A node result.")
+            ),
             "nodesOmitted": integer("Number of nodes omitted because of spec.limit."),
         },
     )
 
 
 def definitions() -> dict[str, JsonObject]:
-    placements = _array("Placements in scheduling order.", sim_reference("SchedulingPreviewPlacement", "A placement."))
+    placements = _build_array_schema(
+        "Placements in scheduling order.", sim_reference("SchedulingPreviewPlacement", "A placement.")
+    )
     warnings = string_array("Omissions and assumptions that affect the result.")
     preview = kind_schema(
         "SchedulingPreview",
@@ -99,11 +105,11 @@ def definitions() -> dict[str, JsonObject]:
     )
     return {
         "SchedulingPreview": preview,
-        "SchedulingPreviewSpec": _spec_schema(),
+        "SchedulingPreviewSpec": _build_spec_schema(),
         "SchedulingPreviewStatus": object_schema(
             "The predicted placements.", {"placements": placements, "warnings": warnings}
         ),
-        "SchedulingPreviewPlacement": _placement_schema(),
-        "SchedulingPreviewNode": _node_result_schema(),
-        "SchedulingPreviewVictim": _victim_schema(),
+        "SchedulingPreviewPlacement": _build_placement_schema(),
+        "SchedulingPreviewNode": _build_node_result_schema(),
+        "SchedulingPreviewVictim": _build_victim_schema(),
     }

@@ -160,9 +160,11 @@ class RequestMatcher(NamedTuple):
         """
         if not self._selects_object(request):
             return None
-        if self._first_match(self.excluded, request, equivalents) is not None:
+        if self._find_first_match(self.excluded, request, equivalents) is not None:
             return None
-        matched = request.resource_type if self.rules is None else self._first_match(self.rules, request, equivalents)
+        matched = (
+            request.resource_type if self.rules is None else self._find_first_match(self.rules, request, equivalents)
+        )
         return matched if matched is not None and self._selects_namespace(request, cluster) else None
 
     def could_match(
@@ -174,7 +176,7 @@ class RequestMatcher(NamedTuple):
         candidates = [resource_type, *(equivalents.find(resource_type, subresource) if self.equivalent else ())]
         return any(rule.covers(candidate, subresource, operation) for rule in self.rules for candidate in candidates)
 
-    def _first_match(
+    def _find_first_match(
         self, rules: Iterable[Rule], request: AdmissionAttributes, equivalents: EquivalentResourceMapper
     ) -> ResourceType | None:
         rules = tuple(rules)

@@ -19,5 +19,5 @@ def reject_aggregated(store: Store, info: RequestInfo) -> None:
         if spec.get("service") is not None:
             raise errors.not_implemented(
                 "kube32-sim does not forward requests to aggregated API servers: "
-                f"APIService {stored.name} is stored only"
+                f"APIService {stored.name} is stored but not served"
             )

@@ -48,7 +48,7 @@ def route_patch(registry: Registry, request: WriteRequest, data: bytes) -> Write
         return request  # The patcher reports the error.
     if not isinstance(patch, dict) or not patch.get("status"):
         return request
-    authorize(registry.authorizer, request.user, _attributes(request, "patch", "status"))
+    authorize(registry.authorizer, request.user, _build_attributes(request, "patch", "status"))
     return request._replace(subresource="status") if len(patch) == 1 else request._replace(with_status=True)
 
 
@@ -58,7 +58,7 @@ async def update(registry: Registry, request: WriteRequest, obj: JsonObject) -> 
         _default_renew_time(registry, obj)
         return replace(await registry.update(request, obj), created=False)
     if request.resource_type.kind == "Node" and obj["status"].keys() & {"conditions", "capacity", "allocatable"}:
-        decision = registry.authorizer.decide(request.user, _attributes(request, "update", "status"))
+        decision = registry.authorizer.decide(request.user, _build_attributes(request, "update", "status"))
         request = request._replace(
             with_status=decision.allowed and obj["status"] != registry.get(request).object()["status"]
         )
@@ -74,7 +74,7 @@ async def create(registry: Registry, request: WriteRequest, obj: JsonObject) -> 
         _default_renew_time(registry, obj)
         named = request._replace(name=metadata.get("name", ""))
         if registry.store.get(request.resource_type.group_resource, named.key) is not None:
-            authorize(registry.authorizer, request.user, _attributes(named, "update"))
+            authorize(registry.authorizer, request.user, _build_attributes(named, "update"))
             return replace(await registry.update(named, obj), created=True)
     return await registry.create(request, obj)
 
@@ -83,7 +83,7 @@ def _default_renew_time(registry: Registry, lease: JsonObject) -> None:
     lease["spec"].setdefault("renewTime", rfc3339_micro(registry.clock.now()))
 
 
-def _attributes(request: WriteRequest, verb: str, subresource: str = "") -> Attributes:
+def _build_attributes(request: WriteRequest, verb: str, subresource: str = "") -> Attributes:
     target = request.resource_type
     return Attributes(verb, target.group, target.version, target.plural, subresource, request.namespace, request.name)
 

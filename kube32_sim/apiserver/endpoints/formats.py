@@ -200,7 +200,7 @@ class TableFormat:
             raise ValueError(f"{resource_type.plural} has no columns")
         return resource_type.columns
 
-    def _template(self, resource_type: ResourceType, stored: StoredObject) -> tables.RowTemplate:
+    def _get_row_template(self, resource_type: ResourceType, stored: StoredObject) -> tables.RowTemplate:
         """Return an object's cached table row. Cells are always computed from the storage version."""
         cached = stored.table_row
         if cached is not None and cached[0] is resource_type:
@@ -214,9 +214,9 @@ class TableFormat:
             return stored.metadata_raw()
         return self._codec.encode_object(resource_type, stored) if self._include == "Object" else b""
 
-    def _table(self, resource_type: ResourceType, stored: StoredObject, columns: tables.Columns | None) -> bytes:
+    def _encode_table(self, resource_type: ResourceType, stored: StoredObject, columns: tables.Columns | None) -> bytes:
         return tables.table_object(
-            self._template(resource_type, stored),
+            self._get_row_template(resource_type, stored),
             self._embedded_object(resource_type, stored),
             columns,
             str(stored.revision),
@@ -226,7 +226,7 @@ class TableFormat:
         )
 
     def encode_object(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
-        return self._table(resource_type, stored, self._get_columns(resource_type))
+        return self._encode_table(resource_type, stored, self._get_columns(resource_type))
 
     def encode_unstored(self, resource_type: ResourceType, obj: JsonObject) -> bytes:
         columns = self._get_columns(resource_type)
@@ -240,7 +240,7 @@ class TableFormat:
 
     def encode_list(self, resource_type: ResourceType, page: Page) -> bytes:
         rows = [
-            (self._template(resource_type, stored), self._embedded_object(resource_type, stored))
+            (self._get_row_template(resource_type, stored), self._embedded_object(resource_type, stored))
             for stored in page.items
         ]
         return tables.table_list(
@@ -257,11 +257,14 @@ class TableFormat:
     def items(self, resource_type: ResourceType, page: Page) -> Iterator[bytes]:
         now = self._clock.now()
         for stored in page.items:
-            template, embedded = self._template(resource_type, stored), self._embedded_object(resource_type, stored)
+            template, embedded = (
+                self._get_row_template(resource_type, stored),
+                self._embedded_object(resource_type, stored),
+            )
             yield tables.table_row(template, embedded, self._include, now, self._version)
 
     def encode_event(self, resource_type: ResourceType, kind: str, stored: StoredObject, *, first: bool) -> bytes:
-        return self._table(resource_type, stored, self._get_columns(resource_type) if first else None)
+        return self._encode_table(resource_type, stored, self._get_columns(resource_type) if first else None)
 
     def encode_bookmark(self, resource_type: ResourceType, metadata: JsonObject) -> bytes:
         columns = self._get_columns(resource_type)

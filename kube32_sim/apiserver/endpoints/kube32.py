@@ -103,7 +103,7 @@ class Kube32Handler:
         if offset == 0:
             await self._discard()
         elif offset != expected:
-            raise ApiError(409, "Conflict", f"the upload continues at offset {expected}")
+            raise ApiError(409, "Conflict", f"unexpected offset; resume the upload at offset {expected}")
         status["received"] = offset + len(data)
         if status["received"] == size:
             status |= await self._verify(self._read(0, offset) + data, status)

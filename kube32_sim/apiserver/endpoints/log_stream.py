@@ -24,12 +24,17 @@ class LogStream:
     """A response that sends a container's log and stays open until the container exits or the pod is deleted."""
 
     def __init__(
-        self, request: web.BaseRequest, target: WriteRequest, log: ContainerLog, run: ContainerRun, options: LogOptions
+        self,
+        request: web.BaseRequest,
+        target: WriteRequest,
+        log: ContainerLog,
+        container_run: ContainerRun,
+        options: LogOptions,
     ) -> None:
         self._request = request
         self._target = target
         self.group_resource = target.resource_type.group_resource
-        self._run = run
+        self._container_run = container_run
         self._timestamps = options.timestamps
         self._remaining = None if options.limit_bytes is None else options.limit_bytes - len(log.body)
         self._pending = log.body
@@ -78,7 +83,9 @@ class LogStream:
         for kind, stored in events:
             if kind == "DELETED":
                 self.end()
-            elif not self._exited and current_run(stored.object(), self._run.container) != self._run:
+            elif (
+                not self._exited and current_run(stored.object(), self._container_run.container) != self._container_run
+            ):
                 self._exited = True
                 if self._uploaded:
                     asyncio.get_running_loop().call_later(EXIT_GRACE_SECONDS, self.end)
@@ -86,7 +93,7 @@ class LogStream:
                     self.end()
 
     def _on_upload(self, uid: str, container: str, lines: Sequence[LogLine]) -> None:
-        if self._done or (uid, container) != (self._run.uid, self._run.container):
+        if self._done or (uid, container) != (self._container_run.uid, self._container_run.container):
             return
         data = format_lines(lines, self._timestamps)[: self._remaining]
         self._uploaded = True

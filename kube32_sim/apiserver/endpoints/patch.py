@@ -10,7 +10,7 @@ from kube32_sim.apimachinery import errors, groupkinds
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.managedfields.gotext import format_value
 from kube32_sim.apimachinery.patch import apply_json_patch, apply_merge_patch, apply_strategic
-from kube32_sim.apimachinery.patch.json import has_copy_or_move, unknown_members
+from kube32_sim.apimachinery.patch.json import find_unknown_members, has_copy_or_move
 from kube32_sim.apimachinery.redaction import REDACTED, is_sensitive, redact_message, redact_patch_error
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation as strictness
@@ -81,7 +81,7 @@ class Patcher:
             ) from None
         if field_validation == strictness.IGNORE:
             return patch, []
-        unknown = unknown_members(patch) if self.kind == "json" else []
+        unknown = find_unknown_members(patch) if self.kind == "json" else []
         if not unknown and not jsontext.may_have_duplicate_keys(self.data, encoded):
             return patch, []
         strict_errors = strictness.find_strict_errors(self.data, unknown)

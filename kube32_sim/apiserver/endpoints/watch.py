@@ -253,7 +253,7 @@ class WatchStream:
                 await yield_to_loop()  # writes to a fast client never block, so yield explicitly
                 batch, size = [], 0
         if self._options.initial_end:
-            batch.append(self._bookmark(self._start, {INITIAL_EVENTS_END: "true"}))
+            batch.append(self._encode_bookmark(self._start, {INITIAL_EVENTS_END: "true"}))
         if batch:
             await self._write(response, b"".join(batch))
         timeout = self._options.timeout
@@ -301,7 +301,7 @@ class WatchStream:
             transport.abort()
         self.end()
 
-    def _bookmark(self, revision: int, annotations: dict[str, str] | None = None) -> bytes:
+    def _encode_bookmark(self, revision: int, annotations: dict[str, str] | None = None) -> bytes:
         """Encode a bookmark which states that all events up to `revision` have been sent."""
         metadata: dict[str, object] = {"resourceVersion": str(revision)}
         if annotations:
@@ -310,7 +310,7 @@ class WatchStream:
 
     def _bookmark_now(self) -> None:
         self._broadcaster.flush()  # pending events must precede the bookmark that covers them
-        self._deliver(self._encoder.join([self._bookmark(self._broadcaster.position)]))
+        self._deliver(self._encoder.join([self._encode_bookmark(self._broadcaster.position)]))
 
     def _send_bookmark(self) -> None:
         self._bookmark_now()

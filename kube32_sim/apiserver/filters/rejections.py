@@ -46,7 +46,7 @@ class RejectionCounter:
         if not error.limit:
             return
         self.counts[error.code] += 1
-        self.log_limit(error.limit, f"a client got {error.code}, {error.message}")
+        self.log_limit(error.limit, f"rejected a request with status {error.code}: {error.message}")
 
     def log_limit(self, limit: str, message: str) -> None:
         """Log that a limit was reached, unless it was logged recently."""

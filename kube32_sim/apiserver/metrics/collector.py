@@ -41,13 +41,13 @@ class MetricsCollector:
         broadcaster: WatchBroadcaster,
         clock: Clock,
         request_metrics: RequestMetrics,
-        meters: ClusterMetrics,
+        cluster_metrics: ClusterMetrics,
         is_leader: Callable[[], bool | None] = lambda: None,
         rejections: Mapping[int, int] = MappingProxyType({}),
         inflight: InflightCounter = dict,
     ) -> None:
         self._store, self._broadcaster, self._clock = store, broadcaster, clock
-        self._request_metrics, self._meters = request_metrics, meters
+        self._request_metrics, self._cluster_metrics = request_metrics, cluster_metrics
         self._is_leader, self._rejections, self._inflight = is_leader, rejections, inflight
 
     def text(self) -> str:
@@ -137,7 +137,7 @@ class MetricsCollector:
         yield build_family("kube32_sim_clock_seconds", "gauge", help_text, [(labels, self._clock.now())])
 
     def _collect_scheduler(self) -> Iterator[Metric]:
-        meter, scheduler = self._meters.scheduling, self._meters.scheduler
+        meter, scheduler = self._cluster_metrics.scheduling, self._cluster_metrics.scheduler
         profile = {"profile": scheduler.profile if scheduler is not None else ""}
         yield build_family(
             "scheduler_schedule_attempts_total",
@@ -151,15 +151,15 @@ class MetricsCollector:
             (({**profile, "result": result}, histogram) for result, histogram in sorted(meter.durations.items())),
         )
         if scheduler is not None:
-            help_text, waiting = "Number of pods that wait for a node.", len(scheduler.cache.waiting)
+            help_text, waiting = "Number of pods waiting to be scheduled.", len(scheduler.cache.waiting)
             yield build_family("scheduler_pending_pods", "gauge", help_text, [({"queue": "unschedulable"}, waiting)])
 
     def _collect_controllers(self) -> Iterator[Metric]:
-        controllers = [({"name": name}, meter) for name, meter in sorted(self._meters.controllers.items())]
+        controllers = [({"name": name}, meter) for name, meter in sorted(self._cluster_metrics.controllers.items())]
         for name, kind, help_text, value in (
             ("workqueue_adds_total", "counter", "Number of keys processed by a controller.", "adds"),
             ("workqueue_retries_total", "counter", "Number of keys retried after a failure.", "retries"),
-            ("workqueue_depth", "gauge", "Number of keys that wait for the next pass.", "depth"),
+            ("workqueue_depth", "gauge", "Number of keys waiting for the next reconcile pass.", "depth"),
             ("kube32_sim_loop_passes_total", "counter", "Number of reconcile passes of a controller.", "passes"),
         ):
             yield build_family(

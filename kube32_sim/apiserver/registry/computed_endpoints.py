@@ -104,10 +104,10 @@ class ComputedEndpoints:
         self._mark_stored_dirty()
         for stored in store.list(SERVICES):
             self._track_service(stored)
-        store.subscribe(self._service_changed, [SERVICES])
-        store.subscribe(self._pod_changed, [PODS])
+        store.subscribe(self._on_service_changed, [SERVICES])
+        store.subscribe(self._on_pod_changed, [PODS])
         if store.deferred:
-            store.subscribe(self._endpoints_changed, COMPUTED_RESOURCES)
+            store.subscribe(self._on_endpoints_changed, COMPUTED_RESOURCES)
 
     def _mark_stored_dirty(self) -> None:
         """Mark objects from a previous run for recomputation, because their Services may have been deleted."""
@@ -126,7 +126,7 @@ class ComputedEndpoints:
             self._label_index.setdefault(service_state.index_key, {})[stored.key] = service_state
             self._mark_dirty(stored.key)
 
-    def _service_changed(self, event: Event) -> None:
+    def _on_service_changed(self, event: Event) -> None:
         key = event.stored.key
         prefix = key.rpartition("-")[0]
         if key in self._slices.get(prefix, ()):  # the Service `web-1` takes over the name of a slice of `web`
@@ -141,7 +141,7 @@ class ComputedEndpoints:
         if event.type != "DELETED":
             self._track_service(event.stored)
 
-    def _pod_changed(self, event: Event) -> None:
+    def _on_pod_changed(self, event: Event) -> None:
         states = [event.stored] if event.previous is None else [event.stored, event.previous]
         candidates: dict[str, ServiceState] = {}
         for state in states:
@@ -151,7 +151,7 @@ class ComputedEndpoints:
             if any(service_state.matches(state.labels) for state in states) and service_state.handle_pod_event(event):
                 self._mark_dirty(key)
 
-    def _endpoints_changed(self, event: Event) -> None:
+    def _on_endpoints_changed(self, event: Event) -> None:
         """Recompute an object after a change that was not ours, which means that our write was rolled back."""
         stored = event.stored
         if self._writing or stored.key == KUBERNETES_SERVICE_KEY:
@@ -170,16 +170,16 @@ class ComputedEndpoints:
 
     def _schedule_sync(self) -> None:
         """Schedule a refresh if any computed resource is being watched."""
-        if not self._scheduled and any(map(self._watched, COMPUTED_RESOURCES)):
+        if not self._scheduled and any(map(self._is_watched, COMPUTED_RESOURCES)):
             self._scheduled = True
             self._clock.spawn(self._sync_watched(), "computed endpoints")
 
-    def _watched(self, group_resource: GroupResource) -> bool:
+    def _is_watched(self, group_resource: GroupResource) -> bool:
         return any(broadcaster.has_watchers(group_resource) for broadcaster in self._broadcasters)
 
     async def _sync_watched(self) -> None:
         self._scheduled = False
-        for group_resource in filter(self._watched, COMPUTED_RESOURCES):
+        for group_resource in filter(self._is_watched, COMPUTED_RESOURCES):
             try:
                 await self.refresh(group_resource)
             except StoreUnavailableError as error:
@@ -210,7 +210,7 @@ class ComputedEndpoints:
                     self._dirty[group_resource][key] = None
                     raise
 
-    def _entries(self, service_state: ServiceState) -> list[PodEndpoint]:
+    def _load_entries(self, service_state: ServiceState) -> list[PodEndpoint]:
         return service_state.load_entries(
             self._store.list(PODS, service_state.namespace) if service_state.entries is None else ()
         )
@@ -226,7 +226,7 @@ class ComputedEndpoints:
             await self._drop(ENDPOINTS, key)
         self._service_uids[key] = uid
         await self._put(
-            service_state, ENDPOINTS, key, build_endpoints(service_state.service, self._entries(service_state))
+            service_state, ENDPOINTS, key, build_endpoints(service_state.service, self._load_entries(service_state))
         )
 
     async def _refresh_slices(self, key: str) -> None:
@@ -252,7 +252,7 @@ class ComputedEndpoints:
                 await self._put(service_state, SLICES, slice_key, obj)
 
     def _build_slices(self, state: ServiceState, existing: Iterable[JsonObject]) -> list[JsonObject]:
-        entries = self._entries(state)
+        entries = self._load_entries(state)
         if self._numbered_slices:
             return build_numbered_slices(
                 state.service, entries, lambda name: f"{state.namespace}/{name}" in self._services
@@ -261,7 +261,7 @@ class ComputedEndpoints:
 
     @contextmanager
     def _mark_own_writes(self) -> Iterator[None]:
-        """Make `_endpoints_changed` ignore these writes. Stores that can roll back apply them synchronously."""
+        """Make `_on_endpoints_changed` ignore these writes. Stores that can roll back apply them synchronously."""
         self._writing = True
         try:
             yield

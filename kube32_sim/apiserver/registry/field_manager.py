@@ -219,7 +219,7 @@ def _map_field_set(names: tuple[str, ...]) -> FieldSet:
     return sort_set({MEMBER: EMPTY_SET, **{field(name): EMPTY_SET for name in names}})
 
 
-def _metadata_field_set(metadata: JsonObject) -> FieldSet:
+def _build_metadata_field_set(metadata: JsonObject) -> FieldSet:
     """Return the fields set in a new object's metadata, excluding those that the server manages."""
     field_set: FieldSet = {}
     for name in sorted(metadata):
@@ -244,7 +244,7 @@ def _new_object_field_set(resource_type: ResourceType, obj: JsonObject) -> Field
     for name in sorted(obj):
         value = obj[name]
         if name == "metadata":
-            if metadata_fields := _metadata_field_set(value):
+            if metadata_fields := _build_metadata_field_set(value):
                 field_set[_METADATA] = metadata_fields
             continue
         if name in fields and fields[name][1].kind == LEAF:  # leaf values, as in Events, are not worth caching
@@ -387,7 +387,7 @@ class FieldManager:
         """Set an object's managedFields in place for an update of its Scale from `before` to `after`."""
         owners = decode_managed_fields(obj["metadata"].get("managedFields"), trusted=True)
         if owners:
-            write = _scale_write(writer)
+            write = _build_scale_write(writer)
             new_owners = track_update(write, to_subresource(owners, _replicas_field_path(writer)), before, after)
             _set_managed_fields(
                 obj, to_parent(owners, new_owners, writer.resource_type.api_version, _replicas_field_path(writer))
@@ -398,7 +398,7 @@ class FieldManager:
     ) -> JsonObject:
         """Apply a configuration to a Scale, set the parent's managedFields in place and return the new Scale."""
         path = _replicas_field_path(writer)
-        write = _scale_write(writer)
+        write = _build_scale_write(writer)
         _validate_configuration(write.shape, SCALE_VERSION, "Scale", config)
         owners = decode_managed_fields(obj["metadata"].get("managedFields"), trusted=True)
         merged, new_owners = self._apply(write, to_subresource(owners, path), before, config, force=force)
@@ -413,7 +413,7 @@ class FieldManager:
         except ApplyConflictError as conflict:
             if write.manager != KUBECTL_MANAGER:
                 raise conflict_error(conflict.conflicts) from None
-            remaining = exclude_allowed(conflict.conflicts, _last_applied_fields(write, live))
+            remaining = exclude_allowed(conflict.conflicts, _find_last_applied_fields(write, live))
             if remaining:
                 raise conflict_error(remaining) from None
         return apply_config(write, owners, live, config, force=True)
@@ -423,7 +423,7 @@ def _replicas_field_path(writer: ManagerInfo) -> tuple[str, ...]:
     return to_field_path(replicas_path(writer.resource_type))
 
 
-def _scale_write(writer: ManagerInfo) -> ManagedWrite:
+def _build_scale_write(writer: ManagerInfo) -> ManagedWrite:
     return ManagedWrite(
         writer.manager or UNKNOWN_MANAGER,
         SCALE_SUBRESOURCE,
@@ -459,7 +459,7 @@ def _get_last_applied(obj: JsonObject) -> str:
     return text
 
 
-def _last_applied_fields(write: ManagedWrite, live: JsonObject) -> dict[str, Any]:
+def _find_last_applied_fields(write: ManagedWrite, live: JsonObject) -> dict[str, Any]:
     """Return the fields that client-side apply set and that have not changed since."""
     try:
         config = orjson.loads(_get_last_applied(live))

@@ -92,13 +92,13 @@ class WriteHooks:
         self._addresses = IPAddressManager(store, self._ids, clock)
         for stored in store.list(IP_ADDRESSES):
             self._sync_address(stored, taken=True)
-        store.subscribe(self._address_changed, [IP_ADDRESSES])
+        store.subscribe(self._on_address_changed, [IP_ADDRESSES])
         for stored in store.list(SERVICE_CIDRS):
             self._sync_range(stored, deleted=stored.deleting)
-        store.subscribe(self._range_changed, [SERVICE_CIDRS])
+        store.subscribe(self._on_range_changed, [SERVICE_CIDRS])
         for stored in store.list(SERVICES):
             self._allocators.observe(stored.object(), None)
-        store.subscribe(self._service_changed, [SERVICES])
+        store.subscribe(self._on_service_changed, [SERVICES])
 
     async def repair(self, now: str) -> None:
         """Repair IPAddress objects that an earlier run left inconsistent with the Services."""
@@ -106,7 +106,7 @@ class WriteHooks:
             async with self._store.guard(SERVICES[1]):  # an IPAddress is stored before its Service
                 await self._addresses.repair([service.object() for service in self._store.list(SERVICES)], now)
 
-    def _service_changed(self, event: Event) -> None:
+    def _on_service_changed(self, event: Event) -> None:
         new = None if event.type == "DELETED" else event.stored.object()
         before = event.previous.object() if event.previous is not None else None
         self._allocators.observe(new, before)
@@ -114,11 +114,11 @@ class WriteHooks:
         if released and self._addresses is not None:
             self._addresses.release(released)
 
-    def _address_changed(self, event: Event) -> None:
+    def _on_address_changed(self, event: Event) -> None:
         if event.type != "MODIFIED":
             self._sync_address(event.stored, taken=event.type == "ADDED")
 
-    def _range_changed(self, event: Event) -> None:
+    def _on_range_changed(self, event: Event) -> None:
         self._sync_range(event.stored, deleted=event.type == "DELETED" or event.stored.deleting)
 
     def _sync_range(self, stored: StoredObject, *, deleted: bool) -> None:

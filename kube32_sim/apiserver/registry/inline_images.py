@@ -28,12 +28,15 @@ Modules = dict[str, bytes]
 """The modules of one request, by digest."""
 
 _BLOB_OVERHEAD = 512  # bytes of metadata
-_OWN, _TEMPLATE = "metadata.annotations", "spec.template.metadata.annotations"
+_OBJECT_PATH, _TEMPLATE_PATH = "metadata.annotations", "spec.template.metadata.annotations"
 _ANNOTATION_PATHS = {
-    ("", "pods"): (_OWN,),
-    **{("apps", plural): (_OWN, _TEMPLATE) for plural in ("daemonsets", "deployments", "replicasets", "statefulsets")},
-    ("batch", "jobs"): (_OWN, _TEMPLATE),
-    ("batch", "cronjobs"): (_OWN, f"spec.jobTemplate.{_TEMPLATE}"),
+    ("", "pods"): (_OBJECT_PATH,),
+    **{
+        ("apps", plural): (_OBJECT_PATH, _TEMPLATE_PATH)
+        for plural in ("daemonsets", "deployments", "replicasets", "statefulsets")
+    },
+    ("batch", "jobs"): (_OBJECT_PATH, _TEMPLATE_PATH),
+    ("batch", "cronjobs"): (_OBJECT_PATH, f"spec.jobTemplate.{_TEMPLATE_PATH}"),
 }
 _TO_STANDARD_BASE64 = str.maketrans("-_", "+/", " \t\r\n")
 

@@ -106,7 +106,7 @@ class VirtualRegistry:
 
     def get(self, request: WriteRequest) -> StoredObject:
         resource_type = request.resource_type
-        candidates = self._objects(resource_type, request.namespace, request.name)
+        candidates = self._iter_objects(resource_type, request.namespace, request.name)
         found = next((stored for stored in candidates if stored.key == request.key), None)
         if found is None:
             raise errors.not_found(resource_type.group, resource_type.plural, request.name)
@@ -117,7 +117,7 @@ class VirtualRegistry:
         if continue_token:
             decode_continue(continue_token)
             return Page([], self._store.revision)
-        candidates = self._objects(resource_type, selection.namespace)
+        candidates = self._iter_objects(resource_type, selection.namespace)
         return Page([stored for stored in candidates if selection.matches(stored)], self._store.revision)
 
     async def create(self, request: WriteRequest, obj: JsonObject) -> WriteResult:
@@ -137,7 +137,7 @@ class VirtualRegistry:
         obj["metadata"] = {field: metadata[field] for field in _USER_METADATA_FIELDS if metadata.get(field)}
         request = request._replace(name=name or self._generate_name(request, prefix, resource.pending_names()))
         obj["metadata"]["name"] = request.name
-        if any(stored.key == request.key for stored in self._objects(resource_type)):
+        if any(stored.key == request.key for stored in self._iter_objects(resource_type)):
             raise errors.already_exists(resource_type.group, resource_type.plural, request.name)
         return WriteResult(None, await resource.create(request, obj), created=True)
 
@@ -160,7 +160,7 @@ class VirtualRegistry:
 
     def _generate_name(self, request: WriteRequest, prefix: str, pending: Collection[str]) -> str:
         """Append the lowest number to `prefix` that gives a name neither in use nor pending."""
-        used = {stored.name for stored in self._objects(request.resource_type)} | set(pending)
+        used = {stored.name for stored in self._iter_objects(request.resource_type)} | set(pending)
         return next(name for number in count(1) if (name := f"{prefix}{number}") not in used)
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
@@ -171,7 +171,7 @@ class VirtualRegistry:
         resource = cast(UpdatableResource, self._types[request.resource_type.group, request.resource_type.plural])
         return await resource.update(request, obj)
 
-    def _objects(self, resource_type: ResourceType, namespace: str = "", name: str = "") -> Iterable[StoredObject]:
+    def _iter_objects(self, resource_type: ResourceType, namespace: str = "", name: str = "") -> Iterable[StoredObject]:
         source = self._sources.get((resource_type.group, resource_type.plural))
         for obj in source(namespace, name) if source is not None else ():
             metadata = obj["metadata"]

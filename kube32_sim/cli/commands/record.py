@@ -33,7 +33,9 @@ def run(parsed: argparse.Namespace) -> int:
         ) from error
     except ApiError as error:
         if error.code == 404:
-            raise CommandError(f"{access.server} cannot be recorded: it is not kube32-sim, or is too old") from error
+            raise CommandError(
+                f"{access.server} cannot be recorded: it is not kube32-sim, or its version is too old"
+            ) from error
         raise CommandError(f"{access.server}: {error.message}") from error
     destination = "" if parsed.file == files.STDIO else f" in {parsed.file}"
     print_stderr(f"{stats.requests} requests and {stats.steps} placement changes recorded{destination}")

@@ -25,7 +25,7 @@ def run(parsed: argparse.Namespace) -> int:
     require_stdout()
     scenarios = _load_scenarios(parsed.files)
     if parsed.check:
-        _print_line(f"{pluralize(len(scenarios), 'scenario')} can be run")
+        _print_line(f"{pluralize(len(scenarios), 'scenario')} validated")
         return 0
     reports = []
     for scenario in scenarios:

@@ -29,7 +29,7 @@ def run(parsed: argparse.Namespace) -> int:
 
 
 async def _run_top(access: Access, parsed: argparse.Namespace) -> None:
-    console = None if parsed.once or parsed.output else _interactive_console()
+    console = None if parsed.once or parsed.output else _create_interactive_console()
     async with HttpClient(access) as client:
         cache = ClusterCache(parsed.namespace)
         watcher = ClusterWatcher(client, cache)
@@ -47,7 +47,7 @@ async def _run_top(access: Access, parsed: argparse.Namespace) -> None:
     write_stdout(_render(cache, watcher, parsed.sort, parsed.output))
 
 
-def _interactive_console() -> Console | None:
+def _create_interactive_console() -> Console | None:
     """Return a console if standard output is a terminal that supports redrawing, otherwise None."""
     if not sys.stdout.isatty():
         return None

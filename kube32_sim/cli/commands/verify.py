@@ -207,7 +207,7 @@ class PreemptionVerifier:
         if victims == previewed:
             return name, ""
         expected, actual = _format_victims(previewed), _format_victims(victims)
-        return name, f"{pod.namespace}/{pod.name}: previewed evicting {expected}, evicted {actual}"
+        return name, f"{pod.namespace}/{pod.name}: the preview evicted {expected}, but the scheduler evicted {actual}"
 
     async def _complete_preemption(self) -> dict[str, str]:
         """Unbind the victims, let the preemptor bind, reschedule the victims and return their new nodes."""

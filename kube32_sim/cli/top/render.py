@@ -59,7 +59,7 @@ def render_plain(cache: ClusterCache, sort: str) -> str:
     """Render the nodes and the pending pods as kubectl-style tables."""
     nodes = cache.node_rows(sort)
     header = ["BOARD", "STATUS", "HEAP-FREE", "HEAP%", "PSRAM-FREE", "PSRAM%", "PINS-FREE", "PINS%", "PODS"]
-    lines = format_table([header, *map(_plain_row, nodes)]) if nodes else ["No boards."]
+    lines = format_table([header, *map(_format_plain_row, nodes)]) if nodes else ["No boards."]
     pending = cache.pending()
     if pending:
         rows = [["PENDING", "MESSAGE"], *([entry.pod, entry.message] for entry in pending)]
@@ -67,7 +67,7 @@ def render_plain(cache: ClusterCache, sort: str) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
-def _plain_row(node: NodeRow) -> list[str]:
+def _format_plain_row(node: NodeRow) -> list[str]:
     cells = [node.name, node.status]
     for resource in DISPLAYED_RESOURCES:
         if resource in node.capacity:
@@ -98,11 +98,11 @@ def render_screen(cache: ClusterCache, view: Viewport) -> RenderableType:
     parts += [Text("")] * (lines - len(visible))
     parts += _render_pending(pending, _pending_height(view, len(pending)))
     position = f"{view.offset + 1}-{view.offset + len(visible)} of {len(nodes)}   " if len(visible) < len(nodes) else ""
-    parts.append(_line(f"{position}sorted by {view.sort}   {KEY_HELP}", "dim"))
+    parts.append(_render_line(f"{position}sorted by {view.sort}   {KEY_HELP}", "dim"))
     return Group(*parts)
 
 
-def _line(text: str, style: str = "") -> Text:
+def _render_line(text: str, style: str = "") -> Text:
     return Text(escape_unprintable(text), style=style, no_wrap=True, overflow="ellipsis")
 
 
@@ -119,7 +119,7 @@ def _render_summary(nodes: Sequence[NodeRow], cache: ClusterCache, view: Viewpor
     )
     if view.clock:
         line.append(f"   {view.clock}", style="dim")
-    return Group(line, _line(view.error, "bold red") if view.error else Text(""))
+    return Group(line, _render_line(view.error, "bold red") if view.error else Text(""))
 
 
 def _alert_style(alert: bool) -> str:
@@ -129,13 +129,13 @@ def _alert_style(alert: bool) -> str:
 def _render_table(nodes: Sequence[NodeRow], view: Viewport) -> Table:
     table = Table(box=None, padding=(0, COLUMN_GAP, 0, 0), expand=False, header_style="bold", show_edge=False)
     resources = DISPLAYED_RESOURCES if view.width >= NARROW_LAYOUT_WIDTH else (MEMORY,)
-    columns: list[tuple[str, Callable[[NodeRow], Text]]] = [("BOARD", lambda node: _line(node.name))]
-    columns.append(("STATUS", lambda node: _line(node.status, "" if node.ready else "yellow")))
+    columns: list[tuple[str, Callable[[NodeRow], Text]]] = [("BOARD", lambda node: _render_line(node.name))]
+    columns.append(("STATUS", lambda node: _render_line(node.status, "" if node.ready else "yellow")))
     length = _bar_width(nodes, view, len(resources))
-    columns += [(TITLES[resource], _gauge_renderer(resource, length, view.ascii)) for resource in resources]
+    columns += [(TITLES[resource], _build_gauge_renderer(resource, length, view.ascii)) for resource in resources]
     columns.append(("PODS", lambda node: Text(f"{node.running}/{node.pods}")))
     if view.width >= WIDE_LAYOUT_WIDTH:
-        columns.append(("KIND", lambda node: _line(node.kind, "dim")))
+        columns.append(("KIND", lambda node: _render_line(node.kind, "dim")))
     for title, _ in columns:
         table.add_column(title, no_wrap=True, overflow="ellipsis", ratio=None)
     for node in nodes:
@@ -154,7 +154,7 @@ def _bar_width(nodes: Sequence[NodeRow], view: Viewport, count: int) -> int:
     return length if length >= MIN_BAR_WIDTH else 0
 
 
-def _gauge_renderer(resource: str, length: int, ascii_only: bool) -> Callable[[NodeRow], Text]:
+def _build_gauge_renderer(resource: str, length: int, ascii_only: bool) -> Callable[[NodeRow], Text]:
     """Return a function that renders a node's usage bar and free amount for a resource."""
     full, empty = ("#", ".") if ascii_only else ("■", "·")
 
@@ -174,10 +174,10 @@ def _render_pending(pending: Sequence[PendingPod], lines: int) -> list[Renderabl
     if not lines:
         return []
     visible = len(pending) if len(pending) < lines else lines - 1 - (lines > 2)
-    parts: list[RenderableType] = [_line(f"PENDING {len(pending)}", "bold")]
+    parts: list[RenderableType] = [_render_line(f"PENDING {len(pending)}", "bold")]
     for entry in pending[:visible]:
         text = Text(no_wrap=True, overflow="ellipsis").append(escape_unprintable(entry.pod), style="yellow")
         parts.append(text.append(f"  {escape_unprintable(entry.message)}"))
     if 2 < lines <= len(pending):
-        parts.append(_line(f"and {len(pending) - visible} more", "dim"))
+        parts.append(_render_line(f"and {len(pending) - visible} more", "dim"))
     return parts

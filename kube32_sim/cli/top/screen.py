@@ -44,11 +44,11 @@ class Screen:
         view = Viewport(
             width, height, self._sort, 0, self._watcher.clock(), error, not _supports_unicode(self._console)
         )
-        maximum = len(self._cache.node_rows()) - self._lines(view)
+        maximum = len(self._cache.node_rows()) - self._count_visible_rows(view)
         self._offset = max(0, min(self._offset, maximum))
         return replace(view, offset=self._offset)
 
-    def _lines(self, view: Viewport) -> int:
+    def _count_visible_rows(self, view: Viewport) -> int:
         return visible_rows(view, len(self._cache.pending()))
 
     def handle_keys(self, pressed: bytes) -> None:
@@ -59,7 +59,7 @@ class Screen:
             elif key == "sort":
                 self._sort = SORT_KEYS[(SORT_KEYS.index(self._sort) + 1) % len(SORT_KEYS)]
             else:
-                page = self._lines(self.view())
+                page = self._count_visible_rows(self.view())
                 row_count = len(self._cache.node_rows())
                 steps = {"up": -1, "down": 1, "page up": -page, "page down": page, "home": -row_count, "end": row_count}
                 self._offset += steps[key]

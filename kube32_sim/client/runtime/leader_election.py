@@ -209,7 +209,7 @@ class LeaderElector:
         await self._clock.spawn(self._run_borrowed(run), f"borrowing the lease {self._config.name}")
         return results[0]
 
-    async def _run_borrowed(self, run: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    async def _run_borrowed(self, operation: Callable[[], Coroutine[Any, Any, None]]) -> None:
         for _ in range(_MAX_BORROW_ATTEMPTS):
             if await self._try_acquire_or_renew(self._config.renew_deadline):
                 break
@@ -219,7 +219,7 @@ class LeaderElector:
             )
         self.is_leader = True
         with fence_writes(self._term):
-            task = self._clock.spawn(run(), f"work under the borrowed lease {self._config.name}")
+            task = self._clock.spawn(operation(), f"work under the borrowed lease {self._config.name}")
         task.add_done_callback(lambda _: self._signal.set())
         try:
             await self._renew(task)

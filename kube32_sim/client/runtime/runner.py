@@ -198,7 +198,7 @@ class ControllerRunner:
             await self._run_pass()
 
     async def _wait_until_due(self) -> None:
-        while (when := self._next_pass()) is None or when > self._clock.now():
+        while (when := self._next_pass_time()) is None or when > self._clock.now():
             if when is not None:
                 self._cancel_timer = self._clock.call_at(when, self._on_timer)
             try:
@@ -211,13 +211,13 @@ class ControllerRunner:
         now = self._clock.now()
         if self._dirty_since is None:
             self._queue.postpone(now, self._controller.postpone_until)
-        when = self._next_pass()
+        when = self._next_pass_time()
         if when is None or when <= now:
             self._signal.set()
         else:
             self._cancel_timer = self._clock.call_at(when, self._on_timer)
 
-    def _next_pass(self) -> float | None:
+    def _next_pass_time(self) -> float | None:
         """Return the time of the next pass, or None if no key is dirty or queued."""
         now = self._check_clock()
         changed, due = self._dirty_since, self._queue.next_due_time()

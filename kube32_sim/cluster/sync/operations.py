@@ -174,9 +174,9 @@ class ClusterOperations:
         target = parse_reference(self.cluster.registry.table, reference, namespace or "") if reference else None
         await self._wait_until_idle()
         target_namespace = "" if target is not None and not target.resource_type.namespaced else namespace or ""
-        return await self._events(target_namespace, target)
+        return await self._list_events(target_namespace, target)
 
-    async def _events(self, namespace: str, target: Reference | None) -> Objects:
+    async def _list_events(self, namespace: str, target: Reference | None) -> Objects:
         selector = f"involvedObject.kind={target.resource_type.kind}" if target is not None else ""
         if target is not None and target.name:
             selector += f",involvedObject.name={target.name}"
@@ -257,8 +257,11 @@ class ClusterOperations:
             raise AssertionError(f"{target.text} does not exist; expected {expected!r}") from None
         differences = [*find_differences(expected, obj)]
         if differences:
-            lines = [f"{target.text} is not as expected", *(f"  {line}" for line in format_differences(differences))]
-            events = await self._events(target.namespace, target)
+            lines = [
+                f"{target.text} does not match the expected fields",
+                *(f"  {line}" for line in format_differences(differences)),
+            ]
+            events = await self._list_events(target.namespace, target)
             raise AssertionError(
                 "\n".join([*lines, *format_section("events", [format_event(event) for event in events], last=True)])
             )

@@ -351,7 +351,9 @@ class ConditionWaiter:
         with_labels = f" with labels {self._labels}" if self._labels else ""
         lines = [f"  last seen: no matching object{with_labels}; existing objects: {names}"]
         if not self._cluster.watchers():
-            lines.append("  no external client is watching; if an operator creates the object, check that it runs")
+            lines.append(
+                "  no external client is watching; if an operator creates the object, check that it is running"
+            )
         return lines
 
     async def _diagnose(self, obj: JsonObject, *, named: bool) -> list[str]:
@@ -360,7 +362,7 @@ class ConditionWaiter:
         if status := format_status(obj):
             lines.append(f"  status: {status}")
         lines += format_section("conditions", format_conditions(obj))
-        pods = await self._owned_pods(obj)
+        pods = await self._list_owned_pods(obj)
         lines += format_section("pods", [format_pod(pod) for pod in pods])
         uids = {obj["metadata"]["uid"], *(pod["metadata"]["uid"] for pod in pods)}
         events = await self._client.list(EVENTS, obj["metadata"].get("namespace", ""))
@@ -380,7 +382,7 @@ class ConditionWaiter:
             obj["metadata"]["name"],
         )
 
-    async def _owned_pods(self, obj: JsonObject) -> list[JsonObject]:
+    async def _list_owned_pods(self, obj: JsonObject) -> list[JsonObject]:
         namespace, uid = obj["metadata"].get("namespace", ""), obj["metadata"]["uid"]
         if not namespace or self._target.resource == PODS:
             return []

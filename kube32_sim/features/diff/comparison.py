@@ -61,7 +61,7 @@ def pair_pods(first: ClusterSnapshot, second: ClusterSnapshot) -> Iterator[tuple
 def _group_by_owner(state: ClusterSnapshot, keys: Iterable[ObjectKey]) -> dict[tuple[str, str, str], list[ObjectKey]]:
     groups: dict[tuple[str, str, str], list[ObjectKey]] = defaultdict(list)
     for key in keys:
-        owner = root_owner(state, key)
+        owner = find_root_owner(state, key)
         # A pod without an owner is paired only by name.
         groups[key.namespace, owner or f"Pod/{key.name}", _replica_identity(state, key)].append(key)
     for pods in groups.values():
@@ -69,7 +69,7 @@ def _group_by_owner(state: ClusterSnapshot, keys: Iterable[ObjectKey]) -> dict[t
     return groups
 
 
-def root_owner(state: ClusterSnapshot, key: ObjectKey) -> str:
+def find_root_owner(state: ClusterSnapshot, key: ObjectKey) -> str:
     """Return a pod's top-level controller, such as `Deployment/web`, or "" if it has none."""
     obj: JsonObject | None = state.objects[key]
     root = ""
@@ -90,7 +90,7 @@ def _replica_identity(state: ClusterSnapshot, key: ObjectKey) -> str:
     """Return a pod's stable identity within its owner: the node for a DaemonSet, or the index for a Job."""
     owners = state.objects[key]["metadata"].get("ownerReferences") or ()
     if any(owner.get("kind") == "DaemonSet" for owner in owners):
-        return _node(state.objects[key])
+        return _node_name(state.objects[key])
     labels = state.objects[key]["metadata"].get("labels") or {}
     return str(labels.get("batch.kubernetes.io/job-completion-index") or "")
 
@@ -107,18 +107,18 @@ def _diff_pod(
     before = first.objects[old_key] if old_key is not None else None
     after = second.objects[new_key] if new_key is not None else None
     state, key = (first, old_key) if new_key is None else (second, new_key)
-    owner = "" if key is None else root_owner(state, key)
+    owner = "" if key is None else find_root_owner(state, key)
     restarts = 0
     if before is not None and after is not None:
         same = before["metadata"].get("uid") == after["metadata"].get("uid")
-        restarts = max(0, _restarts(after) - (_restarts(before) if same else 0))
+        restarts = max(0, _count_restarts(after) - (_count_restarts(before) if same else 0))
     return PlacementDiff(
         pod=_format_key(old_key),
         became=_format_key(new_key),
         owner=owner,
-        before=_node(before),
-        after=_node(after),
-        phases=(_phase(before), _phase(after)),
+        before=_node_name(before),
+        after=_node_name(after),
+        phases=(_get_phase(before), _get_phase(after)),
         what=_classify_change(before, after, restarts),
         restarts=restarts,
         at=_change_time(before, after),
@@ -129,9 +129,9 @@ def _classify_change(before: JsonObject | None, after: JsonObject | None, restar
     if before is None or after is None:
         if before is not None:
             return LOST
-        return NEW if _node(after) else PENDING
-    old_node, new_node = _node(before), _node(after)
-    if not new_node and _phase(after) in _ACTIVE_PHASES:
+        return NEW if _node_name(after) else PENDING
+    old_node, new_node = _node_name(before), _node_name(after)
+    if not new_node and _get_phase(after) in _ACTIVE_PHASES:
         return PENDING if old_node else ""
     if old_node != new_node:
         return MOVED if old_node else PLACED
@@ -139,7 +139,7 @@ def _classify_change(before: JsonObject | None, after: JsonObject | None, restar
         return REPLACED
     if restarts:
         return RESTARTED
-    return CHANGED if _phase(before) != _phase(after) else ""
+    return CHANGED if _get_phase(before) != _get_phase(after) else ""
 
 
 def _change_time(before: JsonObject | None, after: JsonObject | None) -> str:
@@ -148,7 +148,7 @@ def _change_time(before: JsonObject | None, after: JsonObject | None) -> str:
         return ""
     status = after.get("status") or {}
     conditions = {entry.get("type"): entry.get("lastTransitionTime") for entry in status.get("conditions") or ()}
-    if before is not None and _node(before) == _node(after):
+    if before is not None and _node_name(before) == _node_name(after):
         start_times = [
             ((entry.get("state") or {}).get("running") or {}).get("startedAt") for entry in _container_statuses(after)
         ]
@@ -161,11 +161,11 @@ def _format_key(key: ObjectKey | None) -> str:
     return f"{key.namespace}/{key.name}" if key is not None else ""
 
 
-def _node(pod: JsonObject | None) -> str:
+def _node_name(pod: JsonObject | None) -> str:
     return str(((pod or {}).get("spec") or {}).get("nodeName") or "")
 
 
-def _phase(pod: JsonObject | None) -> str:
+def _get_phase(pod: JsonObject | None) -> str:
     return str(((pod or {}).get("status") or {}).get("phase") or "")
 
 
@@ -173,7 +173,7 @@ def _container_statuses(pod: JsonObject) -> list[JsonObject]:
     return list((pod.get("status") or {}).get("containerStatuses") or ())
 
 
-def _restarts(pod: JsonObject) -> int:
+def _count_restarts(pod: JsonObject) -> int:
     return sum(int(status.get("restartCount") or 0) for status in _container_statuses(pod))
 
 
@@ -203,8 +203,8 @@ def diff_nodes(first: ClusterSnapshot, second: ClusterSnapshot) -> list[NodeChan
     changes = []
     for key in sorted(old_nodes.keys() | new_nodes.keys()):
         before, after = _format_status(old_nodes.get(key)), _format_status(new_nodes.get(key))
-        fault = _fault(new_nodes.get(key))
-        if before != after or fault != _fault(old_nodes.get(key)):
+        fault = _get_fault(new_nodes.get(key))
+        if before != after or fault != _get_fault(old_nodes.get(key)):
             at = str(_ready_condition(new_nodes.get(key)).get("lastTransitionTime") or "") if before != after else ""
             changes.append(NodeChange(key.name, before, after, fault, at))
     return changes
@@ -223,7 +223,7 @@ def _format_status(node: JsonObject | None) -> str:
     return f"{status},SchedulingDisabled" if (node.get("spec") or {}).get("unschedulable") else status
 
 
-def _fault(node: JsonObject | None) -> str:
+def _get_fault(node: JsonObject | None) -> str:
     return str((((node or {}).get("metadata") or {}).get("annotations") or {}).get(FAULT) or "")
 
 

@@ -24,20 +24,22 @@ def format_comparison(comparison: Comparison, *, wide: bool) -> Iterator[str]:
             (node.name, node.before, node.after, node.fault or NONE, comparison.format_offset(node.at) or "-")
             for node in comparison.nodes
         ]
-        yield from _table_lines(("NODE", "BEFORE", "AFTER", "FAULT", "AT"), changes)
+        yield from _format_table_lines(("NODE", "BEFORE", "AFTER", "FAULT", "AT"), changes)
     if comparison.pods:
-        yield from _table_lines(("POD", "CHANGE", "BEFORE", "AFTER", "RESTARTS", "AT"), [*_pod_rows(comparison)])
+        yield from _format_table_lines(
+            ("POD", "CHANGE", "BEFORE", "AFTER", "RESTARTS", "AT"), [*_build_pod_rows(comparison)]
+        )
     if any(comparison.events):
         first, second = comparison.events
         events = [(reason, str(first[reason]), str(second[reason])) for reason in sorted({*first, *second})]
-        yield from _table_lines(("EVENTS", "FIRST", "SECOND"), events)
+        yield from _format_table_lines(("EVENTS", "FIRST", "SECOND"), events)
     if comparison.kinds:
         rows = [_count_row(title, kind) for title, kind in comparison.kinds.items()]
-        yield from _table_lines(("OBJECTS", "ADDED", "CHANGED", "REMOVED"), rows)
+        yield from _format_table_lines(("OBJECTS", "ADDED", "CHANGED", "REMOVED"), rows)
     if wide and comparison.kinds:
         yield ""
         for title, kind in comparison.kinds.items():
-            yield from (escape_unprintable(line) for line in _object_lines(title, kind))
+            yield from (escape_unprintable(line) for line in _format_object_lines(title, kind))
 
 
 def _format_elapsed(comparison: Comparison) -> str:
@@ -58,7 +60,7 @@ def _format_disruptions(comparison: Comparison) -> str:
     return ", ".join(f"{counts[name]} {name}" for name in ("evicted", "killed", "restarts") if counts[name])
 
 
-def _pod_rows(comparison: Comparison) -> Iterator[Row]:
+def _build_pod_rows(comparison: Comparison) -> Iterator[Row]:
     for pod in comparison.pods:
         name = pod.pod or pod.became
         if pod.pod and pod.became and pod.pod != pod.became:
@@ -77,7 +79,7 @@ def _count_row(title: str, kind: KindDiff) -> Row:
     return title, str(len(kind.added)), str(len(kind.changed)), str(len(kind.removed))
 
 
-def _object_lines(title: str, kind: KindDiff) -> Iterator[str]:
+def _format_object_lines(title: str, kind: KindDiff) -> Iterator[str]:
     for name in kind.added:
         yield f"+ {title} {name}"
     for name in kind.removed:
@@ -86,6 +88,6 @@ def _object_lines(title: str, kind: KindDiff) -> Iterator[str]:
         yield f"~ {title} {name}: {', '.join(fields)}"
 
 
-def _table_lines(header: Row, rows: Sequence[Row]) -> Iterator[str]:
+def _format_table_lines(header: Row, rows: Sequence[Row]) -> Iterator[str]:
     yield ""
     yield from format_table([header, *rows])

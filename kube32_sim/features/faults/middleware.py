@@ -146,7 +146,7 @@ async def inject_faults(scenario: ActiveScenario, context: RequestContext, handl
     """
     if context.resource_type.group == GROUP or _user_agent(context).startswith(CLI_USER_AGENT_PREFIX):
         return await handler()
-    fault = scenario.evaluate(_request_attributes(context), sanitize_text(context.info.path))
+    fault = scenario.evaluate(_build_request_attributes(context), sanitize_text(context.info.path))
     if not fault.rules:
         return await handler()
     header = FAULT_HEADER, ", ".join(fault.rules)
@@ -214,7 +214,7 @@ def _expired_error(context: RequestContext) -> ApiError:
     return errors.expired(CONTINUE_TOO_OLD, encode_continue(-1, decode_continue(token)[1]))
 
 
-def _request_attributes(context: RequestContext) -> RequestAttributes:
+def _build_request_attributes(context: RequestContext) -> RequestAttributes:
     info = context.info
     resource = (
         f"{context.resource_type.plural}/{info.subresource}" if info.subresource else context.resource_type.plural

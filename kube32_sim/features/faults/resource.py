@@ -53,7 +53,7 @@ class _ActiveRule:
     trigger_rng: IdGenerator
     latency_rng: IdGenerator
     matched: int = 0
-    hit: int = 0
+    injected: int = 0
 
     def should_fire(self) -> bool:
         """Count a matching request, and return whether the rule fires for it."""
@@ -66,9 +66,9 @@ class _ActiveRule:
             fires = self.matched % rule.every == 0
         else:
             fires = self.trigger_rng.integer(_RANDOM_RESOLUTION) < rule.probability * _RANDOM_RESOLUTION
-        if fires and rule.times is not None and self.hit >= rule.times:
+        if fires and rule.times is not None and self.injected >= rule.times:
             return False
-        self.hit += fires
+        self.injected += fires
         return fires
 
     def sample_latency(self) -> float:
@@ -138,7 +138,7 @@ class ActiveScenario:
         status: JsonObject = {
             "since": rfc3339_micro(self._started_at),
             "requests": self._requests,
-            "rules": [{"name": c.rule.name, "matched": c.matched, "hit": c.hit} for c in self._rules],
+            "rules": [{"name": c.rule.name, "matched": c.matched, "hit": c.injected} for c in self._rules],
             "transcript": [dict(entry) for entry in self._transcript],
         }
         dropped = self._recorded - len(self._transcript)

@@ -13,7 +13,12 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 
-BOUND, EVICTED, GONE, WAITS = "Bound", "Evicted", "Gone", "Waits"  # GONE: deleted or finished; WAITS: unschedulable
+BOUND, EVICTED, GONE, UNSCHEDULABLE = (
+    "Bound",
+    "Evicted",
+    "Gone",
+    "Waits",
+)  # GONE: deleted or finished; WAITS: unschedulable
 _TERMINAL_PHASES = ("Succeeded", "Failed")
 
 
@@ -43,7 +48,11 @@ class PlacementStep:
 def from_json(obj: Mapping[str, Any]) -> PlacementStep:
     """Parse a placement step. Raise ValueError if it is invalid."""
     after, pod, step_type = obj.get("after"), obj.get("pod"), obj.get("what")
-    if not isinstance(after, int | float) or not isinstance(pod, str) or step_type not in (BOUND, EVICTED, GONE, WAITS):
+    if (
+        not isinstance(after, int | float)
+        or not isinstance(pod, str)
+        or step_type not in (BOUND, EVICTED, GONE, UNSCHEDULABLE)
+    ):
         raise ValueError(f"invalid placement step: {dict(obj)!r}")
     return PlacementStep(
         float(after), pod, str(step_type), *(str(obj.get(key) or "") for key in ("node", "name", "why"))
@@ -122,15 +131,15 @@ def _placement_state(pod: JsonObject) -> tuple[str, str]:
     node = pod["spec"].get("nodeName") or ""
     if node:
         return BOUND, node
-    return (WAITS, "") if _condition(status, "PodScheduled").get("reason") == "Unschedulable" else ("", "")
+    return (UNSCHEDULABLE, "") if _find_condition(status, "PodScheduled").get("reason") == "Unschedulable" else ("", "")
 
 
 def _step_reason(pod: JsonObject, step_type: str) -> str:
     status = pod.get("status") or {}
-    if step_type == WAITS:
-        return str(_condition(status, "PodScheduled").get("message") or "")
+    if step_type == UNSCHEDULABLE:
+        return str(_find_condition(status, "PodScheduled").get("message") or "")
     if step_type == EVICTED:
-        return str(_condition(status, "DisruptionTarget").get("message") or "")
+        return str(_find_condition(status, "DisruptionTarget").get("message") or "")
     if status.get("reason"):
         return str(status["reason"])
     finished = (
@@ -139,7 +148,7 @@ def _step_reason(pod: JsonObject, step_type: str) -> str:
     return f"its phase is {status['phase']}" if finished else ""
 
 
-def _condition(status: JsonObject, kind: str) -> JsonObject:
+def _find_condition(status: JsonObject, kind: str) -> JsonObject:
     return next((condition for condition in status.get("conditions") or () if condition.get("type") == kind), {})
 
 
@@ -170,7 +179,9 @@ class Difference:
 
 
 def _format_step(step: PlacementStep) -> str:
-    label = {BOUND: f"bound to {step.node}", EVICTED: "evicted", GONE: "gone", WAITS: "unschedulable"}[step.what]
+    label = {BOUND: f"bound to {step.node}", EVICTED: "evicted", GONE: "gone", UNSCHEDULABLE: "unschedulable"}[
+        step.what
+    ]
     reason = f": {step.why}" if step.why else ""
     return f"{label} at +{step.after:.3f}s{reason}"
 
@@ -183,7 +194,7 @@ def compare(before: Iterable[PlacementStep], now: Iterable[PlacementStep]) -> Se
     differences = []
     old_steps, new_steps = _group_by_pod(before), _group_by_pod(now)
     for pod in dict.fromkeys((*old_steps, *new_steps)):
-        difference = _first_difference(pod, old_steps.get(pod, []), new_steps.get(pod, []))
+        difference = _find_first_difference(pod, old_steps.get(pod, []), new_steps.get(pod, []))
         if difference is not None:
             differences.append(difference)
     return sorted(differences, key=lambda item: min(step.after for step in (item.before, item.now) if step is not None))
@@ -193,13 +204,15 @@ def _group_by_pod(steps: Iterable[PlacementStep]) -> Mapping[str, list[Placement
     by_pod: dict[str, list[PlacementStep]] = defaultdict(list)
     for step in steps:
         pod_steps = by_pod[step.pod]
-        if pod_steps and pod_steps[-1].what == WAITS and step.what in (BOUND, WAITS):
+        if pod_steps and pod_steps[-1].what == UNSCHEDULABLE and step.what in (BOUND, UNSCHEDULABLE):
             pod_steps.pop()
         pod_steps.append(step)
     return by_pod
 
 
-def _first_difference(pod: str, before: Sequence[PlacementStep], now: Sequence[PlacementStep]) -> Difference | None:
+def _find_first_difference(
+    pod: str, before: Sequence[PlacementStep], now: Sequence[PlacementStep]
+) -> Difference | None:
     for old, new in zip(before, now, strict=False):
         if (old.what, old.node) != (new.what, new.node):
             return Difference(pod, old, new)

@@ -64,7 +64,7 @@ def open_writer(file: str) -> Iterator[ObjectWriter]:
         return
     open_file = _open_direct if is_stream(file) else _open_atomic
     try:
-        with open_file(_path(file)) as stream, _maybe_gzip(stream, compress=base_name != file) as sink:
+        with open_file(_resolve_path(file)) as stream, _maybe_gzip(stream, compress=base_name != file) as sink:
             yield ObjectWriter(sink, as_yaml=as_yaml)
     except OSError as error:
         raise CommandError(f"{file}: {error.strerror or error}") from None
@@ -72,10 +72,10 @@ def open_writer(file: str) -> Iterator[ObjectWriter]:
 
 def is_stream(file: str) -> bool:
     """Return whether the file is stdout, a pipe or a device, to which writes cannot be rolled back."""
-    return file == STDIO or bool(special_file_type(_path(file)))
+    return file == STDIO or bool(special_file_type(_resolve_path(file)))
 
 
-def _path(file: str) -> Path:
+def _resolve_path(file: str) -> Path:
     return Path(file).expanduser().absolute()
 
 

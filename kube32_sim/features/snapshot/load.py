@@ -91,20 +91,20 @@ class _Part(NamedTuple):
 
 def _split_parts(objects: SnapshotContents, options: LoadOptions) -> Iterator[_Part]:
     """Split a snapshot lazily into at least one part."""
-    ends = _part_boundaries(objects.lines)
+    ends = _iter_part_boundaries(objects.lines)
     start, end = 0, next(ends)
     for number in count():
         next_end = next(ends, None)
         lines = b"\n".join(objects.lines[start:end]).decode()
         spec: JsonObject = {"part": number, "more": next_end is not None, "lines": lines}
         if next_end is None:
-            yield _Part(spec | _final_part_spec(objects, options), end - start)
+            yield _Part(spec | _build_final_part_spec(objects, options), end - start)
             return
         yield _Part(spec, end - start)
         start, end = end, next_end
 
 
-def _final_part_spec(objects: SnapshotContents, options: LoadOptions) -> JsonObject:
+def _build_final_part_spec(objects: SnapshotContents, options: LoadOptions) -> JsonObject:
     """Return the spec fields that apply to the whole import, which are sent with the last part."""
     return {
         "time": objects.time,
@@ -117,7 +117,7 @@ def _final_part_spec(objects: SnapshotContents, options: LoadOptions) -> JsonObj
     }
 
 
-def _part_boundaries(lines: Sequence[bytes]) -> Iterator[int]:
+def _iter_part_boundaries(lines: Sequence[bytes]) -> Iterator[int]:
     """Yield the exclusive end index of each part."""
     size = 0
     for number, line in enumerate(lines):

@@ -22,7 +22,7 @@ class Kube32Documents(NonResourceHandler):
     """Handler for the documents that describe the part of a resource table which kube32 serves."""
 
     def __init__(self, table: ResourceTable) -> None:
-        super().__init__(ResourceTable(_served_types(table)), metrics=str, ready=bool)
+        super().__init__(ResourceTable(_iter_served_types(table)), metrics=str, ready=bool)
 
     def handle(self, info: RequestInfo, query: Query, accept: str, if_none_match: str) -> NonResourceResponse | None:
         if info.kind == "discovery" or (info.kind == "openapi" and info.rest == f"v3/apis/{sim.API_VERSION}"):
@@ -52,7 +52,7 @@ class Kube32Documents(NonResourceHandler):
         return {"openapi": "3.0.0", "info": info, "paths": operations, "components": {"schemas": {}}}
 
 
-def _served_types(table: ResourceTable) -> Iterator[ResourceType]:
+def _iter_served_types(table: ResourceTable) -> Iterator[ResourceType]:
     for entry in table:
         if entry.group == sim.GROUP:
             yield entry

@@ -37,7 +37,7 @@ IGNORED_FIELDS: Mapping[GroupResource, Mapping[str, Any]] = {
 }
 """A tree of the fields under `spec` for each resource. The leaves are None."""
 
-_NEUTRAL = {
+_NEUTRAL_VALUES = {
     "completionMode": "NonIndexed",
     "maxSurge": 0,
     "minReadySeconds": 0,
@@ -70,23 +70,23 @@ def describe_ignored(group_resource: GroupResource, body: Any) -> list[str]:
         spec = lookup(obj, "spec")
         fields += _find_fields(spec, IGNORED_FIELDS[group_resource], "spec", defaults)
         if group_resource == ("", "nodes"):
-            fields += ["spec.taints"] if any(map(_is_scheduling_taint, _items(lookup(spec, "taints")))) else []
+            fields += ["spec.taints"] if any(map(_is_scheduling_taint, _list_or_empty(lookup(spec, "taints")))) else []
             numbers += _find_numbers(lookup(obj, "status"), "capacity", "allocatable")
         else:
-            for container in _items(lookup(lookup(spec, "template", "spec") or spec, "containers")):
+            for container in _list_or_empty(lookup(lookup(spec, "template", "spec") or spec, "containers")):
                 numbers += _find_numbers(lookup(container, "resources"), "requests", "limits")
-    messages = [f"kube32 ignores {_join(fields)}"] if fields else []
+    messages = [f"kube32 ignores {_format_names(fields)}"] if fields else []
     if numbers:
-        messages.append(f"kube32 counts an unquoted number as 0, so boards need {_join(numbers)} quoted")
+        messages.append(f"kube32 counts an unquoted number as 0, so you must quote {_format_names(numbers)}")
     return messages
 
 
-def _join(names: list[str]) -> str:
+def _format_names(names: list[str]) -> str:
     unique = list(dict.fromkeys(names))
     return ", ".join(unique[:_MAX_LISTED]) + (" and more" if len(unique) > _MAX_LISTED else "")
 
 
-def _items(value: Any) -> list[Any]:
+def _list_or_empty(value: Any) -> list[Any]:
     return value if isinstance(value, list) else []
 
 
@@ -96,7 +96,7 @@ def _find_fields(obj: Any, tree: Mapping[str, Any], path: str, defaults: Mapping
             continue
         if tree[name] is not None:
             yield from _find_fields(value, tree[name], f"{path}.{name}", defaults)
-        elif value not in (None, "", [], {}, _NEUTRAL.get(name), defaults.get(name)):
+        elif value not in (None, "", [], {}, _NEUTRAL_VALUES.get(name), defaults.get(name)):
             yield f"{path}.{name}"
 
 

@@ -86,7 +86,7 @@ class JournalIndex:
         if entry.cause is None or entry.cause.trigger is None:
             return []
         if entry.group_resource == PODS and entry.action == CREATED:
-            return self._creation_causes(write, entry.cause, entry.cause.trigger)
+            return self._find_creation_causes(write, entry.cause, entry.cause.trigger)
         return self._as_list(self._find_trigger(entry.cause, entry.cause.trigger, write.position))
 
     @staticmethod
@@ -97,23 +97,26 @@ class JournalIndex:
     def _find_last(history: Sequence[IndexedEntry], before: int, predicate: EntryPredicate) -> IndexedEntry | None:
         return next((item for item in reversed(history) if item.position < before and predicate(item.entry)), None)
 
-    def _by_ref(self, about: ObjectRef) -> Sequence[IndexedEntry]:
-        if about.uid:
-            return self.by_uid(about.uid)
-        return self._by_name.get((RESOURCE_BY_KIND.get(about.kind, PODS), about.namespace, about.name), ())
+    def _find_by_ref(self, reference: ObjectRef) -> Sequence[IndexedEntry]:
+        if reference.uid:
+            return self.by_uid(reference.uid)
+        return self._by_name.get((RESOURCE_BY_KIND.get(reference.kind, PODS), reference.namespace, reference.name), ())
 
-    def _find_trigger(self, cause: Cause, about: ObjectRef, before: int) -> IndexedEntry | None:
-        """Return the write to `about` that made a controller act."""
-        history, predicate = self._by_ref(about), _PREDICATE_BY_REASON.get(cause.reason, _is_create_or_update)
+    def _find_trigger(self, cause: Cause, reference: ObjectRef, before: int) -> IndexedEntry | None:
+        """Return the write to `reference` that made a controller act."""
+        history, predicate = self._find_by_ref(reference), _PREDICATE_BY_REASON.get(cause.reason, _is_create_or_update)
         return self._find_last(history, before, predicate)
 
-    def _creation_causes(self, write: IndexedEntry, cause: Cause, about: ObjectRef) -> list[IndexedEntry]:
+    def _find_creation_causes(self, write: IndexedEntry, cause: Cause, reference: ObjectRef) -> list[IndexedEntry]:
         """Return the causes of a pod's creation: a replaced pod, a change to its owner, or a new node."""
-        owner = self._find_trigger(cause, about, write.position)
+        owner = self._find_trigger(cause, reference, write.position)
         predecessor = self.find_predecessor(write)
         if predecessor is not None:
             return sorted({predecessor, owner} if owner and cause.reason == "RolledOut" else {predecessor})
-        candidates = [owner, *(self._find_last(self._by_ref(ref), write.position, _is_create) for ref in cause.related)]
+        candidates = [
+            owner,
+            *(self._find_last(self._find_by_ref(ref), write.position, _is_create) for ref in cause.related),
+        ]
         return sorted(item for item in candidates if item is not None)[-1:]
 
     def find_predecessor(self, write: IndexedEntry) -> IndexedEntry | None:

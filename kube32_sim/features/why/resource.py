@@ -32,31 +32,31 @@ INITIAL_REASONS = ("Created", "Scheduled", "Bound")
 
 def links_from_pod(pod: JsonObject, scheduled: bool) -> Iterator[CausalLink]:
     """Derive links from a pod's metadata and conditions. Omit the binding if `scheduled` already covers it."""
-    metadata, about = pod["metadata"], object_ref("Pod", pod)
+    metadata, pod_ref = pod["metadata"], object_ref("Pod", pod)
     created = parse_optional_time(metadata.get("creationTimestamp"))
     manager = _first_manager(metadata)
     creator = f" by {manager}" if manager else ""
     owner = next((ref for ref in metadata.get("ownerReferences") or () if ref.get("controller")), None)
     owned_by = f" for {owner['kind']} {owner['name']}, which owns it" if owner else ""
     message = f"created{creator}{owned_by}"
-    yield CausalLink(created or 0.0, manager or "unknown", "Created", message, about, manager=manager, source=OBJECT)
+    yield CausalLink(created or 0.0, manager or "unknown", "Created", message, pod_ref, manager=manager, source=OBJECT)
     node = pod.get("spec", {}).get("nodeName", "")
     for condition in pod.get("status", {}).get("conditions") or ():
         at = parse_optional_time(condition.get("lastTransitionTime")) or created or 0.0
         kind, status = condition.get("type"), condition.get("status")
         if kind == "PodScheduled" and node and not scheduled:
-            yield CausalLink(at, "unknown", "Bound", f"bound to {node}", about, node=node, source=OBJECT)
+            yield CausalLink(at, "unknown", "Bound", f"bound to {node}", pod_ref, node=node, source=OBJECT)
         elif kind == "PodScheduled" and status == "False" and condition.get("message"):
             yield CausalLink(
-                at, "unknown", "FailedScheduling", f"unschedulable: {condition['message']}", about, source=OBJECT
+                at, "unknown", "FailedScheduling", f"unschedulable: {condition['message']}", pod_ref, source=OBJECT
             )
         elif kind == "DisruptionTarget" and status == "True":
             reason, message = condition.get("reason") or "DisruptionTarget", condition.get("message") or ""
-            yield CausalLink(at, "unknown", reason, message or "marked as a disruption target", about, source=OBJECT)
+            yield CausalLink(at, "unknown", reason, message or "marked as a disruption target", pod_ref, source=OBJECT)
     deleted = parse_optional_time(metadata.get("deletionTimestamp"))
     if deleted is not None:
         since = deleted - (metadata.get("deletionGracePeriodSeconds") or 0)
-        yield CausalLink(since, "unknown", "Deleted", "deletion was requested", about, source=OBJECT)
+        yield CausalLink(since, "unknown", "Deleted", "deletion was requested", pod_ref, source=OBJECT)
 
 
 def _first_manager(metadata: JsonObject) -> str:
@@ -65,8 +65,8 @@ def _first_manager(metadata: JsonObject) -> str:
     return str(entries[0].get("manager", "")) if entries else ""
 
 
-def links_from_events(events: Iterable[JsonObject], about: ObjectRef) -> Iterator[CausalLink]:
-    """Derive links from the Events of the pod `about`."""
+def links_from_events(events: Iterable[JsonObject], pod_ref: ObjectRef) -> Iterator[CausalLink]:
+    """Derive links from the Events of the pod `pod_ref`."""
     for event in events:
         if event.get("reason") not in RELEVANT_REASONS:
             continue
@@ -76,7 +76,7 @@ def links_from_events(events: Iterable[JsonObject], about: ObjectRef) -> Iterato
         message, node = str(event.get("message", "")), ""
         if event["reason"] == "Scheduled":
             node = message.rpartition(" to ")[2]
-        yield CausalLink(at, actor, event["reason"], message.removesuffix("."), about, node=node, source=EVENT)
+        yield CausalLink(at, actor, event["reason"], message.removesuffix("."), pod_ref, node=node, source=EVENT)
 
 
 def merge_chains(inferred: Sequence[CausalLink], recorded: Sequence[CausalLink]) -> list[CausalLink]:
@@ -129,16 +129,16 @@ class ExplanationResource:
         pod_read = Attributes("get", "", "v1", "pods", "", target.namespace, target.name)
         authorize_read(self._registry.authorizer, request, pod_read, "an explanation")
         index = JournalIndex(self._journal)
-        about, stored = self._find_pod(request.user, target, index)
+        pod_ref, stored = self._find_pod(request.user, target, index)
         pod = stored.object() if stored is not None else None
-        links, notices = self._build_links(about, pod, index)
+        links, notices = self._build_links(pod_ref, pod, index)
         now = self._registry.clock.now()
         may_list = self._may_list(request.user, "nodes")
-        nodes, omitted = self._node_results(pod) if pod is not None and may_list else ([], 0)
+        nodes, omitted = self._evaluate_nodes(pod) if pod is not None and may_list else ([], 0)
         status: JsonObject = {
             "now": rfc3339_micro(now),
             "recordedSince": rfc3339_micro(self._journal.since),
-            "pod": _pod_state(about, pod),
+            "pod": _build_pod_state(pod_ref, pod),
             "summary": _summarize(pod, links),
             "causes": [_link_to_json(link) for link in links],
         }
@@ -173,19 +173,21 @@ class ExplanationResource:
         for uid in reversed([*event_uids, *journal_uids]):
             if uid and target.uid in ("", uid):
                 return target._replace(uid=uid), None
-        raise self._not_found(user, target, index)
+        raise self._not_found_error(user, target, index)
 
-    def _list_events(self, about: ObjectRef) -> list[StoredObject]:
+    def _list_events(self, pod_ref: ObjectRef) -> list[StoredObject]:
         """Return the Events for a pod name, narrowed by UID if the reference has one."""
-        events = self._registry.store.list(EVENTS, about.namespace)
-        named = [event for event in events if event.value("involvedObject.name") == about.name]
+        events = self._registry.store.list(EVENTS, pod_ref.namespace)
+        named = [event for event in events if event.value("involvedObject.name") == pod_ref.name]
         pod_events = (event for event in named if event.value("involvedObject.kind") == "Pod")
-        return [event for event in pod_events if not about.uid or event.value("involvedObject.uid") in ("", about.uid)]
+        return [
+            event for event in pod_events if not pod_ref.uid or event.value("involvedObject.uid") in ("", pod_ref.uid)
+        ]
 
     def _may_list(self, user: User, plural: str, namespace: str = "") -> bool:
         return self._registry.authorizer.decide(user, Attributes("list", "", "v1", plural, "", namespace)).allowed
 
-    def _not_found(self, user: User, target: ObjectRef, index: JournalIndex) -> errors.ApiError:
+    def _not_found_error(self, user: User, target: ObjectRef, index: JournalIndex) -> errors.ApiError:
         """Build a 404 error that suggests similar names among the pods that the user may list."""
         names: list[str] = []
         if self._may_list(user, "pods", target.namespace):
@@ -209,19 +211,19 @@ class ExplanationResource:
         return error
 
     def _build_links(
-        self, about: ObjectRef, pod: JsonObject | None, index: JournalIndex
+        self, pod_ref: ObjectRef, pod: JsonObject | None, index: JournalIndex
     ) -> tuple[list[CausalLink], list[str]]:
-        links = build_causal_chain(index, about.uid)
-        creation = next((item for item in index.by_uid(about.uid) if item.entry.action == CREATED), None)
+        links = build_causal_chain(index, pod_ref.uid)
+        creation = next((item for item in index.by_uid(pod_ref.uid) if item.entry.action == CREATED), None)
         if creation is not None:
             cause, since = creation.entry.cause, rfc3339(self._journal.since)
             if cause is None or cause.trigger is None or index.causes(creation):
                 return links, []
             owner = f"{cause.trigger.kind} {cause.trigger.name}"
             return links, [f"recorded history starts at {since}, after the change to {owner} that led to this pod"]
-        event_links = list(links_from_events((item.object() for item in self._list_events(about)), about))
+        event_links = list(links_from_events((item.object() for item in self._list_events(pod_ref)), pod_ref))
         scheduled = any(link.node for link in event_links) or any(
-            link.node for link in links if link.about.uid == about.uid
+            link.node for link in links if link.about.uid == pod_ref.uid
         )
         pod_links = list(links_from_pod(pod, scheduled)) if pod is not None else []
         since = rfc3339(self._journal.since)
@@ -248,7 +250,7 @@ class ExplanationResource:
         """Return whether the pod is waiting for the built-in scheduler."""
         return self._scheduler is not None and self._scheduler.handles(pod)
 
-    def _node_results(self, pod: JsonObject) -> tuple[list[JsonObject], int]:
+    def _evaluate_nodes(self, pod: JsonObject) -> tuple[list[JsonObject], int]:
         """Return the per-node results for a pending pod, and the number of nodes omitted."""
         if self._scheduler is None or not self._is_pending(pod):
             return [], 0
@@ -261,8 +263,8 @@ class ExplanationResource:
 _IDENTITY_FIELDS = ("namespace", "name", "uid")
 
 
-def _pod_state(about: ObjectRef, pod: JsonObject | None) -> JsonObject:
-    state: JsonObject = {"namespace": about.namespace, "name": about.name, "uid": about.uid}
+def _build_pod_state(pod_ref: ObjectRef, pod: JsonObject | None) -> JsonObject:
+    state: JsonObject = {"namespace": pod_ref.namespace, "name": pod_ref.name, "uid": pod_ref.uid}
     if pod is None:
         return {**state, "gone": True}
     state["phase"] = pod.get("status", {}).get("phase", "")
@@ -285,7 +287,7 @@ def _summarize(pod: JsonObject | None, links: Sequence[CausalLink]) -> str:
 
 
 def _link_to_json(link: CausalLink) -> JsonObject:
-    about = {key: value for key, value in link.about._asdict().items() if value and key != "revision"}
+    pod_ref = {key: value for key, value in link.about._asdict().items() if value and key != "revision"}
     fields: dict[str, Any] = {
         "time": rfc3339_micro(link.at),
         "revision": str(link.revision or ""),
@@ -293,7 +295,7 @@ def _link_to_json(link: CausalLink) -> JsonObject:
         "manager": link.manager,
         "reason": link.reason,
         "message": link.message,
-        "about": about,
+        "about": pod_ref,
         "node": link.node,
         "because": list(link.cause_indexes),
         "source": link.source,

@@ -135,9 +135,11 @@ def read_pod(obj: JsonObject, previous: PodInfo | None = None) -> Requirements:
     metadata, spec, status = obj["metadata"], obj.get("spec") or {}, obj.get("status") or {}
     fields = {field: spec[field] for field in _SPEC_FIELDS if field in spec}
     for field in ("containers", "initContainers"):
-        fields[field] = [_container_fields(entry, status, field == "containers") for entry in spec.get(field) or ()]
+        fields[field] = [
+            _extract_container_fields(entry, status, field == "containers") for entry in spec.get(field) or ()
+        ]
     fields["namespace"], fields["labels"] = metadata.get("namespace") or "default", metadata.get("labels") or {}
-    fields["claims"] = dict(_claims(metadata.get("name", ""), spec))
+    fields["claims"] = dict(_iter_claims(metadata.get("name", ""), spec))
     for owner in metadata.get("ownerReferences") or ():
         if owner.get("controller"):
             fields["owner"] = owner.get("apiVersion"), owner.get("kind"), owner.get("name")
@@ -146,7 +148,7 @@ def read_pod(obj: JsonObject, previous: PodInfo | None = None) -> Requirements:
     return _parse_pod(orjson.dumps(fields))
 
 
-def _container_fields(container: JsonObject, status: JsonObject, regular: bool) -> JsonObject:
+def _extract_container_fields(container: JsonObject, status: JsonObject, regular: bool) -> JsonObject:
     keeps_running = regular or container.get("restartPolicy") == "Always"
     return {
         "image": container.get("image") or "",
@@ -156,7 +158,7 @@ def _container_fields(container: JsonObject, status: JsonObject, regular: bool) 
     }
 
 
-def _claims(pod_name: str, spec: JsonObject) -> Iterator[tuple[str, bool]]:
+def _iter_claims(pod_name: str, spec: JsonObject) -> Iterator[tuple[str, bool]]:
     for volume in spec.get("volumes") or ():
         if source := volume.get("persistentVolumeClaim"):
             yield source.get("claimName") or "", False
@@ -182,7 +184,7 @@ def _parse_pod(encoded: bytes) -> Requirements:
         defaults = {name: amount for name, amount in defaults.items() if name not in requests}
     amounts = tuple(requests.get(resource, 0) for resource in RESOURCES)
     pod = KubernetesPod(
-        build_request(amounts, tuple((fields.get("nodeSelector") or {}).items()), tuple(_tolerations(fields))),
+        build_request(amounts, tuple((fields.get("nodeSelector") or {}).items()), tuple(_parse_tolerations(fields))),
         priority=fields.get("priority") or 0,
         preempts=fields.get("preemptionPolicy") != "Never",
         namespace=namespace,
@@ -194,7 +196,7 @@ def _parse_pod(encoded: bytes) -> Requirements:
         requests={"pods": 1} | {name: amount for name, amount in requests.items() if amount},
         scored_requests=pod_requests(fields | {"resources": None}, SCORING_DEFAULTS),
         scored_usage=pod_requests(fields, defaults),
-        host_ports=tuple(_host_ports(containers, bool(fields.get("hostNetwork")))),
+        host_ports=tuple(_parse_host_ports(containers, bool(fields.get("hostNetwork")))),
         images=tuple(_with_tag(container["image"]) for container in containers),
         claims=fields["claims"],
         required_nodes=parse_node_selector(nodes.get(REQUIRED)),
@@ -231,13 +233,13 @@ def claims_problem(spec: JsonObject) -> str:
     return ""
 
 
-def _tolerations(spec: JsonObject) -> Iterator[Toleration]:
+def _parse_tolerations(spec: JsonObject) -> Iterator[Toleration]:
     for entry in spec.get("tolerations") or ():
         key, operator, value, effect = (entry.get(field) or "" for field in Toleration._fields)
         yield Toleration(key, operator or "Equal", value, effect)
 
 
-def _host_ports(containers: list[JsonObject], host_network: bool) -> Iterator[HostPort]:
+def _parse_host_ports(containers: list[JsonObject], host_network: bool) -> Iterator[HostPort]:
     for container in containers:
         for port in container["ports"] or ():
             if number := port.get("containerPort" if host_network else "hostPort"):

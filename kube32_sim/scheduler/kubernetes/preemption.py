@@ -60,11 +60,11 @@ def preempt(cycle: Cycle, diagnosis: Diagnosis, nominated: str) -> Decision:
     reasons["No preemption victims found for incoming pod"] = int(np.count_nonzero(resolvable & ~has_victims))
     candidates, enough = list[Candidate](), max(MIN_CANDIDATES, int(np.count_nonzero(resolvable)) // 10)
     for row in np.flatnonzero(resolvable & has_victims).tolist():
-        victims = _potential_victims(cycle, snapshot.names[row])
+        victims = _find_potential_victims(cycle, snapshot.names[row])
         if rejections := _filter_without(cycle, row, victims):
             reasons.update(rejection.reason for rejection in rejections)
             continue
-        candidates.append(_spare_victims(cycle, row, victims))
+        candidates.append(_reprieve_victims(cycle, row, victims))
         if len(candidates) >= enough and not all(candidate.violations for candidate in candidates):
             break
     if not candidates:
@@ -82,7 +82,7 @@ def _has_lower_priority(pod: KubernetesPod, priority: int) -> bool:
     return pod.priority < priority
 
 
-def _potential_victims(cycle: Cycle, node: str) -> list[Victim]:
+def _find_potential_victims(cycle: Cycle, node: str) -> list[Victim]:
     victims = []
     for entry, pod in cycle.snapshot.bound[node].items():
         if pod.priority < cycle.pod.priority:
@@ -97,7 +97,7 @@ def _filter_without(cycle: Cycle, row: int, victims: Iterable[Victim]) -> list[R
     return refilter_node(Cycle(cycle.snapshot, cycle.pod, changes), row)
 
 
-def _spare_victims(cycle: Cycle, row: int, victims: list[Victim]) -> Candidate:
+def _reprieve_victims(cycle: Cycle, row: int, victims: list[Victim]) -> Candidate:
     """Put back every victim that leaves room for the pod: first those that a budget protects, then by importance."""
     protected = _find_protected(cycle, victims)
     for spared in sorted(victims, key=lambda victim: victim.key not in protected):

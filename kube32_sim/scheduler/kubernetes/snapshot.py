@@ -133,7 +133,7 @@ class Snapshot:
         result: T | None = self._node_results.pop(key, None)
         if result is None:
             result = compute(self, *args)
-        _store(self._node_results, key, result)
+        _put_in_cache(self._node_results, key, result)
         return result
 
     def select_nodes(self, predicate: Callable[..., bool], *args: Hashable) -> Mask:
@@ -161,7 +161,7 @@ class Snapshot:
             for name, pod, sign in self._log[position:]:
                 if value := function(pod, *args):
                     sums[self.rows[name]] += value * sign
-        _store(self._pod_sums, key, (sums, len(self._log)))
+        _put_in_cache(self._pod_sums, key, (sums, len(self._log)))
         return sums
 
     def zeros(self) -> Numbers:
@@ -208,7 +208,7 @@ def _add(counts: Counter[T], key: T, amount: int) -> None:
         del counts[key]
 
 
-def _store(cache: dict[Hashable, T], key: Hashable, value: T) -> None:
+def _put_in_cache(cache: dict[Hashable, T], key: Hashable, value: T) -> None:
     """Add an entry, evicting the least recently stored one if the cache is full."""
     cache[key] = value
     if len(cache) > MAX_CACHED_ARRAYS:

@@ -19,7 +19,7 @@ NANOS_PER_UNIT = {"cpu": quantity.NANO // 1000, "memory": quantity.NANO}
 def node_allocatable(node: JsonObject) -> tuple[int, ...]:
     """Return the allocatable (millicores, bytes), falling back to capacity. May raise `QuantityError`."""
     quantities = node_quantities(node)
-    return _round_up({name: _nanos(quantities[name]) for name in RESOURCES if name in quantities})
+    return _round_up({name: _to_nanos(quantities[name]) for name in RESOURCES if name in quantities})
 
 
 def pod_limit(node: JsonObject) -> int | None:
@@ -50,11 +50,11 @@ def effective_requests(pod: JsonObject) -> tuple[int, ...]:
     if statuses:
         infeasible = _resize_is_infeasible(status)
         totals = [] if infeasible else totals
-        totals += [_sum_requests(spec, lambda container: _allocated(container, statuses, infeasible))]
-        totals += [_sum_requests(spec, lambda container: _actuated(container, statuses, infeasible))]
+        totals += [_sum_requests(spec, lambda container: _allocated_requests(container, statuses, infeasible))]
+        totals += [_sum_requests(spec, lambda container: _actuated_requests(container, statuses, infeasible))]
     peak = {name: max(total.get(name, 0) for total in totals) for name in RESOURCES}
     overhead = spec.get("overhead") or {}
-    return _round_up({name: peak[name] + _nanos(overhead.get(name, "0")) for name in RESOURCES})
+    return _round_up({name: peak[name] + _to_nanos(overhead.get(name, "0")) for name in RESOURCES})
 
 
 def iter_requests(spec: JsonObject) -> Iterator[tuple[str, str, Any]]:
@@ -101,20 +101,24 @@ def _sum_requests(spec: JsonObject, get_requests: Callable[[JsonObject], Mapping
 def _add(total: Nanos, amounts: Mapping[str, Any]) -> None:
     for name in RESOURCES:
         if name in amounts:
-            total[name] = total.get(name, 0) + _nanos(amounts[name])
+            total[name] = total.get(name, 0) + _to_nanos(amounts[name])
 
 
-def _allocated(container: JsonObject, statuses: Mapping[str, JsonObject], infeasible: bool) -> Mapping[str, Any]:
+def _allocated_requests(
+    container: JsonObject, statuses: Mapping[str, JsonObject], infeasible: bool
+) -> Mapping[str, Any]:
     status = statuses.get(container.get("name", ""), {})
     if "allocatedResources" in status:
         return status["allocatedResources"] or {}
     return {} if infeasible else container_requests_or_limits(container)
 
 
-def _actuated(container: JsonObject, statuses: Mapping[str, JsonObject], infeasible: bool) -> Mapping[str, Any]:
+def _actuated_requests(
+    container: JsonObject, statuses: Mapping[str, JsonObject], infeasible: bool
+) -> Mapping[str, Any]:
     status = statuses.get(container.get("name", ""), {})
     requests = (status.get("resources") or {}).get("requests")
-    return requests if requests is not None else _allocated(container, statuses, infeasible)
+    return requests if requests is not None else _allocated_requests(container, statuses, infeasible)
 
 
 def _resize_is_infeasible(status: JsonObject) -> bool:
@@ -122,7 +126,7 @@ def _resize_is_infeasible(status: JsonObject) -> bool:
     return any(entry.get("type") == "PodResizePending" and entry.get("reason") == "Infeasible" for entry in conditions)
 
 
-def _nanos(amount: Any) -> int:
+def _to_nanos(amount: Any) -> int:
     return quantity.parse(str(amount)).nanos
 
 

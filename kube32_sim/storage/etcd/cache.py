@@ -127,7 +127,7 @@ class WatchCache(MemoryStore):
 
     def load(self, kvs: Iterable[Message], revision: int) -> None:
         """Populate the cache from a snapshot. Raise `StoreError` if an object is corrupt."""
-        for (group_resource, key), kv in self._objects(kvs):
+        for (group_resource, key), kv in self._iter_objects(kvs):
             bucket = self.bucket(group_resource)
             try:
                 stored = self._decode(bucket, key, kv.value, kv.mod_revision)
@@ -139,7 +139,7 @@ class WatchCache(MemoryStore):
 
     def resync(self, kvs: Iterable[Message], revision: int) -> None:
         """Apply a new snapshot, emit events for missed changes, and restart the history at `revision`."""
-        current = {key: EtcdValue(kv.value, kv.create_revision, kv.mod_revision) for key, kv in self._objects(kvs)}
+        current = {key: EtcdValue(kv.value, kv.create_revision, kv.mod_revision) for key, kv in self._iter_objects(kvs)}
         cached: dict[ObjectKey, int] = {
             (group_resource, key): stored.revision
             for group_resource in self.group_resources()
@@ -156,7 +156,7 @@ class WatchCache(MemoryStore):
         self._committed = {later: write for later, write in self._committed.items() if later > revision}
         self._apply_committed()
 
-    def _objects(self, kvs: Iterable[Message]) -> Iterable[tuple[ObjectKey, Message]]:
+    def _iter_objects(self, kvs: Iterable[Message]) -> Iterable[tuple[ObjectKey, Message]]:
         """Yield the entries that hold objects, and record the revisions of guard keys."""
         for kv in kvs:
             if kv.key.startswith(self.keys.objects):

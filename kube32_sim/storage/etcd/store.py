@@ -288,7 +288,7 @@ class EtcdStore(WatchCache):
             return 0
         revision = int(response.header.revision)
         if revision <= before:
-            raise StoreUnavailableError(f"{self._data_loss_message()}; this write was stored nevertheless")
+            raise StoreUnavailableError(f"{self._data_loss_message()}; this write was still stored")
         if scope is not None:
             scope.record_write(revision)
         if write is not None:

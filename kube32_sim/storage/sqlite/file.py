@@ -157,10 +157,10 @@ class StoreFile:
         database.execute("COMMIT")
         self._identity = identity
         _open_files.add(identity)
-        if self._pragma("application_id") == 0 and not self._has_rows("sqlite_master"):
+        if self._read_pragma("application_id") == 0 and not self._has_rows("sqlite_master"):
             database.executescript(_SCHEMA)
         # Check again, because SQLite may have restored the header from a rollback journal.
-        _check_format(self.path, self._pragma("application_id"), self._pragma("user_version"))
+        _check_format(self.path, self._read_pragma("application_id"), self._read_pragma("user_version"))
         self.fresh = not self._has_rows("state") and not self._has_rows("log")
         if check is not None and self._has_rows("log"):
             with suppress(CorruptRecordError):  # reported when the store is loaded
@@ -168,7 +168,7 @@ class StoreFile:
         database.execute("PRAGMA journal_mode = WAL")
         database.execute(f"PRAGMA wal_autocheckpoint = {_CHECKPOINT_PAGES}")
 
-    def _pragma(self, name: str) -> int:
+    def _read_pragma(self, name: str) -> int:
         return int(self.database.execute(f"PRAGMA {name}").fetchone()[0])
 
     def _has_rows(self, table: str) -> bool:

@@ -217,7 +217,7 @@ class SqliteStore(MemoryStore):
             bucket.events.pop()
             self._log_bytes -= event.retained_bytes
         current: StoredObject | None = bucket.objects.get(event.stored.key)
-        inverse = _inverse_event(event, current)
+        inverse = _invert_event(event, current)
         if event.previous is not None:
             bucket.put(event.previous, current)
             self._index(event.previous, current)
@@ -384,7 +384,7 @@ class _LogLoader:
 _EVENT_TYPES: Any = {"A": "ADDED", "M": "MODIFIED", "D": "DELETED", "H": "MODIFIED"}
 
 
-def _inverse_event(event: Event, current: StoredObject | None) -> Event:
+def _invert_event(event: Event, current: StoredObject | None) -> Event:
     """Return the event that rolls back `event`. `current` is the stored object, or None if it was deleted."""
     if event.previous is None:
         before = current or event.stored

@@ -198,15 +198,15 @@ class _StepParser:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self._actions: dict[str, Callable[[_FieldReader, str], Action]] = {
-            "apply": self._apply,
-            "create": self._create,
-            "delete": self._delete,
-            "patch": self._patch,
-            "fail": self._fail,
-            "heal": self._heal,
-            "advance": self._advance,
-            "wait": self._wait,
-            "assert": self._assert,
+            "apply": self._parse_apply,
+            "create": self._parse_create,
+            "delete": self._parse_delete,
+            "patch": self._parse_patch,
+            "fail": self._parse_fail,
+            "heal": self._parse_heal,
+            "advance": self._parse_advance,
+            "wait": self._parse_wait,
+            "assert": self._parse_assert,
         }
 
     def step(self, value: Any, location: str) -> Step:
@@ -221,7 +221,7 @@ class _StepParser:
         namespace = fields.text("namespace") or DEFAULT_NAMESPACE
         return Step(self._actions[actions[0]](fields, namespace), location, at, fields.text("name"))
 
-    def _apply(self, fields: _FieldReader, namespace: str, name: str = "apply") -> Action:
+    def _parse_apply(self, fields: _FieldReader, namespace: str, name: str = "apply") -> Action:
         value = fields.value[name]
         items = value if isinstance(value, list) else [value]
         manifests = [self._parse_manifest(item, f"{fields.path(name)}") for item in items]
@@ -229,8 +229,8 @@ class _StepParser:
             raise ScenarioValidationError(f"{fields.path(name)}: must not be empty")
         return steps.Apply(tuple(manifests), namespace, create=name == "create")
 
-    def _create(self, fields: _FieldReader, namespace: str) -> Action:
-        return self._apply(fields, namespace, "create")
+    def _parse_create(self, fields: _FieldReader, namespace: str) -> Action:
+        return self._parse_apply(fields, namespace, "create")
 
     def _parse_manifest(self, item: Any, location: str) -> Path | dict[str, Any]:
         if isinstance(item, dict):
@@ -245,17 +245,17 @@ class _StepParser:
             raise ScenarioValidationError(f"{location}: {item}: no such file relative to {self._directory}")
         return path
 
-    def _delete(self, fields: _FieldReader, namespace: str) -> Action:
+    def _parse_delete(self, fields: _FieldReader, namespace: str) -> Action:
         return steps.Delete(tuple(_require_strings(fields, "delete")), namespace)
 
-    def _patch(self, fields: _FieldReader, namespace: str) -> Action:
+    def _parse_patch(self, fields: _FieldReader, namespace: str) -> Action:
         inner = _FieldReader(fields.value["patch"], fields.path("patch"), ("object", "with", "subresource"))
         patch = inner.value.get("with")
         if not isinstance(patch, dict):
             raise ScenarioValidationError(f"{inner.path('with')}: must be an object (a JSON merge patch)")
         return steps.Patch(inner.text("object", required=True), patch, inner.text("subresource"), namespace)
 
-    def _fail(self, fields: _FieldReader, namespace: str) -> Action:
+    def _parse_fail(self, fields: _FieldReader, namespace: str) -> Action:
         inner = _FieldReader(fields.value["fail"], fields.path("fail"), ("node", "nodes", "fault"))
         fault = inner.text("fault") or "stopped"
         if parse_fault(fault) is None:
@@ -267,13 +267,13 @@ class _StepParser:
             raise ScenarioValidationError(f"{inner.path('node')}: a node name is required")
         return steps.SetFault(tuple(nodes), fault)
 
-    def _heal(self, fields: _FieldReader, namespace: str) -> Action:
+    def _parse_heal(self, fields: _FieldReader, namespace: str) -> Action:
         return steps.SetFault(tuple(_require_strings(fields, "heal")), "")
 
-    def _advance(self, fields: _FieldReader, namespace: str) -> Action:
+    def _parse_advance(self, fields: _FieldReader, namespace: str) -> Action:
         return steps.Advance(_parse_duration_field(fields.value["advance"], fields.path("advance")))
 
-    def _wait(self, fields: _FieldReader, namespace: str) -> Action:
+    def _parse_wait(self, fields: _FieldReader, namespace: str) -> Action:
         inner = _FieldReader(fields.value["wait"], fields.path("wait"), ("object", "for", "labels", "timeout"))
         condition = inner.text("for", required=True)
         try:
@@ -284,7 +284,7 @@ class _StepParser:
         seconds = None if timeout is None else _parse_duration_field(timeout, inner.path("timeout"))
         return steps.Wait(inner.text("object", required=True), condition, seconds, inner.text("labels"), namespace)
 
-    def _assert(self, fields: _FieldReader, namespace: str) -> Action:
+    def _parse_assert(self, fields: _FieldReader, namespace: str) -> Action:
         value = fields.value["assert"]
         items = value if isinstance(value, list) else [value]
         location = fields.path("assert")

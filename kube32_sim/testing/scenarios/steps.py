@@ -250,7 +250,7 @@ class ListCheck:
                 problems += [f"  {line}" for line in format_differences(differences)]
         if problems:
             raise StepFailedError(
-                "\n".join([f"{self.text}: not as expected", *(f"  {problem}" for problem in problems)])
+                "\n".join([f"{self.text}: assertion failed", *(f"  {problem}" for problem in problems)])
             )
 
 

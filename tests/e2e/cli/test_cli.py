@@ -224,7 +224,7 @@ def test_unusable_files_produce_short_errors(tmp_path: Path) -> None:
         ((*serve, "--token-file", missing), 2, f"--token-file {missing}: No such file"),
         ((*serve, "--token-file", empty), 2, "the file contains no tokens"),
         ((*serve, "--tls-cert", missing, "--tls-key", missing), 2, f"--tls-cert {missing}: No such file or directory"),
-        (("serve", "--port", "0", "--kubeconfig", foreign), 1, f"{foreign} holds other clusters (prod)"),
+        (("serve", "--port", "0", "--kubeconfig", foreign), 1, f"{foreign} contains other clusters (prod)"),
         (("kubelet", "--name", "a", "--kubeconfig", missing), 1, f"cannot read the kubeconfig {missing}"),
     ):
         result = run(*(str(argument) for argument in arguments))

@@ -89,7 +89,7 @@ def test_show_and_advance_support_structured_output(
 def test_kubeconfig_comes_from_flag_environment_or_default_path(
     virtual_server: Server, clock: Callable[..., CommandResult], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    assert clock("show")[2].startswith(f"kube32-sim: there is no kubeconfig {tmp_path}/.kube/kube32-sim")
+    assert clock("show")[2].startswith(f"kube32-sim: no kubeconfig found at {tmp_path}/.kube/kube32-sim")
     written = tmp_path / ".kube" / "kube32-sim"
     written.parent.mkdir()
     written.write_bytes(virtual_server.kubeconfig.read_bytes())

@@ -214,7 +214,7 @@ def test_failure_output_shows_actual_state_and_cause(suite: Suite) -> None:
     result.assert_outcomes(failed=3, errors=5, passed=1)
     text = result.stdout.str()
     for line in (
-        "E       AssertionError: pod/led in default is not as expected",
+        "E       AssertionError: pod/led in default does not match the expected fields",
         'E           expected: "Pending"',
         "E         .spec.containers[name=motor]",
         "E           actual:   missing; found: led",

@@ -90,7 +90,7 @@ async def test_aborted_watch_raises_unreachable(serve: Serve) -> None:
     client = await serve(chunks(line("ADDED", n=1), broken=True))
     async with client.watch(PODS) as events:
         assert (await anext(events)).type == "ADDED"
-        with pytest.raises(UnreachableError, match="broke"):
+        with pytest.raises(UnreachableError, match="was interrupted"):
             await anext(events)
 
 

@@ -109,16 +109,17 @@ def issue_chain(hosts: Any, now: float, authority: Any) -> bytes:
 
 def test_local_addresses_exclude_loopback_link_local_and_duplicates(monkeypatch: pytest.MonkeyPatch) -> None:
     addresses = ["192.0.2.9", "127.0.0.1", "fe80::1", "192.0.2.8", "192.0.2.9"]
-    monkeypatch.setattr(interfaces, "_outbound_addresses", lambda: iter(addresses[:3]))
-    monkeypatch.setattr(interfaces, "_interface_addresses", lambda: iter(addresses[3:]))
+    monkeypatch.setattr(interfaces, "_list_outbound_addresses", lambda: iter(addresses[:3]))
+    monkeypatch.setattr(interfaces, "_list_interface_addresses", lambda: iter(addresses[3:]))
     assert interfaces.local_addresses() == ["192.0.2.9", "192.0.2.8"]
 
 
 def test_address_discovery_returns_valid_addresses() -> None:
     assert all(
-        parse_address(address) for address in (*interfaces._outbound_addresses(), *interfaces._interface_addresses())
+        parse_address(address)
+        for address in (*interfaces._list_outbound_addresses(), *interfaces._list_interface_addresses())
     )
-    assert "127.0.0.1" in interfaces._interface_addresses() or not hasattr(socket, "AF_PACKET")
+    assert "127.0.0.1" in interfaces._list_interface_addresses() or not hasattr(socket, "AF_PACKET")
 
 
 @pytest.mark.parametrize(("name", "expected"), [("Bench", "bench"), ("localhost", ""), ("a b", ""), ("", "")])

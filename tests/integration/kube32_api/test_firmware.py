@@ -56,7 +56,7 @@ async def test_image_is_uploaded_and_downloaded_in_ranges(cluster, api):
     status = (await upload(api, IMAGE[:40_000])).json()["status"]
     assert (status["phase"], status["received"]) == ("Receiving", 40_000)
     conflict = (await upload(api, b"x", 5)).json()
-    assert (conflict["code"], conflict["message"]) == (409, "the upload continues at offset 40000")
+    assert (conflict["code"], conflict["message"]) == (409, "unexpected offset; resume the upload at offset 40000")
     assert (await api("GET", f"{download}0")).status == 409
     status = (await upload(api, IMAGE[40_000:], 40_000)).json()["status"]
     assert (status["phase"], status["version"], status["slot"]) == ("Staged", "v2.0", "ota_1")

@@ -25,7 +25,7 @@ VALID = '[b]\nmemory = "64Ki"\n'
     ("text", "message"),
     [
         ("[b", "not valid TOML"),
-        ("[generic]", "generic: is a built-in type"),
+        ("[generic]", "generic is a built-in type"),
         ("[My_Board]", "'My_Board': must be at most 50 lowercase"),
         ('memory = "1Ki"', "memory: must be a table"),
         ("[b]", "b.memory: must be set"),

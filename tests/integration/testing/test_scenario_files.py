@@ -116,7 +116,8 @@ async def test_example_scenarios_pass(path: Path) -> None:
     [
         (
             {"object": "pod/web", "has": {"status": {"phase": "Failed"}}},
-            r'pod/web in default is not as expected\n  .status.phase\n    expected: "Failed"\n    actual:   "Running"',
+            r"pod/web in default does not match the expected fields\n"
+            r'  .status.phase\n    expected: "Failed"\n    actual:   "Running"',
         ),
         ({"object": "pod/none", "has": {}}, "pod/none in default does not exist"),
         ({"absent": "pod/web"}, "pod/web exists but should be absent"),
@@ -294,4 +295,4 @@ def test_all_files_are_validated_before_any_runs(tmp_path: Path, capsys: pytest.
 
 def test_check_validates_without_running(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main.run(["scenario", "--check", str(write_scenario(tmp_path, {"delete": "pod/none"}))]) == 0
-    assert capsys.readouterr().out == "1 scenario can be run\n"
+    assert capsys.readouterr().out == "1 scenario validated\n"

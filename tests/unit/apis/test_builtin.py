@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.meta import field_reader, format_field_value, get_nested, object_key
+from kube32_sim.apimachinery.meta import build_field_reader, format_field_value, get_nested, object_key
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import all_definitions, key_for, kinds
 from kube32_sim.apis import sim
@@ -99,7 +99,7 @@ def test_tables_are_independent() -> None:
 
 
 def field_values(resource_type: ResourceType, obj: Any) -> dict[str, str]:
-    return dict(zip(resource_type.fields, field_reader(resource_type)(obj), strict=True))
+    return dict(zip(resource_type.fields, build_field_reader(resource_type)(obj), strict=True))
 
 
 def test_field_reader_extracts_selectable_fields() -> None:

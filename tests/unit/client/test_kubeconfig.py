@@ -168,7 +168,7 @@ def test_relative_paths_resolve_against_kubeconfig_directory(tmp_path: Path) -> 
         ({"contexts": [{"name": "c", "context": {"cluster": "c", "namespace": 7}}]}, "namespace must be a string"),
         (
             {"users": [{"name": "c", "user": {"client-key-data": "%"}}]},
-            "client-key-data in the kubeconfig is not base64",
+            "client-key-data in the kubeconfig is not valid base64",
         ),
     ],
 )
@@ -193,5 +193,5 @@ def test_find_servers_combines_and_deduplicates_addresses(tmp_path: Path) -> Non
     assert urls(["a,http://b/", "b, a"], []) == ["http://a", "http://b/"]
     assert urls([], [str(other), str(one)]) == ["http://other", "http://one"]
     assert urls([], []) == urls([""], [""]) == ["http://one"]
-    with pytest.raises(OptionError, match=r"^--server: 'a,,b' has an empty address"):
+    with pytest.raises(OptionError, match=r"^--server: 'a,,b' contains an empty address"):
         urls(["a,,b"], [])

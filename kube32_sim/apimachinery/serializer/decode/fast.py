@@ -96,7 +96,7 @@ def decoder_for(go_type: GoType) -> Decoder:
     if go_type.kind == "struct":
         return struct_decoder(go_type.key)
     if go_type.kind == "list" and go_type.elem is not None:
-        return _list_decoder(go_type.elem)
+        return _build_list_decoder(go_type.elem)
     if go_type.kind == "map" and go_type.elem is not None:
         return _build_map_decoder(go_type.elem)
     if go_type.kind == "int":
@@ -108,7 +108,7 @@ def _require_slow_path(value: Any) -> Any:
     raise SlowPathRequiredError
 
 
-def _list_decoder(elem: GoType) -> Decoder:
+def _build_list_decoder(elem: GoType) -> Decoder:
     exact = _EXACT.get(elem.kind)
     inner = decoder_for(elem)
 
@@ -160,7 +160,7 @@ def _decode_int64(value: Any) -> Any:
     raise SlowPathRequiredError
 
 
-def _string_decoder(parse: Callable[[str], Any], cache_size: int = 0) -> Decoder:
+def _build_string_decoder(parse: Callable[[str], Any], cache_size: int = 0) -> Decoder:
     """Build a decoder for a string-encoded scalar, optionally caching its results."""
     parse_cached = lru_cache(cache_size)(parse) if cache_size else parse
 
@@ -207,11 +207,11 @@ _MAX_CACHED_LENGTH = 40
 _EXACT: dict[str, type] = {"string": str, "bool": bool}
 _INTS: dict[int, Decoder] = {32: _decode_int32, 64: _decode_int64}
 _LEAVES: dict[str, Decoder] = {
-    "quantity": _string_decoder(leaves.normalize_quantity, cache_size=4096),
+    "quantity": _build_string_decoder(leaves.normalize_quantity, cache_size=4096),
     "intorstring": _decode_int_or_string,
-    "time": _string_decoder(leaves.normalize_time, cache_size=4096),
-    "microtime": _string_decoder(leaves.normalize_microtime),
-    "bytes": _string_decoder(leaves.normalize_base64),
+    "time": _build_string_decoder(leaves.normalize_time, cache_size=4096),
+    "microtime": _build_string_decoder(leaves.normalize_microtime),
+    "bytes": _build_string_decoder(leaves.normalize_base64),
     "float": _decode_float,
     "raw": _decode_raw,
     "schema-or-array": _decode_schema,

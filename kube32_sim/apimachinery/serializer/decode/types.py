@@ -166,10 +166,10 @@ def type_of(definition: JsonObject, go_name: str = "") -> GoType:
     if kind == "integer":
         bits = 32 if definition.get("format") == "int32" else 64
         return GoType("int", f"int{bits}", bits=bits)
-    return _composite_type(kind, definition, go_name)
+    return _build_composite_type(kind, definition, go_name)
 
 
-def _composite_type(kind: str | None, definition: JsonObject, go_name: str) -> GoType:
+def _build_composite_type(kind: str | None, definition: JsonObject, go_name: str) -> GoType:
     if kind == "array":
         inner = type_of(definition["items"], go_name.removeprefix("[]"))
         return GoType("list", go_name or f"[]{inner.go_name}", elem=inner)

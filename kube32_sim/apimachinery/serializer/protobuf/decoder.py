@@ -48,16 +48,16 @@ def reader_for(kind: str) -> Reader:
     """Return the function that converts a scalar or message to JSON, or to None if JSON omits it."""
     reader = _readers.get(kind)
     if reader is None:
-        reader = _readers[kind] = _struct_reader(kind)
+        reader = _readers[kind] = _build_struct_reader(kind)
     return reader
 
 
-def _struct_reader(message: str) -> Reader:
+def _build_struct_reader(message: str) -> Reader:
     entries: dict[int, tuple[str | None, Reader]] = {}
 
     def read(value: Any) -> dict[str, Any]:
         if not entries:
-            entries.update((field.number, _field_reader(field)) for field in fields_of(message))
+            entries.update((field.number, _build_field_reader(field)) for field in fields_of(message))
         obj: dict[str, Any] = {}
         for descriptor, raw in value.ListFields():
             name, convert = entries[descriptor.number]
@@ -71,7 +71,7 @@ def _struct_reader(message: str) -> Reader:
     return read
 
 
-def _field_reader(field: Field) -> tuple[str | None, Reader]:
+def _build_field_reader(field: Field) -> tuple[str | None, Reader]:
     """Return a field's JSON name (None for an embedded struct) and its reader."""
     read = reader_for(field.type)
     if field.shape == "list":

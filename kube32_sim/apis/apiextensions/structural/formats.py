@@ -97,7 +97,7 @@ _DOTTED_MAC = re.compile("[0-9a-fA-F]{4}(?:\\.[0-9a-fA-F]{4})+")
 _MAC_BYTES = (6, 8, 20)
 
 
-def _matcher(pattern: str) -> Callable[[str], bool]:
+def _build_matcher(pattern: str) -> Callable[[str], bool]:
     matches = re.compile(pattern).fullmatch
     return lambda text: matches(text) is not None
 
@@ -150,7 +150,7 @@ def _is_isbn13(text: str) -> bool:
     return int(digits[12]) == (10 - total % 10) % 10
 
 
-_is_card = _matcher(_CARD)
+_is_card = _build_matcher(_CARD)
 
 
 def _is_credit_card(text: str) -> bool:
@@ -197,7 +197,7 @@ def _with_max_length(maximum: int, check: Callable[[str], bool]) -> Callable[[st
 
 
 _CHECKS: dict[str, Callable[[str], bool]] = {
-    "bsonobjectid": _matcher("[0-9a-fA-F]{24}"),
+    "bsonobjectid": _build_matcher("[0-9a-fA-F]{24}"),
     "uri": is_request_uri,
     "email": is_email_address,
     "hostname": _is_hostname,
@@ -205,25 +205,25 @@ _CHECKS: dict[str, Callable[[str], bool]] = {
     "ipv6": _is_ipv6,
     "cidr": _is_cidr,
     "mac": _is_mac,
-    "uuid": _matcher(_UUID % (_HEX_DIGIT, _HEX_DIGIT)),
-    "uuid3": _matcher(_UUID % ("3", _HEX_DIGIT)),
-    "uuid4": _matcher(_UUID % ("4", "[89abAB]")),
-    "uuid5": _matcher(_UUID % ("5", "[89abAB]")),
+    "uuid": _build_matcher(_UUID % (_HEX_DIGIT, _HEX_DIGIT)),
+    "uuid3": _build_matcher(_UUID % ("3", _HEX_DIGIT)),
+    "uuid4": _build_matcher(_UUID % ("4", "[89abAB]")),
+    "uuid5": _build_matcher(_UUID % ("5", "[89abAB]")),
     "isbn": lambda text: _is_isbn10(text) or _is_isbn13(text),
     "isbn10": _is_isbn10,
     "isbn13": _is_isbn13,
     "creditcard": _is_credit_card,
-    "ssn": _matcher("[0-9]{3}[- ]?[0-9]{2}[- ]?[0-9]{4}"),
-    "hexcolor": _matcher("#?(?:[0-9a-fA-F]{3}|[0-9a-fA-F]{6})"),
-    "rgbcolor": _matcher(rf"rgb\({_SPACE}{_BYTE}{_SPACE},{_SPACE}{_BYTE}{_SPACE},{_SPACE}{_BYTE}{_SPACE}\)"),
-    "byte": _matcher(_BASE64),
+    "ssn": _build_matcher("[0-9]{3}[- ]?[0-9]{2}[- ]?[0-9]{4}"),
+    "hexcolor": _build_matcher("#?(?:[0-9a-fA-F]{3}|[0-9a-fA-F]{6})"),
+    "rgbcolor": _build_matcher(rf"rgb\({_SPACE}{_BYTE}{_SPACE},{_SPACE}{_BYTE}{_SPACE},{_SPACE}{_BYTE}{_SPACE}\)"),
+    "byte": _build_matcher(_BASE64),
     "password": lambda _: True,
     "date": _is_valid_date,
     "datetime": _is_date_time,
     "duration": _is_duration,
     "quantity": quantity.is_quantity,
-    "k8sshortname": _with_max_length(63, _matcher(_LABEL)),
-    "k8slongname": _with_max_length(253, _matcher(rf"{_LABEL}(?:\.{_LABEL})*")),
+    "k8sshortname": _with_max_length(63, _build_matcher(_LABEL)),
+    "k8slongname": _with_max_length(253, _build_matcher(rf"{_LABEL}(?:\.{_LABEL})*")),
 }
 
 

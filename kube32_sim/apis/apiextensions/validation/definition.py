@@ -52,7 +52,7 @@ class InternalSpec(NamedTuple):
 
 def to_internal(spec: JsonObject) -> InternalSpec:
     versions = spec.get("versions") or []
-    common = _shared_fields(versions)
+    common = _find_shared_fields(versions)
     return InternalSpec(
         spec,
         [{key: value for key, value in entry.items() if key not in common} for entry in versions],
@@ -64,7 +64,7 @@ def to_internal(spec: JsonObject) -> InternalSpec:
     )
 
 
-def _shared_fields(versions: list[JsonObject]) -> JsonObject:
+def _find_shared_fields(versions: list[JsonObject]) -> JsonObject:
     """Return the fields that are identical in all versions. selectableFields also needs a shared schema."""
     shared: JsonObject = {}
     for field in _HOISTABLE_FIELDS if versions else ():

@@ -117,32 +117,32 @@ def _new_cidr(text: str) -> OpaqueValue:
     return OpaqueValue(CIDR, f"{address}/{length}")
 
 
-def _split(value: OpaqueValue) -> tuple[Address, int]:
+def _split_cidr(value: OpaqueValue) -> tuple[Address, int]:
     host, _, length = value.text.partition("/")
     return ipaddress.ip_address(host), int(length)
 
 
-def _network(address: Address, length: int) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
+def _to_network(address: Address, length: int) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
     return ipaddress.ip_network((int(address), length) if address.version == 4 else (address, length), strict=False)
 
 
 def _contains_ip(value: OpaqueValue, other: OpaqueValue | str) -> bool:
     address = ipaddress.ip_address(_new_ip(other).text if isinstance(other, str) else other.text)
-    return address in _network(*_split(value))
+    return address in _to_network(*_split_cidr(value))
 
 
 def _contains_cidr(value: OpaqueValue, other: OpaqueValue | str) -> bool:
     """Return whether the network `other` lies entirely within the network `value`."""
-    address, length = _split(value)
-    inner, inner_length = _split(_new_cidr(other) if isinstance(other, str) else other)
+    address, length = _split_cidr(value)
+    inner, inner_length = _split_cidr(_new_cidr(other) if isinstance(other, str) else other)
     if address.version != inner.version:
         return False
-    return inner in _network(address, length) and length <= inner_length
+    return inner in _to_network(address, length) and length <= inner_length
 
 
-def _masked(value: OpaqueValue) -> OpaqueValue:
-    address, length = _split(value)
-    return OpaqueValue(CIDR, f"{_network(address, length).network_address}/{length}")
+def _mask_cidr(value: OpaqueValue) -> OpaqueValue:
+    address, length = _split_cidr(value)
+    return OpaqueValue(CIDR, f"{_to_network(address, length).network_address}/{length}")
 
 
 def _is_global_unicast(address: Address) -> bool:
@@ -173,7 +173,7 @@ OVERLOADS: list[Overload] = [
     method("containsIP", "cidr_contains_ip_ip", (CIDR, IP), "bool", _contains_ip),
     method("containsCIDR", "cidr_contains_cidr_string", (CIDR, "string"), "bool", _contains_cidr),
     method("containsCIDR", "cidr_contains_cidr", (CIDR, CIDR), "bool", _contains_cidr),
-    method("ip", "cidr_ip", (CIDR,), IP, lambda value: OpaqueValue(IP, str(_split(value)[0]))),
-    method("prefixLength", "cidr_prefix_length", (CIDR,), "int", lambda value: _split(value)[1]),
-    method("masked", "cidr_masked", (CIDR,), CIDR, _masked),
+    method("ip", "cidr_ip", (CIDR,), IP, lambda value: OpaqueValue(IP, str(_split_cidr(value)[0]))),
+    method("prefixLength", "cidr_prefix_length", (CIDR,), "int", lambda value: _split_cidr(value)[1]),
+    method("masked", "cidr_masked", (CIDR,), CIDR, _mask_cidr),
 ]

@@ -35,35 +35,35 @@ class AuthorizerValue:
 
     def as_opaque(self) -> OpaqueValue:
         """Return the value of the `authorizer` variable."""
-        return _new(AUTHORIZER, {"authorizer": self._id})
+        return _new_value(AUTHORIZER, {"authorizer": self._id})
 
     def request_resource(self, attributes: Attributes) -> OpaqueValue:
         """Return the value of `authorizer.requestResource`, a check for the resource of the current request."""
         fields = {name: getattr(attributes, name) for name in ("group", "resource", "subresource", "namespace", "name")}
-        return _new(RESOURCE_CHECK, {"authorizer": self._id, **fields})
+        return _new_value(RESOURCE_CHECK, {"authorizer": self._id, **fields})
 
 
-def _new(kind: str, fields: dict[str, Any]) -> OpaqueValue:
+def _new_value(kind: str, fields: dict[str, Any]) -> OpaqueValue:
     return OpaqueValue(kind, json.dumps(fields))
 
 
 def _with_fields(kind: str, value: OpaqueValue, **fields: Any) -> OpaqueValue:
-    return _new(kind, {**json.loads(value.text), **fields})
+    return _new_value(kind, {**json.loads(value.text), **fields})
 
 
-def _path(value: OpaqueValue, path: str) -> OpaqueValue:
+def _build_path_check(value: OpaqueValue, path: str) -> OpaqueValue:
     if not path.strip():
         raise ValueError("path must not be empty")
     return _with_fields(PATH_CHECK, value, path=path)
 
 
-def _resource(value: OpaqueValue, resource: str) -> OpaqueValue:
+def _build_resource_check(value: OpaqueValue, resource: str) -> OpaqueValue:
     if not resource.strip():
         raise ValueError("resource must not be empty")
     return _with_fields(RESOURCE_CHECK, value, resource=resource)
 
 
-def _service_account(value: OpaqueValue, namespace: str, name: str) -> OpaqueValue:
+def _for_service_account(value: OpaqueValue, namespace: str, name: str) -> OpaqueValue:
     if names.validate_dns1123_subdomain(name):
         raise ValueError("Invalid service account name")
     if names.validate_dns1123_label(namespace):
@@ -80,7 +80,7 @@ def _check(value: OpaqueValue, verb: str) -> OpaqueValue:
     if "path" not in attributes:
         attributes["version"] = "*"
     decision = source.authorizer.decide(user, Attributes(verb, **attributes))
-    return _new(DECISION, {"allowed": decision.allowed, "reason": decision.reason})
+    return _new_value(DECISION, {"allowed": decision.allowed, "reason": decision.reason})
 
 
 _CHECK_SETTERS = {
@@ -100,12 +100,12 @@ def _setter_overload(name: str, id: str, field: str) -> Overload:
 
 
 OVERLOADS: list[Overload] = [
-    method("path", "authorizer_path", (AUTHORIZER, "string"), PATH_CHECK, _path),
+    method("path", "authorizer_path", (AUTHORIZER, "string"), PATH_CHECK, _build_path_check),
     method("group", "authorizer_group", (AUTHORIZER, "string"), GROUP_CHECK,
            lambda value, group: _with_fields(GROUP_CHECK, value, group=group)),
     method("serviceAccount", "authorizer_serviceaccount", (AUTHORIZER, "string", "string"), AUTHORIZER,
-           _service_account),
-    method("resource", "groupcheck_resource", (GROUP_CHECK, "string"), RESOURCE_CHECK, _resource),
+           _for_service_account),
+    method("resource", "groupcheck_resource", (GROUP_CHECK, "string"), RESOURCE_CHECK, _build_resource_check),
     *(_setter_overload(name, id, field) for name, (id, field) in _CHECK_SETTERS.items()),
     method("check", "pathcheck_check", (PATH_CHECK, "string"), DECISION, _check),
     method("check", "resourcecheck_check", (RESOURCE_CHECK, "string"), DECISION, _check),

@@ -25,7 +25,7 @@ _TO_STRING = (*_NUMBERS, *_NON_NUMERIC_TYPES)
 REPLACED_FUNCTIONS = (*_OPERATORS, "string")  # excluded from the checker's standard library
 
 
-def _comparison_overloads(operator: str, id_prefix: str) -> list[Overload]:
+def _build_comparison_overloads(operator: str, id_prefix: str) -> list[Overload]:
     overloads = [
         function(operator, f"{id_prefix}_{name}", (kind, kind), "bool", None)
         for name, kind in (*_NUMBERS, *_NON_NUMERIC_TYPES)
@@ -36,6 +36,6 @@ def _comparison_overloads(operator: str, id_prefix: str) -> list[Overload]:
 
 
 OVERLOADS = [
-    *(overload for operator, word in _OPERATORS.items() for overload in _comparison_overloads(operator, word)),
+    *(overload for operator, word in _OPERATORS.items() for overload in _build_comparison_overloads(operator, word)),
     *(function("string", f"{name}_to_string", (kind,), "string", None) for name, kind in _TO_STRING),
 ]

@@ -87,16 +87,16 @@ def _validate(named_format: OpaqueValue, text: str) -> list[list[str]]:
     return [errors] if errors else []
 
 
-def _named(name: str) -> list[OpaqueValue]:
+def _find_format(name: str) -> list[OpaqueValue]:
     return [OpaqueValue(FORMAT, name)] if name in VALIDATORS else []
 
 
-def _constant(name: str) -> Callable[[], OpaqueValue]:
+def _build_format_getter(name: str) -> Callable[[], OpaqueValue]:
     return lambda: OpaqueValue(FORMAT, name)
 
 
 OVERLOADS: list[Overload] = [
-    *(function(f"format.{name}", f"format.{name}", (), FORMAT, _constant(name)) for name in VALIDATORS),
+    *(function(f"format.{name}", f"format.{name}", (), FORMAT, _build_format_getter(name)) for name in VALIDATORS),
     method("validate", "format-validate", (FORMAT, "string"), "optional_type<list<string>>", _validate),
-    function("format.named", "format-named", ("string",), f"optional_type<{FORMAT}>", _named),
+    function("format.named", "format-named", ("string",), f"optional_type<{FORMAT}>", _find_format),
 ]

@@ -11,32 +11,32 @@ from kube32_sim.apis.cel.functions.declarations import QUANTITY, OpaqueValue, Ov
 _MIN_INT, _MAX_INT = -(2**63), 2**63 - 1
 
 
-def _new(nanos: int) -> OpaqueValue:
+def _from_nanos(nanos: int) -> OpaqueValue:
     return OpaqueValue(QUANTITY, str(nanos))
 
 
-def _nanos(value: Any) -> int:
+def _to_nanos(value: Any) -> int:
     """Return a quantity or an integer in nano units."""
     return value * quantity.NANO if isinstance(value, int) else int(value.text)
 
 
-def _quantity(text: str) -> OpaqueValue:
-    return _new(quantity.parse(text).nanos)
+def _parse_quantity(text: str) -> OpaqueValue:
+    return _from_nanos(quantity.parse(text).nanos)
 
 
 def _is_integer(value: OpaqueValue) -> bool:
-    whole, rest = divmod(_nanos(value), quantity.NANO)
+    whole, rest = divmod(_to_nanos(value), quantity.NANO)
     return rest == 0 and _MIN_INT <= whole <= _MAX_INT
 
 
 def _as_integer(value: OpaqueValue) -> int:
     if not _is_integer(value):
         raise ValueError("cannot convert value to integer")
-    return _nanos(value) // quantity.NANO
+    return _to_nanos(value) // quantity.NANO
 
 
 def _as_float(value: OpaqueValue) -> float:
-    nanos = _nanos(value)
+    nanos = _to_nanos(value)
     try:
         return nanos / quantity.NANO
     except OverflowError:
@@ -44,17 +44,17 @@ def _as_float(value: OpaqueValue) -> float:
 
 
 def _compare(left: OpaqueValue, right: OpaqueValue) -> int:
-    return (_nanos(left) > _nanos(right)) - (_nanos(left) < _nanos(right))
+    return (_to_nanos(left) > _to_nanos(right)) - (_to_nanos(left) < _to_nanos(right))
 
 
 def _sign(value: OpaqueValue) -> int:
-    return (_nanos(value) > 0) - (_nanos(value) < 0)
+    return (_to_nanos(value) > 0) - (_to_nanos(value) < 0)
 
 
 _PAIR = (QUANTITY, QUANTITY)
 
 OVERLOADS: list[Overload] = [
-    function("quantity", "string_to_quantity", ("string",), QUANTITY, _quantity),
+    function("quantity", "string_to_quantity", ("string",), QUANTITY, _parse_quantity),
     function("isQuantity", "is_quantity_string", ("string",), "bool", quantity.is_quantity),
     function("sign", "quantity_sign", (QUANTITY,), "int", _sign),
     method("isGreaterThan", "quantity_is_greater_than", _PAIR, "bool", lambda a, b: _compare(a, b) > 0),
@@ -63,8 +63,12 @@ OVERLOADS: list[Overload] = [
     method("asApproximateFloat", "quantity_get_float", (QUANTITY,), "double", _as_float),
     method("asInteger", "quantity_get_int", (QUANTITY,), "int", _as_integer),
     method("isInteger", "quantity_is_integer", (QUANTITY,), "bool", _is_integer),
-    method("add", "quantity_add", _PAIR, QUANTITY, lambda a, b: _new(_nanos(a) + _nanos(b))),
-    method("add", "quantity_add_int", (QUANTITY, "int"), QUANTITY, lambda a, b: _new(_nanos(a) + _nanos(b))),
-    method("sub", "quantity_sub", _PAIR, QUANTITY, lambda a, b: _new(_nanos(a) - _nanos(b))),
-    method("sub", "quantity_sub_int", (QUANTITY, "int"), QUANTITY, lambda a, b: _new(_nanos(a) - _nanos(b))),
+    method("add", "quantity_add", _PAIR, QUANTITY, lambda a, b: _from_nanos(_to_nanos(a) + _to_nanos(b))),
+    method(
+        "add", "quantity_add_int", (QUANTITY, "int"), QUANTITY, lambda a, b: _from_nanos(_to_nanos(a) + _to_nanos(b))
+    ),
+    method("sub", "quantity_sub", _PAIR, QUANTITY, lambda a, b: _from_nanos(_to_nanos(a) - _to_nanos(b))),
+    method(
+        "sub", "quantity_sub_int", (QUANTITY, "int"), QUANTITY, lambda a, b: _from_nanos(_to_nanos(a) - _to_nanos(b))
+    ),
 ]

@@ -71,7 +71,7 @@ def _normalize(text: str) -> str:
     return ".".join(parts)
 
 
-def _semver(text: str, normalize: bool = False) -> OpaqueValue:
+def _to_semver(text: str, normalize: bool = False) -> OpaqueValue:
     return _parse(_normalize(text) if normalize else text)
 
 
@@ -94,10 +94,10 @@ def _compare(left: OpaqueValue, right: OpaqueValue) -> int:
 _PAIR = (SEMVER, SEMVER)
 
 OVERLOADS: list[Overload] = [
-    function("semver", "string_to_semver", ("string",), SEMVER, _semver),
-    function("semver", "string_bool_to_semver", ("string", "bool"), SEMVER, _semver),
-    function("isSemver", "is_semver_string", ("string",), "bool", partial(can_parse, _semver)),
-    function("isSemver", "is_semver_string_bool", ("string", "bool"), "bool", partial(can_parse, _semver)),
+    function("semver", "string_to_semver", ("string",), SEMVER, _to_semver),
+    function("semver", "string_bool_to_semver", ("string", "bool"), SEMVER, _to_semver),
+    function("isSemver", "is_semver_string", ("string",), "bool", partial(can_parse, _to_semver)),
+    function("isSemver", "is_semver_string_bool", ("string", "bool"), "bool", partial(can_parse, _to_semver)),
     method("isGreaterThan", "semver_is_greater_than", _PAIR, "bool", lambda a, b: _compare(a, b) > 0),
     method("isLessThan", "semver_is_less_than", _PAIR, "bool", lambda a, b: _compare(a, b) < 0),
     method("compareTo", "semver_compare_to", _PAIR, "int", _compare),

@@ -116,7 +116,7 @@ def _check_escapes(text: str) -> None:
         raise ValueError(f"invalid URL escape {json.dumps('%' + invalid[1], ensure_ascii=False)}")
 
 
-def _url(text: str) -> OpaqueValue:
+def _to_url(text: str) -> OpaqueValue:
     try:
         parse_request_uri(text)
     except ValueError as error:
@@ -129,7 +129,7 @@ def _unwrap(value: OpaqueValue) -> GoUrl:
 
 
 OVERLOADS: list[Overload] = [
-    function("url", "string_to_url", ("string",), URL, _url),
+    function("url", "string_to_url", ("string",), URL, _to_url),
     function("isURL", "is_url_string", ("string",), "bool", lambda text: can_parse(parse_request_uri, text)),
     method("getScheme", "url_get_scheme", (URL,), "string", lambda value: _unwrap(value).scheme),
     method("getHost", "url_get_host", (URL,), "string", lambda value: _unwrap(value).host),

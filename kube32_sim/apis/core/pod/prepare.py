@@ -13,14 +13,14 @@ _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 def merge_label_keys(pod: JsonObject) -> None:
     """Add the requirements implied by `matchLabelKeys` and `mismatchLabelKeys` to the pod's label selectors."""
-    for term, added in _label_key_requirements(pod):
+    for term, added in _iter_label_key_requirements(pod):
         selector = term["labelSelector"]
         term["labelSelector"] = {**selector, "matchExpressions": [*(selector.get("matchExpressions") or ()), *added]}
 
 
 def unmerge_label_keys(pod: JsonObject) -> None:
     """Undo `merge_label_keys` so that a stored pod can be created again; merging twice fails validation."""
-    for term, added in _label_key_requirements(pod):
+    for term, added in _iter_label_key_requirements(pod):
         expressions = list(term["labelSelector"].get("matchExpressions") or ())
         for requirement in added:
             # Ignore the values, because the pod may have been relabeled since it was created.
@@ -32,7 +32,7 @@ def unmerge_label_keys(pod: JsonObject) -> None:
         term["labelSelector"] = {**term["labelSelector"], "matchExpressions": expressions}
 
 
-def _label_key_requirements(pod: JsonObject) -> Iterator[tuple[JsonObject, list[JsonObject]]]:
+def _iter_label_key_requirements(pod: JsonObject) -> Iterator[tuple[JsonObject, list[JsonObject]]]:
     """Yield each affinity term and spread constraint with the requirements that its label keys add."""
     spec, labels = pod["spec"], pod["metadata"].get("labels") or {}
     terms = list(spec.get("topologySpreadConstraints") or ())
@@ -41,13 +41,13 @@ def _label_key_requirements(pod: JsonObject) -> Iterator[tuple[JsonObject, list[
         terms += [weighted.get("podAffinityTerm") or {} for weighted in affinity.get(_PREFERRED) or ()]
         terms += affinity.get(_REQUIRED) or ()
     for term in terms:
-        added = _requirements(term.get("matchLabelKeys") or (), "In", labels)
-        added += _requirements(term.get("mismatchLabelKeys") or (), "NotIn", labels)
+        added = _build_requirements(term.get("matchLabelKeys") or (), "In", labels)
+        added += _build_requirements(term.get("mismatchLabelKeys") or (), "NotIn", labels)
         if added and term.get("labelSelector") is not None:
             yield term, added
 
 
-def _requirements(keys: Sequence[str], operator: str, labels: JsonObject) -> list[JsonObject]:
+def _build_requirements(keys: Sequence[str], operator: str, labels: JsonObject) -> list[JsonObject]:
     return [{"key": key, "operator": operator, "values": [labels[key]]} for key in keys if key in labels]
 
 

@@ -178,14 +178,14 @@ def _with_old_size(spec: JsonObject, old_spec: JsonObject) -> JsonObject:
 
 def _validate_shrink(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Allow a storage request to shrink only to a size that exceeds the current capacity."""
-    requested, previous = _nanos(_requested_size(new["spec"])), _nanos(_requested_size(old["spec"]))
-    capacity = _nanos(((old.get("status") or {}).get("capacity") or {}).get("storage"))
+    requested, previous = _size_in_nanos(_requested_size(new["spec"])), _size_in_nanos(_requested_size(old["spec"]))
+    capacity = _size_in_nanos(((old.get("status") or {}).get("capacity") or {}).get("storage"))
     if requested < previous and requested <= capacity:
         return [forbidden_field(_SIZE_PATH, "field can not be less than status.capacity")]
     return []
 
 
-def _nanos(size: Any) -> int:
+def _size_in_nanos(size: Any) -> int:
     return 0 if size is None else to_nanos(size)
 
 

@@ -156,7 +156,7 @@ def _build_list_schema(published: PublishedVersion, openapi_version: OpenAPIVers
 
 
 @cache
-def _descriptions() -> Mapping[str, str]:
+def _get_standard_descriptions() -> Mapping[str, str]:
     """Return upstream's descriptions of apiVersion, kind and metadata."""
     pod = definition("io.k8s.api.core.v1.Pod")["properties"]
     listing = definition("io.k8s.api.coordination.v1.LeaseList")["properties"]
@@ -174,12 +174,14 @@ def _add_object_fields(schema: JsonObject, openapi_version: OpenAPIVersion) -> N
 
 
 def _build_type_meta() -> JsonObject:
-    return {name: {"description": _descriptions()[name], "type": "string"} for name in ("apiVersion", "kind")}
+    return {
+        name: {"description": _get_standard_descriptions()[name], "type": "string"} for name in ("apiVersion", "kind")
+    }
 
 
 def _build_metadata_schema(key: str, openapi_version: OpenAPIVersion) -> JsonObject:
     reference = {"$ref": REF_PREFIX[openapi_version] + key}
-    description = {"description": _descriptions()[key]}
+    description = {"description": _get_standard_descriptions()[key]}
     return {"allOf": [reference], **description} if openapi_version == 3 else {**reference, **description}
 
 
@@ -198,11 +200,11 @@ def _to_structural(schema: Any, depth: int) -> JsonObject:
         elif name in _FALSY_ALLOWED_KEYWORDS or (name in _PUBLISHED_KEYWORDS and value is not False):
             result[name] = value
     if result.get(_INT_OR_STRING):
-        _unfold(result)
+        _unfold_int_or_string(result)
     return result
 
 
-def _unfold(schema: JsonObject) -> None:
+def _unfold_int_or_string(schema: JsonObject) -> None:
     """Expand `x-kubernetes-int-or-string` into an anyOf, unless the schema already has it."""
     if any(part.get("anyOf") == _INT_OR_STRING_SCHEMAS for part in (schema, *schema.get("allOf", ()))):
         return

@@ -100,7 +100,7 @@ class DocumentCache:
         self._custom = {
             kind: published for versions in self._revisions.values() for kind, published in versions.items()
         }
-        sources = dict(self._inputs())
+        sources = dict(self._iter_fingerprints())
         if sources != self._sources:
             unchanged = {name for name, source in sources.items() if self._sources.get(name) == source}
             self._bodies = {name: body for name, body in self._bodies.items() if name in unchanged}
@@ -136,7 +136,7 @@ class DocumentCache:
             tag = self._bodies["tag"] = hashlib.sha512(self.json("v2")).hexdigest().upper().encode()
         return tag.decode()
 
-    def _inputs(self) -> Iterator[tuple[str, bytes]]:
+    def _iter_fingerprints(self) -> Iterator[tuple[str, bytes]]:
         """Yield the name of each v3 document with a fingerprint of its inputs."""
         for name in ("version", "api", "apis"):
             yield name, GIT_VERSION.encode()
@@ -152,7 +152,7 @@ class DocumentCache:
             subs = [
                 (item.plural, sub.name, sub.verbs, sub.kind) for item in resource_types for sub in item.subresources
             ]
-            custom = [published.hash for published in self._published(group, version)]
+            custom = [published.hash for published in self._list_published_versions(group, version)]
             name = f"apis/{group}/{version}" if group else f"api/{version}"
             yield name, orjson.dumps([GIT_VERSION, source, subs, custom])
 
@@ -162,7 +162,7 @@ class DocumentCache:
         custom = sorted((published.group, published.version) for published in self._custom.values())
         return list(dict.fromkeys(served + custom))
 
-    def _published(self, group: str, version: str) -> list[PublishedVersion]:
+    def _list_published_versions(self, group: str, version: str) -> list[PublishedVersion]:
         versions = {kind: published for kind, published in self._custom.items() if kind[:2] == (group, version)}
         for resource_type in self._table.resource_types(group, version):
             if not has_definition(resource_type):
@@ -179,7 +179,7 @@ class DocumentCache:
         if not version:
             return self._build_discovery(name, group)
         resource_types = self._table.resource_types(group, version)
-        custom = self._published(group, version)
+        custom = self._list_published_versions(group, version)
         paths = OperationBuilder(3, _list_keys(custom)).paths(resource_types)
         builtin = any(has_definition(resource_type) for resource_type in resource_types)
         if builtin:
@@ -197,7 +197,9 @@ class DocumentCache:
     def _build_v2(self) -> JsonObject:
         resource_types = list(self._table)
         custom = [
-            published for group, version in self._group_versions() for published in self._published(group, version)
+            published
+            for group, version in self._group_versions()
+            for published in self._list_published_versions(group, version)
         ]
         paths = OperationBuilder(2, _list_keys(custom)).paths(resource_types)
         for name in (name for name in self._sources if name.count("/") < 2 and not name.startswith("api/")):

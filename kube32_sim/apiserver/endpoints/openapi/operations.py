@@ -63,15 +63,15 @@ def describe(resource_type: ResourceType, verb: str, sub: Subresource | None, *,
     }[verb]
 
 
-def _operation_id(op: _Route) -> str:
+def _build_operation_id(route: _Route) -> str:
     """Return a globally unique operationId."""
-    resource_type, verb, sub, all_namespaces = op.resource_type, op.verb, op.sub, op.all_namespaces
+    resource_type, verb, sub, all_namespaces = route.resource_type, route.verb, route.sub, route.all_namespaces
     group = f"{camel_case_group(resource_type.group)}{upper_first(resource_type.version)}"
     scope = "Namespaced" if resource_type.namespaced and not all_namespaces else ""
     suffix = upper_first(sub.name) if sub else ""
-    if op.connect:
-        suffix += "WithPath" if op.has_subpath else ""
-        return f"connect{group}{upper_first(op.method)}{scope}{resource_type.kind}{suffix}"
+    if route.connect:
+        suffix += "WithPath" if route.has_subpath else ""
+        return f"connect{group}{upper_first(route.method)}{scope}{resource_type.kind}{suffix}"
     if verb == "watchlist":
         return f"watch{group}{scope}{resource_type.kind}List{'ForAllNamespaces' if all_namespaces else ''}"
     if all_namespaces:
@@ -249,19 +249,19 @@ class OperationBuilder:
         self, operation: str, tag: str, description: str, key: str, media_types: Sequence[str]
     ) -> JsonObject:
         """Build a path item with a single GET operation and no parameters."""
-        response_schema = self._responses(("200",), self._ref(key), media_types)
+        response_schema = self._build_responses(("200",), self._build_ref(key), media_types)
         result = {"description": description, "operationId": operation, "tags": [tag], "responses": response_schema}
         if self.openapi_version == 2:
             result |= {"consumes": list(media_types), "produces": list(media_types), "schemes": ["https"]}
         return {"get": result}
 
     def _build_path_item(self, path_parameters: tuple[Parameter, ...], operations: Sequence[_Route]) -> JsonObject:
-        shared = find_common_parameters([op.query for op in operations])
-        entry: JsonObject = {op.method: self._operation(op, shared) for op in operations}
+        shared = find_common_parameters([route.query for route in operations])
+        entry: JsonObject = {route.method: self._build_operation(route, shared) for route in operations}
         parameters = sorted((*path_parameters, *shared), key=lambda param: param.name)
-        return {**entry, "parameters": [self._parameter(param) for param in parameters]}
+        return {**entry, "parameters": [self._build_parameter(param) for param in parameters]}
 
-    def _parameter(self, parameter: Parameter) -> JsonObject:
+    def _build_parameter(self, parameter: Parameter) -> JsonObject:
         fields: JsonObject = {
             "name": parameter.name,
             "in": parameter.location,
@@ -271,57 +271,63 @@ class OperationBuilder:
         kind: JsonObject = {"type": parameter.kind, "uniqueItems": True}
         return {**fields, "schema": kind} if self.openapi_version == 3 else {**fields, **kind}
 
-    def _operation(self, op: _Route, shared: Sequence[Parameter]) -> JsonObject:
-        method = op.method if op.connect else ""
-        response_schema = self._response_schema(op)
-        query = sorted((param for param in op.query if param not in shared), key=lambda param: param.name)
+    def _build_operation(self, route: _Route, shared: Sequence[Parameter]) -> JsonObject:
+        method = route.method if route.connect else ""
+        response_schema = self._response_schema(route)
+        query = sorted((param for param in route.query if param not in shared), key=lambda param: param.name)
         operation: JsonObject = {
-            "description": describe(op.resource_type, op.verb, op.sub, connect=method),
-            "operationId": _operation_id(op),
-            "parameters": [self._parameter(param) for param in query],
-            "responses": self._responses(_CODES.get(op.verb, ("200",)), response_schema, _response_media_types(op)),
-            "tags": [format_tag(op.resource_type.group, op.resource_type.version)],
-            "x-kubernetes-action": "connect" if op.connect else _ACTIONS.get(op.verb, op.verb),
-            "x-kubernetes-group-version-kind": _to_gvk(op.resource_type, op.sub),
+            "description": describe(route.resource_type, route.verb, route.sub, connect=method),
+            "operationId": _build_operation_id(route),
+            "parameters": [self._build_parameter(param) for param in query],
+            "responses": self._build_responses(
+                _CODES.get(route.verb, ("200",)), response_schema, _response_media_types(route)
+            ),
+            "tags": [format_tag(route.resource_type.group, route.resource_type.version)],
+            "x-kubernetes-action": "connect" if route.connect else _ACTIONS.get(route.verb, route.verb),
+            "x-kubernetes-group-version-kind": _to_gvk(route.resource_type, route.sub),
         }
-        self._add_body(operation, op)
+        self._add_body(operation, route)
         return operation
 
-    def _add_body(self, operation: JsonObject, op: _Route) -> None:
+    def _add_body(self, operation: JsonObject, route: _Route) -> None:
         """Add the request body to an operation, and for v2 also its media types."""
-        request_schema = self._request_schema(op)
-        consumes = _patch_types(op.resource_type) if op.verb == "patch" and not op.connect else ("*/*",)
-        required = op.verb not in ("delete", "deletecollection")
+        request_schema = self._request_schema(route)
+        consumes = _patch_types(route.resource_type) if route.verb == "patch" and not route.connect else ("*/*",)
+        required = route.verb not in ("delete", "deletecollection")
         if self.openapi_version == 3:
             if request_schema is not None:
                 body: JsonObject = {"content": {media: {"schema": request_schema} for media in consumes}}
                 operation["requestBody"] = {**body, "required": True} if required else body
             return
-        operation |= {"consumes": list(consumes), "produces": list(_response_media_types(op)), "schemes": ["https"]}
+        operation |= {"consumes": list(consumes), "produces": list(_response_media_types(route)), "schemes": ["https"]}
         if request_schema is not None:
             body = {"name": "body", "in": "body", "schema": request_schema}
             operation["parameters"].insert(0, {**body, "required": True} if required else body)
 
-    def _request_schema(self, op: _Route) -> JsonObject | None:
-        if op.connect or op.is_watch:
+    def _request_schema(self, route: _Route) -> JsonObject | None:
+        if route.connect or route.is_watch:
             return None
-        if op.verb in ("create", "update"):
-            return self._ref(_schema_key(op.resource_type, op.sub))
-        key = {"patch": PATCH, "delete": DELETE_OPTIONS, "deletecollection": DELETE_OPTIONS}.get(op.verb)
-        return None if key is None else self._ref(key)
+        if route.verb in ("create", "update"):
+            return self._build_ref(_schema_key(route.resource_type, route.sub))
+        key = {"patch": PATCH, "delete": DELETE_OPTIONS, "deletecollection": DELETE_OPTIONS}.get(route.verb)
+        return None if key is None else self._build_ref(key)
 
-    def _response_schema(self, op: _Route) -> JsonObject:
-        if op.connect or (op.sub is not None and op.sub.name == "log"):
+    def _response_schema(self, route: _Route) -> JsonObject:
+        if route.connect or (route.sub is not None and route.sub.name == "log"):
             return {"type": "string"}
-        if op.is_watch:
-            return self._ref(WATCH_EVENT)
-        if op.verb == "list":
-            return self._ref(self._list_keys.get(definition_key(op.resource_type)) or list_key(op.resource_type))
-        if op.verb == "deletecollection" or (op.verb == "delete" and not _returns_deleted(op.resource_type)):
-            return self._ref(STATUS)
-        return self._ref(_schema_key(op.resource_type, op.sub))
+        if route.is_watch:
+            return self._build_ref(WATCH_EVENT)
+        if route.verb == "list":
+            return self._build_ref(
+                self._list_keys.get(definition_key(route.resource_type)) or list_key(route.resource_type)
+            )
+        if route.verb == "deletecollection" or (route.verb == "delete" and not _returns_deleted(route.resource_type)):
+            return self._build_ref(STATUS)
+        return self._build_ref(_schema_key(route.resource_type, route.sub))
 
-    def _responses(self, codes: Iterable[str], response_schema: JsonObject, media_types: Sequence[str]) -> JsonObject:
+    def _build_responses(
+        self, codes: Iterable[str], response_schema: JsonObject, media_types: Sequence[str]
+    ) -> JsonObject:
         if self.openapi_version == 3:
             content: JsonObject = {"content": {media: {"schema": response_schema} for media in media_types}}
         else:
@@ -329,7 +335,7 @@ class OperationBuilder:
         result = {code: {"description": _STATUS_DESCRIPTIONS[code], **content} for code in codes}
         return {**result, "401": {"description": _STATUS_DESCRIPTIONS["401"]}}
 
-    def _ref(self, key: str) -> JsonObject:
+    def _build_ref(self, key: str) -> JsonObject:
         return {"$ref": REF_PREFIX[self.openapi_version] + key}
 
 
@@ -351,9 +357,9 @@ def _iter_paths(resource_type: ResourceType) -> Iterable[_Path]:
     if "watch" in verbs and not _is_custom(resource_type):
         yield from _iter_watch_paths(resource_type, item, item_params)
     for sub in resource_type.subresources:
-        yield f"{item}/{sub.name}", item_params, _subresource_operations(resource_type, sub)
+        yield f"{item}/{sub.name}", item_params, _build_subresource_routes(resource_type, sub)
         if sub.name == "proxy":
-            operations = _subresource_operations(resource_type, sub, has_subpath=True)
+            operations = _build_subresource_routes(resource_type, sub, has_subpath=True)
             yield f"{item}/proxy/{{path}}", (*item_params, "path"), operations
 
 
@@ -368,7 +374,7 @@ def _iter_watch_paths(resource_type: ResourceType, item: str, item_params: tuple
         yield path, ("namespace",), [_Route("get", "watchlist", resource_type)]
 
 
-def _subresource_operations(
+def _build_subresource_routes(
     resource_type: ResourceType, sub: Subresource, *, has_subpath: bool = False
 ) -> list[_Route]:
     connect = sub.name in _CONNECT_SUBRESOURCES
@@ -392,14 +398,14 @@ def _returns_deleted(resource_type: ResourceType) -> bool:
     return strategy is not None and strategy.returns_deleted and resource_type.kind not in _FINALIZED_KINDS
 
 
-def _response_media_types(op: _Route) -> tuple[str, ...]:
-    if op.connect:
+def _response_media_types(route: _Route) -> tuple[str, ...]:
+    if route.connect:
         return ("*/*",)
-    if op.sub is not None and op.sub.name == "log":
+    if route.sub is not None and route.sub.name == "log":
         return ("text/plain", *RESPONSE_MEDIA_TYPES)
-    if _is_custom(op.resource_type):
+    if _is_custom(route.resource_type):
         return _CUSTOM_MEDIA_TYPES
-    if op.is_watch or op.verb == "list":
+    if route.is_watch or route.verb == "list":
         return (*RESPONSE_MEDIA_TYPES, f"{JSON}{STREAM}", f"{PROTOBUF}{STREAM}")
     return RESPONSE_MEDIA_TYPES
 

@@ -249,12 +249,12 @@ class _Converter:
             elif key == "type":
                 converted[key] = json_type(schema)
             elif key == "$ref":
-                converted[key] = self._reference(value[_DEFS_PREFIX_LENGTH:])
+                converted[key] = self._build_reference(value[_DEFS_PREFIX_LENGTH:])
             else:
                 converted[key] = value
         return converted
 
-    def _reference(self, target: str) -> str:
+    def _build_reference(self, target: str) -> str:
         self._on_reference(target)
         return REF_PREFIX[self._openapi_version] + target
 

@@ -17,6 +17,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError, FieldError
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import MAX_TIME, RealClock, VirtualClock, parse_time
+from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import RegistryHooks, WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
@@ -109,10 +110,14 @@ class _ImportSession:
             )
 
     def notes(self) -> list[str]:
-        notes = [f"{kind}: {count} skipped: {reason}" for (kind, reason), count in self.skipped.items()]
+        notes = [
+            f"{kind}: skipped {pluralize(count, 'object')} because {reason}"
+            for (kind, reason), count in self.skipped.items()
+        ]
         unknown = self.validator.unknown_fields
         notes += [
-            f"{warning} in {count} objects was dropped" for warning, count in list(unknown.items())[:MAX_REPORTED]
+            f"{warning} was dropped from {pluralize(count, 'object')}"
+            for warning, count in list(unknown.items())[:MAX_REPORTED]
         ]
         if len(unknown) > MAX_REPORTED:
             notes.append(f"{len(unknown) - MAX_REPORTED} other unknown fields were dropped")
@@ -165,7 +170,7 @@ class SnapshotResource:
         with pause_gc():
             field_errors = session.add_part(spec.get("lines", "").encode("utf-8", "surrogatepass"))
         if field_errors:
-            raise _invalid(field_errors)
+            raise _invalid_error(field_errors)
         if sum(other.size for other in self._sessions.values()) > MAX_BYTES:
             self._drop_session(name)
             raise errors.too_large(f"staged snapshots exceed {MAX_BYTES} bytes; load fewer objects at a time")
@@ -175,7 +180,9 @@ class SnapshotResource:
         if session.failed:
             raise errors.conflict(GROUP, PLURAL, name, "an earlier part was invalid; nothing was loaded")
         if spec.get("strict") and (session.skipped or session.validator.unknown_fields):
-            raise _invalid([FieldError("FieldValueNotSupported", "spec.strict", note) for note in session.notes()])
+            raise _invalid_error(
+                [FieldError("FieldValueNotSupported", "spec.strict", note) for note in session.notes()]
+            )
         # Shield the import so that it completes even if the client disconnects.
         task = asyncio.get_running_loop().create_task(self._finish(request, spec, session, policy, time), name="load")
         self._in_flight.add(task)
@@ -189,7 +196,7 @@ class SnapshotResource:
                 f"the snapshot has the {profile} profile, but the server has the {self._profile} profile; "
                 f"start the server with --profile {profile}"
             )
-            raise _invalid([FieldError("FieldValueInvalid", "spec.profile", message)])
+            raise _invalid_error([FieldError("FieldValueInvalid", "spec.profile", message)])
 
     def _get_session(self, name: str, spec: JsonObject) -> _ImportSession:
         part = spec.get("part", 0)
@@ -267,7 +274,7 @@ def _with_line_path(number: int, field_error: FieldError) -> FieldError:
     return FieldError(field_error.reason, path, field_error.message)
 
 
-def _invalid(field_errors: list[FieldError]) -> ApiError:
+def _invalid_error(field_errors: list[FieldError]) -> ApiError:
     error = errors.invalid(GROUP, KIND, "", field_errors[:MAX_REPORTED])
     error.message = error.message.replace('"" ', "", 1)
     return error

@@ -19,6 +19,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError, FieldError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apiserver.registry.admission_runner import MAX_ATTEMPTS
 from kube32_sim.apiserver.registry.interfaces import RegistryHooks, WriteRequest
@@ -61,7 +62,7 @@ def import_rank(resource_type: ResourceType) -> int:
     return _DEFAULT_RANK
 
 
-def dependency_batches(objects: Sequence[ValidatedObject]) -> list[list[ValidatedObject]]:
+def batch_by_dependency(objects: Sequence[ValidatedObject]) -> list[list[ValidatedObject]]:
     """Group objects into batches that can each be stored concurrently.
 
     An object comes after its owners and no earlier than its `import_rank`. Ownership cycles are broken arbitrarily.
@@ -153,7 +154,7 @@ class ImportTransaction:
         self._objects.sort(key=lambda validated: import_rank(validated.resource_type))
         objects = self._resolve_conflicts(self._objects)
         self._objects = []
-        namespaces = self._missing_namespaces(objects)
+        namespaces = self._find_missing_namespaces(objects)
         self._check_cluster_ips(objects)
         if not self._options.dry_run:
             crds = [validated for validated in objects if validated.resource_type.group_resource == CRD_RESOURCE]
@@ -202,7 +203,7 @@ class ImportTransaction:
             raise ApiError(409, "Conflict", f"{conflicts[0].message} (created during the import)")
         if conflicts:
             raise build_import_error(conflicts, 409, f"objects already exist; nothing was loaded ({CONFLICT_HINT})")
-        self._result.notes += [f"{kind}: {n} skipped: already present" for kind, n in skipped.items()]
+        self._result.notes += [f"{kind}: skipped {pluralize(n, 'existing object')}" for kind, n in skipped.items()]
         for validated in accepted:
             self._register_uid(validated)
         return accepted
@@ -228,7 +229,10 @@ class ImportTransaction:
         """Drop custom resources whose CRD is not served because of a naming conflict."""
         served = frozenset(self._registry.table.group_resources())
         unserved = Counter(obj.resource_type.kind for obj in objects if obj.resource_type.group_resource not in served)
-        self._result.notes += [f"{kind}: {n} skipped: the CRD has a naming conflict" for kind, n in unserved.items()]
+        self._result.notes += [
+            f"{kind}: skipped {pluralize(n, 'object')} because the CRD has a naming conflict"
+            for kind, n in unserved.items()
+        ]
         return [obj for obj in objects if obj.resource_type.group_resource in served]
 
     def _register_uid(self, validated: ValidatedObject) -> None:
@@ -246,7 +250,7 @@ class ImportTransaction:
         ):
             self._uids.setdefault(uid, self._registry.ids.uid())
 
-    def _missing_namespaces(self, objects: Sequence[ValidatedObject]) -> list[str]:
+    def _find_missing_namespaces(self, objects: Sequence[ValidatedObject]) -> list[str]:
         included = {validated.key for validated in objects if validated.resource_type.group_resource == NAMESPACES}
         used = {validated.key.partition("/")[0] for validated in objects if validated.resource_type.namespaced}
         missing = [name for name in sorted(used - included) if self._store.get(NAMESPACES, name) is None]
@@ -283,7 +287,7 @@ class ImportTransaction:
             while objects:
                 await self._put_local(objects.pop())
             return
-        for batch in dependency_batches(objects):
+        for batch in batch_by_dependency(objects):
             for start in range(0, len(batch), BATCH_SIZE):
                 writes = map(self._put_shared, batch[start : start + BATCH_SIZE])
                 for error in await asyncio.gather(*writes, return_exceptions=True):
@@ -429,7 +433,8 @@ class ImportTransaction:
     def _add_summary_notes(self) -> None:
         notes = self._result.notes
         notes += [
-            f"{kind}: {n} skipped: written by another client during the import" for kind, n in self._skipped.items()
+            f"{kind}: skipped {pluralize(n, 'object')} written by another client during the import"
+            for kind, n in self._skipped.items()
         ]
         for kind, number in self._dangling.items():
             if number:

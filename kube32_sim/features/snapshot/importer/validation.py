@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.leniency import run_validation
-from kube32_sim.apimachinery.meta import field_reader, object_key
+from kube32_sim.apimachinery.meta import build_field_reader, object_key
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer import field_validation, jsontext
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
@@ -147,7 +147,7 @@ class ImportValidator:
     def _selectable_values(self, resource_type: ResourceType, obj: JsonObject) -> tuple[str, ...]:
         read = self._field_readers.get(resource_type.group_resource)
         if read is None:
-            read = self._field_readers[resource_type.group_resource] = field_reader(resource_type)
+            read = self._field_readers[resource_type.group_resource] = build_field_reader(resource_type)
         return tuple(map(intern, read(obj)))
 
     def _intern_labels(self, labels: dict[str, str] | None) -> dict[str, str]:
@@ -170,12 +170,12 @@ class ImportValidator:
         resource_type = self.custom.get(gvk) or self.table.by_kind(*gvk)
         if resource_type is None:
             versions = [served.version for served in self.table.resource_types(group) if served.kind == kind]
-            hint = f", only in {' and '.join(versions)}" if versions else ""
+            hint = f" except in {' and '.join(versions)}" if versions else ""
             raise SkippedObjectError(f"{kind} ({api_version})", f"the simulator does not serve this type{hint}")
         if not resource_type.stored:
             raise SkippedObjectError(f"{kind} ({api_version})", "objects of this type are not persisted")
         if resource_type.group_resource in self.computed:
-            raise SkippedObjectError(f"{kind} ({api_version})", "they are computed from Services and Pods")
+            raise SkippedObjectError(f"{kind} ({api_version})", "this type is computed from Services and Pods")
         return resource_type
 
     def _decode(self, value: JsonObject, kind: str, resource_type: ResourceType) -> JsonObject:

@@ -67,10 +67,10 @@ def _count_matches(cycle: Cycle, term: PodTerm) -> Numbers:
 
 def _count_declarations(cycle: Cycle, term: PodTerm) -> Numbers:
     """Count how often the pods in each node's domain declare a term."""
-    return cycle.snapshot.topology(term.topology_key).totals(cycle.sum_pods(_occurrences, term))
+    return cycle.snapshot.topology(term.topology_key).totals(cycle.sum_pods(_count_occurrences, term))
 
 
-def _occurrences(pod: KubernetesPod, term: PodTerm) -> int:
+def _count_occurrences(pod: KubernetesPod, term: PodTerm) -> int:
     return (pod.affinity + pod.anti_affinity + pod.preferred_pods).count(term)
 
 

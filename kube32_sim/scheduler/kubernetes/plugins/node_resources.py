@@ -30,8 +30,8 @@ def _uses_any_port(pod: KubernetesPod, ports: tuple[HostPort, ...]) -> bool:
 def filter_resources(cycle: Cycle) -> Iterator[Rejection]:
     """Reject nodes for every resource that they have too little of."""
     for resource, amount in cycle.pod.requests.items():
-        allocatable = cycle.snapshot.map_nodes(_allocatable, resource)
-        insufficient = allocatable - cycle.sum_pods(_requested, resource) < amount
+        allocatable = cycle.snapshot.map_nodes(_allocatable_amount, resource)
+        insufficient = allocatable - cycle.sum_pods(_requested_amount, resource) < amount
         if resource == "pods":
             yield Rejection(insufficient, "Too many pods", resolvable=True)
         elif np.count_nonzero(insufficient):
@@ -44,7 +44,7 @@ def score_least_allocated(cycle: Cycle, feasible: Mask) -> Numbers:
     """Score the mean percentage of CPU and memory that stays free. A resource that a node lacks is left out."""
     total = cycle.snapshot.zeros()
     for resource in RESOURCES:
-        allocatable = cycle.snapshot.map_nodes(_allocatable, resource)
+        allocatable = cycle.snapshot.map_nodes(_allocatable_amount, resource)
         free = allocatable - cycle.sum_pods(_scored_usage, resource) - cycle.pod.scored_requests.get(resource, 0)
         total += np.maximum(free, 0) * MAX_SCORE // np.maximum(allocatable, 1)
     return np.where(cycle.snapshot.select_nodes(_has_cpu_and_memory), total // 2, total)
@@ -56,13 +56,15 @@ def score_balanced_allocation(cycle: Cycle, feasible: Mask) -> Numbers | None:
         return None
     fractions = []
     for resource in RESOURCES:
-        requested = cycle.sum_pods(_requested, resource) + cycle.pod.requests.get(resource, 0)
-        fractions.append(np.minimum(requested / np.maximum(cycle.snapshot.map_nodes(_allocatable, resource), 1), 1))
+        requested = cycle.sum_pods(_requested_amount, resource) + cycle.pod.requests.get(resource, 0)
+        fractions.append(
+            np.minimum(requested / np.maximum(cycle.snapshot.map_nodes(_allocatable_amount, resource), 1), 1)
+        )
     deviation = np.abs(fractions[0] - fractions[1]) / 2 * cycle.snapshot.select_nodes(_has_cpu_and_memory)
     return np.asarray((1 - deviation) * MAX_SCORE, np.int64)
 
 
-def _allocatable(node: KubernetesNode, resource: str) -> int:
+def _allocatable_amount(node: KubernetesNode, resource: str) -> int:
     # The cache corrects `capacity` for boards, which report free rather than allocatable memory.
     return node.capacity[RESOURCES.index(resource)] if resource in RESOURCES else node.resources.get(resource, 0)
 
@@ -71,7 +73,7 @@ def _has_cpu_and_memory(node: KubernetesNode) -> bool:
     return all(node.capacity)
 
 
-def _requested(pod: KubernetesPod, resource: str) -> int:
+def _requested_amount(pod: KubernetesPod, resource: str) -> int:
     return pod.requests.get(resource, 0)
 
 

@@ -26,7 +26,10 @@ def filter_topology_spread(cycle: Cycle) -> Iterator[Rejection]:
         return
     labeled, remaining = _labeled_nodes(cycle, constraints), cycle.snapshot.all_nodes()
     for constraint in constraints:
-        topology, eligible = cycle.snapshot.topology(constraint.topology_key), _eligible(cycle, constraint, labeled)
+        topology, eligible = (
+            cycle.snapshot.topology(constraint.topology_key),
+            _select_eligible_nodes(cycle, constraint, labeled),
+        )
         counts = topology.totals(_count_pods(cycle, constraint) * eligible)
         minimum = counts[eligible].min() if topology.count_domains(eligible) >= constraint.min_domains else 0
         skewed = counts + constraint.selector.matches(cycle.pod.pod_labels) - minimum > constraint.max_skew
@@ -52,7 +55,7 @@ def score_topology_spread(cycle: Cycle, feasible: Mask) -> Numbers | None:
             domains = int(np.count_nonzero(scored))
         else:
             domains = topology.count_domains(scored)
-            counts = topology.totals(counts * _eligible(cycle, constraint, labeled))
+            counts = topology.totals(counts * _select_eligible_nodes(cycle, constraint, labeled))
         crowding += (counts * log(domains + 2) + (constraint.max_skew - 1)) * topology.labeled
     rounded = (crowding + 0.5).astype(np.int64)
     lowest, highest = int(rounded[scored].min()), int(rounded[scored].max())
@@ -88,7 +91,7 @@ def _labeled_nodes(cycle: Cycle, constraints: list[SpreadConstraint]) -> Mask:
     return nodes
 
 
-def _eligible(cycle: Cycle, constraint: SpreadConstraint, nodes: Mask) -> Mask:
+def _select_eligible_nodes(cycle: Cycle, constraint: SpreadConstraint, nodes: Mask) -> Mask:
     """Apply `nodeAffinityPolicy` and `nodeTaintsPolicy` to the nodes whose pods count."""
     if constraint.honors_affinity:
         nodes = nodes & selected_nodes(cycle)

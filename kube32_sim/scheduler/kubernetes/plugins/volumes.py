@@ -26,10 +26,10 @@ CLAIM_IN_USE = (
 
 def check_claims(cycle: Cycle) -> str:
     """Reject a pod with a claim that no node can use."""
-    return next(_claim_errors(cycle), "") if cycle.pod.claims else ""
+    return next(_iter_claim_errors(cycle), "") if cycle.pod.claims else ""
 
 
-def _claim_errors(cycle: Cycle) -> Iterator[str]:
+def _iter_claim_errors(cycle: Cycle) -> Iterator[str]:
     existing = cycle.snapshot.cache.objects("PersistentVolumeClaim", cycle.pod.namespace)
     for name, ephemeral in cycle.pod.claims.items():
         if name not in existing and not ephemeral:
@@ -37,21 +37,21 @@ def _claim_errors(cycle: Cycle) -> Iterator[str]:
     for name in cycle.pod.claims:
         if (claim := existing.get(name)) is None:
             yield f'waiting for ephemeral volume controller to create the persistentvolumeclaim "{name}"'
-        elif _get(claim, "status", "phase") == "Lost":
+        elif _get_object(claim, "status", "phase") == "Lost":
             yield f'persistentvolumeclaim "{name}" bound to non-existent persistentvolume "{_volume_name(claim)}"'
-        elif _get(claim, "metadata", "deletionTimestamp"):
+        elif _get_object(claim, "metadata", "deletionTimestamp"):
             yield f'persistentvolumeclaim "{name}" is being deleted'
-    if not all(_is_bound(claim) or _waits_for_pod(cycle, claim) for claim in _claims(cycle)):
+    if not all(_is_bound(claim) or _waits_for_pod(cycle, claim) for claim in _get_claims(cycle)):
         yield "pod has unbound immediate PersistentVolumeClaims"
-    for name in filter(None, map(_volume_name, _claims(cycle))):
+    for name in filter(None, map(_volume_name, _get_claims(cycle))):
         if name not in cycle.snapshot.cache.objects("PersistentVolume"):
             yield f'persistentvolume "{name}" not found'
 
 
 def filter_exclusive_claims(cycle: Cycle) -> Iterator[Rejection]:
     """Reject all nodes while another pod uses one of the pod's ReadWriteOncePod claims."""
-    for claim in _claims(cycle):
-        exclusive = "ReadWriteOncePod" in (_get(claim, "spec", "accessModes") or ())
+    for claim in _get_claims(cycle):
+        exclusive = "ReadWriteOncePod" in (_get_object(claim, "spec", "accessModes") or ())
         if exclusive and cycle.sum_pods(_uses_claim, cycle.pod.namespace, claim["metadata"]["name"]).any():
             yield Rejection(cycle.snapshot.all_nodes(), CLAIM_IN_USE, resolvable=True)
             return
@@ -68,7 +68,7 @@ def filter_volume_binding(cycle: Cycle) -> Iterator[Rejection]:
     reachable, bindable = cycle.snapshot.all_nodes(), cycle.snapshot.all_nodes()
     for volume in _bound_volumes(cycle):
         reachable &= _reachable_nodes(cycle, volume)
-    for _, options in _binding_options(cycle):
+    for _, options in _iter_binding_options(cycle):
         bindable &= sum(options.values(), cycle.snapshot.zeros()) > 0
     yield Rejection(~reachable, "node(s) didn't match PersistentVolume's node affinity")
     yield Rejection(~bindable, "node(s) didn't find available persistent volumes to bind")
@@ -77,28 +77,31 @@ def filter_volume_binding(cycle: Cycle) -> Iterator[Rejection]:
 def select_volumes(cycle: Cycle, row: int) -> tuple[tuple[str, str], ...]:
     """Return each unbound claim with the volume that it gets on a feasible node, or "" to provision one."""
     return tuple(
-        (claim, volume) for claim, options in _binding_options(cycle) for volume, nodes in options.items() if nodes[row]
+        (claim, volume)
+        for claim, options in _iter_binding_options(cycle)
+        for volume, nodes in options.items()
+        if nodes[row]
     )
 
 
-def _binding_options(cycle: Cycle) -> Iterator[tuple[str, dict[str, Mask]]]:
+def _iter_binding_options(cycle: Cycle) -> Iterator[tuple[str, dict[str, Mask]]]:
     """Yield each unbound claim, smallest first, with the nodes on which it gets each volume ("" is a new one)."""
     unused: dict[str, Mask] = {}
-    for claim in sorted((claim for claim in _claims(cycle) if not _is_bound(claim)), key=_requested_bytes):
+    for claim in sorted((claim for claim in _get_claims(cycle) if not _is_bound(claim)), key=_requested_bytes):
         remaining, options = cycle.snapshot.all_nodes(), {}
-        if selected := _get(claim, "metadata", "annotations", SELECTED_NODE):
+        if selected := _get_object(claim, "metadata", "annotations", SELECTED_NODE):
             remaining &= cycle.snapshot.select_nodes(_has_name, selected)
         else:
-            for volume in _matching_volumes(cycle, claim):
+            for volume in _find_matching_volumes(cycle, claim):
                 name = volume["metadata"]["name"]
                 available = unused.get(name, _reachable_nodes(cycle, volume))
                 options[name], unused[name] = available & remaining, available & ~remaining
                 remaining &= ~available
-        options[""] = remaining & _provisionable_nodes(cycle, _storage_class(cycle, claim))
+        options[""] = remaining & _find_provisionable_nodes(cycle, _storage_class(cycle, claim))
         yield claim["metadata"]["name"], options
 
 
-def _matching_volumes(cycle: Cycle, claim: JsonObject) -> list[JsonObject]:
+def _find_matching_volumes(cycle: Cycle, claim: JsonObject) -> list[JsonObject]:
     """Return the volume that is reserved for a claim, or else the available ones that satisfy it, smallest first."""
     wanted, matching = claim["spec"], []
     selector = label_selector(wanted.get("selector") or {})
@@ -111,14 +114,14 @@ def _matching_volumes(cycle: Cycle, claim: JsonObject) -> list[JsonObject]:
             or _capacity_bytes(volume) < _requested_bytes(claim)
             or spec.get("volumeMode", "Filesystem") != wanted.get("volumeMode", "Filesystem")
             or spec.get("volumeAttributesClassName", "") != wanted.get("volumeAttributesClassName", "")
-            or _get(volume, "metadata", "deletionTimestamp")
+            or _get_object(volume, "metadata", "deletionTimestamp")
         ):
             continue
         if reference:
             return [volume]
         if (
-            _get(volume, "status", "phase") == "Available"
-            and selector.matches(_get(volume, "metadata", "labels") or {})
+            _get_object(volume, "status", "phase") == "Available"
+            and selector.matches(_get_object(volume, "metadata", "labels") or {})
             and set(wanted.get("accessModes") or ()) <= set(spec.get("accessModes") or ())
         ):
             matching.append(volume)
@@ -130,7 +133,7 @@ def _refers_to(reference: JsonObject, metadata: JsonObject) -> bool:
     return all(reference.get(field) == metadata.get(field) for field in fields)
 
 
-def _provisionable_nodes(cycle: Cycle, storage_class: JsonObject) -> Mask:
+def _find_provisionable_nodes(cycle: Cycle, storage_class: JsonObject) -> Mask:
     if storage_class.get("provisioner") == "kubernetes.io/no-provisioner":
         return ~cycle.snapshot.all_nodes()
     terms = []
@@ -141,7 +144,7 @@ def _provisionable_nodes(cycle: Cycle, storage_class: JsonObject) -> Mask:
 
 
 def _reachable_nodes(cycle: Cycle, volume: JsonObject) -> Mask:
-    terms = parse_node_selector(_get(volume, "spec", "nodeAffinity", "required"))
+    terms = parse_node_selector(_get_object(volume, "spec", "nodeAffinity", "required"))
     return cycle.snapshot.select_nodes(_matches_labels, terms)
 
 
@@ -155,7 +158,9 @@ def _has_name(node: KubernetesNode, name: str) -> bool:
 
 def filter_volume_zone(cycle: Cycle) -> Iterator[Rejection]:
     """Reject nodes outside the zones and regions in the labels of the bound volumes."""
-    labels = [item for volume in _bound_volumes(cycle) for item in (_get(volume, "metadata", "labels") or {}).items()]
+    labels = [
+        item for volume in _bound_volumes(cycle) for item in (_get_object(volume, "metadata", "labels") or {}).items()
+    ]
     if zones := tuple((key, value) for key, value in labels if key in ZONE_LABELS and value):
         yield Rejection(~cycle.snapshot.select_nodes(_is_in_zones, zones), "node(s) had no available volume zone")
 
@@ -166,7 +171,7 @@ def _is_in_zones(node: KubernetesNode, zones: tuple[tuple[str, str], ...]) -> bo
     )
 
 
-def _claims(cycle: Cycle) -> list[JsonObject]:
+def _get_claims(cycle: Cycle) -> list[JsonObject]:
     return [
         cycle.snapshot.cache.objects("PersistentVolumeClaim", cycle.pod.namespace)[name] for name in cycle.pod.claims
     ]
@@ -174,11 +179,11 @@ def _claims(cycle: Cycle) -> list[JsonObject]:
 
 def _bound_volumes(cycle: Cycle) -> list[JsonObject]:
     volumes = cycle.snapshot.cache.objects("PersistentVolume")
-    return [volumes[_volume_name(claim)] for claim in _claims(cycle) if _is_bound(claim)]
+    return [volumes[_volume_name(claim)] for claim in _get_claims(cycle) if _is_bound(claim)]
 
 
 def _is_bound(claim: JsonObject) -> bool:
-    completed = _get(claim, "metadata", "annotations", "pv.kubernetes.io/bind-completed")
+    completed = _get_object(claim, "metadata", "annotations", "pv.kubernetes.io/bind-completed")
     return bool(_volume_name(claim)) and completed is not None
 
 
@@ -191,23 +196,23 @@ def _storage_class(cycle: Cycle, claim: JsonObject) -> JsonObject:
 
 
 def _class_name(obj: JsonObject) -> str:
-    legacy = _get(obj, "metadata", "annotations", "volume.beta.kubernetes.io/storage-class")
-    return legacy or _get(obj, "spec", "storageClassName") or ""
+    legacy = _get_object(obj, "metadata", "annotations", "volume.beta.kubernetes.io/storage-class")
+    return legacy or _get_object(obj, "spec", "storageClassName") or ""
 
 
 def _volume_name(claim: JsonObject) -> str:
-    return _get(claim, "spec", "volumeName") or ""
+    return _get_object(claim, "spec", "volumeName") or ""
 
 
 def _requested_bytes(claim: JsonObject) -> int:
-    return parse_amounts(_get(claim, "spec", "resources", "requests") or {}).get("storage", 0)
+    return parse_amounts(_get_object(claim, "spec", "resources", "requests") or {}).get("storage", 0)
 
 
 def _capacity_bytes(volume: JsonObject) -> int:
-    return parse_amounts(_get(volume, "spec", "capacity") or {}).get("storage", 0)
+    return parse_amounts(_get_object(volume, "spec", "capacity") or {}).get("storage", 0)
 
 
-def _get(value: Any, *path: str) -> Any:
+def _get_object(value: Any, *path: str) -> Any:
     for key in path:
         value = (value or {}).get(key)
     return value

@@ -36,7 +36,7 @@ async def test_request_to_aggregated_api_returns_501(bare: Cluster, wire: RawCon
     assert (response.status, response.json()["reason"]) == (501, "NotImplemented")
     assert response.json()["message"] == (
         "kube32-sim does not forward requests to aggregated API servers: "
-        "APIService v1beta1.metrics.k8s.io is stored only"
+        "APIService v1beta1.metrics.k8s.io is stored but not served"
     )
     assert (await wire("GET", "/apis/metrics.k8s.io/v2/nodes")).status == 404
     assert "metrics.k8s.io" not in (await wire("GET", "/apis")).body.decode()

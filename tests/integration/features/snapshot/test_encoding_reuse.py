@@ -9,7 +9,7 @@ import orjson
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.apimachinery.meta import field_reader
+from kube32_sim.apimachinery.meta import build_field_reader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.features.snapshot.importer.transaction import ImportTransaction
@@ -65,7 +65,7 @@ async def test_reused_encoding_matches_normal_create(cluster: Cluster, prepared:
     stored = cluster.store.get(group_resource, "default/a")
     assert stored is not None
     resource_type = builtin_table().by_group_resource(group_resource)
-    values = field_reader(resource_type)(stored.copy())
+    values = build_field_reader(resource_type)(stored.copy())
     expected = StoredObject(
         group_resource, "default/a", stored.copy(), stored.revision, resource_type.fields, values, DecodeCache()
     )

@@ -46,9 +46,9 @@ async def readiness(cluster: Cluster) -> dict[str, str]:
 async def test_import_reports_skipped_and_changed_objects(cluster: Cluster) -> None:
     result = await load_files(cluster, KIND)
     assert result.notes == [
-        "Endpoints (v1): 1 skipped: they are computed from Services and Pods",
-        "EndpointSlice (discovery.k8s.io/v1): 1 skipped: they are computed from Services and Pods",
-        "VolumeSnapshot (snapshot.storage.k8s.io/v1): 1 skipped: the simulator does not serve this type",
+        "Endpoints (v1): skipped 1 object because this type is computed from Services and Pods",
+        "EndpointSlice (discovery.k8s.io/v1): skipped 1 object because this type is computed from Services and Pods",
+        "VolumeSnapshot (snapshot.storage.k8s.io/v1): skipped 1 object because the simulator does not serve this type",
         "the virtual clock was set to 2026-03-02T10:15:03Z, the time of the snapshot",
         "5 ReplicaSet pods are now owned by their Deployments",
         "nodes that were not Ready are stopped (sim.kube32.io/fault): kind-worker3",

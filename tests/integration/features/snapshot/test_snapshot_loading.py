@@ -111,7 +111,7 @@ async def test_skip_keeps_existing_object_and_remaps_owner_references(cluster: C
     old = await cluster.client.create(CONFIG_MAPS, "default", config_map("owner") | {"data": {"old": "1"}})
     child = config_map("child", ownerReferences=[owner_reference("owner", UID)])
     result = await load_objects(cluster, [child, config_map("owner", uid=UID)], on_conflict="Skip")
-    assert result.notes == ["ConfigMap: 1 skipped: already present"]
+    assert result.notes == ["ConfigMap: skipped 1 existing object"]
     owner, loaded = await find_config_map(cluster, "owner"), await find_config_map(cluster, "child")
     assert owner == old
     assert loaded is not None
@@ -184,10 +184,10 @@ async def test_unknown_types_and_fields_are_skipped_unless_strict(cluster: Clust
     old = {"apiVersion": "autoscaling/v2beta2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "a"}}
     objects = [unserved, old, config_map("a") | {"colour": "red"}]
     notes = [
-        "Tune (example.com/v1): 1 skipped: the simulator does not serve this type",
-        "HorizontalPodAutoscaler (autoscaling/v2beta2): 1 skipped: "
-        "the simulator does not serve this type, only in v2 and v1",
-        'ConfigMap (v1): unknown field "colour" in 1 objects was dropped',
+        "Tune (example.com/v1): skipped 1 object because the simulator does not serve this type",
+        "HorizontalPodAutoscaler (autoscaling/v2beta2): skipped 1 object because "
+        "the simulator does not serve this type except in v2 and v1",
+        'ConfigMap (v1): unknown field "colour" was dropped from 1 object',
     ]
     with pytest.raises(CommandError) as caught:
         await load_objects(cluster, objects, strict=True)

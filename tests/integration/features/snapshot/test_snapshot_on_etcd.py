@@ -87,7 +87,7 @@ async def test_concurrent_create_follows_conflict_policy(
         inject_concurrent_create(monkeypatch, "default/a")
         result = await load_objects(cluster, [config_map("a", uid="mine"), child], on_conflict=policy)
         assert uid(cluster, MAPS, "default/a") == expected_uid
-        assert result.notes == ["ConfigMap: 1 skipped: written by another client during the import"] * (
+        assert result.notes == ["ConfigMap: skipped 1 object written by another client during the import"] * (
             policy == "Skip"
         )
         stored = cluster.store.get(MAPS, "default/child")

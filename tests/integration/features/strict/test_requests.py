@@ -90,7 +90,7 @@ async def test_only_kube32_profile_adds_one_warning(profile: str) -> None:
     [
         ("pods", pod(spec={"schedulerName": "other"}), "kube32 ignores spec.schedulerName"),
         ("pods", pod(spec={"schedulerName": "default-scheduler", "affinity": {}}), ""),
-        ("pods", pod(requests={"esp32.io/gpio": 5, "cpu": 1}), "boards need esp32.io/gpio quoted"),
+        ("pods", pod(requests={"esp32.io/gpio": 5, "cpu": 1}), "must quote esp32.io/gpio"),
         ("pods", pod(requests={"esp32.io/gpio": "5"}), ""),
         ("pods", {"spec": {"containers": [1, {"resources": []}]}}, ""),
         ("nodes", {"spec": {"taints": [{"key": "a", "effect": "NoSchedule"}]}}, "spec.taints"),

@@ -10,7 +10,7 @@ from kube32_sim.features.replay.history import (
     BOUND,
     EVICTED,
     GONE,
-    WAITS,
+    UNSCHEDULABLE,
     PlacementStep,
     PlacementTracker,
     compare,
@@ -58,7 +58,7 @@ def test_unschedulable_pod_is_recorded_once() -> None:
     placements = RecordingTracker(0.0)
     placements.observe(pod("web", **unschedulable("0/2 nodes")), 1.0)
     placements.observe(pod("web", **unschedulable("0/3 nodes")), 2.0)
-    assert [(step.what, step.why) for step in placements.steps] == [(WAITS, "0/2 nodes")]
+    assert [(step.what, step.why) for step in placements.steps] == [(UNSCHEDULABLE, "0/2 nodes")]
 
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
@@ -92,7 +92,7 @@ def step(name: str, what: str, node: str = "", after: float = 1.0, why: str = ""
 
 
 def test_compare_ignores_timing() -> None:
-    recorded = [step("a", BOUND, "one"), step("b", WAITS), step("b", BOUND, "two", 5.0)]
+    recorded = [step("a", BOUND, "one"), step("b", UNSCHEDULABLE), step("b", BOUND, "two", 5.0)]
     now = [step("b", BOUND, "two", 0.5), step("a", BOUND, "one", 7.0)]
     assert compare(recorded, now) == []
 
@@ -104,7 +104,11 @@ def test_compare_reports_first_difference_per_pod() -> None:
         step("b", BOUND, "one"),
         step("c", BOUND, "one", 3),
     ]
-    now = [step("a", BOUND, "two"), step("b", WAITS, why="0/2 nodes are available"), step("d", BOUND, "one", 9.0)]
+    now = [
+        step("a", BOUND, "two"),
+        step("b", UNSCHEDULABLE, why="0/2 nodes are available"),
+        step("d", BOUND, "one", 9.0),
+    ]
     lines = [line for difference in compare(recorded, now) for line in difference.lines()]
     assert lines == [
         "a: bound to one at +1.000s",

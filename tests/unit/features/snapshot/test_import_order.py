@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.features.snapshot.importer.transaction import dependency_batches
+from kube32_sim.features.snapshot.importer.transaction import batch_by_dependency
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 
 TABLE = builtin_table()
@@ -19,7 +19,7 @@ def validated(
 
 
 def names(*objects: ValidatedObject) -> list[list[str]]:
-    return [[obj.key for obj in batch] for batch in dependency_batches(objects)]
+    return [[obj.key for obj in batch] for batch in batch_by_dependency(objects)]
 
 
 def test_batches_follow_resource_type_order() -> None:

@@ -70,7 +70,7 @@ def _validate_app_armor(key: str, profile: str, spec: JsonObject, path: str) -> 
     return errors
 
 
-def _app_armor_profile(annotation: str) -> JsonObject | None:
+def _parse_app_armor_profile(annotation: str) -> JsonObject | None:
     """Convert an annotation value to an AppArmor profile, or return None if it is invalid."""
     if annotation == "unconfined":
         return {"type": "Unconfined"}
@@ -89,8 +89,10 @@ def annotated_profiles(annotations: JsonObject, spec: JsonObject) -> Iterator[tu
     pod_profile = _get_profile(spec, "appArmorProfile")
     for container, _ in all_containers(spec, ""):
         text = annotations.get(APP_ARMOR + container.get("name", ""))
-        if text is not None and (_app_armor_profile(text) is None or _app_armor_profile(text) != pod_profile):
-            yield container, _app_armor_profile(text)
+        if text is not None and (
+            _parse_app_armor_profile(text) is None or _parse_app_armor_profile(text) != pod_profile
+        ):
+            yield container, _parse_app_armor_profile(text)
 
 
 def validate_profiles_match(annotations: JsonObject, spec: JsonObject, path: str) -> list[FieldError]:

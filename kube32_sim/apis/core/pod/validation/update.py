@@ -277,7 +277,7 @@ def _validate_pod_level(new: JsonObject, old: JsonObject) -> list[FieldError]:
         return [forbidden_field("spec.resources", "pod-level resources cannot be removed")]
     errors = _validate_not_removed(new, old, "spec.resources", "pod-level resource")
     immutable = {
-        field: {key: value for key, value in _immutable_fields(item)["resources"].items() if value}
+        field: {key: value for key, value in _strip_resizable_resources(item)["resources"].items() if value}
         for field, item in (("new", new), ("old", old))
     }
     if immutable["new"] != immutable["old"]:
@@ -295,10 +295,10 @@ def _validate_not_removed(new: JsonObject, old: JsonObject, path: str, subject: 
 
 
 def _validate_unchanged(new: JsonObject, old: JsonObject, path: str, reason: str) -> list[FieldError]:
-    return [] if _immutable_fields(new) == _immutable_fields(old) else [forbidden_field(path, reason)]
+    return [] if _strip_resizable_resources(new) == _strip_resizable_resources(old) else [forbidden_field(path, reason)]
 
 
-def _immutable_fields(container: JsonObject) -> JsonObject:
+def _strip_resizable_resources(container: JsonObject) -> JsonObject:
     """Return a container or pod spec without its resizable resources."""
     resources = container.get("resources") or {}
     immutable = {

@@ -81,7 +81,7 @@ def _validate_byte(source: JsonObject, field: str, low: int, path: str) -> list[
     return [invalid_value(f"{path}.{field}", value, range_error(low, _MAX_BYTE))]
 
 
-def _disk_validator(field: str) -> Validator:
+def _build_disk_validator(field: str) -> Validator:
     def check(source: JsonObject, path: str) -> list[FieldError]:
         return require_fields(field)(source, path) + _validate_byte(source, "partition", 1, path)
 
@@ -223,8 +223,8 @@ SOURCE_VALIDATORS: dict[str, Validator] = {
     "hostPath": _validate_host_path,
     "nfs": _validate_nfs,
     "gitRepo": _validate_git_repo,
-    "gcePersistentDisk": _disk_validator("pdName"),
-    "awsElasticBlockStore": _disk_validator("volumeID"),
+    "gcePersistentDisk": _build_disk_validator("pdName"),
+    "awsElasticBlockStore": _build_disk_validator("volumeID"),
     "iscsi": _validate_iscsi,
     "glusterfs": require_fields("endpoints", "path"),
     "flocker": _validate_flocker,

@@ -341,12 +341,12 @@ def _projected_warnings(sources: Iterable[JsonObject], prefix: str) -> list[str]
         if not source:
             warnings.append(f"{prefix} (Projected) has no sources provided")
         warnings += _find_overlaps(
-            ((path, f" ({name})") for path, name in _projected_paths(source)), f"{prefix} (Projected)", seen
+            ((path, f" ({name})") for path, name in _iter_projected_paths(source)), f"{prefix} (Projected)", seen
         )
     return warnings
 
 
-def _projected_paths(source: JsonObject) -> Iterator[tuple[str, str]]:
+def _iter_projected_paths(source: JsonObject) -> Iterator[tuple[str, str]]:
     """Yield each path of a projected source with a description of its origin."""
     for kind in _ITEM_SOURCES:
         if (source.get(kind) or {}).get("items"):
