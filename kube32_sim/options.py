@@ -210,6 +210,8 @@ CONTROLLER_NAMES = (
     "scheduler",
     "node-lifecycle",
     "deployment",
+    "replicaset",
+    "replicationcontroller",
     "daemonset",
     "job",
     "endpoints",

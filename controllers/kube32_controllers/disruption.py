@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from kube32_controllers.util.ownership import get_controller_of
 from kube32_controllers.util.pod_control import int_or_percent
 from kube32_sim.apimachinery.errors import qualified_resource
 from kube32_sim.apimachinery.meta import annotations_of
@@ -19,14 +20,12 @@ from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
 from kube32_sim.apis.autoscaling.scale import to_scale
 from kube32_sim.apis.core.pod.state import is_ready, is_terminating
 from kube32_sim.apis.kube32 import RESTORE_FROM
-from kube32_sim.client import DEPLOYMENTS, PODS, Resource
+from kube32_sim.client import DEPLOYMENTS, PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, Resource
 from kube32_sim.client.runtime.controller import Controller, Emit, Lister, ReconcileResult, Update, object_reference
 
 COMPONENT = "controllermanager"
 BUDGETS = Resource("policy", "v1", "poddisruptionbudgets")
-REPLICA_SETS = Resource("apps", "v1", "replicasets")
 STATEFUL_SETS = Resource("apps", "v1", "statefulsets")
-REPLICATION_CONTROLLERS = Resource("", "v1", "replicationcontrollers")
 DELETION_TIMEOUT = 120.0  # seconds until an evicted pod that was not deleted counts as healthy again
 _SCALABLE_RESOURCES = (DEPLOYMENTS, REPLICA_SETS, STATEFUL_SETS, REPLICATION_CONTROLLERS)
 _UNMANAGED_MESSAGE = (
@@ -128,12 +127,6 @@ def expected_scale(pods: Iterable[JsonObject], scales: ScaleByUid) -> tuple[int,
             raise UnknownScaleError(f'found no controllers for pod "{pod["metadata"]["name"]}"')
         counted[scale.uid] = scale.replicas
     return sum(counted.values()), unmanaged
-
-
-def get_controller_of(obj: JsonObject) -> JsonObject | None:
-    """Return the object's controlling owner reference, if any."""
-    owners: Sequence[JsonObject] = obj["metadata"].get("ownerReferences") or ()
-    return next((owner for owner in owners if owner.get("controller")), None)
 
 
 def calculate_status(

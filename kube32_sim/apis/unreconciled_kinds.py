@@ -6,7 +6,7 @@ so the warnings are disabled.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from kube32_sim.apimachinery.types import JsonObject
 
@@ -32,12 +32,15 @@ UNRECONCILED_KINDS: Mapping[tuple[str, str], tuple[str, str]] = {
 }
 """Maps a group-resource to its display name and the limitation to warn about."""
 
+_CONTROLLERS = {("apps", "replicasets"): "replicaset", ("", "replicationcontrollers"): "replicationcontroller"}
+"""Controllers that only some profiles run."""
+
 OWNER_MANAGED_KINDS = frozenset({("apps", "replicasets")})  # no warning if a controller owns the object
 
 
-def creation_warnings(group_resource: tuple[str, str], obj: JsonObject) -> Sequence[str]:
-    """Return a warning if no controller will act on the new object."""
-    if group_resource not in UNRECONCILED_KINDS:
+def creation_warnings(group_resource: tuple[str, str], obj: JsonObject, controllers: Collection[str]) -> Sequence[str]:
+    """Return a warning if none of the running `controllers` will act on the new object."""
+    if group_resource not in UNRECONCILED_KINDS or _CONTROLLERS.get(group_resource, "") in controllers:
         return ()
     owners = obj["metadata"].get("ownerReferences") or ()
     if group_resource in OWNER_MANAGED_KINDS and any(owner.get("controller") for owner in owners):

@@ -37,6 +37,8 @@ __all__ = [
     "NODES",
     "PATCHES",
     "PODS",
+    "REPLICATION_CONTROLLERS",
+    "REPLICA_SETS",
     "SERVICES",
     "Access",
     "ApiError",
@@ -69,6 +71,8 @@ SERVICES = Resource("", "v1", "services")
 NAMESPACES = Resource("", "v1", "namespaces")
 LEASES = Resource("coordination.k8s.io", "v1", "leases")
 DEPLOYMENTS = Resource("apps", "v1", "deployments")
+REPLICA_SETS = Resource("apps", "v1", "replicasets")
+REPLICATION_CONTROLLERS = Resource("", "v1", "replicationcontrollers")
 DAEMONSETS = Resource("apps", "v1", "daemonsets")
 JOBS = Resource("batch", "v1", "jobs")
 CHECKPOINTS = Resource("kube32.io", "v1", "checkpoints")

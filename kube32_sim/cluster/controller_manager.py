@@ -37,6 +37,8 @@ LOAD_BATCH_SIZE = 128  # pods loaded into the scheduler cache between yields to 
 CONTROLLER_MANAGER, SCHEDULER = "kube-controller-manager", "kube-scheduler"  # field manager names
 _SERVICE_ACCOUNTS = {
     "deployment": "deployment-controller",
+    "replicaset": "replicaset-controller",
+    "replicationcontroller": "replication-controller",
     "daemonset": "daemon-set-controller",
     "job": "job-controller",
     "node-lifecycle": "node-controller",
@@ -206,7 +208,11 @@ class ControllerManager:
         if "serviceaccount" in profile.controllers:
             self._runners.append(runner(ServiceAccountTokenController(ca, key), immediate))
         workloads = profile.controller_rules.load_workloads()
-        self._runners += [runner(workload, periodic) for workload in workloads if workload.name in profile.controllers]
+        self._runners += [
+            runner(workload, immediate if workload.event_driven else periodic)
+            for workload in workloads
+            if workload.name in profile.controllers
+        ]
         self._runners += [factory() for name, factory in factories.items() if name in profile.controllers]
 
     def start(self) -> None:

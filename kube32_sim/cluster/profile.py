@@ -62,11 +62,13 @@ class ControllerRules:
     """Controller behavior that differs between profiles.
 
     Attributes:
-        load_workloads: Imports and creates the controllers of Deployments, DaemonSets and Jobs.
+        load_workloads: Imports and creates the workload controllers.
+        replica_sets: Deployments own their pods through ReplicaSets.
     """
 
     load_workloads: Callable[[], tuple[Controller, ...]]
     node_lifecycle: NodeLifecycleRules
+    replica_sets: bool = False
 
 
 def _load_kube32_workloads() -> tuple[Controller, ...]:
@@ -81,8 +83,9 @@ def _load_upstream_workloads() -> tuple[Controller, ...]:
     from kube32_controllers.daemonset import DaemonSetController
     from kube32_controllers.deployment.controller import DeploymentController
     from kube32_controllers.job.controller import JobController
+    from kube32_controllers.replicaset import ReplicaSetController, ReplicationManager
 
-    return DeploymentController(), DaemonSetController(), JobController()
+    return DeploymentController(), ReplicaSetController(), ReplicationManager(), DaemonSetController(), JobController()
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,14 +133,14 @@ KUBE32 = Profile(
         pin_annotations=True,
         kube32_group=True,
     ),
-    controllers=frozenset(CONTROLLER_NAMES),
+    controllers=frozenset(CONTROLLER_NAMES) - {"replicaset", "replicationcontroller"},
     scheduler="kube32",
     load_node_types=_load_builtin_node_types,
 )
 
 KUBERNETES = Profile(
     name="kubernetes",
-    controller_rules=ControllerRules(_load_upstream_workloads, UPSTREAM_NODE_RULES),
+    controller_rules=ControllerRules(_load_upstream_workloads, UPSTREAM_NODE_RULES, replica_sets=True),
     api=ApiRules(
         replaces_controllers=True,
         bind_on_create=True,

@@ -83,6 +83,7 @@ def admission_config(options: ServeOptions) -> AdmissionConfig:
         require_namespace=not profile.api.strict,
         service_accounts="serviceaccount" in controllers,
         unreconciled_warnings=bool(controllers),
+        controllers=controllers,
         annotation_warnings=bool(controllers),
         quota_by_status=profile.api.quota_in_admission,
         max_object_bytes=options.limits.max_object_bytes,
@@ -257,8 +258,16 @@ class _LazySnapshotResource:
             computed = COMPUTED_RESOURCES if resolve_profile(options).api.computed_endpoints else ()
             names = [name for name, _ in local_nodes(options, deps.registry.store)]
             max_bytes = options.limits.max_object_bytes
+            profile = resolve_profile(options)
             self._snapshots = SnapshotResource(
-                deps.registry, deps.hooks, deps.run_exclusive, computed, names, max_bytes, resolve_profile(options).name
+                deps.registry,
+                deps.hooks,
+                deps.run_exclusive,
+                computed,
+                names,
+                max_bytes,
+                profile.name,
+                keep_replica_sets=profile.controller_rules.replica_sets,
             )
         return await self._snapshots.post(request, obj)
 

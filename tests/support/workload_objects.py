@@ -54,10 +54,9 @@ def make_pod(owner, kind, *, ready=False, phase=None, age=100.0, name=None, labe
     return pod
 
 
-def make_deployment(replicas=3, *, image="app:1", settled=False, **spec):
-    """Build a Deployment. If `settled`, revision 1 is already rolled out."""
+def make_deployment(replicas=3, *, image="app:1", **spec):
     pods = template(image)
-    deployment = {
+    return {
         "metadata": {
             "name": "web",
             "namespace": "default",
@@ -76,17 +75,6 @@ def make_deployment(replicas=3, *, image="app:1", settled=False, **spec):
         },
         "status": {},
     }
-    if settled:
-        settle(deployment)
-    return deployment
-
-
-def settle(deployment, image="app:1"):
-    deployment["metadata"]["annotations"] = {
-        "deployment.kubernetes.io/revision": "1",
-        "sim.kube32.io/pod-template-hash": template_hash(template(image)),
-    }
-    deployment["status"] = {"observedGeneration": deployment["metadata"]["generation"]}
 
 
 def deployment_pod(deployment, image="app:1", **options):

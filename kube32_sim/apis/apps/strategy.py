@@ -10,7 +10,6 @@ from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_dns1123_label
 from kube32_sim.apis.apps import validation
-from kube32_sim.apis.apps.rollouts import preserve_rollout_annotations
 from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.core.pod.defaults import default_pod_template
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
@@ -72,16 +71,12 @@ class WorkloadStrategy(SpecStrategy):
 
 
 class DeploymentStrategy(WorkloadStrategy):
-    """Strategy for Deployment, which preserves the rollout annotations across updates."""
+    """Defaults and validation for Deployment."""
 
     status_reset_metadata = ("labels",)
     annotations_bump_generation = True
     warn_non_dns_name = True
     status_counters = validation.DEPLOYMENT
-
-    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
-        preserve_rollout_annotations(obj["metadata"], old["metadata"])
-        super().prepare_update(obj, old, context)
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("replicas", 1)

@@ -56,7 +56,7 @@ async def _apply(actions: Iterable[Action], client: Client, recorder: Recorder) 
                     failures[key] = error
         elif isinstance(action, Delete):
             try:
-                stale |= await _delete(action, client)
+                stale |= await _delete(action, client, recorder)
             except ApiError as error:
                 if not action.continue_on_error:
                     raise
@@ -107,7 +107,7 @@ def _format_event(emit: Emit, name: str, error: str) -> Emit:
     return replace(emit, message=emit.message.replace("{name}", name).replace("{error}", error))
 
 
-async def _delete(action: Delete, client: Client) -> bool:
+async def _delete(action: Delete, client: Client, recorder: Recorder) -> bool:
     options: dict[str, Any] = {"propagationPolicy": action.propagation, "preconditions": {"uid": action.uid}}
     if action.grace_period_seconds is not None:
         options["gracePeriodSeconds"] = action.grace_period_seconds
@@ -115,6 +115,10 @@ async def _delete(action: Delete, client: Client) -> bool:
         await client.delete(action.resource, action.namespace, action.name, options=options)
     except ApiError as error:
         if error.reason not in ("NotFound", "Conflict"):
+            if action.failed is not None:
+                recorder.record(_format_event(action.failed, action.name, error.message))
             raise
         return error.reason == "Conflict"
+    if action.succeeded is not None:
+        recorder.record(action.succeeded)
     return False

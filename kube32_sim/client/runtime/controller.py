@@ -41,7 +41,7 @@ class Create:
 class Delete:
     """An action that deletes an object if it still has the given UID. NotFound is ignored.
 
-    With `continue_on_error`, later actions are applied even if this one fails.
+    With `continue_on_error`, later actions are applied even if this one fails. The events are as in `Create`.
     """
 
     resource: Resource
@@ -51,6 +51,8 @@ class Delete:
     grace_period_seconds: int | None = None
     propagation: str = "Background"
     continue_on_error: bool = False
+    succeeded: Emit | None = None
+    failed: Emit | None = None
     cause: Cause | None = field(default=None, compare=False)
 
 
@@ -147,11 +149,13 @@ class Controller(Protocol):
         name: Name of the controller in `--controllers`.
         watches: Resources whose changes trigger reconciliation.
         heartbeats: Watched resources whose heartbeats are passed to `handle_heartbeat`.
+        event_driven: A workload controller reacts at once, instead of every `--reconcile-interval`.
     """
 
     name: str
     watches: tuple[Resource, ...]
     heartbeats: tuple[Resource, ...] = ()
+    event_driven: bool = False
 
     @abstractmethod
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
 from kube32_sim.apis.apiextensions.jsonpath import JSONPath, PathError
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.client import EVENTS, PODS
+from kube32_sim.client import DEPLOYMENTS, EVENTS, PODS, REPLICA_SETS, Resource
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
 from kube32_sim.options import ServeOptions
@@ -386,7 +386,16 @@ class ConditionWaiter:
         namespace, uid = obj["metadata"].get("namespace", ""), obj["metadata"]["uid"]
         if not namespace or self._target.resource == PODS:
             return []
-        pods = (await self._client.list(PODS, namespace)).items
-        return [
-            pod for pod in pods if any(owner["uid"] == uid for owner in pod["metadata"].get("ownerReferences") or ())
-        ]
+        uids = {uid}
+
+        async def list_owned(resource: Resource) -> list[JsonObject]:
+            items = (await self._client.list(resource, namespace)).items
+            return [
+                item
+                for item in items
+                if any(ref["uid"] in uids for ref in item["metadata"].get("ownerReferences") or ())
+            ]
+
+        if self._target.resource == DEPLOYMENTS:
+            uids.update(item["metadata"]["uid"] for item in await list_owned(REPLICA_SETS))
+        return await list_owned(PODS)

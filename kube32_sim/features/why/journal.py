@@ -198,6 +198,7 @@ TRACKED_RESOURCES = {
     ("apps", "deployments"): _diff_spec,
     ("apps", "daemonsets"): _diff_spec,
     ("apps", "replicasets"): _diff_spec,
+    ("", "replicationcontrollers"): _diff_spec,
     ("apps", "statefulsets"): _diff_spec,
     ("batch", "jobs"): _diff_spec,
     ("kube32.io", "checkpoints"): _diff_spec,

@@ -20,6 +20,7 @@ RESOURCE_BY_KIND: dict[str, GroupResource] = {
     "Deployment": ("apps", "deployments"),
     "DaemonSet": ("apps", "daemonsets"),
     "ReplicaSet": ("apps", "replicasets"),
+    "ReplicationController": ("", "replicationcontrollers"),
     "StatefulSet": ("apps", "statefulsets"),
     "Checkpoint": ("kube32.io", "checkpoints"),
     "Device": ("kube32.io", "devices"),

@@ -76,7 +76,7 @@ def images(kubectl):
 
 
 def test_rollout_history_is_empty_and_undo_fails(kubectl):
-    """The simulator creates no ReplicaSets, so kubectl finds no history (see docs/reference/differences.md)."""
+    """The kube32 profile creates no ReplicaSets, so kubectl finds no history (see docs/reference/differences.md)."""
     kubectl("create", "deployment", "web", "--image=web:1")
     kubectl("rollout", "status", "deployment/web")
     kubectl("set", "image", "deployment/web", "web=web:2")
@@ -89,6 +89,23 @@ def test_rollout_history_is_empty_and_undo_fails(kubectl):
     assert kubectl.fails("rollout", "undo", "deployment/web", "--to-revision=1") == (
         "error: unable to find specified revision 1 in history\n"
     )
+
+
+def test_rollout_undo_returns_to_the_previous_replica_set(upstream_kubectl):
+    """Field case 02."""
+    kubectl = upstream_kubectl
+
+    def replicas_by_image():
+        kubectl("rollout", "status", "deploy/shop")
+        specs = [item["spec"] for item in kubectl.json("get", "replicasets", "-l", "app=shop")["items"]]
+        return sorted((spec["template"]["spec"]["containers"][0]["image"], spec["replicas"]) for spec in specs)
+
+    kubectl("create", "deployment", "shop", "--image=shop:1", "--replicas=2")
+    kubectl("rollout", "status", "deploy/shop")
+    kubectl("set", "image", "deploy/shop", "shop=shop:2")
+    assert replicas_by_image() == [("shop:1", 0), ("shop:2", 2)]
+    assert kubectl("rollout", "undo", "deploy/shop") == "deployment.apps/shop rolled back\n"
+    assert replicas_by_image() == [("shop:1", 2), ("shop:2", 0)]
 
 
 def test_rollout_status_fails_after_progress_deadline(upstream_kubectl):

@@ -8,11 +8,12 @@ from kube32_controllers.deployment.controller import DeploymentController
 from kube32_controllers.garbage_collector import GarbageCollector
 from kube32_controllers.job.controller import JobController
 from kube32_controllers.namespace import NamespaceController
+from kube32_controllers.replicaset import ReplicaSetController
 from kube32_controllers.serviceaccount import SERVICE_ACCOUNTS, ServiceAccountController
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EVENTS, JOBS, NAMESPACES, NODES, PODS, Resource
+from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EVENTS, JOBS, NAMESPACES, NODES, PODS, REPLICA_SETS, Resource
 from kube32_sim.client.runtime.runner import ControllerRunner
 from tests.support.control_plane import control_plane
 from tests.support.objects import deployment, job
@@ -78,7 +79,9 @@ class WorkloadHarness:
 @asynccontextmanager
 async def workload_harness(*nodes):
     async with control_plane() as plane:
-        for controller in (DeploymentController(), DaemonSetController(), JobController()):
+        for controller in (DeploymentController(), ReplicaSetController()):
+            plane.run(controller, None)
+        for controller in (DaemonSetController(), JobController()):
             plane.run(controller, 1.0)
         plane.run(ServiceAccountController(), None)
         garbage = GarbageCollector(plane.store, builtin_table())
@@ -111,47 +114,6 @@ def conditions(status):
     return {item["type"]: item["status"] for item in status.get("conditions", [])}
 
 
-async def test_deployment_scales_rolls_out_and_is_deleted():
-    async with workload_harness("a", "b") as env:
-        await env.client.create(DEPLOYMENTS, "default", deployment("web", 4, template=template("app:1")))
-        await env.run_for(3)
-        status = await status_of(env.client, DEPLOYMENTS, "web")
-        assert (status["replicas"], status["availableReplicas"], status["observedGeneration"]) == (4, 4, 1)
-        assert conditions(status) == {"Available": "True", "Progressing": "True"}
-        names = [pod["metadata"]["name"] for pod in await env.pods()]
-        assert len(names) == 4
-        hashes = {pod["metadata"]["labels"]["pod-template-hash"] for pod in await env.pods()}
-        assert all(name.startswith(f"web-{digest}-") for name in names for digest in hashes)
-
-        await env.client.patch(DEPLOYMENTS, "default", "web", {"spec": {"replicas": 2}})
-        await env.run_for(2)
-        assert len(await env.pods()) == 2
-
-        change = {"spec": {"template": template("app:2")}}
-        await env.client.patch(DEPLOYMENTS, "default", "web", change)
-        images = []
-        for _ in range(6):
-            await env.run_for(1)
-            images.append(sorted(pod["spec"]["containers"][0]["image"] for pod in await env.pods()))
-        assert images[-1] == ["app:2", "app:2"]
-        assert [current.count("app:2") for current in images[:3]] == [1, 2, 2]
-        current = await env.client.get(DEPLOYMENTS, "default", "web")
-        assert current["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == "2"
-        assert current["status"]["updatedReplicas"] == current["status"]["availableReplicas"] == 2
-
-        before = current["metadata"]["resourceVersion"]
-        await env.run_for(30)
-        assert (await env.client.get(DEPLOYMENTS, "default", "web"))["metadata"]["resourceVersion"] == before
-
-        events = await env.reasons("Deployment")
-        assert ("ScalingReplicaSet", "Scaled up deployment web from 0 to 4") in events
-        assert ("ScalingReplicaSet", "Scaled down deployment web from 4 to 2") in events
-
-        await env.client.delete(DEPLOYMENTS, "default", "web")
-        await env.run_for(2)
-        assert await env.pods() == []
-
-
 async def test_deleted_pod_is_replaced():
     async with workload_harness("a") as env:
         await env.client.create(DEPLOYMENTS, "default", deployment("web", 1, template=template("app:1")))
@@ -172,11 +134,10 @@ async def test_orphan_deletion_keeps_pods_and_foreground_deletion_waits():
         assert await is_deleted(env.client, DEPLOYMENTS, "web")
         pods = await env.pods()
         assert len(pods) == 2
-        assert all("ownerReferences" not in pod["metadata"] for pod in pods)
+        (orphan,) = (await env.client.list(REPLICA_SETS)).items
+        assert "ownerReferences" not in orphan["metadata"]
 
-        await env.client.create(
-            DEPLOYMENTS, "default", {**deployment("web", 1, template=template("app:1")), "metadata": {"name": "other"}}
-        )
+        await env.client.create(DEPLOYMENTS, "default", deployment("other"))
         await env.run_for(2)
         await env.client.delete(DEPLOYMENTS, "default", "other", options={"propagationPolicy": "Foreground"})
         await env.plane.clock.settle()
@@ -315,50 +276,6 @@ QUOTAS = Resource("", "v1", "resourcequotas")
 async def limit_pods(env, number):
     quota = {"metadata": {"name": "few"}, "spec": {"hard": {"pods": str(number)}}}
     await env.client.create(QUOTAS, "default", quota)
-
-
-async def test_deployment_reports_replica_failure_until_quota_allows_pods():
-    async with workload_harness("a") as env:
-        await limit_pods(env, 2)
-        await env.client.create(DEPLOYMENTS, "default", deployment("web", 3, template=template("app:1")))
-        await env.plane.clock.settle()
-        status = await status_of(env.client, DEPLOYMENTS, "web")
-        assert (status["observedGeneration"], status["unavailableReplicas"]) == (1, 3)
-        assert conditions(status) == {"Available": "False", "Progressing": "True", "ReplicaFailure": "True"}
-        await env.run_for(5)
-        current = await env.client.get(DEPLOYMENTS, "default", "web")
-        assert current["status"]["availableReplicas"] == 2
-        failure = current["status"]["conditions"][-1]
-        assert (failure["type"], failure["reason"]) == ("ReplicaFailure", "FailedCreate")
-        assert (
-            "is forbidden: exceeded quota: few, requested: pods=1, used: pods=2, limited: pods=2" in failure["message"]
-        )
-        await env.run_for(120)
-        assert await env.client.get(DEPLOYMENTS, "default", "web") == current, "an unchanged status is not written"
-        await env.client.patch(QUOTAS, "default", "few", {"spec": {"hard": {"pods": "9"}}})
-        await env.run_for(62)
-        status = await status_of(env.client, DEPLOYMENTS, "web")
-        assert status["availableReplicas"] == 3
-        assert conditions(status) == {"Available": "True", "Progressing": "True"}
-        events = [message for reason, message in await env.reasons("Deployment") if reason == "ScalingReplicaSet"]
-        assert events == ["Scaled up deployment web from 0 to 3"]
-
-
-async def test_rollout_blocked_by_quota_emits_each_scaling_event_once():
-    async with workload_harness("a") as env:
-        await env.client.create(DEPLOYMENTS, "default", deployment("web", 3, template=template("app:1")))
-        await env.run_for(3)
-        await limit_pods(env, 0)
-        await env.client.patch(DEPLOYMENTS, "default", "web", {"spec": {"template": template("app:2")}})
-        await env.run_for(30)
-        events = [event for event in (await env.client.list(EVENTS)).items if event["reason"] == "ScalingReplicaSet"]
-        steps = {event["message"]: event["count"] for event in events}
-        assert steps == {
-            "Scaled up deployment web from 0 to 3": 1,
-            "Scaled down old pods of deployment web from 3 to 2": 1,
-            "Scaled up new pods of deployment web from 0 to 1": 1,
-        }
-        assert conditions(await status_of(env.client, DEPLOYMENTS, "web"))["ReplicaFailure"] == "True"
 
 
 async def test_daemonset_and_job_status_is_updated_when_pods_are_rejected():

@@ -9,21 +9,18 @@ import pytest
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
 from tests.integration.rules.deployments import (
     HASH,
-    NEVER,
     TOO_LARGE,
     create,
     delete_pod,
     deployment,
     get,
-    images,
     live,
     names,
     new_image,
     patch,
     rolled_out,
-    rolling,
 )
-from tests.integration.rules.environment import ClusterEnv, events_of, pods_of
+from tests.integration.rules.environment import ClusterEnv, pods_of
 from tests.support.objects import REPLICASETS
 
 
@@ -162,66 +159,6 @@ async def test_d2_terminating_deployment_creates_no_pods(env: ClusterEnv) -> Non
 
 
 @pytest.mark.upstream
-async def test_scale_down_deletes_unready_updated_pod_before_stale_pods(env: ClusterEnv) -> None:
-    await create(env, deployment(3))
-    await rolled_out(env)
-    await patch(env, new_image("i:2", NEVER))
-
-    async def rollout_started() -> bool:
-        return await images(env) == ["i:1", "i:1", "i:2"]
-
-    await env.until(rollout_started, "one pod is replaced", 5 * env.timings.reconcile)
-    await patch(env, {"spec": {"paused": True, "replicas": 2}})
-
-    async def scaled() -> list[str] | None:
-        remaining = await images(env)
-        return remaining if len(remaining) < 3 else None
-
-    remaining = await env.until(scaled, "one pod is deleted", 5 * env.timings.reconcile)
-    assert remaining == ["i:1", "i:1"]
-
-
-@pytest.mark.upstream
-async def test_scale_down_deletes_stale_then_newest_pods(env: ClusterEnv) -> None:
-    await create(env, deployment(2, strategy=rolling(1)))
-    await rolled_out(env)
-    await patch(env, {"spec": {"paused": True, "replicas": 4}})
-    await env.wait(20)
-    await patch(env, {"spec": {"paused": False, **new_image("i:2")["spec"]}})
-
-    async def half() -> bool:
-        return await images(env, ready=True) == ["i:1", "i:1", "i:2", "i:2"]
-
-    await env.until(half, "half of the pods are new", 100)
-    await patch(env, {"spec": {"paused": True, "replicas": 3}})
-    await env.wait(1)
-    assert await images(env) == ["i:1", "i:2", "i:2"]
-    await patch(env, {"spec": {"replicas": 2}})
-    await env.wait(1)
-    remaining = await live(env)
-    assert await images(env) == ["i:2", "i:2"]
-    oldest = min(remaining, key=lambda pod: pod["metadata"]["creationTimestamp"])
-    await patch(env, {"spec": {"replicas": 1}})
-    await env.wait(1)
-    assert await names(env) == [oldest["metadata"]["name"]]
-
-
-@pytest.mark.upstream
-async def test_scale_down_prefers_stale_among_unready_pods(env: ClusterEnv) -> None:
-    await create(env, deployment(3, annotations=NEVER))
-    await env.wait(20)
-    await patch(env, new_image("i:2"))
-    await env.wait(1)
-    await patch(env, {"spec": {"paused": True, "replicas": 2}})
-    assert await images(env) == ["i:1", "i:1", "i:2"]
-    await env.wait(1)
-    assert await images(env) == ["i:1", "i:2"]
-    await patch(env, {"spec": {"replicas": 1}})
-    await env.wait(1)
-    assert await images(env) == ["i:2"]
-
-
-@pytest.mark.upstream
 async def test_terminating_and_finished_pods_are_replaced_but_not_scaled_down(env: ClusterEnv) -> None:
     await create(env, deployment(2, resources=TOO_LARGE))
     await env.wait(1)
@@ -256,23 +193,6 @@ async def test_d3_evicted_pods_are_not_replaced(env: ClusterEnv) -> None:
     await patch(env, {"spec": {"replicas": 4 - len(evicted)}})
     await env.wait(1)
     assert [pod for pod in await live(env) if not pod["spec"].get("nodeName")] == [], "evicted pods are deleted first"
-
-
-@pytest.mark.upstream
-async def test_rejected_pods_are_replaced_with_backoff_and_ten_are_retained(make_env) -> None:
-    env = await make_env(scheduler_profile="kube32")
-    await create(env, deployment(1, resources={"limits": {"esp32.io/gpio-99": "1"}}))
-    await env.wait(10)
-    assert len(await pods_of(env)) == 5
-    await env.wait(600)
-    pods = await pods_of(env)
-    assert len(pods) == 10
-    assert {pod["status"]["phase"] for pod in pods} == {"Failed"}
-    events = await events_of(env, "web", "SuccessfulCreate")
-    assert sum(event["count"] for event in events) < 15
-    await patch(env, new_image("i:2"))
-    await env.wait(1)
-    assert await images(env) == ["i:2"], "a new template resets the backoff and removes the failed pods"
 
 
 @pytest.mark.rule("D9")

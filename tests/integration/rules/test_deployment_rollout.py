@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.client import DEPLOYMENTS, PODS
+from kube32_sim.client import DEPLOYMENTS, PODS, REPLICA_SETS
 from tests.integration.rules.deployments import (
     NEVER,
     READY_AFTER,
@@ -27,14 +27,6 @@ from tests.integration.rules.environment import ClusterEnv, count_available, eve
 RECREATE = {"type": "Recreate", "rollingUpdate": None}
 
 
-async def sample_images(env: ClusterEnv, seconds: int) -> list[list[str]]:
-    current = []
-    for _ in range(seconds):
-        await env.wait(1)
-        current.append(await images(env))
-    return current
-
-
 @pytest.mark.upstream
 async def test_rollout_replaces_all_pods_within_max_unavailable(env: ClusterEnv) -> None:
     await create(env, deployment(4, annotations={READY_AFTER: "0.5"}))
@@ -45,7 +37,7 @@ async def test_rollout_replaces_all_pods_within_max_unavailable(env: ClusterEnv)
 
     async def done() -> bool:
         ready = await images(env, ready=True)
-        assert len(await live(env)) <= 4, "there is no surge"
+        assert len(await live(env)) <= 5
         return ready == ["i:2"] * 4
 
     await env.until(done, "all pods are new", 100 * env.timings.reconcile)
@@ -55,25 +47,12 @@ async def test_rollout_replaces_all_pods_within_max_unavailable(env: ClusterEnv)
 
 
 @pytest.mark.upstream
-async def test_each_pass_replaces_one_stale_pod(env: ClusterEnv) -> None:
-    await create(env, deployment(4, strategy=rolling("100%")))
-    await rolled_out(env)
-    await patch(env, new_image("i:2"))
-    assert await sample_images(env, 4) == [
-        ["i:1", "i:1", "i:1", "i:2"],
-        ["i:1", "i:1", "i:2", "i:2"],
-        ["i:1", "i:2", "i:2", "i:2"],
-        ["i:2", "i:2", "i:2", "i:2"],
-    ]
-
-
-@pytest.mark.upstream
-async def test_unready_stale_pods_are_replaced_regardless_of_budget(env: ClusterEnv) -> None:
+async def test_unready_stale_pods_do_not_block_a_rollout(env: ClusterEnv) -> None:
     await create(env, deployment(3, resources=TOO_LARGE, strategy=rolling(1)))
     await env.wait(5)
     await patch(env, new_image("i:2"))
-    current = await sample_images(env, 3)
-    assert current == [["i:1", "i:1", "i:2"], ["i:1", "i:2", "i:2"], ["i:2"] * 3]
+    await rolled_out(env)
+    assert await images(env) == ["i:2"] * 3
 
 
 @pytest.mark.upstream
@@ -82,46 +61,10 @@ async def test_unready_stale_pod_is_replaced_first(env: ClusterEnv) -> None:
     await rolled_out(env)
     await patch(env, new_image("i:2", NEVER))
     await env.wait(30)
-    assert await images(env) == ["i:1", "i:1", "i:2"], "at most 1 of 3 may be unavailable"
-    await patch(env, new_image("i:3", {READY_AFTER: None}))
-    await env.wait(1)
-    assert await images(env) == ["i:1", "i:1", "i:3"]
-    await rolled_out(env)
-
-
-@pytest.mark.upstream
-@pytest.mark.parametrize(
-    ("replicas", "unavailable", "stuck_at"),
-    [
-        (8, None, 2),  # 25 % unless set
-        (7, None, 1),  # rounded down
-        (3, None, 1),  # and at least 1
-        (1, None, 1),
-        (4, 3, 3),
-        (4, "50%", 2),
-        (3, 0, 1),
-        (2, "100%", 2),
-        (2, 5, 2),
-    ],
-)
-async def test_max_unavailable_limits_stalled_rollout(env, replicas, unavailable, stuck_at) -> None:
-    extra = {} if unavailable is None else {"strategy": rolling(unavailable)}
-    await create(env, deployment(replicas, **extra))
-    await rolled_out(env)
-    await patch(env, new_image("i:2", NEVER))
-    await env.wait(30)
-    current = await images(env)
-    assert (current.count("i:2"), len(current)) == (stuck_at, replicas)
-
-
-@pytest.mark.upstream
-async def test_max_surge_is_ignored(env: ClusterEnv) -> None:
-    strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": 3}}
-    await create(env, deployment(2, strategy=strategy))
-    await rolled_out(env)
-    await patch(env, new_image("i:2"))
-    assert {len(current) for current in await sample_images(env, 20)} == {2}
-    await rolled_out(env)
+    assert await images(env) == ["i:1", "i:1", "i:2", "i:2"], "at most 1 of 3 may be unavailable"
+    await patch(env, new_image("i:3"))
+    await env.wait(0)
+    assert await images(env) == ["i:1", "i:1", "i:3", "i:3"]
 
 
 @pytest.mark.upstream
@@ -134,26 +77,9 @@ async def test_rollout_honors_min_ready_seconds(env: ClusterEnv) -> None:
     assert (await get(env))["status"]["availableReplicas"] == 2
     await patch(env, new_image("i:2"))
     await env.wait(59)
-    assert await images(env) == ["i:1", "i:2"]
+    assert await images(env) == ["i:1", "i:1", "i:2"]
     await env.wait(10)
-    assert await images(env) == ["i:2", "i:2"]
-
-
-@pytest.mark.upstream
-async def test_recreate_waits_until_old_pods_are_deleted(env: ClusterEnv) -> None:
-    await create(env, deployment(3, strategy=RECREATE))
-    await rolled_out(env)
-    held, *_ = await names(env)
-    await env.client.patch(PODS, "default", held, {"metadata": {"finalizers": ["example.com/wait"]}})
-    await patch(env, new_image("i:2"))
-    await env.wait(1)
-    assert await live(env) == []
-    await env.wait(30)
-    assert [pod["metadata"]["name"] for pod in await pods_of(env)] == [held]
-    await env.client.patch(PODS, "default", held, {"metadata": {"finalizers": None}})
-    await env.wait(1)
-    assert await images(env) == ["i:2"] * 3
-    await rolled_out(env)
+    assert await images(env) == ["i:1", "i:2", "i:2"]
 
 
 @pytest.mark.upstream
@@ -213,18 +139,18 @@ async def test_paused_deployment_defers_rollout_until_resumed(env: ClusterEnv) -
 
 
 @pytest.mark.upstream
-async def test_pause_during_rollout_creates_missing_pods_from_new_template(env: ClusterEnv) -> None:
+async def test_paused_rollout_scales_and_maintains_both_replica_sets(env: ClusterEnv) -> None:
     await create(env, deployment(4))
     await rolled_out(env)
     await patch(env, new_image("i:2", NEVER))
     await env.wait(5)
     await patch(env, {"spec": {"paused": True, "replicas": 5}})
     await env.wait(5)
-    assert await images(env) == ["i:1"] * 3 + ["i:2"] * 2
+    assert await images(env) == ["i:1"] * 4 + ["i:2"] * 3
     stale = next(pod for pod in await live(env) if is_ready(pod))
     await delete_pod(env, stale["metadata"]["name"])
     await env.wait(5)
-    assert await images(env) == ["i:1"] * 2 + ["i:2"] * 3
+    assert await images(env) == ["i:1"] * 4 + ["i:2"] * 3
 
 
 @pytest.mark.upstream
@@ -238,14 +164,14 @@ async def test_deployment_created_paused_has_no_pods_until_resumed(env: ClusterE
 
 
 @pytest.mark.upstream
-async def test_paused_deployment_cannot_scale_up_without_pod_of_old_template(env: ClusterEnv) -> None:
+async def test_paused_deployment_scales_its_latest_replica_set_up_from_zero(env: ClusterEnv) -> None:
     await create(env, deployment(2))
     await rolled_out(env)
     await patch(env, {"spec": {"paused": True, "replicas": 0, **new_image("i:2")["spec"]}})
     await env.wait(20)
     await patch(env, {"spec": {"replicas": 2}})
     await env.wait(20)
-    assert await pods_of(env) == []
+    assert await images(env) == ["i:1", "i:1"]
     await patch(env, {"spec": {"paused": False}})
     await rolled_out(env)
     assert await images(env) == ["i:2", "i:2"]
@@ -276,31 +202,95 @@ async def test_revision_increments_only_on_template_change(env: ClusterEnv) -> N
 
 
 @pytest.mark.upstream
-async def test_rollout_emits_scaling_event_per_step(env: ClusterEnv) -> None:
-    await create(env, deployment(2))
-    await rolled_out(env)
-    await patch(env, new_image("i:2"))
-    await rolled_out(env)
-    await patch(env, {"spec": {"replicas": 0}})
-    await env.wait(1)
-    events = await events_of(env, "web")
-    assert [(event["type"], event["reason"], event["message"]) for event in events] == [
-        ("Normal", "ScalingReplicaSet", f"Scaled {step}")
-        for step in (
-            "up deployment web from 0 to 2",
-            "down old pods of deployment web from 2 to 1",
-            "up new pods of deployment web from 0 to 1",
-            "down old pods of deployment web from 1 to 0",
-            "up new pods of deployment web from 1 to 2",
-            "down deployment web from 2 to 0",
-        )
-    ]
-
-
-@pytest.mark.upstream
 async def test_deployment_replaced_while_paused_scales_old_template(env: ClusterEnv) -> None:
     await create(env, deployment(1))
     await rolled_out(env)
     await env.client.update(DEPLOYMENTS, env.namespace, deployment(3, image="i:2", paused=True))
     await env.wait(5)
     assert await images(env, ready=True) == ["i:1"] * 3
+
+
+def limits(surge: int | str, unavailable: int | str) -> dict[str, object]:
+    return {"rollingUpdate": {"maxSurge": surge, "maxUnavailable": unavailable}}
+
+
+async def replica_sets(env: ClusterEnv):
+    """Return the ReplicaSets by revision, in ascending order."""
+    items = (await env.client.list(REPLICA_SETS)).items
+    return dict(sorted((int(item["metadata"]["annotations"][REVISION]), item) for item in items))
+
+
+async def sizes(env: ClusterEnv) -> list[int]:
+    await env.wait(5)
+    return [item["spec"]["replicas"] for item in (await replica_sets(env)).values()]
+
+
+@pytest.mark.upstream
+@pytest.mark.parametrize(
+    ("replicas", "surge", "unavailable", "expected"),
+    [(7, "25%", "25%", [6, 3]), (1, "25%", "25%", [1, 1]), (3, 0, "10%", [2, 1]), (2, 3, 0, [2, 2]), (2, 0, 5, [0, 2])],
+)
+async def test_surge_and_unavailability_limit_a_stalled_rollout(env, replicas, surge, unavailable, expected) -> None:
+    await create(env, deployment(replicas, strategy=limits(surge, unavailable)))
+    await rolled_out(env)
+    await patch(env, new_image("i:2", NEVER))
+    assert await sizes(env) == expected
+
+
+@pytest.mark.upstream
+async def test_scaling_during_a_rollout_is_proportional(make_env) -> None:
+    env = await make_env(board="linux")
+    await create(env, deployment(10, strategy=limits(3, 2)))
+    await rolled_out(env)
+    await patch(env, new_image("i:2", NEVER))
+    assert await sizes(env) == [8, 5]
+    for replicas, expected in ((15, [11, 7]), (10, [8, 5]), (0, [0, 0])):
+        await patch(env, {"spec": {"replicas": replicas}})
+        assert await sizes(env) == expected
+
+
+@pytest.mark.upstream
+async def test_recreate_waits_until_old_pods_have_terminated(env: ClusterEnv) -> None:
+    await create(env, deployment(3, strategy=RECREATE))
+    await rolled_out(env)
+    node = (await live(env))[0]["spec"]["nodeName"]
+    await env.unplug(node)
+    await patch(env, new_image("i:2"))
+    assert await sizes(env) == [0]
+    await env.plug_in(node)
+    await rolled_out(env)
+    assert await images(env) == ["i:2"] * 3
+
+
+@pytest.mark.upstream
+async def test_history_records_rollbacks_and_is_pruned_by_revision(env: ClusterEnv) -> None:
+    await create(env, deployment(1, revisionHistoryLimit=1))
+    for image in ("i:2", "i:1", "i:3"):
+        await rolled_out(env)
+        await patch(env, new_image(image) | {"metadata": {"annotations": {"kubernetes.io/change-cause": image}}})
+    await rolled_out(env)
+    history = await replica_sets(env)
+    assert list(history) == [3, 4]
+    assert history[3]["metadata"]["annotations"] == {
+        REVISION: "3",
+        "deployment.kubernetes.io/revision-history": "1",
+        "deployment.kubernetes.io/desired-replicas": "1",
+        "deployment.kubernetes.io/max-replicas": "2",
+        "kubernetes.io/change-cause": "i:1",
+    }
+
+
+@pytest.mark.upstream
+async def test_rollout_emits_scaling_event_per_step(env: ClusterEnv) -> None:
+    await create(env, deployment(2))
+    await rolled_out(env)
+    await patch(env, new_image("i:2"))
+    await rolled_out(env)
+    old, new = (item["metadata"]["name"] for item in (await replica_sets(env)).values())
+    assert [event["message"] for event in await events_of(env, "web", "ScalingReplicaSet")] == [
+        f"Scaled up replica set {old} from 0 to 2",
+        f"Scaled up replica set {new} from 0 to 1",
+        f"Scaled down replica set {old} from 2 to 1",
+        f"Scaled up replica set {new} from 1 to 2",
+        f"Scaled down replica set {old} from 1 to 0",
+    ]

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
-from kube32_sim.client import DEPLOYMENTS, PODS, Resource
+from kube32_sim.client import DEPLOYMENTS, Resource
 from tests.integration.rules.deployments import (
     NEVER,
     READY_AFTER,
@@ -27,14 +29,14 @@ SLOW_START = {READY_AFTER: "10"}
 QUOTAS = Resource("", "v1", "resourcequotas")
 AVAILABLE = ("True", "MinimumReplicasAvailable", "Deployment has minimum availability.")
 UNAVAILABLE = ("False", "MinimumReplicasUnavailable", "Deployment does not have minimum availability.")
-PROGRESSED = ("True", "NewReplicaSetAvailable", 'Deployment "web" has successfully progressed.')
-PROGRESSING = ("True", "ReplicaSetUpdated", 'Deployment "web" is progressing.')
-TIMED_OUT = ("False", "ProgressDeadlineExceeded", 'Deployment "web" has timed out progressing.')
+PROGRESSED = ("True", "NewReplicaSetAvailable", 'ReplicaSet "web-HASH" has successfully progressed.')
+PROGRESSING = ("True", "ReplicaSetUpdated", 'ReplicaSet "web-HASH" is progressing.')
+TIMED_OUT = ("False", "ProgressDeadlineExceeded", 'ReplicaSet "web-HASH" has timed out progressing.')
 
 
 def condition_state(obj: JsonObject, kind: str) -> tuple[str, str, str]:
     current = condition(obj, kind)
-    return current["status"], current["reason"], current["message"]
+    return current["status"], current["reason"], re.sub(r'"web-\w+"', '"web-HASH"', current["message"])
 
 
 @pytest.mark.rule("D6")
@@ -82,19 +84,11 @@ async def test_d6_observed_generation_updates_in_next_pass(env: ClusterEnv) -> N
 
 @pytest.mark.upstream
 async def test_conditions_track_creation_rollout_and_pod_loss(env: ClusterEnv) -> None:
-    await env.wait(0.25)
     await create(env, deployment(4, annotations=SLOW_START))
-    await env.wait(0.75)
+    await env.wait(0)
     started = await env.now()
-    current = await get(env)
-    value = current["metadata"]["annotations"]["sim.kube32.io/pod-template-hash"]
-    assert condition_state(current, "Available") == UNAVAILABLE
-    assert condition_state(current, "Progressing") == (
-        "True",
-        "NewReplicaSetCreated",
-        f'Created new pod template "web-{value}"',
-    )
-    await env.wait(1)
+    replica_set = (await names(env))[0].rpartition("-")[0]
+    assert condition_state(await get(env), "Available") == UNAVAILABLE
     assert condition_state(await get(env), "Progressing") == PROGRESSING
     current = await rolled_out(env)
     finished = await env.now()
@@ -118,7 +112,7 @@ async def test_conditions_track_creation_rollout_and_pod_loss(env: ClusterEnv) -
                 "type": "Progressing",
                 "status": "True",
                 "reason": "NewReplicaSetAvailable",
-                "message": 'Deployment "web" has successfully progressed.',
+                "message": f'ReplicaSet "{replica_set}" has successfully progressed.',
                 "lastUpdateTime": rfc3339(finished),
                 "lastTransitionTime": rfc3339(started),
             },
@@ -136,7 +130,7 @@ async def test_conditions_track_creation_rollout_and_pod_loss(env: ClusterEnv) -
     await env.wait(1)
     current = await get(env)
     assert (condition_state(current, "Available"), condition_state(current, "Progressing")) == (UNAVAILABLE, PROGRESSED)
-    assert condition(current, "Available")["lastTransitionTime"] == rfc3339(await env.now())
+    assert condition(current, "Available")["lastTransitionTime"] == rfc3339(await env.now() - 1)
     await rolled_out(env)
 
 
@@ -144,8 +138,8 @@ async def test_conditions_track_creation_rollout_and_pod_loss(env: ClusterEnv) -
 async def test_status_counts_replicas_during_rollout(env: ClusterEnv) -> None:
     await create(env, deployment(4))
     await rolled_out(env)
-    held = (await names(env))[0]
-    await env.client.patch(PODS, "default", held, {"metadata": {"finalizers": ["example.com/wait"]}})
+    for node in env.nodes:
+        await env.unplug(node)
     await patch(env, {"spec": {"strategy": {"rollingUpdate": {"maxUnavailable": 4}}}})
     await patch(env, new_image("i:2", NEVER))
     await env.wait(10)
@@ -155,7 +149,7 @@ async def test_status_counts_replicas_during_rollout(env: ClusterEnv) -> None:
         "replicas": 4,
         "updatedReplicas": 4,
         "unavailableReplicas": 4,
-        "terminatingReplicas": 1,
+        "terminatingReplicas": 4,
     }
 
 
@@ -202,7 +196,7 @@ async def test_pause_suspends_progress_deadline(env: ClusterEnv) -> None:
     await env.wait(1)
     resumed = await get(env)
     assert condition_state(resumed, "Progressing") == ("Unknown", "DeploymentResumed", "Deployment is resumed")
-    await env.wait(60)
+    await env.wait(59)
     assert condition_state(await get(env), "Progressing")[1] == "DeploymentResumed"
     await env.wait(1)
     assert condition_state(await get(env), "Progressing") == TIMED_OUT
@@ -249,8 +243,7 @@ async def test_rejected_pods_set_replica_failure_and_retry_with_backoff(env: Clu
     value, reason, message = condition_state(current, "ReplicaFailure")
     assert (value, reason) == ("True", "FailedCreate")
     assert "is forbidden: exceeded quota: q, requested: pods=1, used: pods=1, limited: pods=1" in message
-    assert [item["type"] for item in current["status"]["conditions"]] == ["Available", "Progressing", "ReplicaFailure"]
-    failures = await events_of(env, "web", "FailedCreate")
+    failures = await events_of(env, (await names(env))[0].rpartition("-")[0], "FailedCreate")
     assert 5 < sum(event["count"] for event in failures) < 20
     assert failures[0]["message"].startswith('Error creating: pods "web-')
     await env.client.delete(QUOTAS, "default", "q")
@@ -296,3 +289,17 @@ async def test_d7_idle_deployment_is_not_written(env: ClusterEnv) -> None:
     await env.wait(3600)
     assert await get(env) == before
     assert await images(env) == ["i:1", "i:1"]
+
+
+@pytest.mark.upstream
+async def test_rejected_replica_set_is_reported_and_retried(env: ClusterEnv) -> None:
+    quota = {"metadata": {"name": "q"}, "spec": {"hard": {"count/replicasets.apps": "0"}}}
+    await env.client.create(QUOTAS, "default", quota)
+    await env.wait(1)
+    await create(env, deployment(1))
+    await env.wait(1)
+    value, reason, message = condition_state(await get(env), "Progressing")
+    assert (value, reason) == ("False", "ReplicaSetCreateError")
+    assert "exceeded quota" in message
+    await env.client.delete(QUOTAS, "default", "q")
+    assert condition_state(await rolled_out(env), "Progressing") == PROGRESSED

@@ -2,9 +2,9 @@
 
 import pytest
 from kube32_controllers.daemonset import reconcile_daemonset
-from kube32_controllers.deployment.controller import DeploymentController, reconcile_deployment
 from kube32_controllers.job.controller import JobController, reconcile_job
 from kube32_controllers.job.indexes import parse_indexes, to_index_set
+from kube32_controllers.replicaset import ReplicaSetController
 from kube32_controllers.util.pod_control import (
     BURST,
     PENDING_THRESHOLD,
@@ -14,9 +14,8 @@ from kube32_controllers.util.pod_control import (
 )
 
 from kube32_sim.apimachinery.util.clock import rfc3339
-from kube32_sim.client import DEPLOYMENTS, EVENTS, PODS
+from kube32_sim.client import PODS, REPLICA_SETS
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
-from tests.support.control_plane import control_plane
 from tests.support.workload_objects import (
     NOW,
     FakeLister,
@@ -39,41 +38,14 @@ def pods_of(deployment, number, **options):
     return [deployment_pod(deployment, **options) for _ in range(number)]
 
 
-def test_huge_deployment_creates_one_burst_and_reports_full_scale():
-    result = reconcile_deployment(make_deployment(MAX_INT32), [], NOW)
-    assert len(actions_of(result, Create)) == BURST
-    (event,) = actions_of(result, Emit)
-    assert event.message == f"Scaled up deployment web from 0 to {MAX_INT32}"
-    (patch,) = actions_of(result, Patch)
-    assert patch.patch["status"]["unavailableReplicas"] == MAX_INT32
+def reconcile_replica_set(owner, pods, now):
+    return ReplicaSetController().reconcile("default/web", FakeLister({REPLICA_SETS: [owner], PODS: pods}), now)
 
 
-def test_later_bursts_emit_no_events():
-    for seen, left in ((BURST, BURST), (2 * BURST - 10, 10)):
-        deployment = make_deployment(2 * BURST, settled=True)
-        deployment["status"]["replicas"] = seen - BURST
-        result = reconcile_deployment(deployment, pods_of(deployment, seen, ready=True), NOW)
-        creates = actions_of(result, Create)
-        assert len(creates) == left
-        assert all(create.succeeded is None for create in creates)
-        assert not actions_of(result, Emit)
-
-
-def test_replacement_pod_of_large_deployment_emits_event():
-    deployment = make_deployment(2 * BURST, settled=True)
-    deployment["status"]["replicas"] = 2 * BURST
-    result = reconcile_deployment(deployment, pods_of(deployment, 2 * BURST - 1, ready=True), NOW)
-    (create,) = actions_of(result, Create)
-    assert create.succeeded is not None
-
-
-def test_scale_down_deletes_one_burst_and_reports_full_scale():
-    deployment = make_deployment(0, settled=True)
-    deployment["metadata"]["generation"] = 2
-    result = reconcile_deployment(deployment, pods_of(deployment, 3 * BURST), NOW)
-    assert len(actions_of(result, Delete)) == BURST
-    (event,) = actions_of(result, Emit)
-    assert event.message == f"Scaled down deployment web from {3 * BURST} to 0"
+def test_replica_set_creates_and_deletes_one_burst_at_a_time():
+    assert len(actions_of(reconcile_replica_set(make_deployment(MAX_INT32), [], NOW), Create)) == BURST
+    owner = make_deployment(0)
+    assert len(actions_of(reconcile_replica_set(owner, pods_of(owner, 3 * BURST), NOW), Delete)) == BURST
 
 
 def test_orphaned_pods_are_deleted_in_bursts():
@@ -83,41 +55,19 @@ def test_orphaned_pods_are_deleted_in_bursts():
 
 
 def test_many_pending_pods_throttle_creation():
-    deployment = make_deployment(MAX_INT32, settled=True)
+    deployment = make_deployment(MAX_INT32)
     pending = pods_of(deployment, PENDING_THRESHOLD - 1, age=3.0)
     assert creation_budget(pending, NOW) == (BURST, None)
     pending += pods_of(deployment, 1, age=3.0)
     due = NOW - 3.0 + THROTTLE_SECONDS
-    result = reconcile_deployment(deployment, pending, NOW)
+    result = reconcile_replica_set(deployment, pending, NOW)
     assert not actions_of(result, Create)
     assert result.requeue_at == due
-    assert len(actions_of(reconcile_deployment(deployment, pending, due), Create)) == BURST
+    assert len(actions_of(reconcile_replica_set(deployment, pending, due), Create)) == BURST
     assert creation_budget(pending * 2, due + 2.9 * THROTTLE_SECONDS) == (0, NOW - 3.0 + 4 * THROTTLE_SECONDS)
     for pod in pending:
         pod["spec"]["nodeName"] = "esp32-0"
     assert creation_budget(pending, NOW) == (BURST, None)
-
-
-@pytest.mark.slow
-async def test_repeated_bursts_complete_scale_up_and_down():
-    number = 2 * BURST + 7
-    async with control_plane() as plane:
-        plane.run(DeploymentController(), 1.0)
-        obj = make_deployment(number)
-        metadata = {"name": "web", "namespace": "default"}
-        await plane.client.create(DEPLOYMENTS, "default", {"metadata": metadata, "spec": obj["spec"]})
-        for pods in (2 * BURST, number):  # one burst immediately, then one per second
-            await plane.clock.advance(1.0)
-            assert len(plane.view.list(PODS)) == pods
-        await plane.clock.advance(1.0)
-        status = plane.view.get(DEPLOYMENTS, "default", "web")["status"]
-        assert status["replicas"] == status["updatedReplicas"] == status["unavailableReplicas"] == number
-        messages = [event["message"] for event in plane.view.list(EVENTS) if event["involvedObject"]["kind"] != "Pod"]
-        assert messages == [f"Scaled up deployment web from 0 to {number}"]
-        await plane.client.patch(DEPLOYMENTS, "default", "web", {"spec": {"replicas": 0}})
-        await plane.clock.advance(4.0)
-        assert not plane.view.list(PODS)
-        assert plane.view.get(DEPLOYMENTS, "default", "web")["status"].get("replicas", 0) == 0
 
 
 def test_a_job_starts_and_stops_one_burst_at_a_time():

@@ -2,7 +2,6 @@
 
 import pytest
 from kube32_controllers.daemonset import reconcile_daemonset
-from kube32_controllers.deployment.controller import DeploymentController, reconcile_deployment
 from kube32_controllers.job.controller import reconcile_job
 from kube32_controllers.namespace import RemainingObjects, reconcile_namespace
 from kube32_controllers.node_lifecycle.controller import NodeObservation, reconcile_node
@@ -13,12 +12,10 @@ from kube32_controllers.scheduler import bind_actions, unschedulable_actions
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, Placement
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client import PODS
-from kube32_sim.client.runtime.controller import Create, Delete, Patch, Update
+from kube32_sim.client.runtime.controller import Create, Delete, Update
 from tests.support.scheduling_objects import node
 from tests.support.scheduling_objects import pod as lone_pod
-from tests.support.workload_objects import NOW, deployment_pod, make_deployment, make_node, make_pod
-
-WEB = ObjectRef("Deployment", "default", "web", "uid-web", 5)
+from tests.support.workload_objects import NOW, make_deployment, make_node, make_pod
 
 
 def causes(result, kind):
@@ -32,53 +29,6 @@ def reasons(result, kind):
 def test_cause_does_not_affect_action_equality():
     plain, with_cause = (Delete(PODS, "default", "p", "u", cause=cause) for cause in (None, Cause("loop", "Why")))
     assert plain == with_cause
-
-
-# Deployments
-
-
-def test_scale_up_cause_references_deployment_revision():
-    first, *others = causes(reconcile_deployment(make_deployment(3), [], NOW), Create)
-    assert (first.controller, first.reason, first.trigger) == ("deployment-controller", "ScaledUp", WEB)
-    assert first.message == "Deployment web wants 3 pods and has 0"
-    assert others == [first, first]
-
-
-def test_replacement_pod_has_cause_missing():
-    deployment = make_deployment(2, settled=True)
-    deployment["status"]["replicas"] = 2
-    result = reconcile_deployment(deployment, [deployment_pod(deployment, ready=True)], NOW)
-    assert reasons(result, Create) == ["Missing"]
-
-
-def test_rollout_actions_have_rollout_causes():
-    deployment = make_deployment(2, image="app:2", settled=True)
-    old = [deployment_pod(deployment, "app:1", ready=True) for _ in range(2)]
-    deployment["spec"]["strategy"]["rollingUpdate"] = {"maxUnavailable": 1}
-    result = reconcile_deployment(deployment, old, NOW)
-    assert (reasons(result, Delete), reasons(result, Create)) == (["OldTemplate"], ["RolledOut"])
-
-
-def test_surplus_pod_deletion_has_cause_scaled_down():
-    deployment = make_deployment(1, settled=True)
-    result = reconcile_deployment(deployment, [deployment_pod(deployment, ready=True) for _ in range(3)], NOW)
-    assert reasons(result, Delete) == ["ScaledDown"] * 2
-    assert causes(result, Delete)[0].message == "Deployment web wants 1 pod and has 3"
-
-
-def test_old_finished_pod_deletion_has_cause_cleared():
-    deployment = make_deployment(1, image="app:2", settled=True)
-    pods = [deployment_pod(deployment, "app:2", ready=True), deployment_pod(deployment, "app:1", phase="Failed")]
-    assert reasons(reconcile_deployment(deployment, pods, NOW), Delete) == ["Cleared"]
-
-
-def test_orphan_deletion_cause_references_deleted_owner():
-    class OwnedPodLister:
-        def owned(self, resource, uid):
-            return [deployment_pod(make_deployment())]
-
-    (cause,) = causes(DeploymentController().reconcile("default/web/uid-web", OwnedPodLister(), NOW), Delete)
-    assert (cause.reason, cause.trigger) == ("OwnerGone", WEB._replace(revision=0))
 
 
 # DaemonSets and Jobs
@@ -206,8 +156,3 @@ def test_only_first_scheduling_failure_has_a_cause():
     assert update.cause.placement == Placement("", message="0/1 nodes are available.")
     second, _ = unschedulable_actions(update.obj, "0/2 nodes are available.", "2026-01-01T00:00:01Z")
     assert second.cause is None
-
-
-def test_status_patch_has_no_cause():
-    result = reconcile_deployment(make_deployment(1), [], NOW)
-    assert causes(result, Patch) == [None]

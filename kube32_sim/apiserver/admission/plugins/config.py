@@ -18,6 +18,7 @@ class AdmissionConfig:
         require_namespace: Reject new objects whose namespace does not exist.
         service_accounts: Default a pod's service account, and require a named one to exist.
         unreconciled_warnings: Warn on the creation of objects that no controller acts on.
+        controllers: Names of the running controllers, whose kinds need no such warning.
         annotation_warnings: Warn about invalid simulator annotations, and about containers that need one to exit.
         resource_quota: Enforce ResourceQuotas.
         quota_by_status: Read limits and usage from each quota's status instead of counting objects.
@@ -30,6 +31,7 @@ class AdmissionConfig:
     require_namespace: bool = True
     service_accounts: bool = False
     unreconciled_warnings: bool = False
+    controllers: frozenset[str] = frozenset()
     annotation_warnings: bool = False
     resource_quota: bool = True
     quota_by_status: bool = False

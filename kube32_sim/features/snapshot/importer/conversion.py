@@ -1,8 +1,8 @@
 """Convert a real cluster's objects so that the simulator's controllers adopt them.
 
 kube32 has no ReplicaSet controller: a Deployment owns its pods directly. It also computes the `pod-template-hash` and
-`controller-revision-hash` labels differently. Without conversion, every workload would recreate its pods. ReplicaSets
-and ControllerRevisions are stored but not reconciled. Nodes get the annotation that `kubelet.imported_nodes` reads.
+`controller-revision-hash` labels differently. Without conversion, every workload would recreate its pods.
+Nodes get the annotation that `kubelet.imported_nodes` reads.
 """
 
 from __future__ import annotations
@@ -12,12 +12,12 @@ from dataclasses import dataclass
 
 import orjson
 from kube32_controllers.daemonset import HASH_LABEL as DAEMON_HASH_LABEL
-from kube32_controllers.deployment.controller import HASH_LABEL as DEPLOYMENT_HASH_LABEL
+from kube32_controllers.deployment.replica_sets import HASH_LABEL as DEPLOYMENT_HASH_LABEL
+from kube32_controllers.deployment.replica_sets import current_hash, without_hash
 from kube32_controllers.util.pod_control import get_controller_ref, template_hash
 
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apps.rollouts import TEMPLATE_HASH_ANNOTATION
 from kube32_sim.apis.core.node_state import reports_free_resources, simulated_node_type
 from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
@@ -38,12 +38,18 @@ class _TemplateRef:
 
 
 class WorkloadConverter:
-    """Converter for the workloads of one import. Call `observe` for every object before `convert`."""
+    """Converter for the workloads of one import. Call `observe` for every object before `convert`.
 
-    def __init__(self) -> None:
+    With `keep_replica_sets`, pods stay with their ReplicaSets. If one is missing, its pods are labeled so that the
+    Deployment's next ReplicaSet adopts them.
+    """
+
+    def __init__(self, *, keep_replica_sets: bool = False) -> None:
+        self._keep_replica_sets = keep_replica_sets
         self._deployments: dict[str, _TemplateRef] = {}
         self._by_name: dict[tuple[str, str], _TemplateRef] = {}
         self._replica_sets: dict[str, tuple[str, str]] = {}  # UID -> (Deployment UID, template hash)
+        self._kept_uids: set[str] = set()
         self._daemon_sets: dict[str, str] = {}  # UID -> template hash
         self._latest_revisions: dict[str, tuple[int, str]] = {}  # owner UID -> (revision, hash label)
         self.reparented_pods = 0
@@ -54,12 +60,15 @@ class WorkloadConverter:
         uid = metadata.get("uid", "")
         if resource_type.group_resource == DEPLOYMENTS:
             owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": metadata["name"], "uid": uid}
-            template = _TemplateRef(owner, template_hash(obj["spec"]["template"]))
+            pod_hash = current_hash(obj) if self._keep_replica_sets else template_hash(obj["spec"]["template"])
+            template = _TemplateRef(owner, pod_hash)
             self._deployments[uid] = self._by_name[metadata["namespace"], metadata["name"]] = template
+        elif resource_type.group_resource == REPLICA_SETS and self._keep_replica_sets:
+            self._kept_uids.add(uid)
         elif resource_type.group_resource == REPLICA_SETS:
             controller = get_controller_ref(obj)
             if controller is not None and controller["kind"] == "Deployment":
-                self._replica_sets[uid] = controller["uid"], template_hash(_without_hash(obj["spec"]["template"]))
+                self._replica_sets[uid] = controller["uid"], template_hash(without_hash(obj["spec"]["template"]))
         elif resource_type.group_resource == DAEMON_SETS:
             self._daemon_sets[uid] = template_hash(obj["spec"]["template"])
         elif resource_type.group_resource == REVISIONS:
@@ -71,27 +80,27 @@ class WorkloadConverter:
 
     def may_change(self, resource_type: ResourceType, *, owned: bool) -> bool:
         """Return whether `convert` may change an object of this type."""
-        return resource_type.group_resource == DEPLOYMENTS or (owned and resource_type.group_resource == PODS)
+        return owned and resource_type.group_resource == PODS
 
     def convert(self, resource_type: ResourceType, obj: JsonObject) -> None:
-        """Convert a pod or Deployment in place."""
+        """Convert a pod in place."""
         if resource_type.group_resource == PODS:
             controller = get_controller_ref(obj)
             if controller is not None and controller["kind"] == "ReplicaSet":
                 self._reparent(obj, controller)
             elif controller is not None and controller["kind"] == "DaemonSet":
                 self._label_daemon_pod(obj, controller["uid"])
-        elif resource_type.group_resource == DEPLOYMENTS:
-            self._annotate_rollout(obj)
 
     def _reparent(self, pod: JsonObject, controller: JsonObject) -> None:
         template = self._find_template(pod, controller)
-        if template is None:
+        if template is None or controller["uid"] in self._kept_uids:
             return
         metadata = pod["metadata"]
+        metadata["labels"] = {**(metadata.get("labels") or {}), DEPLOYMENT_HASH_LABEL: template.hash}
+        if self._keep_replica_sets:
+            return  # The import drops the dangling owner reference.
         others = [owner for owner in metadata["ownerReferences"] if owner is not controller]
         metadata["ownerReferences"] = [{**template.owner, "controller": True, "blockOwnerDeletion": True}, *others]
-        metadata["labels"] = {**(metadata.get("labels") or {}), DEPLOYMENT_HASH_LABEL: template.hash}
         self.reparented_pods += 1
 
     def _find_template(self, pod: JsonObject, controller: JsonObject) -> _TemplateRef | None:
@@ -108,27 +117,6 @@ class WorkloadConverter:
         newest = self._latest_revisions.get(uid, (0, labels.get(DAEMON_HASH_LABEL, "")))[1]
         if desired_hash is not None and labels.get(DAEMON_HASH_LABEL) == newest != desired_hash:
             pod["metadata"]["labels"] = {**labels, DAEMON_HASH_LABEL: desired_hash}
-
-    def _annotate_rollout(self, deployment: JsonObject) -> None:
-        """Mark an already observed template as current, so that the controller creates no new revision."""
-        metadata = deployment["metadata"]
-        annotations = metadata.get("annotations") or {}
-        observed = (deployment.get("status") or {}).get("observedGeneration", 0)
-        template = self._deployments.get(metadata.get("uid", ""))
-        if (
-            template is not None
-            and TEMPLATE_HASH_ANNOTATION not in annotations
-            and observed
-            and observed >= metadata.get("generation", 0)
-        ):
-            metadata["annotations"] = {**annotations, TEMPLATE_HASH_ANNOTATION: template.hash}
-
-
-def _without_hash(template: JsonObject) -> JsonObject:
-    """Return a ReplicaSet's pod template without the `pod-template-hash` label."""
-    metadata = template.get("metadata") or {}
-    labels = {key: value for key, value in (metadata.get("labels") or {}).items() if key != DEPLOYMENT_HASH_LABEL}
-    return {**template, "metadata": {**metadata, "labels": labels}}
 
 
 def index_external_board_pods(objects: Sequence[ValidatedObject]) -> dict[str, list[bytes]]:

@@ -53,7 +53,7 @@ class _ImportSession:
     """The staged state of one import. Once `failed` is set, further parts are only validated."""
 
     validator: ImportValidator
-    converter: WorkloadConverter = field(default_factory=WorkloadConverter)
+    converter: WorkloadConverter
     objects: list[ValidatedObject] = field(default_factory=list)
     lines: int = 0
     parts: int = 0
@@ -132,6 +132,7 @@ class SnapshotResource:
         computed: Resources that the server derives from others, which are not imported.
         simulated_nodes: Names of the nodes that already have a simulated kubelet.
         profile: The server's profile. Snapshots of another profile are rejected.
+        keep_replica_sets: Do not transfer the pods of ReplicaSets to their Deployments.
     """
 
     def __init__(
@@ -143,7 +144,10 @@ class SnapshotResource:
         simulated_nodes: Collection[str] = (),
         max_bytes: int = DEFAULT_LIMITS.max_object_bytes,
         profile: str = DEFAULT_PROFILE,
+        *,
+        keep_replica_sets: bool = False,
     ) -> None:
+        self._keep_replica_sets = keep_replica_sets
         self._profile = profile
         self._registry = registry
         self._hooks = hooks
@@ -208,7 +212,9 @@ class SnapshotResource:
             validator = ImportValidator(
                 registry.table, registry.lookup, registry.clock.timestamp(), self._computed, self._max_bytes
             )
-            self._sessions[name] = _ImportSession(validator)
+            self._sessions[name] = _ImportSession(
+                validator, WorkloadConverter(keep_replica_sets=self._keep_replica_sets)
+            )
         session = self._sessions.get(name)
         if session is None or session.parts != part:
             expected = 0 if session is None else session.parts

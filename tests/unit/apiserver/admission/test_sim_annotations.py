@@ -153,5 +153,6 @@ def test_warnings_are_disabled_without_controllers() -> None:
     assert warnings_for(PODS, pod(run_seconds="soon"), config=AdmissionConfig()) == []
     assert not admission_config(ServeOptions(controllers="none")).annotation_warnings
     assert all(
-        admission_config(ServeOptions(controllers=controller)).annotation_warnings for controller in CONTROLLER_NAMES
+        admission_config(ServeOptions(profile="kubernetes", controllers=controller)).annotation_warnings
+        for controller in CONTROLLER_NAMES
     )

@@ -1,0 +1,127 @@
+"""Build a Deployment's ReplicaSets, and read and write their revision annotations."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from copy import deepcopy
+
+from kube32_controllers.util.ownership import controller_reference
+from kube32_controllers.util.pod_control import int_or_percent, template_hash
+from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.types import JsonObject
+
+HASH_LABEL = "pod-template-hash"
+REVISION = "deployment.kubernetes.io/revision"
+REVISION_HISTORY = "deployment.kubernetes.io/revision-history"
+DESIRED_REPLICAS = "deployment.kubernetes.io/desired-replicas"
+MAX_REPLICAS = "deployment.kubernetes.io/max-replicas"
+MAX_HISTORY_LENGTH = 2000  # characters
+_NOT_COPIED = (
+    *(REVISION, REVISION_HISTORY, DESIRED_REPLICAS, MAX_REPLICAS),
+    *("kubectl.kubernetes.io/last-applied-configuration", "deprecated.deployment.rollback.to"),
+)
+
+
+def name_of(obj: JsonObject) -> str:
+    """Return `metadata.name`."""
+    return str(obj["metadata"]["name"])
+
+
+def desired(*objects: JsonObject) -> int:
+    """Sum `spec.replicas`."""
+    return sum(obj["spec"]["replicas"] for obj in objects)
+
+
+def reported(counter: str, *objects: JsonObject) -> int:
+    """Sum a status counter."""
+    return sum(obj.get("status", {}).get(counter, 0) for obj in objects)
+
+
+def int_annotation(obj: JsonObject, key: str) -> int | None:
+    """Parse an annotation as a number. Return None if it is missing or malformed."""
+    text = annotations_of(obj).get(key, "")
+    return int(text) if text.isascii() and text.isdecimal() and len(text) < 19 else None
+
+
+def revision_of(replica_set: JsonObject) -> int:
+    """Return a ReplicaSet's revision, or 0 if it has none."""
+    return int_annotation(replica_set, REVISION) or 0
+
+
+def is_scaled_to_zero(replica_set: JsonObject) -> bool:
+    """Return whether a ReplicaSet wants no pods, and its up-to-date status reports no active ones."""
+    observed = reported("observedGeneration", replica_set) >= replica_set["metadata"].get("generation", 0)
+    return bool(observed and not desired(replica_set) and not reported("replicas", replica_set))
+
+
+def is_recreate(deployment: JsonObject) -> bool:
+    """Return whether the strategy is Recreate rather than RollingUpdate."""
+    return bool(deployment["spec"].get("strategy", {}).get("type") == "Recreate")
+
+
+def max_size(deployment: JsonObject) -> int:
+    """Return the replicas plus maxSurge, which rounds up."""
+    return desired(deployment) + _resolve_limit(deployment, "maxSurge", up=True)
+
+
+def min_available(deployment: JsonObject) -> int:
+    """Return the replicas minus maxUnavailable, which rounds down but is at least 1 if there is no surge."""
+    unavailable = _resolve_limit(deployment, "maxUnavailable", up=False)
+    if not is_recreate(deployment) and max_size(deployment) == desired(deployment):
+        unavailable = max(1, unavailable)
+    return max(0, desired(deployment) - unavailable)
+
+
+def _resolve_limit(deployment: JsonObject, field: str, *, up: bool) -> int:
+    value = deployment["spec"].get("strategy", {}).get("rollingUpdate", {}).get(field, "25%")
+    return 0 if is_recreate(deployment) else int_or_percent(value, desired(deployment), up=up)
+
+
+def without_hash(template: JsonObject) -> JsonObject:
+    """Return a pod template without the `pod-template-hash` label."""
+    metadata = template.get("metadata") or {}
+    labels = {key: value for key, value in (metadata.get("labels") or {}).items() if key != HASH_LABEL}
+    return {**template, "metadata": {**metadata, "labels": labels}}
+
+
+def current_hash(deployment: JsonObject) -> str:
+    """Return the hash of the Deployment's template and collision count."""
+    template, collisions = deployment["spec"]["template"], reported("collisionCount", deployment)
+    return template_hash({**template, "collisionCount": collisions} if collisions else template)
+
+
+def size_annotations(deployment: JsonObject) -> dict[str, str]:
+    """Return the annotations that record the Deployment's size when it scales a ReplicaSet."""
+    return {DESIRED_REPLICAS: str(desired(deployment)), MAX_REPLICAS: str(max_size(deployment))}
+
+
+def revision_annotations(deployment: JsonObject, new: JsonObject, old: Iterable[JsonObject]) -> dict[str, str]:
+    """Return the annotations of the new ReplicaSet: its own, the Deployment's, and the highest revision."""
+    copied = {key: value for key, value in annotations_of(deployment).items() if key not in _NOT_COPIED}
+    annotations = {**annotations_of(new), **copied}
+    previous, revision = revision_of(new), max(map(revision_of, old), default=0) + 1
+    if previous < revision:
+        annotations[REVISION] = str(revision)
+        if previous:  # a rollback
+            history = f"{annotations.get(REVISION_HISTORY, '')},{previous}".lstrip(",")
+            while len(history) > MAX_HISTORY_LENGTH:
+                history = history.partition(",")[2]
+            annotations[REVISION_HISTORY] = history
+    return annotations
+
+
+def build_replica_set(deployment: JsonObject, replicas: int, old: Iterable[JsonObject] = ()) -> JsonObject:
+    """Build the ReplicaSet for the Deployment's current template, with a revision that follows those of `old`."""
+    pod_hash = current_hash(deployment)
+    copied = ("selector", "template", "minReadySeconds")
+    spec = {key: deepcopy(value) for key, value in deployment["spec"].items() if key in copied}
+    labels = spec["template"].setdefault("metadata", {}).setdefault("labels", {})
+    labels[HASH_LABEL] = spec["selector"].setdefault("matchLabels", {})[HASH_LABEL] = pod_hash
+    metadata = {
+        "name": f"{name_of(deployment)[: 252 - len(pod_hash)]}-{pod_hash}",
+        "namespace": deployment["metadata"]["namespace"],
+        "labels": dict(labels),
+        "annotations": size_annotations(deployment) | revision_annotations(deployment, {"metadata": {}}, old),
+        "ownerReferences": [controller_reference("apps/v1", "Deployment", deployment)],
+    }
+    return {"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata, "spec": {"replicas": replicas, **spec}}

@@ -1,0 +1,91 @@
+"""Compute the next sizes of a Deployment's ReplicaSets.
+
+`new` is the ReplicaSet with the current template, and `old` lists the others, oldest first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from kube32_controllers.deployment.replica_sets import (
+    DESIRED_REPLICAS,
+    MAX_REPLICAS,
+    desired,
+    int_annotation,
+    is_recreate,
+    is_scaled_to_zero,
+    max_size,
+    min_available,
+    name_of,
+    reported,
+)
+from kube32_sim.apimachinery.types import JsonObject
+
+Sizes = dict[str, int]  # replicas by ReplicaSet name
+
+
+def was_scaled(deployment: JsonObject, replica_sets: Sequence[JsonObject]) -> bool:
+    """Return whether `spec.replicas` has changed since an active ReplicaSet was last scaled."""
+    sizes = {int_annotation(item, DESIRED_REPLICAS) for item in replica_sets if desired(item)}
+    return bool(sizes - {None, desired(deployment)})
+
+
+def waits_for_old_pods(deployment: JsonObject, old: Sequence[JsonObject]) -> bool:
+    """Return whether a Recreate rollout still has old pods, including terminating ones."""
+    stopped = all(map(is_scaled_to_zero, old)) and not reported("terminatingReplicas", *old)
+    return is_recreate(deployment) and not stopped
+
+
+def next_new_size(deployment: JsonObject, size: int, old: Sequence[JsonObject]) -> int:
+    """Return the size to which maxSurge allows the new ReplicaSet to grow."""
+    return min(desired(deployment), max(size, max_size(deployment) - desired(*old)))
+
+
+def roll_out(deployment: JsonObject, new: JsonObject | None, old: Sequence[JsonObject]) -> Sizes:
+    """Return the next step of a rollout."""
+    if new is None or waits_for_old_pods(deployment, old):
+        return {name_of(item): 0 for item in old if desired(item)}
+    if (size := next_new_size(deployment, desired(new), old)) != desired(new):
+        return {name_of(new): size}
+    budget = max(0, desired(*old) + _available(new) - min_available(deployment))
+    sizes = {name_of(item): desired(item) for item in old}
+    for unavailable_only in (True, False):
+        for item in old:
+            removed = min(budget, sizes[name_of(item)] - (_available(item) if unavailable_only else 0))
+            sizes[name_of(item)] -= removed
+            budget -= removed
+    return {name_of(item): sizes[name_of(item)] for item in old if sizes[name_of(item)] != desired(item)}
+
+
+def _available(replica_set: JsonObject) -> int:
+    """Count the available pods, except those that the ReplicaSet is about to delete."""
+    return min(desired(replica_set), reported("availableReplicas", replica_set))
+
+
+def scale(deployment: JsonObject, new: JsonObject | None, replica_sets: Sequence[JsonObject]) -> Sizes:
+    """Distribute the Deployment's replicas over all of its ReplicaSets, without advancing the rollout."""
+    replicas, active = desired(deployment), [item for item in replica_sets if desired(item)]
+    if len(active) <= 1:
+        return {name_of(item): replicas for item in active or ([new] if new else replica_sets[-1:])}
+    if new and replicas == desired(new) == _available(new) == int_annotation(new, DESIRED_REPLICAS):
+        return {name_of(item): 0 for item in active if item is not new}
+    if is_recreate(deployment):
+        return {name_of(item): desired(item) for item in active}
+    return _scale_proportionally(deployment, active)
+
+
+def _scale_proportionally(deployment: JsonObject, active: Sequence[JsonObject]) -> Sizes:
+    total = max_size(deployment) if desired(deployment) else 0
+    remaining = total - desired(*active)
+    growing = remaining > 0
+    # Among equal sizes, the newest grows first and the oldest shrinks first.
+    ordered = sorted(reversed(active) if growing else active, key=desired, reverse=True)
+    sizes: Sizes = {}
+    for item in ordered:
+        previous_total = int_annotation(item, MAX_REPLICAS) or reported("replicas", deployment) or desired(*active)
+        share = int(desired(item) * total / previous_total + 0.5) - desired(item) if remaining else 0
+        change = min(share, remaining) if growing else max(share, remaining)
+        sizes[name_of(item)] = desired(item) + change
+        remaining -= change
+    largest = name_of(ordered[0])
+    return sizes | {largest: max(0, sizes[largest] + remaining)}

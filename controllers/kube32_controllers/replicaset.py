@@ -1,0 +1,195 @@
+"""Maintain the pods of ReplicaSets and ReplicationControllers, following kube-controller-manager."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+from kube32_controllers.util.ownership import MIN_AGE, AdoptingController, get_controller_of
+from kube32_controllers.util.pod_control import (
+    BURST,
+    available_at,
+    create_pod,
+    creation_budget,
+    creation_time,
+    delete_pod_with_event,
+    is_namespace_terminating,
+    owned_pods_query,
+    pod_from_template,
+)
+from kube32_controllers.util.status import patch_status
+from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, object_ref
+from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating, ready_condition
+from kube32_sim.client import PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, Resource
+from kube32_sim.client.runtime.controller import Action, Emit, Lister, Patch, ReconcileResult, object_reference
+
+REPLICA_FAILURE = "ReplicaFailure"  # condition type, set while the API rejects pod creations or deletions
+DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
+MAX_BACKOFF = 300
+_PHASE_ORDER = {"Unknown": 1, "Running": 2}
+
+
+class ReplicaSetController(AdoptingController):
+    """Reconciles ReplicaSets when they or their pods change."""
+
+    name, component = "replicaset", "replicaset-controller"
+    resource, dependents = REPLICA_SETS, PODS
+    api_version, kind = "apps/v1", "ReplicaSet"
+
+    def owned_by(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+        return owned_pods_query(self.resource, key, lister)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace, _, name = key.partition("/")
+        owner = lister.get(self.resource, namespace, name)
+        if owner is None or is_namespace_terminating(lister, namespace):
+            return ReconcileResult()
+        pods = self.list_controlled(owner, lister)
+        active = _filter_active(pods)
+        orphans, mismatched = self.find_claims(owner, active, lister)
+        if claims := _filter_active(orphans) + [pod for pod in mismatched if creation_time(pod) + MIN_AGE <= now]:
+            return ReconcileResult(tuple(self.claim(owner, pod) for pod in claims[:BURST]))
+
+        due = [available_at(pod, owner["spec"].get("minReadySeconds", 0)) for pod in active]
+        available = sum(at is not None and at <= now for at in due)
+        due += [creation_time(pod) + MIN_AGE for pod in mismatched]
+        missing = 0 if is_terminating(owner) else owner["spec"]["replicas"] - len(active)
+        actions: list[Action] = []
+        if missing > 0:
+            delayed, retry_at = _delay_replacements(pods, now)
+            budget, resume_at = creation_budget(active, now)
+            due += [retry_at, resume_at]
+            actions = self._create_pods(owner, len(active), min(missing - delayed, budget))
+        elif missing < 0:
+            ranked = rank_for_deletion(active, self._list_related_pods(owner, lister), now)
+            actions = self._delete_pods(owner, len(active), ranked[: min(-missing, BURST)])
+        counts = self._count_pods(owner, pods, active, available)
+        status = self._patch_status(owner, counts, "FailedCreate" if missing > 0 else "FailedDelete", now)
+        if actions or status.patch:
+            actions.append(status)
+        return ReconcileResult(tuple(actions), min((at for at in due if at is not None and at > now), default=None))
+
+    def _create_pods(self, owner: JsonObject, active: int, count: int) -> list[Action]:
+        metadata, reference = owner["metadata"], object_reference(self.api_version, self.kind, owner)
+        status = owner.get("status", {})
+        scaled = metadata.get("generation") != status.get("observedGeneration")
+        next_burst = active >= status.get("replicas", 0) + BURST
+        cause = self._explain(owner, "ScaledUp" if scaled or next_burst else "Missing", active)
+        prefix = f"{metadata['name']}-"[:253]
+        pods = (pod_from_template(owner["spec"]["template"], reference, prefix) for _ in range(count))
+        return [create_pod(pod, reference, self.component, emit_success=True, cause=cause) for pod in pods]
+
+    def _delete_pods(self, owner: JsonObject, active: int, pods: Iterable[JsonObject]) -> list[Action]:
+        reference = object_reference(self.api_version, self.kind, owner)
+        cause = self._explain(owner, "ScaledDown", active)
+        failed = Emit(reference, "Warning", "FailedDelete", "Error deleting: {error}", self.component)
+        deletions = (delete_pod_with_event(pod, reference, self.component, cause) for pod in pods)
+        return [replace(delete, continue_on_error=True, succeeded=event, failed=failed) for delete, event in deletions]
+
+    def _explain(self, owner: JsonObject, reason: str, active: int) -> Cause:
+        name, desired = owner["metadata"]["name"], owner["spec"]["replicas"]
+        message = f"{self.kind} {name} wants {desired} pod{'' if desired == 1 else 's'} and has {active}"
+        return Cause(self.component, reason, message, object_ref(self.kind, owner))
+
+    def _list_related_pods(self, owner: JsonObject, lister: Lister) -> list[JsonObject]:
+        """Return the active pods of all ReplicaSets that have the same controller as `owner`."""
+        parent = get_controller_of(owner)
+        siblings = lister.owned(self.resource, parent["uid"]) if parent else ()
+        return _filter_active(pod for sibling in siblings for pod in self.list_controlled(sibling, lister))
+
+    def _count_pods(
+        self, owner: JsonObject, pods: Sequence[JsonObject], active: Sequence[JsonObject], available: int
+    ) -> JsonObject:
+        labels = owner["spec"]["template"].get("metadata", {}).get("labels", {}).items()
+        counts = {
+            "observedGeneration": owner["metadata"].get("generation"),
+            "replicas": len(active),
+            "fullyLabeledReplicas": sum(labels <= pod["metadata"].get("labels", {}).items() for pod in active) or None,
+            "readyReplicas": sum(map(is_ready, active)) or None,
+            "availableReplicas": available or None,
+        }
+        if self.resource == REPLICA_SETS:
+            counts["terminatingReplicas"] = sum(is_terminating(pod) and not is_finished(pod) for pod in pods)
+        return counts
+
+    def _patch_status(self, owner: JsonObject, counts: JsonObject, failure_reason: str, now: float) -> Patch:
+        """Return the status patch, which sets ReplicaFailure if an earlier action fails and otherwise clears it."""
+        conditions = owner.get("status", {}).get("conditions", [])
+        others = [condition for condition in conditions if condition["type"] != REPLICA_FAILURE]
+        if others == conditions:
+            failure = {"type": REPLICA_FAILURE, "status": "True", "reason": failure_reason, "message": "{error}"}
+            conditions = [*others, {**failure, "lastTransitionTime": rfc3339(now)}]
+        return replace(
+            patch_status(self.resource, owner, **counts, conditions=others or None),
+            failure_patch=patch_status(self.resource, owner, **counts, conditions=conditions).patch,
+        )
+
+
+class ReplicationManager(ReplicaSetController):
+    """Reconciles ReplicationControllers by the rules of ReplicaSets."""
+
+    name, component = "replicationcontroller", "replication-controller"
+    resource = REPLICATION_CONTROLLERS
+    api_version, kind = "v1", "ReplicationController"
+
+
+def rank_for_deletion(pods: Iterable[JsonObject], related: Iterable[JsonObject], now: float) -> list[JsonObject]:
+    """Sort pods in scale-down order. Nodes with more `related` pods lose theirs first.
+
+    Upstream breaks ties by UID. Names are used here, so that a replay frees the same nodes.
+    """
+    per_node = Counter(pod["spec"].get("nodeName", "") for pod in related)
+
+    def log_age(timestamp: str | None) -> int:
+        return int(max(0.0, now - parse_time(timestamp)) * 1e9).bit_length() if timestamp else -1
+
+    def rank(pod: JsonObject) -> tuple[int | str, ...]:
+        node, status, ready = pod["spec"].get("nodeName", ""), pod.get("status", {}), ready_condition(pod)
+        sidecars = {item["name"] for item in pod["spec"].get("initContainers", ()) if item.get("restartPolicy")}
+        return (
+            bool(node),
+            _PHASE_ORDER.get(status.get("phase"), 0),
+            ready is not None,
+            _deletion_cost(pod),
+            -per_node[node],
+            log_age((ready or {}).get("lastTransitionTime")),
+            -_max_restarts(status.get("containerStatuses", ())),
+            -_max_restarts(item for item in status.get("initContainerStatuses", ()) if item["name"] in sidecars),
+            log_age(pod["metadata"].get("creationTimestamp")),
+            node,
+            pod["metadata"]["name"],
+        )
+
+    return sorted(pods, key=rank)
+
+
+def _max_restarts(statuses: Iterable[JsonObject]) -> int:
+    return max((int(status.get("restartCount", 0)) for status in statuses), default=0)
+
+
+def _deletion_cost(pod: JsonObject) -> int:
+    with suppress(ValueError):
+        return int(annotations_of(pod).get(DELETION_COST, 0))
+    return 0
+
+
+def _filter_active(pods: Iterable[JsonObject]) -> list[JsonObject]:
+    return [pod for pod in pods if not is_terminating(pod) and not is_finished(pod)]
+
+
+def _delay_replacements(pods: Iterable[JsonObject], now: float) -> tuple[int, float | None]:
+    """Return how many finished pods are too new to be replaced, and the time at which they can be.
+
+    Upstream relies on its client's rate limit. Here, a kubelet that rejects every pod would stall a virtual clock.
+    """
+    attempts = Counter(creation_time(pod) for pod in pods if is_finished(pod) and not is_terminating(pod))
+    if not attempts:
+        return 0, None
+    latest = max(attempts)
+    retry_at = latest + min(MAX_BACKOFF, 2 ** (len(attempts) - 1))
+    return (attempts[latest], retry_at) if now < retry_at else (0, None)

@@ -1,0 +1,111 @@
+"""Adopt and release dependents by label, as upstream's ControllerRefManager does."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from kube32_sim.apimachinery.selectors import LabelSelector, label_selector, selector_from_set
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, object_ref
+from kube32_sim.client import REPLICATION_CONTROLLERS, Resource
+from kube32_sim.client.runtime.controller import Controller, Lister, Patch
+
+MIN_AGE = 1.0
+"""Seconds before an owner gives up on a new dependent.
+
+If admission alters every dependent so that it no longer matches, replacing them at once would stall a virtual clock.
+"""
+
+
+def get_controller_of(obj: JsonObject) -> JsonObject | None:
+    """Return the object's controlling owner reference, if any."""
+    return next((owner for owner in obj["metadata"].get("ownerReferences") or () if owner.get("controller")), None)
+
+
+def controller_reference(api_version: str, kind: str, owner: JsonObject) -> JsonObject:
+    """Build the owner reference that makes `owner` an object's controller."""
+    identity = {key: owner["metadata"][key] for key in ("name", "uid")}
+    return {"apiVersion": api_version, "kind": kind, **identity, "controller": True, "blockOwnerDeletion": True}
+
+
+class AdoptingController(Controller):
+    """A controller whose objects own the dependents that match their selector.
+
+    `keys` indexes the dependents without a controller, so that adoption does not decode a whole namespace.
+    """
+
+    event_driven = True
+    resource: Resource
+    dependents: Resource
+    api_version: str
+    kind: str
+    component: str
+
+    def __init__(self) -> None:
+        self.watches = (self.resource, self.dependents)
+        self._orphans: dict[str, dict[str, Mapping[str, str]]] = {}  # namespace -> name -> labels
+
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        namespace, name = obj["metadata"]["namespace"], obj["metadata"]["name"]
+        if resource == self.resource:
+            return (f"{namespace}/{name}",)
+        if (owner := get_controller_of(obj)) is not None:
+            return (f"{namespace}/{owner['name']}",) if owner["kind"] == self.kind else ()
+        orphans = self._orphans.setdefault(namespace, {})
+        current = lister.get(resource, namespace, name)
+        if current is None or not _is_adoptable(current):
+            orphans.pop(name, None)
+            if not orphans:
+                del self._orphans[namespace]
+            return ()
+        if orphans.get(name) == (labels := _labels(current)):
+            return ()
+        orphans[name] = labels
+        owners = lister.list(self.resource, namespace)
+        return [f"{namespace}/{item['metadata']['name']}" for item in owners if self._selector(item).matches(labels)]
+
+    def list_controlled(self, owner: JsonObject, lister: Lister) -> list[JsonObject]:
+        """Return the dependents whose controller is `owner`."""
+        uid, namespace = owner["metadata"]["uid"], owner["metadata"]["namespace"]
+        return [
+            obj
+            for obj in lister.owned(self.dependents, uid)
+            if obj["metadata"]["namespace"] == namespace and (get_controller_of(obj) or {}).get("uid") == uid
+        ]
+
+    def find_claims(
+        self, owner: JsonObject, controlled: Iterable[JsonObject], lister: Lister
+    ) -> tuple[list[JsonObject], list[JsonObject]]:
+        """Return the orphans that match the owner's selector, and the controlled dependents that do not."""
+        if "deletionTimestamp" in owner["metadata"]:
+            return [], []
+        matches, namespace = self._selector(owner).matches, owner["metadata"]["namespace"]
+        names = sorted(name for name, labels in self._orphans.get(namespace, {}).items() if matches(labels))
+        orphans = [obj for name in names if (obj := lister.get(self.dependents, namespace, name))]
+        return list(filter(_is_adoptable, orphans)), [obj for obj in controlled if not matches(_labels(obj))]
+
+    def claim(self, owner: JsonObject, obj: JsonObject) -> Patch:
+        """Return the patch that adopts `obj` if it is an orphan, and otherwise releases it."""
+        metadata, title = obj["metadata"], f"{self.kind} {owner['metadata']['name']}"
+        references = [ref for ref in metadata.get("ownerReferences") or () if ref["uid"] != owner["metadata"]["uid"]]
+        if get_controller_of(obj) is None:
+            references.append(controller_reference(self.api_version, self.kind, owner))
+            reason, message = "Adopted", f"adopted by {title}, whose selector matches its labels"
+        else:
+            reason, message = "Released", f"released by {title}, whose selector no longer matches its labels"
+        preconditions = {key: metadata[key] for key in ("uid", "resourceVersion") if key in metadata}
+        patch = {"metadata": {**preconditions, "ownerReferences": references or None}}
+        cause = Cause(self.component, reason, message, object_ref(self.kind, owner))
+        return Patch(self.dependents, metadata["namespace"], metadata["name"], patch, cause=cause)
+
+    def _selector(self, owner: JsonObject) -> LabelSelector:
+        selector = owner["spec"].get("selector")
+        return selector_from_set(selector) if self.resource == REPLICATION_CONTROLLERS else label_selector(selector)
+
+
+def _labels(obj: JsonObject) -> Mapping[str, str]:
+    return obj["metadata"].get("labels") or {}
+
+
+def _is_adoptable(obj: JsonObject) -> bool:
+    return get_controller_of(obj) is None and "deletionTimestamp" not in obj["metadata"]

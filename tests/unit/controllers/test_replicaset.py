@@ -1,0 +1,45 @@
+"""Test the ReplicaSet controller's scale-down order and its handling of rejected deletions."""
+
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+from kube32_controllers.replicaset import DELETION_COST, ReplicaSetController, rank_for_deletion
+
+from kube32_sim.apimachinery.errors import ApiError, bad_request
+from kube32_sim.client import PODS, REPLICA_SETS
+from kube32_sim.client.runtime.apply import apply
+from tests.support.workload_objects import NOW, FakeLister, make_deployment, make_pod
+
+OWNER = make_deployment(0)
+
+
+def test_scale_down_applies_each_criterion_in_order():
+    def build(**options):
+        return make_pod(OWNER, "ReplicaSet", **{"ready": True, "nodeName": "a", **options})
+
+    # Names increase in this order, so the final tie-break alone would give the opposite result.
+    pods = [
+        build(),
+        restarted := build(),
+        build(age=5),
+        crowded := build(nodeName="b"),
+        cheap := build(),
+        build(ready=False, phase="Running"),
+        build(ready=False, phase="Unknown"),
+        build(ready=False),
+        build(ready=False, nodeName="", age=1000),
+    ]
+    restarted["status"]["containerStatuses"] = [{"name": "app", "restartCount": 1}]
+    cheap["metadata"]["annotations"] = {DELETION_COST: "-1"}
+    assert rank_for_deletion(pods, [crowded], NOW) == pods[::-1]
+
+
+async def test_rejected_deletion_sets_replica_failure():
+    lister = FakeLister({REPLICA_SETS: [OWNER], PODS: [make_pod(OWNER, "ReplicaSet")]})
+    client, recorder = AsyncMock(), Mock()
+    client.delete.side_effect = bad_request("denied")
+    with pytest.raises(ApiError):
+        await apply(ReplicaSetController().reconcile("default/web", lister, NOW).actions, client, recorder)
+    (failure,) = client.patch.call_args.args[3]["status"]["conditions"]
+    assert (failure["type"], failure["reason"], failure["message"]) == ("ReplicaFailure", "FailedDelete", "denied")
+    assert [call.args[0].message for call in recorder.record.call_args_list] == ["Error deleting: denied"]
