@@ -24,7 +24,6 @@ RMT_TX, RMT_RX = "esp32.io/rmt-tx", "esp32.io/rmt-rx"
 SD_VOLUME = "kube32.io/sd"
 
 _INPUT_PREFIX = "esp32.io/gpio-input-"
-_BOOT_BUTTON = (GPIO, 0)  # can be claimed only as an input
 _NAMED_PREFIXES = {
     _INPUT_PREFIX: GPIO,
     "esp32.io/gpio-": GPIO,
@@ -44,7 +43,7 @@ class Claims:
     """A pod's hardware requests.
 
     Attributes:
-        named: Specific units, each with whether the board has to list it as claimable.
+        named: Specific units, each with whether it is claimed only as an input.
         counts: Number of additional units by resource.
         problem: The reason why no board would grant the requests, or "".
     """
@@ -100,7 +99,7 @@ def _add_request(claims: Claims, name: str, amount: int) -> None:
             claims.problem = f"{name} is invalid: {prefix} must be followed by a number"
         else:  # kube32 ignores the amount, even if it is 0.
             unit = _NAMED_PREFIXES[prefix], number
-            claims.named[unit] = (prefix, unit) != (_INPUT_PREFIX, _BOOT_BUTTON)
+            claims.named[unit] = prefix == _INPUT_PREFIX and claims.named.get(unit, True)
 
 
 def _add_volumes(claims: Claims, volumes: list[JsonObject]) -> None:
@@ -146,8 +145,8 @@ class UnitAllocator:
     def allocate(self, claims: Claims, annotations: Mapping[str, str]) -> Counter[str]:
         """Fill `units`, and return how many of them count against allocatable. Raise FirewallError on failure."""
         chip = self._chip
-        for unit, must_be_offered in claims.named.items():
-            self._claim(unit, must_be_offered=must_be_offered)
+        for unit, input_only in claims.named.items():
+            self._claim(unit, must_be_offered=not (input_only and unit[1] in chip.input_pins))
         for resource in (I2C, UART, RMT_TX, RMT_RX):
             self._claim_lowest(resource, claims.counts.get(resource, 0))
         for resource, number in tuple(self.units):

@@ -49,6 +49,7 @@ class Chip:
         shared_pool: Whether memory and PSRAM are the same pool.
         sd: Size of the mounted card in bytes, or 0.
         pins: GPIOs that pods can claim.
+        input_pins: Reserved GPIOs that pods can claim as inputs, such as the boot button.
         adc: The pin of each ADC1 channel that pods can claim.
         i2c: The default (SDA, SCL) pins of each bus, or () if it has none.
         uart: The default (TX, RX) pins of each port, or () if it has none.
@@ -62,6 +63,7 @@ class Chip:
     shared_pool: bool
     sd: int
     pins: frozenset[int]
+    input_pins: tuple[int, ...]
     adc: Mapping[int, int]
     i2c: Mapping[int, tuple[int, ...]]
     uart: Mapping[int, tuple[int, ...]]
@@ -198,7 +200,7 @@ class _BoardParser:
 
     _FIELDS = (
         *("arch", "cores", "memory", "reserved", "control-plane-reserved", "psram", "sd", "labels"),
-        *("pins", "adc", "i2c", "uart", "rmt-tx", "rmt-rx", "rmt-tx-pin", "rmt-rx-pin"),
+        *("pins", "input-pins", "adc", "i2c", "uart", "rmt-tx", "rmt-rx", "rmt-tx-pin", "rmt-rx-pin"),
     )
 
     def __init__(self, name: str, table: Any) -> None:
@@ -235,6 +237,7 @@ class _BoardParser:
             shared_pool=shared,
             sd=self._parse_size("sd"),
             pins=pins,
+            input_pins=self._parse_pins("input-pins", self._table.get("input-pins", [0])),
             adc={channel: pin for channel, pin in enumerate(adc_pins) if pin in pins},
             i2c=self._parse_buses("i2c", pins),
             uart=self._parse_buses("uart", pins),

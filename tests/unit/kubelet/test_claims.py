@@ -88,6 +88,7 @@ def test_memory_is_checked_before_claims() -> None:
         ("generic", pod("hardware.kube32.io/keyboard=5 example.com/laser i2c-0 rmt-tx=0"), ""),
         ("generic", pod("gpio=2 esp.io/gpio-1 gpio-1"), "gpio1 gpio2 gpio3"),
         ("generic", pod("gpio-input-0"), "gpio0"),
+        ("s31-coreboard", pod("gpio-input-61"), "gpio61"),
         ("generic", pod("adc1-channel-0 adc"), "adc0 adc1"),
         ("generic", pod("i2c uart"), "i2c0 gpio8 gpio9 uart1 gpio17 gpio18"),
         ("generic", pod("i2c-bus-1", {"i2c-bus-1": " SDA = 4, scl=5,hz=400000,"}), "i2c1 gpio4 gpio5"),
@@ -109,6 +110,9 @@ def test_firewall_grants_units(name: str, obj: JsonObject, expected: str) -> Non
     ("name", "obj", "message"),
     [
         ("generic", pod("gpio-0"), "GPIO 0 is reserved"),
+        ("generic", pod("gpio-0 gpio-input-0"), "GPIO 0 is reserved"),
+        ("generic", pod("gpio-input-61"), "GPIO 61 is reserved"),
+        ("s31-coreboard", pod("gpio-61"), "GPIO 61 is reserved"),
         ("generic", pod("esp.io/gpio-19=0"), "GPIO 19 is reserved"),
         ("generic", pod("gpio-x"), "must be followed by a number"),
         ("generic", pod("gpio=33 gpio-1"), "requested 33, available 32"),
