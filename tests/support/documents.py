@@ -72,7 +72,7 @@ def normalize_virtual(output: str) -> str:
 def normalize_real(output: str) -> str:
     """Mask the output that varies on a real clock, which also includes ages and generated names."""
     output = re.sub(r"(?<!-)\b(\d+[smh])+\b", "<age>", normalize_virtual(output))
-    return re.sub(r"(-[0-9a-z]{8,10})?-[bcdfghjklmnpqrstvwxz2456789]{5}\b", "-<generated>", output)
+    return re.sub(r"(-[0-9a-z]{8,10})?-([bcdfghjklmnpqrstvwxz2456789]{5}|[0-9a-f]{5})\b", "-<generated>", output)
 
 
 def markdown_table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
