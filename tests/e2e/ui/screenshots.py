@@ -15,7 +15,7 @@ from tests.support.servers import CLONE, running_server
 
 PICTURES = CLONE / "docs" / "pictures"
 SIZE = (1240, 860)
-OPTIONS = ("--nodes", "esp32-s3=3,esp32-s3-psram8=2,linux=1", "--clock", "virtual", "--seed", "1")
+OPTIONS = ("--nodes", "4", "--clock", "virtual", "--seed", "1")
 CLOCK = "/apis/sim.kube32.io/v1alpha1/clocks/cluster"
 PREVIEW_MANIFEST = """\
 apiVersion: v1
@@ -24,19 +24,19 @@ metadata: {name: camera}
 spec:
   containers:
   - name: camera
-    image: camera:2
+    image: wasm://sd/camera
     resources:
-      requests: {memory: 64Ki, esp32.io/psram: 4Mi}
+      requests: {memory: 64Ki, esp32.io/psram: 1Mi}
 """
 
 
 def populate(api: Http) -> None:
     """Create running pods, a pending pod and a failed node."""
-    for name in ("blinky", "oversized-pod"):
+    for name in ("blinky", "sensor", "oversized-pod"):
         for document in yaml.safe_load_all((CLONE / f"manifests/{name}.yaml").read_text(encoding="utf-8")):
             api.post(_path(document), document)
     api.post(f"{CLOCK}/advance", {"spec": {"duration": "30s"}})
-    api("PATCH", "/api/v1/nodes/esp32-s3-1", {"metadata": {"annotations": {"sim.kube32.io/fault": "stopped"}}})
+    api("PATCH", "/api/v1/nodes/esp32-node-03", {"metadata": {"annotations": {"sim.kube32.io/fault": "stopped"}}})
     api.post(f"{CLOCK}/advance", {"spec": {"duration": "60s"}})
 
 
