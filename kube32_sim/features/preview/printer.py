@@ -73,7 +73,7 @@ def _format_message(placement: Placement) -> str:
     """Return the MESSAGE column: why the pod has no node, or any ties, evictions and notes."""
     if not placement.node:
         return placement.message
-    notes = [] if placement.message.startswith(ASSIGNED_PREFIX) else [placement.message]
+    notes = [] if placement.message.startswith(ASSIGNED_PREFIX) else [placement.message.removesuffix(".")]
     if placement.tied:
         others = [name for name in placement.tied if name != placement.node]
         notes.append(f"tied with {abbreviate_names(others)}, first by name")
