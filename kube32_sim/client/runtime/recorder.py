@@ -38,9 +38,9 @@ class _Entry:
 
     key: EventKey
     emit: Emit
-    name: str
     first_seen: float
     last_seen: float
+    name: str = ""
     count: int = 1
     stored: bool = False
     queued: bool = False
@@ -124,7 +124,7 @@ class EventRecorder:
             entry.count += 1
             entry.last_seen = now
         else:
-            entry = self._entries[key] = _Entry(key, emit, self._generate_name(emit, now), now, now)
+            entry = self._entries[key] = _Entry(key, emit, now, now)
         self._entries.move_to_end(key)
         self._evict_old(now)
         self._enqueue(entry)
@@ -207,6 +207,8 @@ class EventRecorder:
     async def _create(self, entry: _Entry) -> None:
         """Create the Event, retrying with a new name on a collision, which is common on a virtual clock."""
         while True:
+            # Name it only now, so that a retry does not make it sort after events that were recorded later.
+            entry.name = self._generate_name(entry.emit, entry.first_seen)
             obj = build_event(entry.emit, entry.name, entry.first_seen, entry.last_seen, entry.count, self._host)
             try:
                 await self._client_for(entry).create(EVENTS, _event_namespace(entry.emit), obj)
@@ -214,7 +216,6 @@ class EventRecorder:
             except ApiError as error:
                 if error.reason != "AlreadyExists":
                     raise
-            entry.name = self._generate_name(entry.emit, entry.last_seen)
 
     async def _increment_count(self, entry: _Entry) -> bool:
         """Patch the count of the stored Event. Return False if the Event no longer exists."""
@@ -224,7 +225,6 @@ class EventRecorder:
         except ApiError as error:
             if error.reason != "NotFound":
                 raise
-            entry.name = self._generate_name(entry.emit, entry.last_seen)
             entry.first_seen, entry.count, entry.stored = entry.last_seen, 1, False
             return False
         return True

@@ -64,6 +64,14 @@ async def test_manifest_has_kube32_outcome(cluster: Cluster, number: int, node: 
     assert (status["phase"], status.get("reason")) == expected
 
 
+async def test_start_events_are_listed_in_order(cluster: Cluster) -> None:
+    await cluster.advance(1)
+    await run(cluster, load(3), "")
+    events = (await cluster.client.list(EVENTS, "default")).items
+    reasons = [event["reason"] for event in events if event["involvedObject"]["kind"] == "Pod"]
+    assert reasons == ["Scheduled", "Pulled", "Created", "Started"]
+
+
 async def test_node_reports_free_pool_under_both_prefixes(cluster: Cluster) -> None:
     await run(cluster, load(4))
     await cluster.advance(5)
