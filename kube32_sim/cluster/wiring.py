@@ -81,6 +81,7 @@ def admission_config(options: ServeOptions) -> AdmissionConfig:
         taint_new_nodes=profile.api.taint_new_nodes,
         pin_annotations=profile.api.pin_annotations,
         require_namespace=not profile.api.strict,
+        resolve_classes=not profile.api.strict,
         service_accounts="serviceaccount" in controllers,
         unreconciled_warnings=bool(controllers),
         controllers=controllers,

@@ -31,9 +31,9 @@ class _Record(NamedTuple):
     line: LogLine
 
 
-def _parse_record(data: bytes, number: int, now: float) -> _Record:
+def _parse_record(data: bytes, number: int, now: float, max_bytes: int) -> _Record:
     reader = UploadReader.parse(data, f"log line {number}")
-    text = reader.string("m").encode()[1 - MAX_RUN_BYTES :] + b"\n"
+    text = reader.string("m").encode()[1 - max_bytes :].decode(errors="ignore").encode() + b"\n"
     unix_ms, uptime_ms = reader.integer("t", 0, _MAX_UNIX_MS), reader.integer("u", 0)
     if unix_ms:
         line = LogLine(text, unix_ms / 1000, f"{rfc3339(unix_ms // 1000)[:-1]}.{unix_ms % 1000:03}Z")
@@ -49,10 +49,10 @@ class LogBuffer:
         self.lines: deque[LogLine] = deque()
         self._size = 0
 
-    def append(self, line: LogLine) -> None:
+    def append(self, line: LogLine, max_bytes: int) -> None:
         self.lines.append(line)
         self._size += len(line.text)
-        while self._size > MAX_RUN_BYTES or len(self.lines) > MAX_RUN_LINES:
+        while self._size > max_bytes or len(self.lines) > MAX_RUN_LINES:
             self._size -= len(self.lines.popleft().text)
 
 
@@ -63,7 +63,7 @@ class PodLog:
         self.current, self.previous = LogBuffer(), LogBuffer()
         self._epoch, self._restarts, self._sequence = epoch, restarts, -1
 
-    def add(self, record: _Record) -> bool:
+    def add(self, record: _Record, max_bytes: int) -> bool:
         """Add a record, or return False if it is a retransmission."""
         rebooted = record.epoch != self._epoch
         if not rebooted and record.sequence <= self._sequence:
@@ -72,7 +72,7 @@ class PodLog:
             self.previous, self.current = self.current, LogBuffer()
             self._epoch, self._restarts = record.epoch, record.restarts
         self._sequence = record.sequence
-        (self.previous if record.restarts < self._restarts else self.current).append(record.line)
+        (self.previous if record.restarts < self._restarts else self.current).append(record.line, max_bytes)
         return True
 
 
@@ -81,23 +81,29 @@ class LogStore:
 
     Attributes:
         followers: Callbacks that receive the pod's UID, the container name and the new lines of every upload.
+        max_run_bytes: Limit on the log of one container run.
     """
 
     def __init__(self) -> None:
         self._logs: dict[tuple[str, str], PodLog] = {}
         self.followers: set[Callable[[str, str, Sequence[LogLine]], None]] = set()
+        self.max_run_bytes = MAX_RUN_BYTES
 
     def get(self, pod: JsonObject, container: str) -> PodLog | None:
         return self._logs.get(_key(pod)) if container == pod["spec"]["containers"][0]["name"] else None
 
     def upload(self, pod: JsonObject, data: bytes, now: float) -> JsonObject:
         """Store one JSON record per line and return the counts. If any line is malformed, store none."""
-        records = [_parse_record(line, number, now) for number, line in enumerate(data.split(b"\n"), 1) if line.strip()]
+        records = [
+            _parse_record(line, number, now, self.max_run_bytes)
+            for number, line in enumerate(data.split(b"\n"), 1)
+            if line.strip()
+        ]
         lines = []
         if records:
             log = self._logs.get(_key(pod)) or PodLog(records[0].epoch, records[0].restarts)
             put_newest(self._logs, _key(pod), log, MAX_PODS)
-            lines = [record.line for record in records if log.add(record)]
+            lines = [record.line for record in records if log.add(record, self.max_run_bytes)]
             for follower in self.followers:
                 follower(pod["metadata"]["uid"], pod["spec"]["containers"][0]["name"], lines)
         return {"received": len(records), "accepted": len(lines)}

@@ -1,4 +1,4 @@
-"""Apply the limits of a board's object store: its capacity and the number of Events."""
+"""Apply the limits of a board's object store: its capacity, the number of Events and the size of logs."""
 
 from __future__ import annotations
 
@@ -28,6 +28,7 @@ def limit_storage(registry: Registry, hooks: WriteHooks) -> None:
     hooks.add_post_write_hook(_EVENTS, drop_old_events)
     registry.pipeline.check_capacity = FlashUsage(store).check
     registry.without_finalizers = surface.SERVED
+    registry.logs.max_run_bytes = surface.MAX_LOG_BYTES
 
 
 class FlashUsage:

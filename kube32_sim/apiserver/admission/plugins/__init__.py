@@ -94,7 +94,7 @@ def validate(
         limit_ranger.validate(verb, obj, context)
     if group_resource == _PODS:
         _check_security(obj, old, context)
-        if verb == "create":
+        if verb == "create" and config.resolve_classes:
             runtime_class.validate(obj, context)
     if group_resource == NAMESPACES:
         pod_security.validate_namespace(obj, old, context)

@@ -16,6 +16,7 @@ class AdmissionConfig:
         taint_new_nodes: Add the not-ready:NoSchedule taint to new nodes.
         pin_annotations: Reject malformed `kube32.io/` pin annotations.
         require_namespace: Reject new objects whose namespace does not exist.
+        resolve_classes: Apply a pod's PriorityClass and RuntimeClass, and require them to exist.
         service_accounts: Default a pod's service account, and require a named one to exist.
         unreconciled_warnings: Warn on the creation of objects that no controller acts on.
         controllers: Names of the running controllers, whose kinds need no such warning.
@@ -29,6 +30,7 @@ class AdmissionConfig:
     taint_new_nodes: bool = True
     pin_annotations: bool = False
     require_namespace: bool = True
+    resolve_classes: bool = True
     service_accounts: bool = False
     unreconciled_warnings: bool = False
     controllers: frozenset[str] = frozenset()

@@ -28,6 +28,8 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
             if field in old["spec"]:
                 spec.setdefault(field, old["spec"][field])
         return
+    if not config.resolve_classes:
+        return
     class_name = spec.get("priorityClassName")
     resolved = context.cluster.get(PRIORITY_CLASSES, "", class_name) if class_name else find_default_class(context)
     if class_name and resolved is None:

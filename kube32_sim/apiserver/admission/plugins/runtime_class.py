@@ -23,7 +23,7 @@ def _get_runtime_class(obj: JsonObject, context: WriteContext) -> JsonObject:
 
 
 def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:
-    if verb != "create":
+    if verb != "create" or not config.resolve_classes:
         return
     spec, runtime_class = obj["spec"], _get_runtime_class(obj, context)
     overhead = _get_overhead(runtime_class)

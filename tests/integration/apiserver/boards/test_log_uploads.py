@@ -43,10 +43,13 @@ async def test_recreated_pod_does_not_inherit_the_log(cluster, send):
     assert (await send("GET", LOG)).body == b"c\n"
 
 
-async def test_log_and_upload_sizes_are_limited(send):
+@pytest.mark.parametrize(("options", "first"), [({}, 25), ({"strict": True}, 39)])
+async def test_log_and_upload_sizes_are_limited(send, first):
     await send("POST", LOG, b"".join(log_line(number, f"{number:1023}") for number in range(1, 41)))
     assert (await send("POST", LOG, log_line(41, "x" * 600_000))).status == 413
-    assert list(map(int, (await send("GET", LOG)).body.split())) == list(range(25, 41))
+    assert list(map(int, (await send("GET", LOG)).body.split())) == list(range(first, 41))
+    await send("POST", LOG, log_line(41, "é" * 10_000))
+    assert (await send("GET", LOG)).body.decode() == "é" * ((41 - first) * 512 - 1) + "\n"
 
 
 async def test_malformed_line_rejects_the_whole_upload(send):

@@ -124,6 +124,7 @@ async def test_strict_describes_and_serves_only_kube32_api() -> None:
         for path in ("/openapi/v2", "/openapi/v3/apis/policy/v1", "/apis/policy/v1", "/api/v1/serviceaccounts"):
             assert (await wire("GET", path)).status == 404, path
         assert (await wire("GET", f"{CORE}/endpoints?watch=true")).status == 405
+        assert (await wire("GET", "/apis/discovery.k8s.io/v1/endpointslices?watch=true")).status == 405
         assert (await wire("POST", MAPS, NAMED_PROTOBUF, **PROTOBUF)).status == 201
         assert (await wire("PATCH", f"{MAPS}/p", [], Content_Type="application/json-patch+json")).status == 200
 
@@ -160,6 +161,14 @@ async def test_strict_objects_do_not_depend_on_their_namespace() -> None:
         assert (await wire("GET", namespace)).status == 404
         await cluster.advance(30)
         assert (await wire("GET", f"{namespace}/pods/p")).status == 200
+
+
+async def test_strict_pod_may_name_classes_that_cannot_be_created() -> None:
+    async with serving() as (_, wire):
+        spec = {"priorityClassName": "high", "runtimeClassName": "wasm", "overhead": {"memory": "1Ki"}}
+        response = await wire("POST", f"{CORE}/pods", pod("p", spec=spec))
+        assert response.status == 201
+        assert "ignores spec.priorityClassName, spec.runtimeClassName" in response.header("warning")
 
 
 async def test_strict_services_have_no_addresses() -> None:
