@@ -59,10 +59,12 @@ class CheckpointController(Controller):
         pod = lister.get(PODS, namespace, pod_name)
         if pod is None:
             return ReconcileResult((_finish(checkpoint, "Failed", f"pod {pod_name} not found", now),))
-        if checkpoint["status"].get("phase") == "Moving":
+        # The phase is still Saving if the server stopped right after replacing the pod.
+        phase, replaced = checkpoint["status"].get("phase"), annotations_of(pod).get(RESTORE_FROM) == name
+        if phase == "Moving" or (phase == "Saving" and replaced):
             return _track_move(checkpoint, pod, lister, now)
         other = lister.get(CHECKPOINTS, namespace, annotations_of(pod).get(RESTORE_FROM, ""))
-        if other is not None and other["status"].get("phase") == "Moving":
+        if other is not None and other["status"].get("phase") in ("Saving", "Moving"):
             return ReconcileResult(requeue_at=now + 1)
         return ReconcileResult(self._start(checkpoint, pod, lister, now))
 
@@ -74,8 +76,8 @@ class CheckpointController(Controller):
             return _reject(checkpoint, pod, f"the pod cannot be {spec['action'].lower()}d", now, blockers)
         source = pod["spec"]["nodeName"]
         facts = {"nodeName": source, "takenAt": rfc3339(now), "imageSha256": digest}
-        saving = patch_status(CHECKPOINTS, checkpoint, phase="Saving", **facts)
         if spec["action"] == "Save":
+            saving = patch_status(CHECKPOINTS, checkpoint, phase="Saving", **facts)
             saved = _build_event(checkpoint, pod, "Checkpointed", f"saved on node {source}")
             return saving, _finish(checkpoint, "Saved", "", now), saved
         target, problem = self._select_target(spec.get("target", {}), pod)
@@ -84,9 +86,9 @@ class CheckpointController(Controller):
         message = f"moving from node {source} to node {target}"
         outcome = {"targetNode": target, "newPodName": name_of(pod), "message": message}
         return (
-            saving,
-            patch_status(CHECKPOINTS, checkpoint, phase="Moving", **outcome),
+            patch_status(CHECKPOINTS, checkpoint, phase="Saving", **facts, **outcome),
             _build_recreate_action(checkpoint, pod, target, now, restore=True),
+            patch_status(CHECKPOINTS, checkpoint, phase="Moving"),
             _build_event(checkpoint, pod, "Moving", message),
         )
 

@@ -219,6 +219,14 @@ class Store(Protocol):
     async def delete(self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None]) -> Change:
         """Delete an object unless `check` raises. Raise `KeyNotFoundError` if it does not exist."""
 
+    async def replace(
+        self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None], obj: JsonObject
+    ) -> Change:
+        """Delete an object as `delete` does, and create `obj`, which has another UID, in the same commit.
+
+        Listeners receive DELETED and then ADDED. On etcd, the two events have the same revision.
+        """
+
     def update_type(
         self, group_resource: GroupResource, resource_type: ResourceType, convert: Callable[[JsonObject], JsonObject]
     ) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext
+from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
 import orjson
@@ -320,6 +321,13 @@ class MemoryStore:
         check(current)
         return self._remove(bucket, current)
 
+    async def replace(
+        self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None], obj: JsonObject
+    ) -> Change:
+        with self.atomic():
+            deleted = await self.delete(group_resource, key, check)
+            return Change((await self.create(group_resource, key, obj)).stored, deleted.previous, True)
+
     def update_type(
         self, group_resource: GroupResource, resource_type: ResourceType, convert: Callable[[JsonObject], JsonObject]
     ) -> None:
@@ -450,7 +458,9 @@ class MemoryStore:
             indexed = sum(len(entries) for entries in bucket.indexes.values())
             assert indexed == len(bucket.objects) * len(bucket.resource_type.indexed)
             revisions = [event.revision for event in bucket.events]
-            assert revisions == sorted(set(revisions))
+            for first, second in pairwise(bucket.events):
+                replaced = (first.type, second.type, first.stored.key) == ("DELETED", "ADDED", second.stored.key)
+                assert first.revision < second.revision or (self.optimistic and replaced)
             assert all(revision > bucket.oldest for revision in revisions)
         assert len(self._uids) == sum(len(bucket.objects) for bucket in self._buckets.values())
         assert [event.revision for event in self._log] == sorted(event.revision for event in self._log)

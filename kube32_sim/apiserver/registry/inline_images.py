@@ -19,7 +19,8 @@ from kube32_sim.apis.kube32 import WASM_BASE64, WASM_SHA256, WASM_SIZE, is_sha25
 from kube32_sim.apiserver.registry.field_manager import LAST_APPLIED
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.options import flag_name
-from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Store
+from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Remove, Store, Updater
+from kube32_sim.storage.objects import StoredObject
 
 BLOBS = (sim.GROUP, "blobs")
 MAX_UNREFERENCED = 8  # Recent modules stay available to `sha256:` references and to writes in flight.
@@ -39,6 +40,10 @@ _ANNOTATION_PATHS = {
     ("batch", "cronjobs"): (_OBJECT_PATH, f"spec.jobTemplate.{_TEMPLATE_PATH}"),
 }
 _TO_STANDARD_BASE64 = str.maketrans("-_", "+/", " \t\r\n")
+
+
+class ModuleNotStoredError(Exception):
+    """An update is valid, but must be retried after its modules have been stored."""
 
 
 class BlobStore:
@@ -108,6 +113,16 @@ class InlineImages:
             raise errors.too_large(f"Request entity too large: {reason}", option)
         return module
 
+    def require(self, modules: Modules, updater: Updater, current: StoredObject) -> JsonObject | Remove | None:
+        """Run an updater, and raise `ModuleNotStoredError` if its result needs a module that is not stored yet.
+
+        etcd commits each write separately, so a crash would lose a module that is written after its object.
+        """
+        result = updater(current)
+        if modules and result is not None and any(self._store.get(BLOBS, digest) is None for digest in modules):
+            raise ModuleNotStoredError
+        return result
+
     async def persist(self, modules: Modules) -> None:
         """Store the modules that are new, and delete the oldest unreferenced ones."""
         for digest, module in modules.items():
@@ -130,10 +145,12 @@ class InlineImages:
 def _decode(text: str) -> bytes:
     """Decode either base64 alphabet, with optional padding and whitespace. Return nothing if `text` is invalid."""
     digits = text.translate(_TO_STANDARD_BASE64).rstrip("=")
+    padded = digits + "=" * (-len(digits) % 4)
     try:
-        return b64decode(digits + "=" * (-len(digits) % 4), validate=True)
+        module = b64decode(padded, validate=True)
     except ValueError:
         return b""
+    return module if b64encode(module).decode() == padded else b""  # Leftover bits indicate truncated or plain text.
 
 
 def _replace_with_digest(member: re.Match[str]) -> str:

@@ -39,13 +39,14 @@ from kube32_sim.apiserver.registry.admission_runner import (
 from kube32_sim.apiserver.registry.deletion import check_preconditions, default_to_background, plan_deletion
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission, SubresourceView
 from kube32_sim.apiserver.registry.field_manager import ManagerInfo
-from kube32_sim.apiserver.registry.inline_images import BLOBS, BlobStore, InlineImages, Modules
+from kube32_sim.apiserver.registry.inline_images import BLOBS, BlobStore, InlineImages, ModuleNotStoredError, Modules
 from kube32_sim.apiserver.registry.interfaces import ComputedResources, RegistryHooks, WriteRequest, WriteResult
 from kube32_sim.apiserver.registry.log_store import LogStore
 from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
 from kube32_sim.apiserver.registry.steps import TransformFunc, UpdateMode, WritePipeline
 from kube32_sim.apiserver.registry.virtual_resources import VirtualRegistry
 from kube32_sim.storage.interface import (
+    Change,
     KeyExistsError,
     KeyNotFoundError,
     Remove,
@@ -336,10 +337,15 @@ class Registry:
             return self._finish_update(request, admitted.obj, current, outcome)
 
         async def write(update_func: Updater) -> StoredObject:
-            async with self._guard(resource_type, request.namespace):
-                change = await self.store.update(
-                    resource_type.group_resource, request.key, update_func, force=self._is_status_report(request)
-                )
+            checked = partial(self._images.require, modules, update_func) if self.store.optimistic else update_func
+            try:
+                async with self._guard(resource_type, request.namespace):
+                    change = await self.store.update(
+                        resource_type.group_resource, request.key, checked, force=self._is_status_report(request)
+                    )
+            except ModuleNotStoredError:
+                await self._images.persist(modules)
+                return await write(update_func)
             if change.changed and change.previous is not None and not outcome.removed:
                 await self._hooks.reserve(resource_type, outcome.obj, change.previous.object(), self.clock.timestamp())
             self._hooks.changed(request, change, removed=outcome.removed)
@@ -425,7 +431,7 @@ class Registry:
     async def recreate(self, request: WriteRequest, obj: JsonObject) -> StoredObject:
         """Replace the object that has the UID of `obj` with `obj` under a new UID.
 
-        Admission is skipped, because a rejection after the deletion would lose the object.
+        Admission is skipped, because the object has already been admitted.
         """
         resource_type = request.resource_type
         new = orjson.loads(orjson.dumps(obj))
@@ -437,16 +443,16 @@ class Registry:
                 raise KeyNotFoundError(request.key)
 
         try:
-            with self.store.atomic():
-                deleted = await self.store.delete(resource_type.group_resource, request.key, check)
-                self._hooks.changed(request, deleted, removed=True)
-                stored = (await self.store.create(resource_type.group_resource, request.key, new)).stored
-        except (KeyExistsError, KeyNotFoundError):
+            change = await self.store.replace(resource_type.group_resource, request.key, check, new)
+        except KeyNotFoundError:
             raise errors.conflict(
                 resource_type.group, resource_type.plural, request.name, errors.OPTIMISTIC_LOCK_MSG
             ) from None
-        await self._hooks.after_create(request, stored)
-        return stored
+        assert change.previous is not None
+        deleted = Change(change.previous.at_revision(change.stored.revision), change.previous, True)
+        self._hooks.changed(request, deleted, removed=True)
+        await self._hooks.after_create(request, change.stored)
+        return change.stored
 
     async def admit(self, request: WriteRequest, operation: str, obj: JsonObject, body: ResourceType) -> JsonObject:
         """Run dynamic admission on the body of a subresource POST and return the mutated body. Store nothing.

@@ -238,6 +238,10 @@ class WatchCache(MemoryStore):
 
     def _put(self, bucket: Bucket, stored: StoredObject) -> None:
         current: StoredObject | None = bucket.objects.get(stored.key)
+        if current is not None and current.uid != stored.uid:
+            # An etcd transaction cannot both delete and create a key, so a replacement arrives as one put.
+            self._apply(bucket.group_resource, stored.key, None, stored.revision)
+            current = None
         bucket.put(stored, current)
         self._index(stored, current)
         self._append(bucket, "MODIFIED" if current is not None else "ADDED", stored, current)

@@ -238,6 +238,17 @@ class EtcdStore(WatchCache):
 
         return await self.update(group_resource, key, check_and_remove)
 
+    async def replace(
+        self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None], obj: JsonObject
+    ) -> Change:
+        content = orjson.dumps(obj)
+
+        def check_and_replace(current: StoredObject) -> JsonObject:
+            check(current)
+            return dict(orjson.loads(content))
+
+        return await self.update(group_resource, key, check_and_replace)
+
     def heartbeat_writer(self, group_resource: GroupResource, key: str, revision: int, heartbeat: Heartbeat) -> None:
         """Return None, because etcd cannot be written synchronously."""
         return

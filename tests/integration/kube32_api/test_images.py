@@ -85,7 +85,9 @@ async def test_wrapped_unpadded_and_url_safe_base64_is_accepted(api):
 
 
 async def test_invalid_module_error_names_the_annotation(cluster, api):
-    invalid = dict.fromkeys(("not base64!", "é", "==", "AA=A", "sha256:firmware", f"sha256:{'0' * 64}"), 422)
+    invalid = dict.fromkeys(
+        ("not base64!", "not-base64", "é", "==", "AA=A", "sha256:firmware", f"sha256:{'0' * 64}"), 422
+    )
     for text, code in (invalid | {"A" * 1_600_000: 413}).items():
         status = (await api("POST", POD_PATH, wasm_pod(annotations={BASE64: text}))).json()
         assert status["code"] == code
