@@ -25,7 +25,7 @@ RECONCILED: Mapping[Key, str] = {
     ("", "events"): "Recorded by components and deleted after an hour",
     ("", "limitranges"): "Apply defaults and limits to pods and claims",
     ("", "resourcequotas"): "Enforced at admission; usage is reported in the status",
-    ("apps", "deployments"): "Manage pods directly, without ReplicaSets",
+    ("apps", "deployments"): "Manage pods directly. `--profile kubernetes` uses ReplicaSets",
     ("apps", "daemonsets"): "Run a pod on each matching node",
     ("batch", "jobs"): "Run pods to completion",
     ("rbac.authorization.k8s.io", "roles"): _RBAC,

@@ -30,20 +30,13 @@ def kubectl(helm: Helm) -> Kubectl:
     return Kubectl(helm.kubeconfig, helm.home, helm.namespace)
 
 
-def wait_options(helm: Helm, *options: str) -> tuple[str, ...]:
-    """Disable the chart's Deployment for Helm 3, which would wait for a ReplicaSet that kube32 never creates."""
-    return (*options, "--set=deployment=false") if helm.major < 4 else options
-
-
 def revision_statuses(helm: Helm) -> list[str]:
     return [revision["status"] for revision in helm.json("history", "lamp")]
 
 
 def test_install_upgrade_rollback_and_uninstall_release(helm, kubectl):
     assert helm.run_without_warnings("version", "--template={{.Version}}").startswith(f"v{helm.major}.")
-    wait_flags = WAIT_FLAGS if helm.major >= 4 else ()
-    output = helm.run_without_warnings("install", "lamp", CHART, *wait_flags)
-    kubectl("rollout", "status", "deploy/lamp")
+    output = helm.run_without_warnings("install", "lamp", CHART, *WAIT_FLAGS)
     assert "STATUS: deployed" in output
     assert "lamp blinks on 2 boards." in output
     assert kubectl("get", "deploy/lamp", "-o", "jsonpath={.status.readyReplicas}") == "2"
@@ -62,11 +55,11 @@ def test_install_upgrade_rollback_and_uninstall_release(helm, kubectl):
     assert "Phase:          Succeeded" in helm.run_without_warnings("test", "lamp", "--logs")
     assert "it blinks" in helm.run_without_warnings("test", "lamp", "--logs")
 
-    helm.run_without_warnings("upgrade", "lamp", CHART, *wait_flags, "--set=greeting=bye,replicas=3")
+    helm.run_without_warnings("upgrade", "lamp", CHART, *WAIT_FLAGS, "--set=greeting=bye,replicas=3")
     kubectl("rollout", "status", "deploy/lamp")
     assert kubectl.json("get", "configmap/lamp")["data"]["greeting"] == "bye"
     assert kubectl("get", "deploy/lamp", "-o", "jsonpath={.status.readyReplicas}") == "3"
-    helm.run_without_warnings("rollback", "lamp", "1", *wait_flags)
+    helm.run_without_warnings("rollback", "lamp", "1", *WAIT_FLAGS)
     assert kubectl.json("get", "configmap/lamp")["data"]["greeting"] == "hello"
     assert revision_statuses(helm) == ["superseded", "superseded", "deployed"]
     assert 'release "lamp" uninstalled' in helm.run_without_warnings("uninstall", "lamp", *WAIT_FLAGS)
@@ -85,24 +78,20 @@ def test_unreconciled_kinds_install_with_warnings(helm, kubectl):
     kinds = "ingress,networkpolicy,hpa,pvc,statefulset,cronjob"
     assert len(kubectl("get", kinds, "-o", "name").split()) == 6
     assert helm.run_without_warnings("upgrade", "--install", "lamp", CHART, "--set=storedOnly=true")
-    helm.run_without_warnings(
-        "upgrade", "--install", "lamp", CHART, *wait_options(helm, *WAIT_FLAGS), "--set=storedOnly=false"
-    )
+    helm.run_without_warnings("upgrade", "--install", "lamp", CHART, *WAIT_FLAGS, "--set=storedOnly=false")
     assert kubectl("get", kinds, "-o", "name") == ""
     helm.run_without_warnings("uninstall", "lamp", *WAIT_FLAGS)
 
 
 @pytest.mark.slow
 def test_failed_upgrade_is_recorded_and_can_roll_back(helm, kubectl):
-    helm.run_without_warnings("install", "lamp", CHART, *wait_options(helm, *WAIT_FLAGS))
-    short_wait = wait_options(helm, "--wait", "--timeout=2s")
+    helm.run_without_warnings("install", "lamp", CHART, *WAIT_FLAGS)
+    short_wait = ("--wait", "--timeout=2s")
     assert "UPGRADE FAILED" in helm.fails("upgrade", "lamp", CHART, *short_wait, TOO_LARGE)
     assert revision_statuses(helm) == ["deployed", "failed"]
     rollback_flag = "--atomic" if helm.major < 4 else "--rollback-on-failure"
     for seconds in (2, 8, 32):  # Helm uses one timeout for the upgrade, which must fail, and for the rollback.
-        error = helm.fails(
-            "upgrade", "lamp", CHART, *wait_options(helm, f"--timeout={seconds}s"), rollback_flag, TOO_LARGE
-        )
+        error = helm.fails("upgrade", "lamp", CHART, f"--timeout={seconds}s", rollback_flag, TOO_LARGE)
         if "error occurred while rolling back" not in error:
             break
     assert "rolled back" in error
@@ -123,7 +112,7 @@ def test_helm_test_reports_failed_pod(helm):
 
 def test_failed_atomic_install_leaves_no_objects(helm, kubectl):
     rollback_flag = "--atomic" if helm.major < 4 else "--rollback-on-failure"
-    options = wait_options(helm, "--timeout=3s", rollback_flag)
+    options = ("--timeout=3s", rollback_flag)
     assert "INSTALLATION FAILED" in helm.fails("install", "lamp", CHART, *options, TOO_LARGE)
     assert kubectl("get", "deploy,ds,cm,secret", "-o", "name") == ""
 

@@ -2,7 +2,6 @@ image: blinky:1
 replicas: 2
 memory: 32Ki
 greeting: hello
-deployment: true
 # Include kinds that have no controller. Their Pending claim would block --wait.
 storedOnly: false
 # Exit code of the test pod.

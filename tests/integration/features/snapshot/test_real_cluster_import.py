@@ -18,6 +18,7 @@ from tests.support.snapshots import KIND, load_files
 OVENS = Resource("example.com", "v1", "ovens")
 CONFIG_MAPS = Resource("", "v1", "configmaps")
 ADDRESSES = Resource("networking.k8s.io", "v1", "ipaddresses")
+KIND_EXPORT = Path(KIND).read_text()
 FAULT = "sim.kube32.io/fault"
 
 
@@ -195,3 +196,17 @@ async def test_pods_with_missing_owners_survive_partial_import(cluster: Cluster,
     before = await placements(cluster)
     await cluster.advance("5m")
     assert await placements(cluster) == before
+
+
+@pytest.mark.parametrize("omitted", ["", "ReplicaSet"])
+async def test_kubernetes_profile_keeps_imported_pods_in_replica_sets(omitted: str, tmp_path: Path) -> None:
+    documents = yaml.safe_load_all(KIND_EXPORT)
+    items = [item for document in documents for item in document.get("items", [document]) if item["kind"] != omitted]
+    file = tmp_path / "export.json"
+    file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    async with Cluster(profile="kubernetes", nodes=0, clock="virtual") as cluster:
+        await load_files(cluster, str(file))
+        await cluster.advance(10)
+        pods = (await cluster.client.list(PODS, label_selector="pod-template-hash")).items
+    assert [pod["metadata"]["ownerReferences"][0]["kind"] for pod in pods] == ["ReplicaSet"] * 5
+    assert {pod["metadata"]["name"] for pod in pods} <= {item["metadata"]["name"] for item in items}

@@ -96,12 +96,6 @@ def test_pod_template_annotations_are_validated(group_resource: tuple[str, str])
     assert text == f"annotation {PREFIX}log has no effect on a {kind}; move it to {'.'.join(path)}.metadata.annotations"
 
 
-def test_pod_template_hash_annotation_causes_no_warning() -> None:
-    assert (
-        warnings_for(DEPLOYMENTS, {"metadata": annotated(pod_template_hash="abc"), "spec": {"template": pod()}}) == []
-    )
-
-
 POD_WARNING = f"{PREFIX}run-seconds is not set: the containers run until the pod is deleted"
 
 

@@ -8,7 +8,6 @@ spec:
   - name: http
     port: 80
     targetPort: http
-{{- if .Values.deployment }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -38,7 +37,6 @@ spec:
         resources:
           requests:
             memory: {{ .Values.memory }}
-{{- end }}
 ---
 apiVersion: apps/v1
 kind: DaemonSet
