@@ -337,3 +337,15 @@ def test_replay_command_writes_and_compares_golden_file(recording_file: Path, re
     status = json.loads(text)["status"]
     assert status["differences"][0]["before"]["what"] == "Evicted"
     assert status["requests"] == 4
+
+
+async def test_replay_reproduces_a_rollout_through_replica_sets(path: Path) -> None:
+    async with Cluster(profile="kubernetes", nodes=3, clock="virtual") as cluster, record_to(cluster, path) as client:
+        await client.create(DEPLOYMENTS, "default", deployment("web", 5))
+        for replicas in (5, 2):
+            await cluster.advance("20s")
+            await client.update(DEPLOYMENTS, "default", deployment("web", replicas, hostname="changed"))
+        await cluster.advance("20s")
+    recording, result = await replay_file(path)
+    assert [step.what for step in result.steps].count(BOUND) == 10
+    assert compare(recording.steps, result.steps) == []
