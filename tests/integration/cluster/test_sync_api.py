@@ -234,6 +234,13 @@ def test_wait_for_predicate_may_access_missing_keys(cluster: BlockingCluster) ->
         cluster.wait_for("deployment/web", lambda web: web.status)  # type: ignore[attr-defined]
 
 
+def test_deployment_timeout_lists_the_pods_of_its_replica_sets() -> None:
+    with Cluster(profile="kubernetes", nodes=0, clock="virtual") as cluster:
+        cluster.apply(WEB)
+        with pytest.raises(TimeoutError, match=r"web-\w+-\w{5}\b.*Pending"):
+            cluster.wait_for("deployment/web", "condition=Available", timeout=1)
+
+
 def test_wait_for_watch_times_out_without_watcher(cluster: BlockingCluster) -> None:
     with pytest.raises(TimeoutError, match="waiting for an external client to watch pods"):
         cluster.wait_for_watch("pods", timeout=0.01)

@@ -106,14 +106,14 @@ async def create_workload(cluster: Cluster, resource: Resource, limits: dict[str
 async def count_creations_after(cluster: Cluster, seconds: int) -> int:
     """Advance the clock and return the total number of SuccessfulCreate events."""
     await cluster.advance(seconds)
-    events = (await cluster.client.list(EVENTS, "default", field_selector="involvedObject.name=x")).items
+    events = (await cluster.client.list(EVENTS, "default")).items
     return sum(event["count"] for event in events if event["reason"] == "SuccessfulCreate")
 
 
 @pytest.mark.parametrize(
     ("resource", "spec", "first_minute", "later"),
     [
-        (DEPLOYMENTS, {"replicas": 1}, range(4, 11), range(10, 16)),
+        (DEPLOYMENTS, {"replicas": 1}, range(4, 11), range(10, 11)),
         (DAEMONSETS, {}, range(2, 11), range(2, 64)),
         (JOBS, {}, range(2, 8), range(7)),
     ],
@@ -129,7 +129,10 @@ async def test_rejected_pods_are_recreated_with_backoff(
     await cluster.advance(600)
     before = await count_creations_after(cluster, 0)
     assert await count_creations_after(cluster, 2900) - before in later
-    assert len(await phases(cluster)) <= 10  # Failed pods do not accumulate.
+    if resource == DEPLOYMENTS:  # A ReplicaSet leaves failed pods to the pod garbage collector.
+        assert len(await phases(cluster)) == await count_creations_after(cluster, 0)
+    else:
+        assert len(await phases(cluster)) <= 10
 
 
 async def test_mixed_cluster_nodes_match_their_types(make_cluster: MakeCluster) -> None:
