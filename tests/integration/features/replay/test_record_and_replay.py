@@ -40,7 +40,8 @@ def path(tmp_path: Path) -> Path:
 
 
 async def test_replay_reproduces_placements_and_pod_names(path: Path) -> None:
-    async with Cluster(nodes=3, board="esp32-s3", clock="virtual", seed=7) as cluster:
+    # A replay does not restore the phase of Lease renewals, so their period must be within the tolerance below.
+    async with Cluster(nodes=3, board="esp32-s3", clock="virtual", seed=7, lease_interval=1) as cluster:
         await cluster.client.create(PODS, "default", pod("before"))
         await cluster.advance("10s")
         async with record_to(cluster, path) as client:
