@@ -92,9 +92,26 @@ def _build_placement_schema() -> JsonObject:
     )
 
 
+def _workload_schema() -> JsonObject:
+    return object_schema(
+        "The effect of the manifests on an existing workload.",
+        {
+            "name": string("Kind and name of the workload, such as Deployment/web."),
+            "namespace": string("Namespace of the workload."),
+            "kept": string_array("Existing pods that would remain."),
+            "deleted": string_array("Existing pods that would be deleted, in order."),
+            "stuck": boolean("Whether outdated pods would remain because their replacements cannot run."),
+            "message": string("A summary of the other fields."),
+        },
+    )
+
+
 def definitions() -> dict[str, JsonObject]:
     placements = _build_array_schema(
         "Placements in scheduling order.", sim_reference("SchedulingPreviewPlacement", "A placement.")
+    )
+    workloads = _build_array_schema(
+        "Workloads that already exist.", sim_reference("SchedulingPreviewWorkload", "A workload.")
     )
     warnings = string_array("Omissions and assumptions that affect the result.")
     preview = kind_schema(
@@ -107,9 +124,10 @@ def definitions() -> dict[str, JsonObject]:
         "SchedulingPreview": preview,
         "SchedulingPreviewSpec": _build_spec_schema(),
         "SchedulingPreviewStatus": object_schema(
-            "The predicted placements.", {"placements": placements, "warnings": warnings}
+            "The predicted placements.", {"placements": placements, "workloads": workloads, "warnings": warnings}
         ),
         "SchedulingPreviewPlacement": _build_placement_schema(),
         "SchedulingPreviewNode": _build_node_result_schema(),
         "SchedulingPreviewVictim": _build_victim_schema(),
+        "SchedulingPreviewWorkload": _workload_schema(),
     }

@@ -31,8 +31,9 @@ export class Preview {
       const placements = status?.placements ?? [];
       const placed = placements.filter((entry) => entry.node).length;
       const warnings = (status?.warnings ?? []).map((warning) => h("p", { class: "hint" }, String(warning)));
+      const workloads = (status?.workloads ?? []).map(({ name, message }) => h("p", {}, `${name}: ${message}`));
       const summary = `${placed} of ${placements.length} ${placements.length === 1 ? "pod" : "pods"} can be scheduled.`;
-      this.showResult(`${summary} Nothing was created.`, [...warnings, ...placements.map(placement)]);
+      this.showResult(`${summary} Nothing was created.`, [...warnings, ...workloads, ...placements.map(placement)]);
     } catch (error) {
       this.showResult(error.code === 404 ? "This server does not support scheduling previews." : adjustLineNumbers(error.message, offset));
     }

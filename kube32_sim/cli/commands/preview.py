@@ -24,7 +24,7 @@ DEFAULT_NAMESPACE = "default"
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """Run the requested preview. Return 0, or 1 if a kubelet would reject a pod or `--verify` finds a mismatch.
+    """Run the requested preview. Return 0, or 1 if a pod would not run, a rollout is stuck or `--verify` fails.
 
     Raises ManifestError, PreviewError or KubeconfigError for unusable input, and OptionError for conflicting options.
     """
@@ -76,6 +76,7 @@ def write_output(text: str) -> None:
     if sys.stdout is None:
         raise PreviewError("standard output is closed")
     sys.stdout.write(text)
+    sys.stdout.flush()  # Show the result before later messages on stderr.
 
 
 def run_operations(parsed: argparse.Namespace) -> int:
@@ -136,6 +137,15 @@ def _expand_manifests(
     return expand_manifests(loaded, state, upstream=not profile.models_boards, lenient=profile.lenient)
 
 
+def _plan_changes(
+    parsed: argparse.Namespace, state: ClusterState, namespace: str
+) -> tuple[Sequence[CandidatePod], ClusterState]:
+    """Return the pods that applying the `-f` manifests would create, and the state to place them on."""
+    from kube32_sim.features.preview.rollout import plan_changes
+
+    return plan_changes(*_expand_manifests(parsed, state, namespace), parsed.profile)
+
+
 def run_preview(parsed: argparse.Namespace) -> int:
     """Schedule the pods of the manifests and print their placements."""
     from kube32_sim.features.preview.placer import (
@@ -148,7 +158,7 @@ def run_preview(parsed: argparse.Namespace) -> int:
 
     state, namespace = read_state(parsed)
     profile = parsed.profile
-    pods, state = _expand_manifests(parsed, state, namespace)
+    pods, state = _plan_changes(parsed, state, namespace)
     placer = create_placer(profile, state, pods)
     output = parsed.output or "table"
     node_count = min(len(state.nodes), parsed.limit or len(state.nodes))
@@ -160,11 +170,17 @@ def run_preview(parsed: argparse.Namespace) -> int:
         placements = place_all(placer, pods, details=output != "table", limit=parsed.limit, progress=progress)
     for warning in dict.fromkeys((*state.warnings, *missing_controller_warnings(pods, profile), *placer.warnings)):
         print_stderr(f"Warning: {warning}")
-    write_output(render(placements, placer.profile, output))
+    write_output(render(placements, placer.profile, output, state.outcomes))
     code = verify(placements, state, profile) if parsed.verify else 0
-    if placer.rejected:
-        print_stderr(f"kube32-sim: {placer.rejected} of {len(pods)} pods would not pass kubelet admission")
-    return 1 if placer.rejected else code
+    counts = {
+        "be placed": sum(not placement.node for placement in placements),
+        "pass kubelet admission": placer.rejected,
+    }
+    problems = [f"{count} of {len(pods)} pods would not {step}" for step, count in counts.items() if count]
+    problems += [f"the rollout of {outcome.name} would be stuck" for outcome in state.outcomes if outcome.stuck]
+    if problems:
+        print_stderr(f"kube32-sim: {'; '.join(problems)}")
+    return 1 if problems else code
 
 
 def read_state(parsed: argparse.Namespace) -> tuple[ClusterState, str]:
@@ -203,8 +219,6 @@ def _read_objects(parsed: argparse.Namespace) -> tuple[ClusterState, str]:
 def verify(placements: Sequence[Placement], state: ClusterState, profile: str) -> int:
     from kube32_sim.cli.commands.verify import find_mismatches
 
-    if sys.stdout is not None:
-        sys.stdout.flush()  # show the preview before the slower verification
     mismatches = _run_async(find_mismatches(placements, state, profile))
     for line in mismatches:
         print_stderr(f"differs: {line}")
@@ -312,7 +326,7 @@ def _find_manifest_pod(
     from kube32_sim.features.preview.explain import state_after_placing
 
     profile = parsed.profile
-    pods, state = _expand_manifests(parsed, state, namespace)
+    pods, state = _plan_changes(parsed, state, namespace)
     index = _find_pod_index(parsed.explain, pods, namespace)
     return state_after_placing(state, pods[:index], pods[index], profile), pods[index]
 
@@ -333,7 +347,9 @@ def _find_pod_index(text: str, pods: Sequence[CandidatePod], namespace: str) -> 
         qualified = [f"{pods[index].namespace}/{name}" for index in matches]
         raise PreviewError(f"--explain: multiple pods are named {name}: {', '.join(qualified)}")
     names = [f"{pod.namespace}/{pod.name}" for pod in pods]
-    raise PreviewError(f"--explain: no pod {text} in the manifests, which define: {format_names(names)}")
+    raise PreviewError(
+        f"--explain: no pod {text} in the manifests, which define: {format_names(names) or 'no new pods'}"
+    )
 
 
 def _find_pending_pod(text: str, state: ClusterState, namespace: str) -> tuple[ClusterState, CandidatePod]:
@@ -397,6 +413,6 @@ def _analyze_node_failure(parsed: argparse.Namespace) -> int:
 
     state, namespace = read_state(parsed)
     profile = parsed.profile
-    pods, state = _expand_manifests(parsed, state, namespace)
+    pods, state = _plan_changes(parsed, state, namespace)
     result = analyze_failures(state, pods, profile, parsed.survive)
     return _print_result(render(profile, None, result, parsed.output or "table"), (*state.warnings, *result.warnings))

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from copy import deepcopy
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from kube32_controllers.util.pod_control import get_controller_ref
@@ -19,13 +20,14 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import NAMESPACES, PODS
-from kube32_sim.features.preview.boards import release_pods, revision_of
+from kube32_sim.features.preview.boards import nodes_without_pods, release_pods, revision_of
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES, resolve_priorities
 from kube32_sim.features.preview.state import OTHER_KINDS
 from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
 from kube32_sim.scheduler.kestrel import binding_order
 from kube32_sim.scheduler.translation.affinity import namespaced_name
+from kube32_sim.storage.objects import StoredObject
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.cluster import Cluster
@@ -119,15 +121,30 @@ async def _create_namespaces(cluster: Cluster, names: Iterable[str]) -> None:
 
 
 async def _verify_placement(cluster: Cluster, placement: Placement) -> str:
-    from kube32_sim.apimachinery.errors import ApiError
-
     pod = placement.pod
+    await _delete_pods(cluster, pod.after_deleting)
+    if pod.denied:
+        return ""
     try:
         created = await create_pod(cluster, pod)
     except ApiError as error:
         return f"{pod.namespace}/{pod.name}: rejected: {error.message}"
     actual_node = created["spec"].get("nodeName", "")
     return node_mismatch(placement, actual_node) or ("" if actual_node else message_mismatch(placement, created))
+
+
+async def _delete_pods(cluster: Cluster, pods: Iterable[JsonObject]) -> None:
+    """Delete existing pods, and update their boards' reports as a kubelet would."""
+    store, nodes = cluster.store, GROUP_RESOURCES["nodes"]
+    for pod in pods:
+        if store.get(POD_RESOURCE, namespaced_name(pod)) is not None:
+            await store.delete(POD_RESOURCE, namespaced_name(pod), lambda _: None)
+        if (node := store.get(nodes, pod["spec"].get("nodeName", ""))) is not None:
+            await store.update(nodes, node.key, partial(_release_pod, pod))
+
+
+def _release_pod(pod: JsonObject, node: StoredObject) -> JsonObject:
+    return nodes_without_pods([node.copy()], [pod], node.revision)[0]
 
 
 async def create_pod(cluster: Cluster, pod: CandidatePod) -> JsonObject:
@@ -188,6 +205,9 @@ class PreemptionVerifier:
     async def _create(self, placement: Placement) -> tuple[str, str]:
         """Create a pod. Return its name in the cluster ("" if rejected or deleted) and any mismatch message."""
         pod = placement.pod
+        await _delete_pods(self._cluster, pod.after_deleting)
+        if pod.denied:
+            return "", ""
         try:
             created = await create_pod(self._cluster, pod)
         except ApiError as error:

@@ -2,12 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.quantity import Quantity, add, parse, sub
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apiserver.admission.plugins import AdmissionConfig, limit_ranger, priority, runtime_class, tolerations
+from kube32_sim.apis.core.quota_usage import PODS, group_resource_for, hard_limits, scoped_usage, total_usage
+from kube32_sim.apiserver.admission.plugins import (
+    AdmissionConfig,
+    limit_ranger,
+    priority,
+    quota,
+    runtime_class,
+    tolerations,
+)
 from kube32_sim.features.preview.objects import (
     POD,
     PRIORITY_CLASS,
@@ -38,6 +47,37 @@ class StateLookup:
     def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[JsonObject]:
         objects = sorted(self._objects.get(group_resource, {}).items(), key=lambda item: item[0])
         return [obj for (obj_namespace, _), obj in objects if namespace in ("", obj_namespace)]
+
+
+class QuotaLedger(StateLookup):
+    """Runs ResourceQuota admission and tracks the usage of created and deleted pods."""
+
+    def __init__(self, state: ClusterState) -> None:
+        self._objects = {quota.QUOTAS: {}}
+        for key, obj in state.index("ResourceQuota").items():
+            hard = {name: limit.text for name, limit in hard_limits(obj).items() if group_resource_for(name) == PODS}
+            spec, pods = obj.get("spec") or {}, (pod for pod in state.pods if _namespace(pod) == key[0])
+            used = {name: amount.text for name, amount in total_usage(spec, hard, PODS, pods).items()}
+            self._objects[quota.QUOTAS][key] = {**obj, "spec": spec, "status": {"hard": hard, "used": used}}
+
+    def charge(self, pod: JsonObject) -> str:
+        """Count a new pod and return "", or return the error that denies it."""
+        if self._objects[quota.QUOTAS]:
+            try:
+                quota.check(pod, None, build_write_context(pod, POD, self), by_status=True)
+            except ApiError as error:
+                return error.message
+            self._adjust(pod, add)
+        return ""
+
+    def release(self, pod: JsonObject) -> None:
+        self._adjust(pod, sub)
+
+    def _adjust(self, pod: JsonObject, combine: Callable[[Quantity, Quantity], Quantity]) -> None:
+        for obj in self.list(quota.QUOTAS, _namespace(pod)):
+            used = obj["status"]["used"]
+            for name, amount in scoped_usage(obj["spec"], used, PODS, pod).items():
+                used[name] = combine(parse(used[name]), amount).text
 
 
 def _name(obj: JsonObject) -> str:

@@ -1,7 +1,7 @@
 """Estimate how many more pods of one template, or of a mix of templates, fit in a cluster.
 
-Pods are placed one at a time until one is unschedulable or is rejected by its kubelet. Preemption is disabled, because
-replacing a pod does not add capacity.
+Pods are placed one at a time until one is unschedulable or is rejected by its kubelet or a quota. Preemption is
+disabled, because replacing a pod does not add capacity.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from math import gcd
 
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.features.preview.admission import QuotaLedger
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation, count_shortages, resource_totals
@@ -37,7 +38,7 @@ class StopReason:
 
     Attributes:
         template: The template of the first pod that did not fit.
-        rejection: The kubelet's rejection message, or "" if no node passed the filters.
+        rejection: The kubelet's or a quota's error, or "" if no node passed the filters.
         reasons: Number of nodes by their first failing filter.
         shortages: Number of otherwise eligible nodes by insufficient resource.
     """
@@ -204,10 +205,11 @@ class CapacityPlanner:
     def _place_candidates(self) -> tuple[list[BoundPod], tuple[int, ...]]:
         """Place the requested pods of each template until one fails. Return the pods and the count per template."""
         bound_pods, fits = list[BoundPod](), []
+        quotas = QuotaLedger(self.state)
         for template in self.templates:
             count = 0
             while count < min(template.count, MAX_PODS):
-                bound_pod = self.simulation.schedule(template.pod.obj)
+                bound_pod = quotas.charge(template.pod.obj) or self.simulation.schedule(template.pod.obj)
                 if isinstance(bound_pod, str):
                     break
                 bound_pods.append(bound_pod)
@@ -221,8 +223,9 @@ class CapacityPlanner:
         size = sum(self.per_round)
         if not size:
             return
+        quotas = QuotaLedger(self.state)
         while (len(self.rounds) + 1) * size <= MAX_PODS:
-            bound_pods = self._place_round()
+            bound_pods = self._place_round(quotas)
             if bound_pods is None:
                 return
             self.rounds.append(bound_pods)
@@ -230,11 +233,11 @@ class CapacityPlanner:
                 break
         self.bounded = False
 
-    def _place_round(self) -> list[BoundPod] | None:
+    def _place_round(self, quotas: QuotaLedger) -> list[BoundPod] | None:
         bound_pods: list[BoundPod] = []
         for template, count in zip(self.templates, self.per_round, strict=True):
             for _ in range(count):
-                bound_pod = self.simulation.schedule(template.pod.obj)
+                bound_pod = quotas.charge(template.pod.obj) or self.simulation.schedule(template.pod.obj)
                 if isinstance(bound_pod, str):
                     self.stop = self._stop_reason(template, bound_pod)
                     for placed in reversed(bound_pods):

@@ -113,16 +113,19 @@ def apply_changes(
 def state_after_placing(
     state: ClusterState, earlier: Sequence[CandidatePod], candidate: CandidatePod, profile: str
 ) -> ClusterState:
-    """Return the state after placing the `earlier` pods, including their preemptions.
+    """Return the state after placing the `earlier` pods, including preemptions and deletions.
 
     Unschedulable and rejected pods are omitted.
     """
-    if not earlier:
+    if not earlier and not candidate.after_deleting:
         return state
+    deleted = {namespaced_name(old): old for pod in (*earlier, candidate) for old in pod.after_deleting}
     placer = create_placer(profile, state, [*earlier, candidate])
     initial = [placer.place(pod, details=False) for pod in earlier]
     moved = {victim.pod: victim.node for placement in initial for victim in placement.victims}
     pods = [_with_node_name(pod, moved[name]) if (name := namespaced_name(pod)) in moved else pod for pod in state.pods]
+    pods = [pod for pod in pods if namespaced_name(pod) not in deleted]
+    state = replace(state, replaced=[*state.replaced, *deleted.values()])
     final = placer.finalize(initial)
     pods += [
         _with_node_name(after.pod.obj, after.node)

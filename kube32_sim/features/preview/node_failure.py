@@ -125,11 +125,13 @@ def analyze_failures(
     simulation = create_simulation(state, profile, candidates)
     bound_pods, unplaced = list[BoundPod](), []
     for pod in candidates:
-        bound_pod = simulation.schedule(pod.obj)
+        simulation.delete_existing(pod.after_deleting)
+        bound_pod = pod.denied or simulation.schedule(pod.obj)
         if isinstance(bound_pod, str):
             unplaced.append(namespaced_name(pod.obj))
         else:
             bound_pods.append(bound_pod)
+    simulation.delete_existing(pod for outcome in state.outcomes for pod in outcome.deleted)
     analyzer = NodeFailureAnalyzer(simulation, domains, bound_pods)
     failures = analyzer.simulate_failures()
     warnings = (*simulation.warnings, *zone_warnings, *analyzer.ignored_constraints())

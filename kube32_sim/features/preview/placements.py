@@ -28,12 +28,16 @@ class CandidatePod:
         owner: The workload, such as `Deployment/web`, or "" for a standalone pod.
         source: The originating file and object, for messages.
         volume_paths: The field path of each volume in the owner, if not all come from the pod template.
+        after_deleting: Existing pods that controllers delete between the previous pod's placement and this one's.
+        denied: The quota error that prevents the pod's creation, or "".
     """
 
     obj: JsonObject
     owner: str = ""
     source: str = ""
     volume_paths: Sequence[str] = ()
+    after_deleting: Sequence[JsonObject] = ()
+    denied: str = ""
 
     @property
     def namespace(self) -> str:
@@ -42,6 +46,28 @@ class CandidatePod:
     @property
     def name(self) -> str:
         return str(self.obj["metadata"]["name"])
+
+
+@dataclass(frozen=True, slots=True)
+class WorkloadUpdate:
+    """A manifest for an existing workload, with the pods that have its template and those that do not."""
+
+    obj: JsonObject
+    source: str
+    current: Sequence[JsonObject]
+    outdated: Sequence[JsonObject]
+
+
+@dataclass(frozen=True, slots=True)
+class WorkloadOutcome:
+    """The effect of an update on existing pods. `stuck` means that outdated pods wait for new ones that cannot run."""
+
+    name: str
+    namespace: str
+    kept: Sequence[JsonObject]
+    deleted: Sequence[JsonObject]
+    placed: int
+    stuck: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +80,7 @@ class ClusterState:
         board_types: The user-defined types from `--board-file`.
         objects: The objects of `state.OTHER_KINDS`, by kind.
         server_profile, server_scheduler: The settings of the simulator that the state was read from, if any.
+        updates: The existing workloads among the manifests. `rollout.plan_changes` turns them into `outcomes`.
     """
 
     nodes: Sequence[JsonObject]
@@ -67,6 +94,8 @@ class ClusterState:
     objects: Mapping[str, Sequence[JsonObject]] = field(default_factory=dict)
     server_profile: str = ""
     server_scheduler: str = ""
+    updates: Sequence[WorkloadUpdate] = ()
+    outcomes: Sequence[WorkloadOutcome] = ()
 
     def index(self, kind: str) -> dict[tuple[str, str], JsonObject]:
         """Return the `objects` of a kind by namespace and name."""

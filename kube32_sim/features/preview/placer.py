@@ -41,7 +41,7 @@ class Placer:
         self.profile = simulation.framework.plugins.name
         self.warnings = simulation.warnings
         self.rejected = 0  # pods that their kubelet would not start
-        self._simulation, self._framework, self._cache = simulation, simulation.framework, simulation.cache
+        self.simulation, self._framework, self._cache = simulation, simulation.framework, simulation.cache
         self._evaluator = (PluginEvaluator if simulation.is_upstream else NodeEvaluator)(self._framework)
         self._placed: list[Pod] = []
         self._names: dict[Pod, str] = {}
@@ -55,10 +55,14 @@ class Placer:
 
     def place(self, pod: CandidatePod, *, details: bool) -> Placement:
         """Place one pod. With `details`, include every node's result from before the placement."""
-        spec = self._simulation.spec(pod.obj)
+        self.simulation.delete_existing(pod.after_deleting)
+        self._used_names.difference_update(map(namespaced_name, pod.after_deleting))
+        spec = self.simulation.spec(pod.obj)
         entry = self._cache.new_pod(spec)
         self._placed.append(entry)
         name = self._register(entry, pod.obj)
+        if pod.denied:
+            return Placement(pod, "", None, pod.denied)
         if skipped := skip_reason(pod.obj, self._cache.model.any_scheduler_name):
             node = pod.obj["spec"].get("nodeName", "")
             if node and node not in self._cache.table.nodes:
@@ -73,8 +77,8 @@ class Placer:
         evicted = [self._cache.bindings.pods_on(node)[key] for key in decision.victims]
         for victim in evicted:
             self._cache.forget(victim)
-            self._simulation.admission.remove(self._objects[victim], node)
-        self._simulation.reserve_volumes(pod.namespace, decision)
+            self.simulation.admission.remove(self._objects[victim], node)
+        self.simulation.reserve_volumes(pod.namespace, decision)
         note = self._bind(pod, entry, node)
         for victim in sorted(evicted, key=highest_priority_first):
             if self._is_recreated(victim) and (selected := self._framework.select_node(victim.spec)):
@@ -82,7 +86,7 @@ class Placer:
         victims = tuple(self._record_victim(victim, name) for victim in evicted)
         self._check_pod_limits({node, *(victim.node for victim in victims)})
         message = f"Successfully assigned {name} to {node}"
-        if victims and self._simulation.is_upstream:
+        if victims and self.simulation.is_upstream:
             message = decision.message
         elif victims:
             message += f" after evicting {len(victims)} pod{'s' if len(victims) > 1 else ''}"
@@ -91,7 +95,7 @@ class Placer:
 
     def _is_recreated(self, victim: Pod) -> bool:
         """Return whether a victim needs a new node. Kestrel requeues victims, whereas kube-scheduler deletes them."""
-        return not self._simulation.is_upstream or get_controller_ref(self._objects[victim]) is not None
+        return not self.simulation.is_upstream or get_controller_ref(self._objects[victim]) is not None
 
     def finalize(self, placements: Sequence[Placement]) -> Sequence[Placement]:
         """Update the placements of pods that a later pod preempted."""
@@ -113,7 +117,7 @@ class Placer:
     def _register(self, entry: Pod, obj: JsonObject) -> str:
         self._objects[entry] = obj
         name = self._names[entry] = namespaced_name(obj)
-        if name in self._used_names and self._simulation.policy.preemption:  # Victims are reported by name.
+        if name in self._used_names and self.simulation.policy.preemption:  # Victims are reported by name.
             self._warn(f"multiple pods are named {name}; all of them are counted")
         return name
 
@@ -121,7 +125,7 @@ class Placer:
         """Assume the pod on the node, and return the kubelet's rejection or ""."""
         self._used_names.add(self._names[entry])
         self._cache.assume(entry, node)
-        rejection = self._simulation.admission.admit(pod.obj, node)
+        rejection = self.simulation.admission.admit(pod.obj, node)
         self.rejected += bool(rejection)
         return rejection
 
@@ -131,7 +135,7 @@ class Placer:
 
     def _record_victim(self, pod: Pod, preemptor: str) -> Victim:
         self._preemptors[pod] = preemptor
-        if pod in self._existing and not self._simulation.is_upstream:
+        if pod in self._existing and not self.simulation.is_upstream:
             self._warn("pods would be preempted, and Kestrel ignores PodDisruptionBudgets")
             for constraint in self._ignored_constraints(self._existing[pod]):
                 self._warn(f"pod {self._names[pod]} is evicted, and rescheduling it ignores {constraint}")
@@ -151,7 +155,7 @@ class Placer:
 
     def _check_pod_limits(self, nodes: Iterable[str]) -> None:
         for name in sorted(nodes):
-            limit = self._simulation.pod_limits.get(name)
+            limit = self.simulation.pod_limits.get(name)
             if limit is not None and len(self._cache.bindings.pods_on(name)) > limit:
                 self._warn(f"node {name} would exceed its pod limit of {limit}, which Kestrel does not enforce")
 

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Mapping, Sequence
-from types import MappingProxyType
+from collections.abc import Sequence
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
-from kube32_sim.features.preview.placements import NodeResult, Placement
+from kube32_sim.features.preview.placements import NodeResult, Placement, WorkloadOutcome
 
+OUTPUTS = ("table", "wide", "json", "yaml")
 NONE = "<none>"
 ASSIGNED_PREFIX = "Successfully assigned "  # such messages only repeat the other columns
 
@@ -23,12 +23,39 @@ MAX_NAMES = 3  # names listed in a message before "and N more"
 Row = Sequence[str]
 
 
-def render(placements: Sequence[Placement], profile: str, output: str) -> str:
-    """Render placements in the format that `output` selects from `OUTPUTS`, with a trailing newline."""
-    return OUTPUTS[output](placements, profile) + "\n"
+def render(placements: Sequence[Placement], profile: str, output: str, outcomes: Sequence[WorkloadOutcome] = ()) -> str:
+    """Render a preview in one of the `OUTPUTS` formats, with a trailing newline."""
+    if output in ("json", "yaml"):
+        document = build_document(placements, profile, outcomes)
+        return (json.dumps(document, indent=4) if output == "json" else dump_yaml(document)) + "\n"
+    blocks = [_format_summary(placements)] if placements or not outcomes else []
+    if output == "wide":
+        blocks += map(_format_details, placements)
+    blocks.append(
+        "\n".join(escape_unprintable(f"{outcome.name}: {_describe_outcome(outcome)}") for outcome in outcomes)
+    )
+    return "\n\n".join(filter(None, blocks)) + "\n"
 
 
-def _format_summary(placements: Sequence[Placement], profile: str) -> str:
+def _describe_outcome(outcome: WorkloadOutcome) -> str:
+    text = f"{len(outcome.kept)} kept, {outcome.placed} placed, {len(outcome.deleted)} deleted"
+    if outcome.deleted:
+        text += f" ({abbreviate_names([pod['metadata']['name'] for pod in outcome.deleted])})"
+    return f"{text}; the rollout is stuck" if outcome.stuck else text
+
+
+def _outcome_object(outcome: WorkloadOutcome) -> JsonObject:
+    return {
+        "name": outcome.name,
+        "namespace": outcome.namespace,
+        "kept": [pod["metadata"]["name"] for pod in outcome.kept],
+        "deleted": [pod["metadata"]["name"] for pod in outcome.deleted],
+        "stuck": outcome.stuck,
+        "message": _describe_outcome(outcome),
+    }
+
+
+def _format_summary(placements: Sequence[Placement]) -> str:
     """Format one row per pod. The namespace column appears only if the pods span several namespaces."""
     rows = [("NAMESPACE", "POD", "NODE", "SCORE", "MESSAGE")]
     for placement in placements:
@@ -37,19 +64,6 @@ def _format_summary(placements: Sequence[Placement], profile: str) -> str:
         rows.append((pod.namespace, pod.name, placement.node or NONE, score, _format_message(placement)))
     show_namespace = len({placement.pod.namespace for placement in placements}) > 1
     return "\n".join(format_table(rows if show_namespace else [row[1:] for row in rows]))
-
-
-def _format_wide(placements: Sequence[Placement], profile: str) -> str:
-    """Format the table, followed by each pod's node results and victims."""
-    return "\n\n".join([_format_summary(placements, profile), *filter(None, map(_format_details, placements))])
-
-
-def _format_json(placements: Sequence[Placement], profile: str) -> str:
-    return json.dumps(build_document(placements, profile), indent=4)
-
-
-def _format_yaml(placements: Sequence[Placement], profile: str) -> str:
-    return dump_yaml(build_document(placements, profile))
 
 
 def dump_yaml(document: JsonObject) -> str:
@@ -61,12 +75,6 @@ def dump_yaml(document: JsonObject) -> str:
     dumper.ignore_aliases = lambda self, data: True
     text = yaml.dump(document, Dumper=dumper, sort_keys=False, default_flow_style=False, width=2**31 - 1)
     return str(text).removesuffix("\n")
-
-
-OUTPUTS: Mapping[str, Callable[[Sequence[Placement], str], str]] = MappingProxyType(
-    {"table": _format_summary, "wide": _format_wide, "json": _format_json, "yaml": _format_yaml}
-)
-"""Formatters by the value of `-o`."""
 
 
 def _format_message(placement: Placement) -> str:
@@ -142,14 +150,17 @@ def _format_reason(result: NodeResult, placement: Placement) -> str:
     return "; ".join(filter(None, reasons))
 
 
-def build_document(placements: Sequence[Placement], profile: str) -> JsonObject:
+def build_document(
+    placements: Sequence[Placement], profile: str, outcomes: Sequence[WorkloadOutcome] = ()
+) -> JsonObject:
     """Build the SchedulingPreview object. Do not modify it, because equal node results share one dict."""
     cache = _ResultObjectCache()
+    workloads = {"workloads": list(map(_outcome_object, outcomes))} if outcomes else {}
     return {
         "apiVersion": "sim.kube32.io/v1alpha1",
         "kind": "SchedulingPreview",
         "spec": {"profile": profile},
-        "status": {"placements": [_placement_object(placement, cache) for placement in placements]},
+        "status": {"placements": [_placement_object(placement, cache) for placement in placements], **workloads},
     }
 
 

@@ -109,7 +109,8 @@ def _load_cache(
                 yield BoundPod(pod, pod["spec"]["nodeName"], entry)
 
     warnings = warn(sorted(cache.waiting))
-    return SchedulingSimulation(framework, KubeletAdmission.from_state(state), warnings, list_existing)
+    reports = () if plugins.model.capacity_is_allocatable else state.nodes
+    return SchedulingSimulation(framework, KubeletAdmission.from_state(state), warnings, list_existing, reports=reports)
 
 
 def _load_kestrel(

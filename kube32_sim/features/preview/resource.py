@@ -1,14 +1,14 @@
 """Serve SchedulingPreview requests from the server's current state.
 
-If the request and the scheduler both use the kube32 profile, the preview runs on the live scheduler cache and matches
-what a create would do. A preview never yields to the event loop, so its size is limited.
+If the request and the scheduler both use the kube32 profile, a preview of new workloads runs on the live scheduler
+cache. A preview never yields to the event loop, so its size is limited.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from kube32_controllers.scheduler import Scheduler
 
@@ -40,6 +40,7 @@ from kube32_sim.features.preview.placer import (
 )
 from kube32_sim.features.preview.printer import build_document
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES
+from kube32_sim.features.preview.rollout import needs_plan, plan_changes
 from kube32_sim.features.preview.workloads import expand_manifests
 from kube32_sim.scheduler import kestrel
 from kube32_sim.storage.gc_pause import pause_gc
@@ -96,20 +97,19 @@ class PreviewResource:
 
     def _compute_status(self, request: _PreviewRequest) -> JsonObject:
         store, scheduler = self._registry.store, self._scheduler
-        if request.profile == kestrel.PLUGINS.name:
+        if scheduler is not None and request.profile == self._scheduler_profile == DEFAULT_PROFILE:
+            pods, state = self._expand_manifests(request, read_related_state(store, request.manifests))
+            if not needs_plan(pods, state, request.profile):
+                with simulate_live(scheduler.framework, store, state) as simulation:
+                    return _build_status(Placer(simulation), pods, state, request)
+        elif request.profile == kestrel.PLUGINS.name:
             translations = self._refresh_translations()
-            candidates, state = self._expand_manifests(
-                request, build_state(store, translations.nodes, translations.pods)
-            )
-            return _build_status(
-                create_placer(request.profile, state, candidates, translations), candidates, state, request
-            )
-        if scheduler is None or not request.profile == self._scheduler_profile == DEFAULT_PROFILE:
-            candidates, state = self._expand_manifests(request, read_full_state(store))
-            return _build_status(create_placer(request.profile, state, candidates), candidates, state, request)
-        candidates, state = self._expand_manifests(request, read_related_state(store, request.manifests))
-        with simulate_live(scheduler.framework, store, state) as simulation:
-            return _build_status(Placer(simulation), candidates, state, request)
+            pods, state = self._expand_manifests(request, build_state(store, translations.nodes, translations.pods))
+            if not needs_plan(pods, state, request.profile):
+                return _build_status(create_placer(request.profile, state, pods, translations), pods, state, request)
+        state = replace(read_full_state(store), server_profile=self._profile, server_scheduler=self._scheduler_profile)
+        planned, state = plan_changes(*self._expand_manifests(request, state), request.profile)
+        return _build_status(create_placer(request.profile, state, planned), planned, state, request)
 
     def _expand_manifests(
         self, request: _PreviewRequest, state: ClusterState
@@ -139,7 +139,7 @@ def _build_status(
     placer: Placer, candidates: Sequence[CandidatePod], state: ClusterState, request: _PreviewRequest
 ) -> JsonObject:
     placements = place_all(placer, candidates, details=True, limit=request.limit)
-    status: JsonObject = build_document(placements, placer.profile)["status"]
+    status: JsonObject = build_document(placements, placer.profile, state.outcomes)["status"]
     warnings = dict.fromkeys(
         (*state.warnings, *missing_controller_warnings(candidates, placer.profile), *placer.warnings)
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -10,7 +11,8 @@ from functools import cached_property
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.boards import KubeletAdmission, revision_of
+from kube32_sim.features.preview.boards import KubeletAdmission, nodes_without_pods, revision_of
+from kube32_sim.features.preview.placements import object_key
 from kube32_sim.features.preview.volumes import CLAIM, VOLUME
 from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.filters import static_reason
@@ -46,6 +48,7 @@ class SchedulingSimulation:
         warnings: Parts of the initial state that the simulation ignores.
         list_existing: Lists the initially bound pods, oldest first. Called on demand.
         pod_limits: Pod counts by node above which a preview warns.
+        reports: The Nodes whose scores depend on their latest report, which changes when an existing pod is deleted.
     """
 
     def __init__(
@@ -55,7 +58,9 @@ class SchedulingSimulation:
         warnings: Iterable[str],
         list_existing: Callable[[], Iterable[BoundPod]] = tuple,
         pod_limits: Mapping[str, int | None] | None = None,
+        reports: Iterable[JsonObject] = (),
     ) -> None:
+        self._reports = {node["metadata"]["name"]: node for node in reports}
         self.framework, self.cache, self.table = framework, framework.cache, framework.cache.table
         self.policy, self.resources = self.cache.model.policy, self.cache.model.resources
         self.admission = admission
@@ -66,7 +71,7 @@ class SchedulingSimulation:
         self._specs: dict[int, tuple[JsonObject, PodSpec]] = {}
 
     @cached_property
-    def existing_pods(self) -> Mapping[str, Sequence[BoundPod]]:
+    def existing_pods(self) -> Mapping[str, list[BoundPod]]:
         """The initially bound pods by node, oldest first."""
         by_node: dict[str, list[BoundPod]] = {}
         for pod in self.list_existing():
@@ -106,6 +111,20 @@ class SchedulingSimulation:
         self.cache.forget(pod.entry)
         self.admission.remove(pod.obj, pod.node)
         self.cache.on_rollback(self.admission.add, pod.obj, pod.node)
+
+    def delete_existing(self, pods: Iterable[JsonObject]) -> None:
+        """Remove initially bound pods for good. Pods that are pending or already removed are ignored."""
+        for obj in pods:
+            neighbors = self.existing_pods.get(obj["spec"].get("nodeName", ""), [])
+            if pod := next((other for other in neighbors if object_key(other.obj) == object_key(obj)), None):
+                neighbors.remove(pod)
+                if report := self._reports.get(pod.node):
+                    self.admission.remove(obj, pod.node)
+                    self.cache.drop_pod(pod.entry.name)
+                    self._reports[pod.node] = report = nodes_without_pods([report], [obj])[0]
+                    self.cache.put_node(report, sys.maxsize)  # The next report is newer than all pods.
+                elif pod.entry.node is not None:  # It may have been preempted.
+                    self.remove(pod)
 
     def reserve_volumes(self, namespace: str, decision: Decision) -> None:
         """Record the volumes and the node that a decision selects for a pod's unbound claims."""

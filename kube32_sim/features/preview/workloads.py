@@ -1,7 +1,7 @@
 """Expand manifests into named, admitted pods in the order in which a cluster would create them.
 
-If a workload already exists, its current pods are removed from the state and all of its pods are placed again. The
-preview therefore shows the end of a rollout, not the period in which old and new pods overlap.
+Every workload is expanded in full, and its existing pods are set aside in `ClusterState.replaced`. `rollout` then
+decides which of those stay and which new pods are created.
 """
 
 from __future__ import annotations
@@ -41,6 +41,7 @@ from kube32_sim.features.preview.objects import (
 )
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError, object_key
 from kube32_sim.features.preview.pod_templates import TEMPLATE_LABEL, PodFactory, create_pod_factory
+from kube32_sim.features.preview.updates import find_update
 from kube32_sim.features.preview.volumes import CLAIM, VOLUME, generate_claims, with_claims
 
 _POD_REPLACED_WARNING = "is already bound to a node; the preview replaces it"
@@ -100,7 +101,7 @@ def expand_manifests(
     """
     collected = _collect_manifests(manifests, with_system_classes(state), upstream, lenient)
     state, workloads, skipped = collected.state, collected.workloads, collected.warnings
-    state, replaced = _remove_replaced_pods(state, workloads)
+    state, replaced = _remove_replaced_pods(state, workloads, upstream)
     factories = [create_pod_factory(workload.obj, state.nodes, upstream=upstream) for workload in workloads]
     _check_pod_count(workloads, factories, max_pods)
     empty = [
@@ -109,7 +110,7 @@ def expand_manifests(
         if not factory.count
     ]
     pods = _build_pods(workloads, factories, state, lenient)
-    if not pods:
+    if not pods and not state.updates:
         reasons = [*skipped, *empty] or [f"no pods to place: the manifests must contain one of {_WORKLOAD_KINDS}"]
         raise PreviewError("\n".join(reasons))
     if upstream:
@@ -218,31 +219,32 @@ def _collect_manifests(
     return collector
 
 
-def _remove_replaced_pods(state: ClusterState, workloads: Iterable[_Workload]) -> tuple[ClusterState, list[str]]:
+def _remove_replaced_pods(
+    state: ClusterState, workloads: Iterable[_Workload], upstream: bool
+) -> tuple[ClusterState, list[str]]:
     """Remove the workloads' existing pods from the state. Return the new state and warnings."""
     by_key: dict[_ObjectKey, list[JsonObject]] = defaultdict(list)
+    replica_sets = state.index("ReplicaSet") if state.pods else {}
     for pod in state.pods:
-        for key in _workload_keys(pod):
+        for key in _workload_keys(pod, replica_sets):
             by_key[key].append(pod)
     replaced_ids: set[int] = set()
-    warnings = []
+    warnings, updates = [], []
     for workload in workloads:
-        if workload.key is None or workload.obj["spec"].get("paused"):  # a paused rollout replaces no pods
+        if workload.key is None:
             continue
         owned = by_key.get(workload.key, [])
         replaced_ids.update(map(id, owned))
-        placed = sum(bool(pod["spec"].get("nodeName")) and not is_finished(pod) for pod in owned)
-        if placed:
-            pods = "1 pod" if placed == 1 else f"{placed} pods"
-            text = f"already exists with {pods}; the preview replaces all of its pods"
-            warnings.append(
-                f"{workload.manifest.title}: {text if workload.resource_type is not POD else _POD_REPLACED_WARNING}"
-            )
+        if update := find_update(workload.manifest, workload.obj, owned, state, upstream=upstream):
+            updates.append(update)
+        elif any(pod["spec"].get("nodeName") and not is_finished(pod) for pod in owned):
+            warnings.append(f"{workload.manifest.title}: {_POD_REPLACED_WARNING}")
     remaining = [pod for pod in state.pods if id(pod) not in replaced_ids]
-    return replace(state, pods=remaining, replaced=[pod for pod in state.pods if id(pod) in replaced_ids]), warnings
+    replaced = [pod for pod in state.pods if id(pod) in replaced_ids]
+    return replace(state, pods=remaining, replaced=replaced, updates=updates), warnings
 
 
-def _workload_keys(pod: JsonObject) -> Iterator[_ObjectKey]:
+def _workload_keys(pod: JsonObject, replica_sets: dict[tuple[str, str], JsonObject]) -> Iterator[_ObjectKey]:
     """Yield the keys of a pod, its controller, and the Deployment behind an owning ReplicaSet."""
     metadata = pod["metadata"]
     namespace, owner = metadata["namespace"], get_controller_ref(pod)
@@ -253,7 +255,10 @@ def _workload_keys(pod: JsonObject) -> Iterator[_ObjectKey]:
     group = group.rpartition("/")[0]
     yield group, kind, namespace, name
     suffix = f"-{(metadata.get('labels') or {}).get(TEMPLATE_LABEL, '')}"
-    if kind == "ReplicaSet" and name.endswith(suffix):
+    replica_set = replica_sets.get((namespace, name)) if kind == "ReplicaSet" else None
+    if replica_set and (parent := get_controller_ref(replica_set)):
+        yield group, parent.get("kind", ""), namespace, parent.get("name", "")
+    elif kind == "ReplicaSet" and name.endswith(suffix):
         yield group, "Deployment", namespace, name.removesuffix(suffix)
 
 
@@ -293,6 +298,8 @@ def _build_pods(
         fixed = [factory.name(index) for index in range(factory.count)] if factory.name is not None else []
         conflicts = [name for name in fixed if not names.reserve(workload.namespace, name)]
         problems += [f'{workload.manifest.title}: pods "{name}" already exists' for name in conflicts]
+    for pod in state.replaced:
+        names.reserve(*object_key(pod))
     # Standalone pods are bound before any controller runs. Then each controller creates all of its pods.
     kind_order = list(dict.fromkeys([POD, *(workload.resource_type for workload in workloads)]))
     for workload, factory in sorted(

@@ -18,6 +18,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS, Resource
 from kube32_sim.features.preview.placer import create_placer, place_all
 from kube32_sim.features.preview.printer import build_document
+from kube32_sim.features.preview.rollout import plan_changes
 from kube32_sim.features.preview.state import read_cluster
 from kube32_sim.features.preview.workloads import expand_manifests
 from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
@@ -84,8 +85,9 @@ async def cli_preview(cluster: Cluster, pods: list[JsonObject], profile: str, li
     candidates, state = expand_manifests(
         parse_manifests(values), await read_cluster(cluster.access), upstream=profile == "kestrel"
     )
+    candidates, state = plan_changes(candidates, state, profile)
     placer = create_placer(profile, state, candidates)
-    return build_document(place_all(placer, candidates, details=True, limit=limit), profile)["status"]
+    return build_document(place_all(placer, candidates, details=True, limit=limit), profile, state.outcomes)["status"]
 
 
 @pytest.mark.parametrize("seed", seeds(range(25)))
@@ -205,16 +207,15 @@ async def test_pods_of_existing_workload_are_replaced(virtual_cluster: Cluster) 
     await client.create(DEPLOYMENTS, "default", obj)
     await virtual_cluster.advance("30s")
     assert len((await client.list(PODS, namespace="default")).items) == 4
-    result = await preview(virtual_cluster, objects=[deployment(4, "70Ki")])
+    result = await preview(virtual_cluster, objects=[deployment(4, "71Ki")])
     assert sorted(filter(None, nodes_by_pod(result).values())) == [
         "esp32-node-01",
         "esp32-node-01",
         "esp32-node-02",
         "esp32-node-02",
     ]
-    assert "with 4 pods; the preview replaces" in result["warnings"][0]
-    again = await preview(virtual_cluster, objects=[deployment(4, "70Ki"), deployment(1) | {"metadata": {"name": "x"}}])
-    assert again["placements"][:4] == result["placements"]
+    assert len(result["workloads"][0]["deleted"]) == 4
+    assert await preview(virtual_cluster, objects=[deployment(4, "71Ki")]) == result
 
 
 async def test_hypothetical_node_applies_to_one_request_only(cluster: Cluster) -> None:

@@ -50,9 +50,10 @@ def preview(*arguments: str) -> int:
 
 @pytest.fixture
 def files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Write app.yaml and nodes.yaml to a temporary working directory."""
+    """Write nodes.yaml, fits.yaml and app.yaml, whose third pod does not fit, to a temporary working directory."""
     (tmp_path / "app.yaml").write_text(yaml.safe_dump(DEPLOYMENT))
     (tmp_path / "nodes.yaml").write_text(yaml.safe_dump(NODE))
+    (tmp_path / "fits.yaml").write_text(yaml.safe_dump(DEPLOYMENT).replace("45Ki", "30Ki"))
     monkeypatch.chdir(tmp_path)
     return tmp_path
 
@@ -144,9 +145,12 @@ def test_count_steps_counts_invalid_bulk_operation_as_one() -> None:
 
 @pytest.mark.usefixtures("files")
 def test_default_output_is_placement_table(capsys: pytest.CaptureFixture[str]) -> None:
-    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml") == 0
+    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml") == 1
     out, err = capsys.readouterr()
-    assert err == "Using --profile kube32 because the cluster has kube32 boards\n"
+    assert err.splitlines() == [
+        "Using --profile kube32 because the cluster has kube32 boards",
+        "kube32-sim: 1 of 3 pods would not be placed",
+    ]
     assert out.splitlines() == [
         "POD     NODE     SCORE    MESSAGE",
         "web-0   n1       77",
@@ -157,7 +161,7 @@ def test_default_output_is_placement_table(capsys: pytest.CaptureFixture[str]) -
 
 @pytest.mark.usefixtures("files")
 def test_json_output_includes_per_node_results(capsys: pytest.CaptureFixture[str]) -> None:
-    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "-o", "json") == 0
+    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "-o", "json") == 1
     result = json.loads(capsys.readouterr().out)
     assert (result["kind"], result["spec"]) == ("SchedulingPreview", {"profile": "kube32"})
     first, _, last = result["status"]["placements"]
@@ -174,20 +178,20 @@ def test_json_output_includes_per_node_results(capsys: pytest.CaptureFixture[str
 
 @pytest.mark.usefixtures("files")
 def test_kestrel_profile_places_pods(capsys: pytest.CaptureFixture[str]) -> None:
-    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--profile", "kestrel") == 0
+    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--profile", "kestrel") == 1
     nodes = [line.split()[1] for line in capsys.readouterr().out.splitlines()[1:]]
     assert nodes == ["n1", "n1", "<none>"]
 
 
 @pytest.mark.usefixtures("files")
 def test_verify_reports_match(capsys: pytest.CaptureFixture[str]) -> None:
-    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--verify") == 0
+    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--verify") == 1
     assert "own scheduler (profile kube32), not a real cluster: all 3 pods match" in capsys.readouterr().err
 
 
 @pytest.mark.usefixtures("files")
 def test_verify_reports_match_with_kestrel_profile(capsys: pytest.CaptureFixture[str]) -> None:
-    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--verify", "--profile", "kestrel") == 0
+    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--verify", "--profile", "kestrel") == 1
     assert "own scheduler (profile kestrel), not a real cluster: all 3 pods match" in capsys.readouterr().err
 
 
@@ -197,7 +201,7 @@ def test_verify_mismatch_exits_with_1(capsys: pytest.CaptureFixture[str], monkey
         return ["default/web-0: previewed on n1, scheduled on <none>"]
 
     monkeypatch.setattr("kube32_sim.cli.commands.verify.find_mismatches", differ)
-    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--verify") == 1
+    assert preview("-f", "fits.yaml", "--nodes", "nodes.yaml", "--verify") == 1
     err = capsys.readouterr().err
     assert "differs: default/web-0: previewed on n1, scheduled on <none>\n" in err
     assert "kube32-sim: 1 of 3 pods differ from the preview; checked against kube32-sim's own scheduler" in err
@@ -220,7 +224,7 @@ def test_json_output_rejects_too_many_node_results(
     assert (
         "-o json prints a result per pod and node, which is too much for 3 pods on 1 nodes" in capsys.readouterr().err
     )
-    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml") == 0
+    assert preview("-f", "fits.yaml", "--nodes", "nodes.yaml") == 0
 
 
 @pytest.mark.usefixtures("files")
@@ -266,8 +270,7 @@ def test_error_messages_escape_terminal_sequences(files: Path, capsys: pytest.Ca
     (files / "app.yaml").write_text(json.dumps(malicious))
     (files / "nodes.yaml").write_text(json.dumps({**NODE, "\x1b[2J": 1}))
     assert preview("-f", "app.yaml", "--nodes", "nodes.yaml") == 1
-    (files / "app.yaml").write_text(json.dumps(DEPLOYMENT))
-    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml") == 0
+    assert preview("-f", "fits.yaml", "--nodes", "nodes.yaml") == 0
     err = capsys.readouterr().err
     assert "\\x1b]0;pwned\\x07b" in err
     assert "\\x1b[2J" in err
@@ -290,7 +293,7 @@ def test_incomplete_owner_references_are_accepted(files: Path, capsys: pytest.Ca
     owned = {"name": "p", "ownerReferences": [{"kind": "ReplicaSet", "controller": True}]}
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": owned, "spec": {"containers": [{"name": "c", "image": "i"}]}}
     (files / "nodes.yaml").write_text(yaml.safe_dump_all([NODE, pod]))
-    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml") == 0, capsys.readouterr().err
+    assert preview("-f", "fits.yaml", "--nodes", "nodes.yaml") == 0, capsys.readouterr().err
 
 
 @pytest.mark.usefixtures("files")

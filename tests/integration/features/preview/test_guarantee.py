@@ -88,7 +88,7 @@ async def test_deployment_pods_are_scheduled_as_previewed() -> None:
     assert Counter(pod["spec"].get("nodeName", "") for pod in created) == Counter(p.node for p in placements)
     assert len({placement.node for placement in placements}) == 4
     assert again == placements, "the resources of the replaced pods are released"
-    assert "with 11 pods; the preview replaces" in state.warnings[0]
+    assert len(state.updates[0].current) == 11
 
 
 def random_workloads(rng: random.Random) -> list[Manifest]:

@@ -85,8 +85,11 @@ def test_preview_of_a_file_subtracts_running_pods(
         tmp_path / "nodes.yaml", make_node(), RUNNING_POD, make_node("other"), make_pod("peer", "10Gi", "other")
     )
     manifest = write(tmp_path / "pod.yaml", make_pod(name, memory))
-    assert main.run(["preview", "-f", manifest, "--nodes", nodes, "--profile", profile, *options]) == 0
-    assert expected in capsys.readouterr().out
+    code = main.run(["preview", "-f", manifest, "--nodes", nodes, "--profile", profile, *options])
+    out, err = capsys.readouterr()
+    assert expected in out
+    assert code == ("<none>" in out and "--verify" in options)
+    assert ("verified against" in err) == ("--verify" in options)
 
 
 @PROFILES

@@ -266,8 +266,7 @@ def test_existing_pods_of_workload_are_replaced(kind, pods, others):
     actual, new_state = expand(previewed, pods=[*pods, *others])
     assert [item.name for item in actual] == ["web-0"]
     assert new_state.pods == others
-    message = "already exists with 2 pods; the preview replaces all of its pods"
-    assert new_state.warnings[1:] == [f"{previewed.title}: {message}"]
+    assert [update.outdated for update in new_state.updates] == [pods]
 
 
 def test_existing_bound_pod_is_replaced_with_warning():
@@ -288,7 +287,7 @@ def test_existing_pending_pod_is_replaced_without_warning():
 def test_paused_deployment_keeps_existing_pods():
     paused = workload("Deployment", paused=True)
     owned = existing_pod("web-69-a", ("Deployment", "web"))
-    assert expand(paused, pod("a"), pods=[owned])[1].pods == [owned]
+    assert expand(paused, pods=[owned], upstream=True)[1].updates[0].current == [owned]
 
 
 def test_finished_pod_produces_no_warning():
@@ -399,7 +398,7 @@ async def test_expanded_pods_match_those_created_by_controllers(virtual_cluster)
     for item in manifests:
         resource = {"Deployment": DEPLOYMENTS, "DaemonSet": DAEMONSETS, "Job": JOBS}[item.kind]
         await client.create(resource, "default", item.obj)
-    await virtual_cluster.clock.advance(5)
+    await virtual_cluster.clock.advance(1)  # before the first Job pods exit
     stored = (await client.list(PODS, "default")).items
     actual, _ = expand(*manifests, nodes=(await client.list(NODES)).items, classes=classes, ranges=ranges)
     assert sorted(normalize_pod(item.obj) for item in actual) == sorted(map(normalize_pod, stored))

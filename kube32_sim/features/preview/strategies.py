@@ -1,0 +1,187 @@
+"""Decide which pods a workload's controller creates and deletes next, if every pod that can run becomes ready."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from kube32_controllers.daemonset import max_unavailable
+from kube32_controllers.deployment.replica_sets import is_recreate, max_size, min_available
+from kube32_controllers.replicaset import rank_for_deletion
+from kube32_controllers.util.pod_control import int_or_percent
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.features.preview.placements import CandidatePod, WorkloadUpdate, object_key
+from kube32_sim.scheduler.cache import HOSTNAME_LABEL
+from kube32_sim.scheduler.translation.unsupported import pinned_node
+
+
+class Rollout:
+    """The progress of one workload. This base class creates all missing pods at once.
+
+    Attributes:
+        missing: Pods that have not been created.
+        pending: Created pods that have no node.
+        unready: Created pods that are pending or that their kubelet rejects, by name.
+        bound: Created pods that have a node.
+        kept, outdated: Existing pods that stay, and those that the update replaces.
+        surplus: Existing pods to delete without a replacement.
+    """
+
+    def __init__(self, pods: Sequence[CandidatePod], update: WorkloadUpdate | None = None) -> None:
+        self.update, self.obj = update, update.obj if update else {}
+        self.missing, self.pending = list(pods), list[CandidatePod]()
+        self.unready: dict[str, CandidatePod] = {}
+        # An up-to-date pod that is still pending is placed like a new one.
+        self.kept = [pod for pod in update.current if pod["spec"].get("nodeName")] if update else []
+        self.outdated = sorted(update.outdated, key=object_key) if update else []
+        self.surplus, self.bound, self.deleted = list[JsonObject](), list[JsonObject](), list[JsonObject]()
+        if update:
+            self._match_existing(update)
+
+    def _match_existing(self, update: WorkloadUpdate) -> None:
+        """Compute `missing` and `surplus`. Applying a Pod or a Job again adds no pods."""
+        del self.missing[len(update.current) - len(self.kept) :]
+
+    def next_creations(self) -> Sequence[CandidatePod]:
+        return self.missing
+
+    def next_deletions(self) -> Sequence[JsonObject]:
+        """Return the outdated pods that may be deleted now."""
+        return ()
+
+
+class ReplicaRollout(Rollout):
+    """A Deployment, ReplicaSet or ReplicationController under kube-controller-manager."""
+
+    def _match_existing(self, update: WorkloadUpdate) -> None:
+        excess, ranked = max(0, len(self.kept) - len(self.missing)), self._rank(self.kept)
+        self.surplus, self.kept = ranked[:excess], ranked[excess:]
+        del self.missing[len(self.missing) - len(self.kept) :]
+
+    def _rank(self, pods: Sequence[JsonObject]) -> list[JsonObject]:
+        times = filter(None, (pod["metadata"].get("creationTimestamp") for pod in pods))
+        now = max(map(parse_time, times), default=0.0)  # Reproducible, and the newest pod still ranks first.
+        return rank_for_deletion(pods, [*self.kept, *self.outdated, *self.bound], now)
+
+    @property
+    def _size(self) -> int:
+        return len(self.kept) + len(self.outdated) + len(self.bound) + len(self.pending)
+
+    def next_creations(self) -> Sequence[CandidatePod]:
+        if not self.outdated:
+            return self.missing
+        return () if is_recreate(self.obj) else self.missing[: max(0, max_size(self.obj) - self._size)]
+
+    def next_deletions(self) -> Sequence[JsonObject]:
+        if not self.outdated or is_recreate(self.obj):
+            return self.outdated
+        return self._rank(self.outdated)[: max(0, self._size - len(self.unready) - min_available(self.obj))]
+
+
+class Kube32Rollout(ReplicaRollout):
+    """A kube32 Deployment, which replaces one pod at a time regardless of availability."""
+
+    def _match_existing(self, update: WorkloadUpdate) -> None:
+        super()._match_existing(update)
+        excess, ranked = max(0, len(self.outdated) - len(self.missing)), self._rank(self.outdated)
+        self.surplus += ranked[:excess]
+        self.outdated = sorted(ranked[excess:], key=object_key)
+
+    def _rank(self, pods: Sequence[JsonObject]) -> list[JsonObject]:
+        return sorted(sorted(pods, key=object_key, reverse=True), key=_is_available)
+
+    def next_creations(self) -> Sequence[CandidatePod]:
+        return self.missing[: len(self.missing) - len(self.outdated)]
+
+    def next_deletions(self) -> Sequence[JsonObject]:
+        return self.outdated[:1]
+
+
+class DaemonRollout(Rollout):
+    """A DaemonSet without a surge. Each pod has a slot, which must be free before its replacement is created."""
+
+    def _slot(self, pod: JsonObject) -> str:
+        spec = pod["spec"]
+        return str(spec.get("nodeName") or pinned_node(spec) or spec.get("nodeSelector", {}).get(HOSTNAME_LABEL))
+
+    def _match_existing(self, update: WorkloadUpdate) -> None:
+        strategy = self.obj["spec"].get("updateStrategy", {})
+        self._limits = strategy.get("rollingUpdate", {})
+        self._slots = {self._slot(pod.obj): index for index, pod in enumerate(self.missing)}
+        partition = len(self._slots) if strategy.get("type") == "OnDelete" else self._limits.get("partition", 0)
+        existing, outdated = self.kept + self.outdated, set(map(id, self.outdated))
+        self.kept, self.outdated = [], []
+        for pod in existing:
+            index = self._slots.get(self._slot(pod))
+            if index is None:
+                (self.kept if id(pod) not in outdated and self.obj["kind"] == "DaemonSet" else self.surplus).append(pod)
+            else:
+                (self.outdated if id(pod) in outdated and index >= partition else self.kept).append(pod)
+        self.outdated.sort(key=lambda pod: self._slots[self._slot(pod)])
+        self.missing = self._missing_except(self.kept)
+
+    def _missing_except(self, pods: Sequence[JsonObject]) -> list[CandidatePod]:
+        taken = set(map(self._slot, pods))
+        return [pod for pod in self.missing if self._slot(pod.obj) not in taken]
+
+    @property
+    def _unavailable(self) -> int:
+        """The number of slots that are empty or have an unready new pod."""
+        return len(self._missing_except(self.outdated)) + len(self.unready)
+
+    def next_creations(self) -> Sequence[CandidatePod]:
+        return self._missing_except(self.outdated)
+
+    def next_deletions(self) -> Sequence[JsonObject]:
+        budget = max(0, max_unavailable(self.obj["spec"], len(self._slots)) - self._unavailable)
+        return [pod for pod in self.outdated if not _is_available(pod)] or self.outdated[:budget]
+
+
+class SurgingDaemonRollout(DaemonRollout):
+    """A DaemonSet with maxSurge, which deletes a pod once its replacement runs on the same node."""
+
+    def next_creations(self) -> Sequence[CandidatePod]:
+        surge = int_or_percent(self._limits["maxSurge"], len(self._slots), up=True)
+        return super().next_creations() or self.missing[: max(0, surge - len(self.unready))]
+
+    def next_deletions(self) -> Sequence[JsonObject]:
+        waiting = {self._slot(pod.obj) for pod in (*self.missing, *self.unready.values())}
+        return [pod for pod in self.outdated if self._slot(pod) not in waiting or not _is_available(pod)]
+
+
+class StatefulRollout(DaemonRollout):
+    """A StatefulSet, whose slots are pod names. It replaces pods from the highest ordinal down."""
+
+    def _slot(self, pod: JsonObject) -> str:
+        return str(pod["metadata"]["name"])
+
+    def next_creations(self) -> Sequence[CandidatePod]:
+        free = super().next_creations()
+        if self.obj["spec"].get("podManagementPolicy") == "Parallel":
+            return free
+        return () if self.unready else free[:1]
+
+    def next_deletions(self) -> Sequence[JsonObject]:
+        return () if self._unavailable else self.outdated[-1:]
+
+
+def create_rollout(pods: Sequence[CandidatePod], update: WorkloadUpdate | None, *, upstream: bool) -> Rollout:
+    """Return the rollout of a workload, given the pods that it would have if it were new."""
+    if update is None or update.obj["kind"] in ("Pod", "Job"):
+        return Rollout(pods, update)
+    surge = update.obj["spec"].get("updateStrategy", {}).get("rollingUpdate", {}).get("maxSurge", 0)
+    by_kind: dict[str, type[Rollout]] = {
+        "Deployment": ReplicaRollout if upstream else Kube32Rollout,
+        "DaemonSet": SurgingDaemonRollout if upstream and surge not in (0, "0%") else DaemonRollout,
+        "StatefulSet": StatefulRollout,
+    }
+    return by_kind.get(update.obj["kind"], ReplicaRollout)(pods, update)
+
+
+def _is_available(pod: JsonObject) -> bool:
+    """Return whether an existing pod is ready. A handwritten one counts as ready if it is bound."""
+    conditions = (pod.get("status") or {}).get("conditions") or ()
+    unready = any(item.get("type") == "Ready" and item.get("status") != "True" for item in conditions)
+    return bool(pod["spec"].get("nodeName")) and not unready and not is_finished(pod)

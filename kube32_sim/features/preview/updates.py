@@ -1,0 +1,108 @@
+"""Compare a manifest with the existing workload and its pods.
+
+Template hashes differ between implementations, so different hashes do not prove that a pod is outdated.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from copy import deepcopy
+from typing import Any
+
+from kube32_controllers.deployment.replica_sets import HASH_LABEL, without_hash
+from kube32_controllers.util.pod_control import get_controller_ref, template_hash
+from kube32_controllers.workloads.common import fit_hash, has_hash
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating
+from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.placements import ClusterState, WorkloadUpdate, object_key
+from kube32_sim.features.preview.pod_templates import REVISION_LABEL
+
+RESTARTED_AT = "kubectl.kubernetes.io/restartedAt"
+ROLLED_OUT_KINDS = ("Deployment", "DaemonSet", "StatefulSet")
+
+
+def find_update(
+    manifest: Manifest, obj: JsonObject, pods: Sequence[JsonObject], state: ClusterState, *, upstream: bool
+) -> WorkloadUpdate | None:
+    """Classify the pods of a workload, or return None if it is new. Merge its live settings into `obj`."""
+    kind, spec = obj["kind"], obj["spec"]
+    live = state.index(kind).get(object_key(obj), {})
+    if not live and not pods:
+        return None
+    active = [pod for pod in pods if not is_terminating(pod) and not (upstream and is_finished(pod))]
+    if kind == "Pod":
+        unchanged = active and not is_finished(active[0]) and _contains(active[0]["spec"], spec)
+        return WorkloadUpdate(obj, manifest.title, active, ()) if unchanged else None
+    live_spec = live.get("spec") or {}
+    _keep_live_fields(spec, manifest.obj.get("spec") or {}, live_spec)
+    if upstream and active and spec.pop("paused", False):  # A paused Deployment still scales, with its old template.
+        spec["template"] = deepcopy(live_spec.get("template") or spec["template"])
+        return WorkloadUpdate(obj, manifest.title, active, ())
+    replica_sets = state.index("ReplicaSet") if kind == "Deployment" else {}
+    current, outdated = list[JsonObject](), list[JsonObject]()
+    for pod in active:
+        owner = replica_sets.get((manifest.namespace, (get_controller_ref(pod) or {}).get("name", "")), {})
+        (current if kind not in ROLLED_OUT_KINDS or _is_current(pod, obj, owner, live) else outdated).append(pod)
+    if (
+        upstream
+        and kind == "Deployment"
+        and current
+        and (revision := current[0]["metadata"].get("labels", {}).get(HASH_LABEL))
+    ):
+        spec["template"]["metadata"].setdefault("labels", {})[HASH_LABEL] = revision  # New pods join that ReplicaSet.
+    return WorkloadUpdate(obj, manifest.title, current, outdated)
+
+
+def _keep_live_fields(spec: JsonObject, written: JsonObject, live: JsonObject) -> None:
+    """Keep the fields that autoscalers and `kubectl rollout` set if the manifest omits them, like `kubectl apply`."""
+    spec.update({field: live[field] for field in ("replicas", "paused") if field in live and field not in written})
+    if restarted := live.get("template", {}).get("metadata", {}).get("annotations", {}).get(RESTARTED_AT):
+        spec["template"].setdefault("metadata", {}).setdefault("annotations", {}).setdefault(RESTARTED_AT, restarted)
+
+
+def _is_current(pod: JsonObject, obj: JsonObject, replica_set: JsonObject, live: JsonObject) -> bool:
+    """Return whether a pod has the template of `obj`, using the most reliable evidence in the state."""
+    template = _comparable_template(obj)
+    if original := _comparable_template(replica_set):
+        return original == template
+    revision = fit_hash(template_hash(obj["spec"]["template"]), 8)
+    if has_hash(pod, HASH_LABEL, revision) or has_hash(pod, REVISION_LABEL, revision):
+        return True
+    if previous := _comparable_template(live):
+        status = live.get("status") or {}
+        updated = status.get("updatedReplicas") or status.get("updatedNumberScheduled")
+        observed = status.get("observedGeneration") == live["metadata"].get("generation")
+        if observed and updated and updated == status.get("replicas", status.get("currentNumberScheduled")):
+            return previous == template  # The last rollout is complete.
+        if previous != template and _matches(pod, previous, obj["kind"]):
+            return False
+    return _matches(pod, template, obj["kind"])
+
+
+def _comparable_template(workload: JsonObject) -> JsonObject:
+    """Return a workload's template without generated and empty metadata, or {} if it has none."""
+    template = (workload.get("spec") or {}).get("template") or {}
+    if not (template.get("spec") or {}).get("containers"):
+        return {}
+    metadata = without_hash(template)["metadata"]
+    return {
+        "metadata": {key: metadata[key] for key in ("labels", "annotations") if metadata.get(key)},
+        "spec": template["spec"],
+    }
+
+
+def _matches(pod: JsonObject, template: JsonObject, kind: str) -> bool:
+    if kind == "DaemonSet":  # The controller rewrites these fields.
+        template = {**template, "spec": {**template["spec"], "affinity": {}, "tolerations": []}}
+    return _contains(pod, template)
+
+
+def _contains(actual: Any, wanted: Any) -> bool:
+    """Return whether `actual` equals `wanted` except for additions, such as those that admission makes."""
+    if isinstance(wanted, dict):
+        return all(_contains((actual or {}).get(key), value) for key, value in wanted.items())
+    if isinstance(wanted, list) and all(isinstance(item, dict) for item in wanted):
+        return all(any(_contains(other, item) for other in actual or ()) for item in wanted)
+    return bool(actual == wanted)

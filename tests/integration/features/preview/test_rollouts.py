@@ -1,0 +1,152 @@
+"""Test previews of changes to existing workloads, and of quotas."""
+
+from collections import Counter
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.cli.commands.verify import find_mismatches
+from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, PODS, Resource
+from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.placer import create_placer, place_all
+from kube32_sim.features.preview.rollout import plan_changes
+from kube32_sim.features.preview.state import read_cluster
+from kube32_sim.features.preview.workloads import expand_manifests
+from tests.integration.features.preview.test_api import preview
+from tests.integration.features.preview.test_upstream_profile import WEB, machine, nodes_of, web
+from tests.support import objects
+from tests.support.objects import container, with_kind
+
+MACHINES = [machine(name) for name in "abc"]
+
+
+def app(replicas, cpu="3", image="v1", kind="Deployment", memory="16Ki", **spec):
+    obj = web(replicas, containers=[container(image=image, resources={"requests": {"cpu": cpu, "memory": memory}})])
+    if replicas is None:
+        del obj["spec"]["replicas"]
+    return {**obj, "kind": kind, "spec": obj["spec"] | spec}
+
+
+def rolling(**limits):
+    return {"rollingUpdate": limits}
+
+
+def quota(**hard):
+    return objects.manifest("ResourceQuota", "q", spec={"hard": hard})
+
+
+def running(obj):
+    """Build three machines that each run a pod of the workload, with the hash of another implementation."""
+    kind, name = ("ReplicaSet", "web-abc") if obj["kind"] == "Deployment" else (obj["kind"], "web")
+    owner = {"apiVersion": obj["apiVersion"], "kind": kind, "name": name, "uid": "1", "controller": True}
+    fields = {"labels": {"app": "web", "pod-template-hash": "abc"}, "ownerReferences": [owner]}
+    specs = [{**obj["spec"]["template"]["spec"], "nodeName": node} for node in "abc"]
+    pods = [
+        objects.pod(f"web-{index}", spec=spec, status={"phase": "Running"}, **fields)
+        for index, spec in enumerate(specs)
+    ]
+    return [*MACHINES, *(with_kind("Pod", pod) for pod in pods)]
+
+
+@pytest.mark.parametrize("profile", ["kubernetes", "kestrel"])
+@pytest.mark.parametrize(
+    ("cpu", "new", "nodes", "deleted", "stuck"),
+    [
+        ("3", app(3), [], 0, False),
+        ("1", app(4, "1"), ["a"], 0, False),
+        ("3", app(4), [None], 0, False),
+        ("3", app(0), [], 3, False),
+        ("3", app(3, image="v2"), [None], 0, True),
+        ("3", app(3, image="v2", paused=True), [], 0, False),
+        ("3", app(3, image="v2", strategy=rolling(maxUnavailable=1)), [*"abc"], 3, False),
+        ("3", app(3, "5", strategy={"type": "Recreate"}), [None] * 3, 3, False),
+        ("3", app(3, image="v2", kind="ReplicaSet"), [], 0, False),
+        ("3", app(2, image="v2", kind="StatefulSet"), [*"ba"], 3, False),
+        ("3", app(5, kind="StatefulSet"), [None], 0, False),
+        ("3", app(3, "5", kind="StatefulSet"), [None], 1, True),
+        ("3", app(3, "2", kind="StatefulSet", updateStrategy=rolling(partition=2)), ["c"], 1, False),
+        ("3", app(None, "2", kind="DaemonSet", updateStrategy={"type": "OnDelete"}), [], 0, False),
+        ("3", app(None, "2", kind="DaemonSet", updateStrategy=rolling(maxSurge=1, maxUnavailable=0)), [None], 0, True),
+        ("1", app(None, kind="DaemonSet", updateStrategy=rolling(maxSurge=1, maxUnavailable=0)), [*"abc"], 3, False),
+    ],
+)
+def test_update_of_pods_in_file_follows_strategy(preview_files, profile, cpu, new, nodes, deleted, stuck):
+    code, status, err = preview_files(running(app(3, cpu, kind=new["kind"])), [new], "--profile", profile)
+    (workload,) = status["workloads"]
+    assert (nodes_of(status), len(workload["deleted"]), workload["stuck"]) == (nodes, deleted, stuck)
+    assert (code, "would be stuck" in err) == (None in nodes, stuck)
+
+
+@pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
+@pytest.mark.parametrize(
+    ("old", "new", "limit"),
+    [
+        (app(3), app(3), 9),
+        (app(3), app(None), 9),
+        (app(3, "1"), app(4, "1"), 9),
+        (app(3, "1"), app(6, "1"), 4),
+        (app(4, "1"), app(2, "1"), 9),
+        (app(3, memory="200Ki"), app(3, image="v2", memory="200Ki"), 9),
+        (app(3, "1"), app(3, "1", "v2"), 3),
+        (app(4, "1"), app(4, "1", "v2"), 9),
+        (app(4, "1"), app(4, memory="1Ti"), 9),
+        (app(None, kind="DaemonSet"), app(None, image="v2", kind="DaemonSet"), 9),
+        (app(None, kind="DaemonSet"), app(None, memory="1Ti", kind="DaemonSet"), 9),
+    ],
+)
+async def test_preview_of_update_agrees_with_controllers(profile, old, new, limit):
+    upstream, resource = profile == "kubernetes", DEPLOYMENTS if old["kind"] == "Deployment" else DAEMONSETS
+    async with Cluster(profile=profile, nodes=3, board="linux" if upstream else "esp32-s3", clock="virtual") as cluster:
+        await cluster.client.create(Resource("", "v1", "resourcequotas"), "default", quota(pods=str(limit)))
+        await cluster.client.create(resource, "default", old)
+        await cluster.advance(10)
+        status, state = await preview(cluster, objects=[new]), await read_cluster(cluster.access)
+        await cluster.client.patch(resource, "default", "web", new)
+        await cluster.advance(60)
+        after = {pod["metadata"]["name"]: pod for pod in (await cluster.client.list(PODS, "default")).items}
+    before = {pod["metadata"]["name"] for pod in state.pods}
+    assert status["workloads"][0]["kept"] == sorted(before & after.keys())
+    created = [item for item in status["placements"] if "exceeded quota" not in item["message"]]
+    assert Counter(bool(item["node"]) for item in created) == Counter(
+        after[name]["status"]["phase"] == "Running" for name in after.keys() - before
+    )
+    pods, state = plan_changes(*expand_manifests([Manifest(new, "", "default")], state, upstream=upstream), profile)
+    placements = place_all(create_placer(profile, state, pods), pods, details=False)
+    assert [placement.node or None for placement in placements] == nodes_of(status)
+    assert await find_mismatches(placements, state, profile) == []
+
+
+@pytest.mark.parametrize("profile", ["kube32", "kestrel", "kubernetes"])
+def test_quota_limits_new_pods_and_capacity(preview_files, profile):
+    code, status, _ = preview_files(MACHINES, [quota(cpu="1"), app(4, "500m")], "--profile", profile)
+    assert (code, list(map(bool, nodes_of(status)))) == (1, [True, True, False, False])
+    assert "exceeded quota: q, requested: cpu=500m, used: cpu=1, limited: cpu=1" in status["placements"][2]["message"]
+    _, status, _ = preview_files([*MACHINES, quota(cpu="1")], [app(1, "500m")], "--profile", profile, "--how-many")
+    assert status["capacity"]["rounds"] == 2
+
+
+def test_removed_field_is_detected_from_the_workload(preview_files):
+    old = app(3)
+    old["spec"]["template"]["spec"]["hostname"] = "h"
+    assert preview_files([*running(old), old], [app(3)])[1]["workloads"][0]["stuck"]
+
+
+def test_unchanged_pod_and_existing_job_add_nothing(preview_files):
+    job = with_kind("Job", objects.job("j", objects.pod_template("j", restartPolicy="Never")))
+    code, out, _ = preview_files(
+        [*MACHINES, job, objects.pod_manifest(nodeName="b")], [objects.pod_manifest(), job], output="table"
+    )
+    assert (code, out) == (0, "Pod/p: 1 kept, 0 placed, 0 deleted\nJob/j: 0 kept, 0 placed, 0 deleted\n")
+
+
+def test_pod_waits_for_later_pod_that_it_has_affinity_to(preview_files):
+    follower = objects.pod_manifest(affinity={"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [WEB]}})
+    assert nodes_of(preview_files(MACHINES, [follower, app(1)])[1]) == ["a", "a"]
+
+
+def test_analyses_start_from_the_planned_change(preview_files):
+    existing = running(app(3))
+    assert preview_files(existing, [app(2)], "--survive", "node")[1]["survival"]["survives"]
+    assert not preview_files(existing, [app(3)], "--survive", "node")[1]["survival"]["survives"]
+    assert not preview_files(existing, [app(3, "2")], "--explain", "web-3")[1]["fits"]
+    assert preview_files(existing, [app(3, "2", strategy={"type": "Recreate"})], "--explain", "web-3")[1]["fits"]
