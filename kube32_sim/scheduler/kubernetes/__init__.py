@@ -49,6 +49,9 @@ class KubernetesFramework(Framework):
         best = self._evaluator.select_node(spec)
         return None if best is None else (best[0], self.cache.table.nodes[best[1]])
 
+    def nodes_with_score(self, spec: PodSpec, score: int) -> list[str]:
+        return self._evaluator.nodes_with_score(spec, score)
+
     def runner_up(self) -> tuple[int, str] | None:
         return self._evaluator.runner_up
 

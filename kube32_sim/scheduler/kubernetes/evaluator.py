@@ -76,6 +76,13 @@ class Evaluator:
             if not diagnosis.feasible[rows[name]]
         }
 
+    def nodes_with_score(self, spec: PodSpec, score: int) -> list[str]:
+        cycle = self._start_cycle(spec)
+        nodes = run_filters(cycle).feasible
+        if nodes.any():
+            nodes = nodes & (sum(run_scores(cycle, nodes).values()) == score)
+        return list(compress(self._snapshot.names, nodes.tolist()))
+
     def plugin_scores(self, spec: PodSpec) -> dict[str, dict[str, int]]:
         cycle = self._start_cycle(spec)
         feasible = run_filters(cycle).feasible
