@@ -9,7 +9,7 @@ import pytest
 from kube32_controllers.scheduler import CLAIMS, VOLUMES
 
 from kube32_sim import Cluster
-from kube32_sim.client import NAMESPACES, PODS, SERVICES, Resource
+from kube32_sim.client import EXPLANATIONS, NAMESPACES, PODS, SERVICES, Resource
 from tests.integration.controllers.scheduler_harness import (
     HOSTNAME,
     REQUIRED,
@@ -65,6 +65,17 @@ async def test_unschedulable_pod_is_retried_on_change_or_after_five_minutes(harn
     assert [event["count"] for event in await harness.events("FailedScheduling")] == [2]
     await harness.node("n2", cpu="4")
     assert await placements(harness, "p") == ["n2"]
+
+
+async def test_why_lists_each_nodes_reason(harness: SchedulerHarness) -> None:
+    await harness.node("n2", unschedulable=True)
+    await harness.pod("p", cpu="3")
+    assert await placements(harness, "p") == [""]
+    explanation = await harness.client.create(
+        EXPLANATIONS, "", {"spec": {"pod": {"namespace": "default", "name": "p"}}}
+    )
+    reasons = [node["reason"] for node in explanation["status"]["nodes"]]
+    assert reasons == ["Insufficient cpu", "node(s) were unschedulable"]
 
 
 async def test_relabeled_pod_is_retried(harness: SchedulerHarness) -> None:
