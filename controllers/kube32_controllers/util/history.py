@@ -1,0 +1,95 @@
+"""Record a workload's pod templates as ControllerRevisions, for `kubectl rollout history` and `undo`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from copy import deepcopy
+
+from kube32_controllers.util.ownership import controller_reference, get_controller_of
+from kube32_controllers.util.pod_control import template_hash
+from kube32_controllers.util.status import patch_status
+from kube32_sim.apimachinery.selectors import label_selector
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import Resource
+from kube32_sim.client.runtime.controller import Action, Create, Delete, Lister, Patch
+
+CONTROLLER_REVISIONS = Resource("apps", "v1", "controllerrevisions")
+_MAX_PREFIX = 223
+
+
+def revision_template(revision: JsonObject) -> JsonObject:
+    """Return the pod template of a revision, or {} if its data, which the API does not validate, has none."""
+    value = revision
+    for key in ("data", "spec", "template"):
+        value = value[key] if isinstance(value.get(key), dict) else {}
+    return {key: item for key, item in value.items() if key != "$patch"}
+
+
+class History:
+    """The ControllerRevisions of one StatefulSet or DaemonSet.
+
+    Attributes:
+        revisions: The stored revisions, oldest first.
+        latest: The revision of the owner's template. It may not be stored until the actions of `sync` are applied.
+    """
+
+    def __init__(self, resource: Resource, kind: str, owner: JsonObject, lister: Lister, hash_label: str) -> None:
+        self._resource, self._owner, self._lister = resource, owner, lister
+        self._namespace = owner["metadata"]["namespace"]
+        self._reference = controller_reference("apps/v1", kind, owner)
+        self._collisions = owner.get("status", {}).get("collisionCount", 0)
+        self.revisions = sorted(self._list(), key=lambda item: (item.get("revision", 0), item["metadata"]["name"]))
+        self._next_number = max((item.get("revision", 0) for item in self.revisions), default=0) + 1
+        equal = [item for item in self.revisions if revision_template(item) == owner["spec"]["template"]]
+        self.latest = equal[-1] if equal else self._build_revision(hash_label)
+
+    def sync(self) -> list[Action]:
+        """Return the next writes that make `latest` the newest stored revision. They precede any pod changes."""
+        if "deletionTimestamp" in self._owner["metadata"]:
+            return []
+        if orphans := [item for item in self.revisions if get_controller_of(item) is None]:
+            return [self._adopt(item["metadata"]) for item in orphans]
+        name = self.latest["metadata"]["name"]
+        if "uid" in self.latest["metadata"]:
+            renumber = Patch(CONTROLLER_REVISIONS, self._namespace, name, {"revision": self._next_number})
+            return [] if self.latest is self.revisions[-1] else [renumber]
+        if self._lister.get(CONTROLLER_REVISIONS, self._namespace, name) is not None:
+            return [patch_status(self._resource, self._owner, collisionCount=self._collisions + 1)]
+        return [Create(CONTROLLER_REVISIONS, self._namespace, deepcopy(self.latest))]
+
+    def truncate(self, is_live: Callable[[JsonObject], bool]) -> list[Action]:
+        """Delete the oldest unused revisions beyond `revisionHistoryLimit`."""
+        unused = [item["metadata"] for item in self.revisions if item is not self.latest and not is_live(item)]
+        limit = self._owner["spec"].get("revisionHistoryLimit", 10)
+        excess = unused[: len(unused) - limit] if 0 <= limit < len(unused) else []
+        return [Delete(CONTROLLER_REVISIONS, self._namespace, item["name"], item["uid"]) for item in excess]
+
+    def _list(self) -> list[JsonObject]:
+        """Return the controlled revisions or, if there are none, the orphans that match the selector."""
+        uid, matches = self._reference["uid"], label_selector(self._owner["spec"]["selector"]).matches
+        return [
+            item
+            for item in self._lister.owned(CONTROLLER_REVISIONS, uid)
+            if item["metadata"]["namespace"] == self._namespace and (get_controller_of(item) or {}).get("uid") == uid
+        ] or [
+            item
+            for item in self._lister.list(CONTROLLER_REVISIONS, self._namespace)
+            if get_controller_of(item) is None and matches(item["metadata"].get("labels") or {})
+        ]
+
+    def _adopt(self, metadata: JsonObject) -> Patch:
+        others = [ref for ref in metadata.get("ownerReferences") or () if ref["uid"] != self._reference["uid"]]
+        changes = {"resourceVersion": metadata["resourceVersion"], "ownerReferences": [*others, self._reference]}
+        return Patch(CONTROLLER_REVISIONS, self._namespace, metadata["name"], {"metadata": changes})
+
+    def _build_revision(self, hash_label: str) -> JsonObject:
+        template = self._owner["spec"]["template"]
+        value = template_hash({**template, "collisionCount": self._collisions} if self._collisions else template)
+        metadata = {
+            "name": f"{self._reference['name'][:_MAX_PREFIX]}-{value}",
+            "labels": {**template.get("metadata", {}).get("labels", {}), hash_label: value},
+            "annotations": self._owner["metadata"].get("annotations", {}),
+            "ownerReferences": [self._reference],
+        }
+        data = {"spec": {"template": {"$patch": "replace", **template}}}
+        return {"metadata": metadata, "data": data, "revision": self._next_number}
