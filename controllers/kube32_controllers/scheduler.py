@@ -30,7 +30,7 @@ from kube32_sim.client.runtime.controller import (
     object_reference,
 )
 from kube32_sim.scheduler.cache import PodInfo, needs_scheduling, pod_key, scheduled_condition
-from kube32_sim.scheduler.framework import SELECTED_NODE, Decision, PluginSet
+from kube32_sim.scheduler.framework import BOUND_BY_CONTROLLER, SELECTED_NODE, Decision, PluginSet
 
 COMPONENT = "default-scheduler"
 PREEMPTING = f"{COMPONENT}: preempting to accommodate a higher priority pod"
@@ -277,7 +277,9 @@ class Scheduler(SweepingController):
             if volume:
                 claim = self.cache.objects("PersistentVolumeClaim", namespace)[name]
                 spec = {"claimRef": object_reference("v1", "PersistentVolumeClaim", claim)}
-                yield Patch(VOLUMES, "", volume, {"spec": spec})
+                reserved = self.cache.objects("PersistentVolume")[volume]["spec"].get("claimRef")
+                metadata = {} if reserved else {"annotations": {BOUND_BY_CONTROLLER: "yes"}}
+                yield Patch(VOLUMES, "", volume, {"metadata": metadata, "spec": spec})
             else:
                 yield Patch(CLAIMS, namespace, name, {"metadata": {"annotations": {SELECTED_NODE: decision.node}}})
 

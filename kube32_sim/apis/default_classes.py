@@ -9,6 +9,8 @@ from kube32_sim.apimachinery.types import JsonObject
 BETA_STORAGE_CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
 INGRESS_CLASS_ANNOTATION = "kubernetes.io/ingress.class"
 
+STANDARD_CLASS, LOCAL_PROVISIONER = "standard", "rancher.io/local-path"  # the default StorageClass, as in kind
+
 DEFAULT_STORAGE_CLASS_KEYS = (
     "storageclass.kubernetes.io/is-default-class",
     "storageclass.beta.kubernetes.io/is-default-class",
@@ -29,3 +31,11 @@ def is_default(obj: JsonObject, keys: Iterable[str]) -> bool:
     """Return whether any of the default-class annotations `keys` is "true" on a class."""
     annotations = obj["metadata"].get("annotations") or {}
     return any(annotations.get(key) == "true" for key in keys)
+
+
+def find_default_class(classes: Iterable[JsonObject], keys: tuple[str, ...]) -> str | None:
+    """Return the name of the newest class annotated as the default, breaking ties by name."""
+    defaults = [obj["metadata"] for obj in classes if is_default(obj, keys)]
+    newest = max((metadata.get("creationTimestamp", "") for metadata in defaults), default=None)
+    names = [metadata["name"] for metadata in defaults if metadata.get("creationTimestamp", "") == newest]
+    return min(names, default=None)

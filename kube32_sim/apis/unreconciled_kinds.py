@@ -32,7 +32,13 @@ UNRECONCILED_KINDS: Mapping[tuple[str, str], tuple[str, str]] = {
 }
 """Maps a group-resource to its display name and the limitation to warn about."""
 
-_CONTROLLERS = {("apps", "replicasets"): "replicaset", ("", "replicationcontrollers"): "replicationcontroller"}
+_CONTROLLERS = {
+    ("apps", "replicasets"): "replicaset",
+    ("", "replicationcontrollers"): "replicationcontroller",
+    ("apps", "statefulsets"): "statefulset",
+    ("", "persistentvolumeclaims"): "persistentvolume-binder",
+    ("", "persistentvolumes"): "persistentvolume-binder",
+}
 """Controllers that only some profiles run."""
 
 OWNER_MANAGED_KINDS = frozenset({("apps", "replicasets")})  # no warning if a controller owns the object

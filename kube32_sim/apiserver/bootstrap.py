@@ -15,6 +15,7 @@ from functools import partial
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apis.default_classes import DEFAULT_STORAGE_CLASS_KEYS, LOCAL_PROVISIONER, STANDARD_CLASS
 from kube32_sim.apis.discovery.endpoint_slices import SERVICE_LABEL
 from kube32_sim.apis.rbac.authorizer import GROUP as RBAC_GROUP
 from kube32_sim.apis.rbac.bootstrap import bootstrap_objects
@@ -296,6 +297,15 @@ async def bootstrap(
     for obj in build_api_services():
         await bootstrapper.ensure(API_SERVICES, "", obj)
     await _ensure_flow_control(client, store)
+
+
+async def ensure_storage_class(client: LocalClient, store: Store) -> None:
+    """Create the default StorageClass, unless the cluster has any StorageClass."""
+    resource = Resource("storage.k8s.io", "v1", "storageclasses")
+    if not store.list((resource.group, resource.plural)):
+        metadata = {"name": STANDARD_CLASS, "annotations": {DEFAULT_STORAGE_CLASS_KEYS[0]: "true"}}
+        obj = {"metadata": metadata, "provisioner": LOCAL_PROVISIONER, "volumeBindingMode": "WaitForFirstConsumer"}
+        await Bootstrapper(client, store).ensure(resource, "", obj)
 
 
 async def update_server_address(client: LocalClient, store: Store, network: ipaddress.IPv4Network, port: int) -> None:

@@ -31,6 +31,7 @@ from kube32_sim.apiserver.bootstrap import (
     create_rules_writer,
     ensure_default_roles,
     ensure_endpoints,
+    ensure_storage_class,
     update_server_address,
 )
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, StoreCRDSource
@@ -252,6 +253,8 @@ class Cluster:
         await bootstrap(
             client, self.store, self.options.service_network, self.port, api.extra_namespaces, service=not api.strict
         )
+        if "persistentvolume-binder" in self.profile.controllers:
+            await ensure_storage_class(client, self.store)
 
     def _set_up_dynamic_admission(self, table: ResourceTable) -> None:
         registry = self.registry

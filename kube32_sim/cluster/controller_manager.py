@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from kube32_controllers.disruption import DisruptionController
 from kube32_controllers.event_ttl import EventTTLController
@@ -27,7 +28,7 @@ from kube32_sim.client.runtime.controller import Controller, Create
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.client.runtime.runner import ControllerRunner, Informer
-from kube32_sim.cluster.on_demand_controllers import OnDemandControllers
+from kube32_sim.cluster.on_demand_controllers import KUBE32_GROUP_TRIGGERS, OnDemandControllers, load_kube32_group
 from kube32_sim.cluster.profile import Profile, resolve_profile
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store
@@ -39,6 +40,9 @@ _SERVICE_ACCOUNTS = {
     "deployment": "deployment-controller",
     "replicaset": "replicaset-controller",
     "replicationcontroller": "replication-controller",
+    "statefulset": "statefulset-controller",
+    "persistentvolume-binder": "persistent-volume-binder",
+    "ephemeral-volume": "ephemeral-volume-controller",
     "daemonset": "daemon-set-controller",
     "job": "job-controller",
     "node-lifecycle": "node-controller",
@@ -203,8 +207,12 @@ class ControllerManager:
             self._runners.append(runner(DisruptionController(table), immediate))
             self._runners.append(sweeping_runner(ResourceQuotaController(store, table)))
             self._runners.append(runner(VolumeProtectionController(), immediate))
+        on_demand = partial(OnDemandControllers, store, clock, create_runner=lambda new: runner(new, immediate))
+        lazy = profile.controller_rules.on_demand.items()
+        self._runners += [on_demand(item.triggers, item.load) for name, item in lazy if name in profile.controllers]
         if profile.controllers and profile.api.kube32_group:
-            self._runners.append(OnDemandControllers(store, clock, scheduler, lambda new: runner(new, immediate)))
+            framework = scheduler.framework if scheduler else None
+            self._runners.append(on_demand(KUBE32_GROUP_TRIGGERS, partial(load_kube32_group, framework)))
         if "serviceaccount" in profile.controllers:
             self._runners.append(runner(ServiceAccountTokenController(ca, key), immediate))
         workloads = profile.controller_rules.load_workloads()

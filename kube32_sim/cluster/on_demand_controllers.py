@@ -1,41 +1,83 @@
-"""Start the controllers of the `kube32.io` kinds on demand, so that they cost nothing in other clusters."""
+"""Start rarely used controllers on demand, so that they cost nothing in other clusters."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Mapping
+from importlib import import_module
+from typing import NamedTuple
 
-from kube32_controllers.scheduler import Scheduler
-
+from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.kube32 import GROUP, I2C_DEVICES, I2C_LABEL_PREFIX
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.client.runtime.runner import ControllerRunner
+from kube32_sim.scheduler.framework import Framework
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
-_NODES = ("", "nodes")
-_TRIGGERS = (_NODES, (GROUP, "checkpoints"), (GROUP, "devices"), (GROUP, "firmwarerollouts"))
-_I2C_LABEL, _I2C_ANNOTATION = I2C_LABEL_PREFIX.encode(), I2C_DEVICES.encode()
+Triggers = Mapping[GroupResource, tuple[bytes, ...]]
+"""Resources whose first object starts a controller. If markers are listed, its JSON must contain one of them."""
+
+
+class LazyController(NamedTuple):
+    """An event-driven controller, identified as `module:class`, and the objects that require it."""
+
+    path: str
+    triggers: Triggers
+
+    def load(self) -> Iterable[Controller]:
+        module, _, name = self.path.partition(":")
+        return (getattr(import_module(module), name)(),)
+
+
+UPSTREAM_ON_DEMAND = {
+    "statefulset": LazyController(
+        "kube32_controllers.statefulset.controller:StatefulSetController", {("apps", "statefulsets"): ()}
+    ),
+    "persistentvolume-binder": LazyController(
+        "kube32_controllers.volume.binder:PersistentVolumeBinder",
+        {("", "persistentvolumes"): (), ("", "persistentvolumeclaims"): ()},
+    ),
+    "ephemeral-volume": LazyController(
+        "kube32_controllers.volume.ephemeral:EphemeralVolumeController", {("", "pods"): (b'"ephemeral":',)}
+    ),
+}
+KUBE32_GROUP_TRIGGERS: Triggers = {
+    ("", "nodes"): (I2C_LABEL_PREFIX.encode(), I2C_DEVICES.encode()),
+    **{(GROUP, plural): () for plural in ("checkpoints", "devices", "firmwarerollouts")},
+}
+
+
+def load_kube32_group(framework: Framework | None) -> Iterable[Controller]:
+    """Import and create the controllers of the `kube32.io` kinds."""
+    from kube32_controllers.checkpoint import CheckpointController
+    from kube32_controllers.device.controller import DeviceController
+    from kube32_controllers.device.discovery import DeviceDiscoveryController
+    from kube32_controllers.firmware_rollout import FirmwareRolloutController
+
+    return CheckpointController(framework), DeviceController(), DeviceDiscoveryController(), FirmwareRolloutController()
 
 
 class OnDemandControllers:
-    """Controllers that start with the first `kube32.io` object, or the first node that reports an I2C chip."""
+    """Controllers that start with the first object that matches their triggers."""
 
     def __init__(
         self,
         store: Store,
         clock: Clock,
-        scheduler: Scheduler | None,
+        triggers: Triggers,
+        load: Callable[[], Iterable[Controller]],
         create_runner: Callable[[Controller], ControllerRunner],
     ) -> None:
-        self._store, self._clock, self._scheduler, self._create_runner = store, clock, scheduler, create_runner
+        self._store, self._clock, self._triggers = store, clock, triggers
+        self._load, self._create_runner = load, create_runner
         self._needed = clock.signal()
         self._task: asyncio.Task[None] | None = None
         self._runners: list[ControllerRunner] = []
 
     def start(self) -> None:
-        self._task = self._clock.spawn(self._start_when_needed(), "kube32.io controllers")
+        self._task = self._clock.spawn(self._start_when_needed(), "on-demand controllers")
 
     async def stop(self) -> None:
         if self._task is not None:
@@ -45,25 +87,19 @@ class OnDemandControllers:
             await runner.stop()
 
     def _observe(self, stored: StoredObject) -> None:
-        if stored.group_resource != _NODES or _I2C_LABEL in stored.raw or _I2C_ANNOTATION in stored.raw:
+        markers = self._triggers[stored.group_resource]
+        if not markers or any(marker in stored.raw for marker in markers):
             self._needed.set()
 
     async def _start_when_needed(self) -> None:
-        for group_resource in _TRIGGERS:
+        for group_resource in self._triggers:
             for stored in self._store.list_unordered(group_resource):
                 self._observe(stored)
-        unsubscribe = self._store.subscribe(lambda event: self._observe(event.stored), _TRIGGERS)
+        unsubscribe = self._store.subscribe(lambda event: self._observe(event.stored), self._triggers)
         try:
             await self._needed.wait()
         finally:
             unsubscribe()
-
-        from kube32_controllers.checkpoint import CheckpointController
-        from kube32_controllers.device.controller import DeviceController
-        from kube32_controllers.device.discovery import DeviceDiscoveryController
-        from kube32_controllers.firmware_rollout import FirmwareRolloutController
-
-        checkpoints = CheckpointController(self._scheduler.framework if self._scheduler else None)
-        for controller in (checkpoints, DeviceController(), DeviceDiscoveryController(), FirmwareRolloutController()):
+        for controller in self._load():
             self._runners.append(self._create_runner(controller))
             self._runners[-1].start()

@@ -6,7 +6,7 @@ Only the composition root reads a profile. Each component receives its own setti
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
@@ -14,6 +14,7 @@ from kube32_controllers.node_lifecycle.rules import KUBE32_NODE_RULES, UPSTREAM_
 
 from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE
 from kube32_sim.client.runtime.controller import Controller
+from kube32_sim.cluster.on_demand_controllers import UPSTREAM_ON_DEMAND, LazyController
 from kube32_sim.options import CONTROLLER_NAMES, ServeOptions
 from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
 
@@ -64,11 +65,13 @@ class ControllerRules:
     Attributes:
         load_workloads: Imports and creates the workload controllers.
         replica_sets: Deployments own their pods through ReplicaSets.
+        on_demand: Controllers that are imported and started on first use, by name.
     """
 
     load_workloads: Callable[[], tuple[Controller, ...]]
     node_lifecycle: NodeLifecycleRules
     replica_sets: bool = False
+    on_demand: Mapping[str, LazyController] = field(default_factory=dict)
 
 
 def _load_kube32_workloads() -> tuple[Controller, ...]:
@@ -117,6 +120,8 @@ def _load_builtin_node_types() -> Mapping[str, NodeType]:
     return builtin_node_types()
 
 
+_UPSTREAM_ONLY = {"replicaset", "replicationcontroller", "statefulset", "persistentvolume-binder", "ephemeral-volume"}
+
 KUBE32 = Profile(
     name="kube32",
     controller_rules=ControllerRules(_load_kube32_workloads, KUBE32_NODE_RULES),
@@ -133,14 +138,16 @@ KUBE32 = Profile(
         pin_annotations=True,
         kube32_group=True,
     ),
-    controllers=frozenset(CONTROLLER_NAMES) - {"replicaset", "replicationcontroller"},
+    controllers=frozenset(CONTROLLER_NAMES) - _UPSTREAM_ONLY,
     scheduler="kube32",
     load_node_types=_load_builtin_node_types,
 )
 
 KUBERNETES = Profile(
     name="kubernetes",
-    controller_rules=ControllerRules(_load_upstream_workloads, UPSTREAM_NODE_RULES, replica_sets=True),
+    controller_rules=ControllerRules(
+        _load_upstream_workloads, UPSTREAM_NODE_RULES, replica_sets=True, on_demand=UPSTREAM_ON_DEMAND
+    ),
     api=ApiRules(
         replaces_controllers=True,
         bind_on_create=True,

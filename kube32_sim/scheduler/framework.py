@@ -16,6 +16,7 @@ from kube32_sim.kestrel.filters import format_fit_error
 from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.scheduler.cache import PodInfo, ResourceModel, SchedulerCache
 
+BOUND_BY_CONTROLLER = "pv.kubernetes.io/bound-by-controller"
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
 """Annotation that requests a volume for a claim on the given node."""
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from kube32_controllers.daemonset import eligible_nodes
 from kube32_controllers.job.pods import build_job_pod, is_indexed
 from kube32_controllers.job.policies import FAILURE_COUNT_ANNOTATION, has_backoff_limit_per_index
+from kube32_controllers.statefulset.identity import build_stateful_pod
 from kube32_controllers.util.pod_control import pod_from_template, template_hash
 from kube32_controllers.workloads import daemonset, deployment, job
 
@@ -21,8 +22,6 @@ from kube32_sim.scheduler.kubernetes.constraints import REQUIRED, parse_node_sel
 
 TEMPLATE_LABEL = deployment.HASH_LABEL  # its value is also the name suffix of a Deployment's ReplicaSet
 REVISION_LABEL = "controller-revision-hash"
-POD_NAME_LABEL = "statefulset.kubernetes.io/pod-name"
-POD_INDEX_LABEL = "apps.kubernetes.io/pod-index"
 DAEMON_TOLERATIONS = tuple(
     {"key": f"node.kubernetes.io/{condition}", "operator": "Exists", "effect": effect}
     for condition, effect in (
@@ -114,12 +113,12 @@ def _replicated_factory(obj: JsonObject, labels: dict[str, str]) -> PodFactory:
 
 
 def _stateful_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    spec, owner, prefix = obj["spec"], _reference_to(obj), _name_prefix(obj)
+    spec, prefix = obj["spec"], _name_prefix(obj)
     start = spec.get("ordinals", {}).get("start", 0)
     revision = f"{prefix}{template_hash(spec['template'])}"
 
     def build_pod(index: int) -> JsonObject:
-        return _build_stateful_pod(obj, owner, start + index, revision)
+        return build_stateful_pod(obj, spec["template"], start + index, revision)
 
     return PodFactory(
         spec["replicas"],
@@ -130,22 +129,6 @@ def _stateful_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFa
         volume_paths=_volume_paths(spec),
         controller=obj,
     )
-
-
-def _build_stateful_pod(obj: JsonObject, owner: JsonObject, ordinal: int, revision: str) -> JsonObject:
-    """Build a StatefulSet pod with its stable hostname and its own volume claims."""
-    name = f"{_name_prefix(obj)}{ordinal}"
-    labels = {REVISION_LABEL: revision, POD_NAME_LABEL: name, POD_INDEX_LABEL: str(ordinal)}
-    pod = pod_from_template(obj["spec"]["template"], owner, _name_prefix(obj), labels)
-    spec = pod["spec"]
-    spec["hostname"] = name
-    if obj["spec"].get("serviceName"):
-        spec["subdomain"] = obj["spec"]["serviceName"]
-    claims = _claim_names(obj["spec"])
-    if claims:
-        from_claims = [{"name": claim, "persistentVolumeClaim": {"claimName": f"{claim}-{name}"}} for claim in claims]
-        spec["volumes"] = from_claims + [volume for volume in spec.get("volumes") or () if volume["name"] not in claims]
-    return pod
 
 
 def _claim_names(spec: JsonObject) -> list[str]:

@@ -164,8 +164,10 @@ def _pop_predecessor(
     if cause is None or cause.reason == "ScaledUp":
         return None
     nodes = {ref.name for ref in cause.related if ref.kind == "Node"}
+    keeps_name = cause.trigger is not None and cause.trigger.kind == "StatefulSet"
     while True:
-        item = next((item for item in deletions if not nodes or item.entry.node in nodes), None)
+        candidates = (item for item in deletions if not nodes or item.entry.node in nodes)
+        item = next((item for item in candidates if not keeps_name or item.entry.name == new.entry.name), None)
         if item is None:
             return None
         deletions.remove(item)

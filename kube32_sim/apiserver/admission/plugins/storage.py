@@ -10,8 +10,8 @@ from kube32_sim.apis.default_classes import (
     DEFAULT_INGRESS_CLASS_KEYS,
     DEFAULT_STORAGE_CLASS_KEYS,
     INGRESS_CLASS_ANNOTATION,
+    find_default_class,
     get_storage_class,
-    is_default,
 )
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.errors import forbidden_error
@@ -33,16 +33,6 @@ def add_protection_finalizer(
             finalizers.append(_PROTECTION_FINALIZERS[context.resource_type.plural])
 
 
-def _find_default_class(
-    group_resource: tuple[str, str], annotation_keys: tuple[str, ...], context: WriteContext
-) -> str | None:
-    """Return the name of the newest class annotated as the default, breaking ties by name."""
-    defaults = [obj for obj in context.cluster.list(group_resource) if is_default(obj, annotation_keys)]
-    newest = max((obj["metadata"].get("creationTimestamp", "") for obj in defaults), default=None)
-    names = [obj["metadata"]["name"] for obj in defaults if obj["metadata"].get("creationTimestamp", "") == newest]
-    return min(names, default=None)
-
-
 def set_default_storage_class(
     verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
 ) -> None:
@@ -50,7 +40,7 @@ def set_default_storage_class(
     annotations = obj["metadata"].get("annotations") or {}
     if verb != "create" or "storageClassName" in obj["spec"] or BETA_STORAGE_CLASS_ANNOTATION in annotations:
         return
-    name = _find_default_class(("storage.k8s.io", "storageclasses"), DEFAULT_STORAGE_CLASS_KEYS, context)
+    name = find_default_class(context.cluster.list(("storage.k8s.io", "storageclasses")), DEFAULT_STORAGE_CLASS_KEYS)
     if name is not None:
         obj["spec"]["storageClassName"] = name
 
@@ -63,7 +53,7 @@ def set_default_ingress_class(
     spec = obj.setdefault("spec", {})
     if verb != "create" or "ingressClassName" in spec or INGRESS_CLASS_ANNOTATION in annotations:
         return
-    name = _find_default_class(("networking.k8s.io", "ingressclasses"), DEFAULT_INGRESS_CLASS_KEYS, context)
+    name = find_default_class(context.cluster.list(("networking.k8s.io", "ingressclasses")), DEFAULT_INGRESS_CLASS_KEYS)
     if name is not None:
         spec["ingressClassName"] = name
 

@@ -12,6 +12,7 @@ import orjson
 
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
+from kube32_sim.apis.default_classes import LOCAL_PROVISIONER, STANDARD_CLASS
 from kube32_sim.apis.kube32 import is_sha256
 from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE, SYSTEM_NAMESPACES
 from kube32_sim.apiserver.registry.inline_images import BLOBS
@@ -78,6 +79,8 @@ def _is_replaceable(existing: StoredObject, simulated_nodes: Collection[str]) ->
         return True
     if group_resource == _NODES or (group_resource == _LEASES and existing.namespace == _LEASE_NAMESPACE):
         return existing.name in simulated_nodes
+    if group_resource == ("storage.k8s.io", "storageclasses"):
+        return (existing.name, existing.object().get("provisioner")) == (STANDARD_CLASS, LOCAL_PROVISIONER)
     if group_resource == _ADDRESSES:
         parent = existing.object()["spec"].get("parentRef") or {}
         return (parent.get("namespace"), parent.get("name")) == ("default", "kubernetes")

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from kube32_sim.apimachinery.selectors import label_selector
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.default_classes import get_storage_class
 from kube32_sim.scheduler.framework import SELECTED_NODE
 from kube32_sim.scheduler.kubernetes.constraints import NodeTerm, parse_node_selector, parse_node_term
 from kube32_sim.scheduler.kubernetes.model import KubernetesNode, KubernetesPod
-from kube32_sim.scheduler.kubernetes.requests import parse_amounts
 from kube32_sim.scheduler.kubernetes.snapshot import Cycle, Mask, Rejection
+from kube32_sim.scheduler.kubernetes.volume_matching import find_matching_volumes, requested_bytes
 
 ZONE_LABELS = {
     f"{prefix}.kubernetes.io/{name}": f"topology.kubernetes.io/{name}"
@@ -87,50 +87,20 @@ def select_volumes(cycle: Cycle, row: int) -> tuple[tuple[str, str], ...]:
 def _iter_binding_options(cycle: Cycle) -> Iterator[tuple[str, dict[str, Mask]]]:
     """Yield each unbound claim, smallest first, with the nodes on which it gets each volume ("" is a new one)."""
     unused: dict[str, Mask] = {}
-    for claim in sorted((claim for claim in _get_claims(cycle) if not _is_bound(claim)), key=_requested_bytes):
+    for claim in sorted((claim for claim in _get_claims(cycle) if not _is_bound(claim)), key=requested_bytes):
         remaining, options = cycle.snapshot.all_nodes(), {}
         if selected := _get_object(claim, "metadata", "annotations", SELECTED_NODE):
             remaining &= cycle.snapshot.select_nodes(_has_name, selected)
         else:
-            for volume in _find_matching_volumes(cycle, claim):
+            volumes = cycle.snapshot.cache.objects("PersistentVolume").values()
+            same_class = (volume for volume in volumes if get_storage_class(volume) == get_storage_class(claim))
+            for volume in find_matching_volumes(same_class, claim):
                 name = volume["metadata"]["name"]
                 available = unused.get(name, _reachable_nodes(cycle, volume))
                 options[name], unused[name] = available & remaining, available & ~remaining
                 remaining &= ~available
         options[""] = remaining & _find_provisionable_nodes(cycle, _storage_class(cycle, claim))
         yield claim["metadata"]["name"], options
-
-
-def _find_matching_volumes(cycle: Cycle, claim: JsonObject) -> list[JsonObject]:
-    """Return the volume that is reserved for a claim, or else the available ones that satisfy it, smallest first."""
-    wanted, matching = claim["spec"], []
-    selector = label_selector(wanted.get("selector") or {})
-    for volume in cycle.snapshot.cache.objects("PersistentVolume").values():
-        spec = volume.get("spec") or {}
-        reference = spec.get("claimRef")
-        if (
-            (reference and not _refers_to(reference, claim["metadata"]))
-            or _class_name(volume) != _class_name(claim)
-            or _capacity_bytes(volume) < _requested_bytes(claim)
-            or spec.get("volumeMode", "Filesystem") != wanted.get("volumeMode", "Filesystem")
-            or spec.get("volumeAttributesClassName", "") != wanted.get("volumeAttributesClassName", "")
-            or _get_object(volume, "metadata", "deletionTimestamp")
-        ):
-            continue
-        if reference:
-            return [volume]
-        if (
-            _get_object(volume, "status", "phase") == "Available"
-            and selector.matches(_get_object(volume, "metadata", "labels") or {})
-            and set(wanted.get("accessModes") or ()) <= set(spec.get("accessModes") or ())
-        ):
-            matching.append(volume)
-    return sorted(matching, key=lambda volume: (_capacity_bytes(volume), volume["metadata"]["name"]))
-
-
-def _refers_to(reference: JsonObject, metadata: JsonObject) -> bool:
-    fields = ("namespace", "name", "uid") if reference.get("uid") else ("namespace", "name")
-    return all(reference.get(field) == metadata.get(field) for field in fields)
 
 
 def _find_provisionable_nodes(cycle: Cycle, storage_class: JsonObject) -> Mask:
@@ -192,24 +162,11 @@ def _waits_for_pod(cycle: Cycle, claim: JsonObject) -> bool:
 
 
 def _storage_class(cycle: Cycle, claim: JsonObject) -> JsonObject:
-    return cycle.snapshot.cache.objects("StorageClass").get(_class_name(claim), {})
-
-
-def _class_name(obj: JsonObject) -> str:
-    legacy = _get_object(obj, "metadata", "annotations", "volume.beta.kubernetes.io/storage-class")
-    return legacy or _get_object(obj, "spec", "storageClassName") or ""
+    return cycle.snapshot.cache.objects("StorageClass").get(get_storage_class(claim), {})
 
 
 def _volume_name(claim: JsonObject) -> str:
     return _get_object(claim, "spec", "volumeName") or ""
-
-
-def _requested_bytes(claim: JsonObject) -> int:
-    return parse_amounts(_get_object(claim, "spec", "resources", "requests") or {}).get("storage", 0)
-
-
-def _capacity_bytes(volume: JsonObject) -> int:
-    return parse_amounts(_get_object(volume, "spec", "capacity") or {}).get("storage", 0)
 
 
 def _get_object(value: Any, *path: str) -> Any:

@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.cli.commands.verify import find_mismatches
-from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, PODS, Resource
+from kube32_sim.client import PODS, Resource
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.placer import create_placer, place_all
 from kube32_sim.features.preview.rollout import plan_changes
@@ -95,7 +95,26 @@ def test_update_of_pods_in_file_follows_strategy(preview_files, profile, cpu, ne
     ],
 )
 async def test_preview_of_update_agrees_with_controllers(profile, old, new, limit):
-    upstream, resource = profile == "kubernetes", DEPLOYMENTS if old["kind"] == "Deployment" else DAEMONSETS
+    await compare_with_controllers(profile, old, new, limit)
+
+
+@pytest.mark.parametrize("policy", ["OrderedReady", "Parallel"])
+@pytest.mark.parametrize(
+    ("replicas", "changes"),
+    [
+        (2, {"image": "v2"}),
+        (5, {}),
+        (3, {"memory": "1Ti"}),
+        (3, {"image": "v2", "updateStrategy": rolling(partition=2)}),
+    ],
+)
+async def test_preview_of_stateful_set_agrees_with_controllers(policy, replicas, changes):
+    spec = {"kind": "StatefulSet", "podManagementPolicy": policy, "volumeClaimTemplates": [objects.claim_manifest("d")]}
+    await compare_with_controllers("kubernetes", app(3, **spec), app(replicas, **spec, **changes), 9)
+
+
+async def compare_with_controllers(profile, old, new, limit):
+    upstream, resource = profile == "kubernetes", Resource("apps", "v1", f"{old['kind'].lower()}s")
     async with Cluster(profile=profile, nodes=3, board="linux" if upstream else "esp32-s3", clock="virtual") as cluster:
         await cluster.client.create(Resource("", "v1", "resourcequotas"), "default", quota(pods=str(limit)))
         await cluster.client.create(resource, "default", old)
@@ -103,12 +122,12 @@ async def test_preview_of_update_agrees_with_controllers(profile, old, new, limi
         status, state = await preview(cluster, objects=[new]), await read_cluster(cluster.access)
         await cluster.client.patch(resource, "default", "web", new)
         await cluster.advance(60)
-        after = {pod["metadata"]["name"]: pod for pod in (await cluster.client.list(PODS, "default")).items}
-    before = {pod["metadata"]["name"] for pod in state.pods}
-    assert status["workloads"][0]["kept"] == sorted(before & after.keys())
+        after = {pod["metadata"]["uid"]: pod for pod in (await cluster.client.list(PODS, "default")).items}
+    before = {pod["metadata"]["uid"] for pod in state.pods}
+    assert status["workloads"][0]["kept"] == sorted(after[uid]["metadata"]["name"] for uid in before & after.keys())
     created = [item for item in status["placements"] if "exceeded quota" not in item["message"]]
     assert Counter(bool(item["node"]) for item in created) == Counter(
-        after[name]["status"]["phase"] == "Running" for name in after.keys() - before
+        after[uid]["status"]["phase"] == "Running" for uid in after.keys() - before
     )
     pods, state = plan_changes(*expand_manifests([Manifest(new, "", "default")], state, upstream=upstream), profile)
     placements = place_all(create_placer(profile, state, pods), pods, details=False)

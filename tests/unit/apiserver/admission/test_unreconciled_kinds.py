@@ -76,7 +76,16 @@ def test_replica_set_with_controller_owner_causes_no_warning() -> None:
     assert len(warnings_for("statefulsets", "apps", ownerReferences=[owner | {"controller": True}])) == 1
 
 
-@pytest.mark.parametrize(("plural", "group"), [("replicasets", "apps"), ("replicationcontrollers", "")])
-def test_replica_kinds_cause_no_warning_if_their_controller_runs(plural: str, group: str) -> None:
+@pytest.mark.parametrize(
+    ("plural", "group"),
+    [
+        ("replicasets", "apps"),
+        ("replicationcontrollers", ""),
+        ("statefulsets", "apps"),
+        ("persistentvolumes", ""),
+        ("persistentvolumeclaims", ""),
+    ],
+)
+def test_kinds_cause_no_warning_if_their_controller_runs(plural: str, group: str) -> None:
     assert warnings_for(plural, group, admission_config(ServeOptions()))
     assert not warnings_for(plural, group, admission_config(ServeOptions(profile="kubernetes")))

@@ -1,0 +1,1 @@
+"""The StatefulSet controller of the `kubernetes` profile."""

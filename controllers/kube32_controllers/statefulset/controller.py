@@ -1,0 +1,251 @@
+"""Maintain the pods, claims and revisions of StatefulSets, following kube-controller-manager."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from itertools import islice
+
+from kube32_controllers.statefulset.identity import (
+    build_claim,
+    build_stateful_pod,
+    claim_owners,
+    claim_templates,
+    desired_ordinals,
+    identity_labels,
+    pod_name,
+    revision_of,
+    split_name,
+)
+from kube32_controllers.util.history import CONTROLLER_REVISIONS, History, revision_template
+from kube32_controllers.util.ownership import MIN_AGE, AdoptingController, get_controller_of
+from kube32_controllers.util.pod_control import (
+    BURST,
+    available_at,
+    creation_budget,
+    creation_time,
+    delete_pod,
+    is_available,
+    is_namespace_terminating,
+    owned_pods_query,
+)
+from kube32_controllers.util.status import patch_status
+from kube32_controllers.volume_protection import CLAIMS
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, object_ref
+from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
+from kube32_sim.client import PODS, Resource
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Create,
+    Delete,
+    Emit,
+    Lister,
+    Patch,
+    ReconcileResult,
+    object_reference,
+)
+
+STATEFUL_SETS = Resource("apps", "v1", "statefulsets")
+COMPONENT = "statefulset-controller"
+
+
+class StatefulSetController(AdoptingController):
+    """Reconciles StatefulSets when they or their pods, claims or revisions change."""
+
+    name, component = "statefulset", COMPONENT
+    resource, dependents = STATEFUL_SETS, PODS
+    api_version, kind = "apps/v1", "StatefulSet"
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.watches = (*self.watches, CLAIMS, CONTROLLER_REVISIONS)
+
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        namespace = obj["metadata"]["namespace"]
+        if resource in (STATEFUL_SETS, PODS) or get_controller_of(obj):
+            yield from super().keys(resource, obj, lister)
+        if resource in (PODS, CLAIMS):  # They can block a StatefulSet by name, without belonging to it.
+            name, _ = split_name(obj)
+            while name:
+                if lister.get(STATEFUL_SETS, namespace, name):
+                    yield f"{namespace}/{name}"
+                name = name.partition("-")[2]
+
+    def owned_by(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+        return owned_pods_query(STATEFUL_SETS, key, lister)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace, _, name = key.partition("/")
+        owner = lister.get(STATEFUL_SETS, namespace, name)
+        if owner is None or is_namespace_terminating(lister, namespace):
+            return ReconcileResult()
+        pods = self.list_controlled(owner, lister)
+        orphans, mismatched = self.find_claims(owner, pods, lister)
+        if claimed := [pod for pod in orphans if split_name(pod)[0] == name] + mismatched:
+            return ReconcileResult(tuple(self.claim(owner, pod) for pod in claimed[:BURST]))
+        history = History(STATEFUL_SETS, self.kind, owner, lister, "controller.kubernetes.io/hash")
+        if actions := history.sync():
+            return ReconcileResult(tuple(actions))
+        members = {split_name(pod)[1]: pod for pod in pods if split_name(pod)[0] == name}
+        return _StatefulSetSync(owner, members, history, lister, now).run()
+
+
+class _StatefulSetSync:
+    """One reconciliation of a StatefulSet, given its pods by ordinal."""
+
+    def __init__(
+        self, owner: JsonObject, pods: dict[int, JsonObject], history: History, lister: Lister, now: float
+    ) -> None:
+        self._owner, self._pods, self._history, self._lister, self._now = owner, pods, history, lister, now
+        self._namespace, self._name = owner["metadata"]["namespace"], owner["metadata"]["name"]
+        spec, self._status = owner["spec"], owner.get("status", {})
+        self._ordinals = desired_ordinals(owner)
+        self._condemned = sorted((ordinal for ordinal in pods if ordinal not in self._ordinals), reverse=True)
+        self._min_ready = spec.get("minReadySeconds", 0)
+        self._rolling = spec["updateStrategy"]["type"] == "RollingUpdate"
+        self._partition = spec["updateStrategy"].get("rollingUpdate", {}).get("partition")
+        self._templates = {
+            item["metadata"]["name"]: revision_template(item) for item in (*history.revisions, history.latest)
+        }
+        self._update, current = history.latest["metadata"]["name"], self._status.get("currentRevision")
+        self._current = current if "spec" in self._templates.get(current, ()) else self._update
+
+    def run(self) -> ReconcileResult:
+        status, pods = self._patch_status(), list(self._pods.values())
+        actions: list[Action] = [status] if status.patch else []
+        budget, resume_at = creation_budget(pods, self._now)
+        if not is_terminating(self._owner):
+            for ordinal, pod in self._pods.items():
+                actions += self._repair(ordinal, pod)
+            parallel = self._owner["spec"].get("podManagementPolicy") == "Parallel"
+            actions += self._sync_in_parallel(budget) if parallel else self._sync_in_order()
+            live = {self._current, *map(revision_of, pods)}
+            actions += self._history.truncate(lambda revision: revision["metadata"]["name"] in live)
+        due = [resume_at, *(available_at(pod, self._min_ready) for pod in pods)]
+        due += [creation_time(pod) + MIN_AGE for pod in pods if is_finished(pod)]
+        return ReconcileResult(tuple(actions), min((at for at in due if at and at > self._now), default=None))
+
+    def _sync_in_order(self) -> Iterable[Action]:
+        for ordinal in self._ordinals:
+            if not self._is_healthy(ordinal):
+                return self._delete_if_finished(ordinal) if ordinal in self._pods else self._create(ordinal)
+        if not self._condemned:
+            return self._roll()
+        highest, *lower = self._condemned
+        return self._scale_down(highest) if self._is_healthy(highest) or all(map(self._is_healthy, lower)) else ()
+
+    def _sync_in_parallel(self, budget: int) -> Iterator[Action]:
+        for ordinal in islice((ordinal for ordinal in self._ordinals if ordinal not in self._pods), budget):
+            yield from self._create(ordinal)
+        for ordinal in sorted(self._pods, reverse=True):
+            yield from self._delete_if_finished(ordinal) if ordinal in self._ordinals else self._scale_down(ordinal)
+        yield from self._roll()
+
+    def _roll(self) -> Iterable[Action]:
+        """Delete the highest outdated pod in the partition, once all pods above it are available."""
+        for ordinal in reversed(self._ordinals[self._partition :]) if self._rolling else ():
+            if ordinal in self._pods and revision_of(self._pods[ordinal]) != self._update:
+                return self._delete(ordinal, "OldTemplate", "has a new pod template")
+            if not self._is_healthy(ordinal):
+                break
+        return ()
+
+    def _is_healthy(self, ordinal: int) -> bool:
+        pod = self._pods.get(ordinal)
+        return (
+            pod is not None
+            and not is_terminating(pod)
+            and not is_finished(pod)
+            and is_available(pod, self._min_ready, self._now)
+        )
+
+    def _scale_down(self, ordinal: int) -> Iterator[Action]:
+        return self._delete(ordinal, "ScaledDown", f"no longer includes ordinal {ordinal}")
+
+    def _delete_if_finished(self, ordinal: int) -> Iterator[Action]:
+        pod = self._pods[ordinal]
+        if is_finished(pod) and creation_time(pod) + MIN_AGE <= self._now:
+            yield from self._delete(ordinal, "Finished", "recreates pods that have finished")
+
+    def _delete(self, ordinal: int, reason: str, message: str) -> Iterator[Delete]:
+        if not is_terminating(pod := self._pods[ordinal]):
+            succeeded, failed = self._build_events("Delete", f"Pod {pod['metadata']['name']}")
+            yield replace(delete_pod(pod, self._explain(reason, message)), succeeded=succeeded, failed=failed)
+
+    def _create(self, ordinal: int) -> list[Action]:
+        """Create a pod's missing claims, or else the pod, unless objects of its predecessor still exist."""
+        name = pod_name(self._owner, ordinal)
+        if claims := list(self._create_claims(name)):
+            return claims
+        if self._lister.get(PODS, self._namespace, name) or any(map(_awaits_deletion, self._list_claims(name))):
+            return []
+        held = self._status.get("currentReplicas", 0) if self._partition is None else self._partition
+        revision = self._current if self._rolling and ordinal < self._ordinals.start + held else self._update
+        pod = build_stateful_pod(self._owner, self._templates[revision], ordinal, revision)
+        pod["metadata"]["name"] = name
+        cause = self._explain(
+            "Missing" if revision == self._current else "RolledOut", f"has no pod with ordinal {ordinal}"
+        )
+        return [Create(PODS, self._namespace, pod, *self._build_events("Create", f"Pod {name}"), cause=cause)]
+
+    def _create_claims(self, pod: str) -> Iterator[Action]:
+        for volume, template in claim_templates(self._owner).items():
+            if self._lister.get(CLAIMS, self._namespace, name := f"{volume}-{pod}") is None:
+                succeeded, _ = self._build_events("Create", f"Claim {name} Pod {pod}", "success")
+                _, failed = self._build_events("Create", f"Claim {name} for Pod {pod}")
+                yield Create(CLAIMS, self._namespace, build_claim(self._owner, template, name), succeeded, failed)
+
+    def _list_claims(self, pod: str) -> list[JsonObject]:
+        names = (f"{volume}-{pod}" for volume in claim_templates(self._owner))
+        return [claim for name in names if (claim := self._lister.get(CLAIMS, self._namespace, name))]
+
+    def _repair(self, ordinal: int, pod: JsonObject) -> Iterator[Action]:
+        """Restore a pod's identity labels, the owners of its claims and, if it is pending, the claims themselves."""
+        name, labels = pod["metadata"]["name"], identity_labels(self._owner, ordinal)
+        if not labels.items() <= pod["metadata"].get("labels", {}).items():
+            yield Patch(PODS, self._namespace, name, {"metadata": {"labels": labels}})
+        if ordinal in self._ordinals and pod.get("status", {}).get("phase") == "Pending":
+            yield from self._create_claims(name)
+        for metadata in (claim["metadata"] for claim in self._list_claims(name)):
+            references = metadata.get("ownerReferences", [])
+            if (owners := claim_owners(self._owner, pod, references)) != references:
+                changes = {"resourceVersion": metadata["resourceVersion"], "ownerReferences": owners or None}
+                yield Patch(CLAIMS, self._namespace, metadata["name"], {"metadata": changes})
+
+    def _patch_status(self) -> Patch:
+        pods = self._pods.values()
+        ready = [pod for pod in pods if is_ready(pod) and not is_finished(pod)]
+        revisions = Counter(revision_of(pod) for pod in pods if not is_terminating(pod))
+        complete = self._rolling and min(revisions[self._update], len(ready)) >= len(self._ordinals)
+        current = self._update if complete else self._current
+        return patch_status(
+            STATEFUL_SETS,
+            self._owner,
+            observedGeneration=self._owner["metadata"].get("generation"),
+            replicas=len(pods),
+            readyReplicas=len(ready) or None,
+            availableReplicas=sum(is_available(pod, self._min_ready, self._now) for pod in ready),
+            currentRevision=current,
+            currentReplicas=revisions[current] or None,
+            updateRevision=self._update,
+            updatedReplicas=revisions[self._update] or None,
+            collisionCount=self._status.get("collisionCount", 0),
+        )
+
+    def _explain(self, reason: str, message: str) -> Cause:
+        return Cause(COMPONENT, reason, f"StatefulSet {self._name} {message}", object_ref("StatefulSet", self._owner))
+
+    def _build_events(self, verb: str, subject: str, success: str = "successful") -> tuple[Emit, Emit]:
+        about = object_reference("apps/v1", "StatefulSet", self._owner)
+        prefix = f"{verb.lower()} {subject} in StatefulSet {self._name}"
+        return (
+            Emit(about, "Normal", f"Successful{verb}", f"{prefix} {success}", COMPONENT),
+            Emit(about, "Warning", f"Failed{verb}", f"{prefix} failed error: {{error}}", COMPONENT),
+        )
+
+
+def _awaits_deletion(claim: JsonObject) -> bool:
+    """Return whether the claim of a missing pod is terminating, or is about to be garbage collected."""
+    return is_terminating(claim) or (get_controller_of(claim) or {}).get("kind") == "Pod"

@@ -1,0 +1,1 @@
+"""The storage controllers of the `kubernetes` profile."""

@@ -1,0 +1,238 @@
+"""Bind claims to volumes and reclaim released volumes, following kube-controller-manager.
+
+The keys are `NAMESPACE/NAME` for a claim and `/NAME` for a volume.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from kube32_controllers.util.status import patch_status
+from kube32_controllers.volume.provisioner import PROVISIONED_BY, provision
+from kube32_controllers.volume_protection import CLAIMS, VOLUMES
+from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.default_classes import (
+    BETA_STORAGE_CLASS_ANNOTATION,
+    DEFAULT_STORAGE_CLASS_KEYS,
+    LOCAL_PROVISIONER,
+    find_default_class,
+    get_storage_class,
+)
+from kube32_sim.client import Resource
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Controller,
+    Delete,
+    Emit,
+    Lister,
+    Patch,
+    ReconcileResult,
+    object_reference,
+)
+from kube32_sim.scheduler.framework import BOUND_BY_CONTROLLER, SELECTED_NODE
+from kube32_sim.scheduler.kubernetes.volume_matching import (
+    access_modes,
+    find_matching_volumes,
+    find_mismatch,
+    refers_to,
+)
+
+STORAGE_CLASSES = Resource("storage.k8s.io", "v1", "storageclasses")
+COMPONENT = "persistentvolume-controller"
+BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
+_PROVISIONER_KEYS = ("volume.kubernetes.io/storage-provisioner", "volume.beta.kubernetes.io/storage-provisioner")
+
+
+class PersistentVolumeBinder(Controller):
+    """Reconciles claims and volumes when they or the StorageClasses change."""
+
+    name = "persistentvolume-binder"
+    watches = (VOLUMES, CLAIMS, STORAGE_CLASSES)
+    event_driven = True
+
+    def __init__(self) -> None:
+        self._pending: dict[str, None] = {}  # keys of the unbound claims, oldest first
+
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        if resource == STORAGE_CLASSES:
+            return tuple(self._pending)
+        key, spec = _key(obj["metadata"]), obj["spec"]
+        if resource == VOLUMES:
+            return (key, _key(spec["claimRef"])) if spec.get("claimRef") else (key, *self._pending)
+        if spec.get("volumeName"):
+            return key, f"/{spec['volumeName']}"
+        if lister.get(CLAIMS, *key.split("/")):
+            return (key,)
+        reserved = (item for item in lister.list(VOLUMES) if refers_to(item["spec"].get("claimRef", {}), obj))
+        return key, *(_key(volume["metadata"]) for volume in reserved)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace, _, name = key.partition("/")
+        obj = lister.get(CLAIMS if namespace else VOLUMES, namespace, name)
+        if obj is None:
+            self._pending.pop(key, None)
+            return ReconcileResult()
+        if not namespace:
+            actions = _sync_volume(obj, lister)
+        elif BIND_COMPLETED in annotations_of(obj):
+            actions = _sync_bound_claim(obj, lister)
+        else:
+            actions = (_sync_prebound_claim if obj["spec"].get("volumeName") else _sync_unbound_claim)(obj, lister)
+        if namespace and _phase(obj) != "Bound":
+            self._pending[key] = None
+        else:
+            self._pending.pop(key, None)
+        return ReconcileResult(tuple(actions))
+
+
+def _sync_unbound_claim(claim: JsonObject, lister: Lister) -> Iterator[Action]:
+    class_name, annotations = get_storage_class(claim), annotations_of(claim)
+    storage_class = lister.get(STORAGE_CLASSES, "", class_name) or {}
+    delayed = storage_class.get("volumeBindingMode") == "WaitForFirstConsumer"
+    volumes = [
+        volume
+        for volume in find_matching_volumes(lister.list(VOLUMES), claim)
+        if access_modes(claim) <= access_modes(volume) and (not delayed or volume["spec"].get("claimRef"))
+    ]
+    classless = "storageClassName" not in claim["spec"] and BETA_STORAGE_CLASS_ANNOTATION not in annotations
+    if volumes:
+        yield from _bind(min(volumes, key=lambda volume: len(access_modes(volume))), claim)
+    elif classless and (default := find_default_class(lister.list(STORAGE_CLASSES), DEFAULT_STORAGE_CLASS_KEYS)):
+        yield _patch(CLAIMS, claim, {}, storageClassName=default)
+    elif delayed and SELECTED_NODE not in annotations:
+        yield _event(claim, "Normal", "WaitForFirstConsumer", "waiting for first consumer to be created before binding")
+    elif storage_class:
+        yield from _request_volume(claim, storage_class, lister)
+    elif class_name:
+        yield _event(claim, "Warning", "ProvisioningFailed", f'storageclass.storage.k8s.io "{class_name}" not found')
+    else:
+        message = "no persistent volumes available for this claim and no storage class is set"
+        yield _event(claim, "Normal", "FailedBinding", message)
+
+
+def _request_volume(claim: JsonObject, storage_class: JsonObject, lister: Lister) -> Iterator[Action]:
+    provisioner = storage_class["provisioner"]
+    if provisioner.startswith("kubernetes.io/"):
+        yield _event(claim, "Warning", "ProvisioningFailed", f"no volume plugin matched name: {provisioner}")
+    elif annotations_of(claim).get(_PROVISIONER_KEYS[0]) != provisioner:
+        yield _patch(CLAIMS, claim, dict.fromkeys(_PROVISIONER_KEYS, provisioner))
+    elif provisioner == LOCAL_PROVISIONER:
+        yield from provision(claim, storage_class, lister)
+    else:
+        message = (
+            f"Waiting for a volume to be created either by the external provisioner '{provisioner}' or manually by "
+            f"the system administrator. kube32-sim simulates only {LOCAL_PROVISIONER}."
+        )
+        yield _event(claim, "Normal", "ExternalProvisioning", message)
+
+
+def _sync_prebound_claim(claim: JsonObject, lister: Lister) -> Iterator[Action]:
+    name = claim["spec"]["volumeName"]
+    if (volume := lister.get(VOLUMES, "", name)) is None:
+        return
+    if _is_taken(volume, claim):
+        yield _event(claim, "Warning", "FailedBinding", f'volume "{name}" already bound to a different claim.')
+    elif not volume["spec"].get("claimRef") and (mismatch := find_mismatch(volume, claim)):
+        yield _event(claim, "Warning", "VolumeMismatch", f'Cannot bind to requested volume "{name}": {mismatch}')
+    else:
+        yield from _bind(volume, claim)
+
+
+def _sync_bound_claim(claim: JsonObject, lister: Lister) -> Iterator[Action]:
+    volume = lister.get(VOLUMES, "", claim["spec"].get("volumeName", ""))
+    if volume is not None and not _is_taken(volume, claim):
+        yield from _bind(volume, claim)
+    elif _phase(claim) != "Lost":
+        yield patch_status(CLAIMS, claim, phase="Lost", accessModes=None, capacity=None)
+        if volume is None:
+            reason, message = "ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!"
+        else:
+            reason, message = "ClaimMisbound", "Two claims are bound to the same volume, this one is bound incorrectly"
+        yield _event(claim, "Warning", reason, message)
+
+
+def _bind(volume: JsonObject, claim: JsonObject) -> Iterator[Action]:
+    """Yield the remaining writes of a binding. The volume comes first, so that an interrupted binding resumes."""
+    spec, chosen = volume["spec"], {BOUND_BY_CONTROLLER: "yes"}
+    if not spec.get("claimRef", {}).get("uid"):
+        reference = object_reference("v1", "PersistentVolumeClaim", claim)
+        yield _patch(VOLUMES, volume, {} if spec.get("claimRef") else chosen, claimRef=reference)
+    yield patch_status(VOLUMES, volume, phase="Bound", message=None)
+    if BIND_COMPLETED not in annotations_of(claim):
+        annotations = {BIND_COMPLETED: "yes", **({} if claim["spec"].get("volumeName") else chosen)}
+        yield _patch(CLAIMS, claim, annotations, volumeName=volume["metadata"]["name"])
+    if _phase(claim) != "Bound":
+        yield patch_status(
+            CLAIMS,
+            claim,
+            phase="Bound",
+            accessModes=list(spec["accessModes"]),
+            capacity=dict(spec["capacity"]),
+            currentVolumeAttributesClassName=spec.get("volumeAttributesClassName"),
+        )
+
+
+def _sync_volume(volume: JsonObject, lister: Lister) -> Iterator[Action]:
+    reference, name = volume["spec"].get("claimRef", {}), volume["metadata"]["name"]
+    claim = lister.get(CLAIMS, reference.get("namespace", ""), reference.get("name", ""))
+    if not reference.get("uid"):
+        yield patch_status(VOLUMES, volume, phase="Available", message=None)
+    elif claim is None or not refers_to(reference, claim):
+        yield from _reclaim(volume)
+    elif claim["spec"].get("volumeName", name) != name:
+        policy = volume["spec"].get("persistentVolumeReclaimPolicy")
+        yield from (
+            _reclaim(volume) if PROVISIONED_BY in annotations_of(volume) and policy == "Delete" else [_unbind(volume)]
+        )
+
+
+def _reclaim(volume: JsonObject) -> Iterator[Action]:
+    spec, metadata = volume["spec"], volume["metadata"]
+    policy, provisioner = spec.get("persistentVolumeReclaimPolicy"), annotations_of(volume).get(PROVISIONED_BY)
+    if _phase(volume) not in ("Released", "Failed"):
+        yield patch_status(VOLUMES, volume, phase="Released")
+    elif policy == "Recycle":
+        yield _unbind(volume)
+    elif policy == "Delete" and not is_terminating(volume):
+        static = provisioner is None and "csi" not in spec
+        if provisioner == LOCAL_PROVISIONER or (
+            static and spec.get("hostPath", {}).get("path", "").startswith("/tmp/")
+        ):
+            yield Delete(VOLUMES, "", metadata["name"], metadata["uid"])
+        elif static and _phase(volume) != "Failed":
+            message = "no deletable volume plugin matched: only hostPath volumes below /tmp can be deleted"
+            yield patch_status(VOLUMES, volume, phase="Failed", message=message)
+            yield Emit(
+                object_reference("v1", "PersistentVolume", volume), "Warning", "VolumeFailedDelete", message, COMPONENT
+            )
+
+
+def _unbind(volume: JsonObject) -> Patch:
+    """Make a volume available again. One that a user reserved stays reserved for a claim of the same name."""
+    reference = None if BOUND_BY_CONTROLLER in annotations_of(volume) else {"uid": None}
+    return _patch(VOLUMES, volume, {BOUND_BY_CONTROLLER: None}, claimRef=reference)
+
+
+def _is_taken(volume: JsonObject, claim: JsonObject) -> bool:
+    reference = volume["spec"].get("claimRef")
+    return bool(reference) and not refers_to(reference, claim)
+
+
+def _patch(resource: Resource, obj: JsonObject, annotations: JsonObject, **spec: object) -> Patch:
+    metadata = obj["metadata"]
+    patch = {"metadata": {"resourceVersion": metadata["resourceVersion"], "annotations": annotations}, "spec": spec}
+    return Patch(resource, metadata.get("namespace", ""), metadata["name"], patch)
+
+
+def _event(claim: JsonObject, event_type: str, reason: str, message: str) -> Emit:
+    return Emit(object_reference("v1", "PersistentVolumeClaim", claim), event_type, reason, message, COMPONENT)
+
+
+def _key(reference: JsonObject) -> str:
+    return f"{reference.get('namespace', '')}/{reference.get('name', '')}"
+
+
+def _phase(obj: JsonObject) -> str:
+    return str(obj.get("status", {}).get("phase", ""))

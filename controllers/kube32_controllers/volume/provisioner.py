@@ -1,0 +1,59 @@
+"""Create volumes as kind's local-path provisioner does. No directories are created."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from kube32_controllers.volume_protection import VOLUMES
+from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.default_classes import LOCAL_PROVISIONER
+from kube32_sim.client import NODES
+from kube32_sim.client.runtime.controller import Action, Create, Emit, Lister, object_reference
+from kube32_sim.scheduler.framework import SELECTED_NODE
+
+PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
+_HOSTNAME = "kubernetes.io/hostname"
+
+
+def provision(claim: JsonObject, storage_class: JsonObject, lister: Lister) -> Iterator[Action]:
+    """Create a volume that is reserved for the claim, on the node that the scheduler selected, if any."""
+    reference, wanted = object_reference("v1", "PersistentVolumeClaim", claim), claim["spec"]
+    name, class_name = f"pvc-{reference['uid']}", storage_class["metadata"]["name"]
+
+    def report_failure(error: str) -> Emit:
+        message = f'failed to provision volume with StorageClass "{class_name}": {error}'
+        return Emit(reference, "Warning", "ProvisioningFailed", message, LOCAL_PROVISIONER)
+
+    if error := _find_unsupported(wanted):
+        yield report_failure(error)
+    if error or is_terminating(claim) or lister.get(VOLUMES, "", name):
+        return
+    path = f"/var/local-path-provisioner/{name}_{reference['namespace']}_{reference['name']}"
+    spec: JsonObject = {
+        "accessModes": list(wanted["accessModes"]),
+        "capacity": {"storage": wanted["resources"]["requests"]["storage"]},
+        "claimRef": reference,
+        "hostPath": {"path": path, "type": "DirectoryOrCreate"},
+        "persistentVolumeReclaimPolicy": storage_class.get("reclaimPolicy", "Delete"),
+        "storageClassName": class_name,
+    }
+    node = lister.get(NODES, "", annotations_of(claim).get(SELECTED_NODE, ""))
+    if node and (hostname := node["metadata"].get("labels", {}).get(_HOSTNAME)):
+        term = {"matchExpressions": [{"key": _HOSTNAME, "operator": "In", "values": [hostname]}]}
+        spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [term]}}
+    volume = {"metadata": {"name": name, "annotations": {PROVISIONED_BY: LOCAL_PROVISIONER}}, "spec": spec}
+    message = f"Successfully provisioned volume {name}"
+    succeeded = Emit(reference, "Normal", "ProvisioningSucceeded", message, LOCAL_PROVISIONER)
+    yield Create(VOLUMES, "", volume, succeeded, report_failure("{error}"))
+
+
+def _find_unsupported(spec: JsonObject) -> str:
+    if not set(spec["accessModes"]) <= {"ReadWriteOnce", "ReadWriteOncePod"}:
+        return "spec.accessModes must be ReadWriteOnce or ReadWriteOncePod"
+    if spec.get("volumeMode") == "Block":
+        return "spec.volumeMode must be Filesystem"
+    return next(
+        (f"spec.{key} is not supported" for key in ("selector", "volumeAttributesClassName") if spec.get(key)), ""
+    )

@@ -1,0 +1,60 @@
+"""Match PersistentVolumes to claims, for the scheduler and the volume binder."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from kube32_sim.apimachinery.selectors import label_selector
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.default_classes import get_storage_class
+from kube32_sim.scheduler.kubernetes.requests import parse_amounts
+
+
+def find_matching_volumes(volumes: Iterable[JsonObject], claim: JsonObject) -> list[JsonObject]:
+    """Return the volume that is reserved for a claim, or else the available ones that satisfy it, smallest first."""
+    selector, matching = label_selector(claim["spec"].get("selector") or {}), []
+    for volume in volumes:
+        if reference := (volume.get("spec") or {}).get("claimRef"):
+            if refers_to(reference, claim) and not find_mismatch(volume, claim, reserved=True):
+                return [volume]
+        elif (
+            (volume.get("status") or {}).get("phase") == "Available"
+            and selector.matches(volume["metadata"].get("labels") or {})
+            and not find_mismatch(volume, claim)
+        ):
+            matching.append(volume)
+    return sorted(matching, key=lambda volume: (_capacity_bytes(volume), volume["metadata"]["name"]))
+
+
+def find_mismatch(volume: JsonObject, claim: JsonObject, *, reserved: bool = False) -> str:
+    """Return why a volume cannot satisfy a claim, or "". A reserved volume may have any class and access modes."""
+    spec, wanted, metadata = volume.get("spec") or {}, claim["spec"], volume["metadata"]
+    attributes = "volumeAttributesClassName"
+    checks = {
+        f'the volume is marked for deletion "{metadata["name"]}"': not metadata.get("deletionTimestamp"),
+        "requested PV is too small": _capacity_bytes(volume) >= requested_bytes(claim),
+        "storageClassName does not match": reserved or get_storage_class(volume) == get_storage_class(claim),
+        f"{attributes} does not match": spec.get(attributes, "") == wanted.get(attributes, ""),
+        "incompatible volumeMode": spec.get("volumeMode", "Filesystem") == wanted.get("volumeMode", "Filesystem"),
+        "incompatible accessMode": reserved or access_modes(claim) <= access_modes(volume),
+    }
+    return next((message for message, passed in checks.items() if not passed), "")
+
+
+def refers_to(reference: JsonObject, claim: JsonObject) -> bool:
+    """Return whether a `claimRef`, whose UID is optional, identifies the claim."""
+    fields = ("namespace", "name", "uid") if reference.get("uid") else ("namespace", "name")
+    return all(reference.get(field) == claim["metadata"].get(field) for field in fields)
+
+
+def access_modes(obj: JsonObject) -> set[str]:
+    return set((obj.get("spec") or {}).get("accessModes") or ())
+
+
+def requested_bytes(claim: JsonObject) -> int:
+    resources = (claim.get("spec") or {}).get("resources") or {}
+    return parse_amounts(resources.get("requests") or {}).get("storage", 0)
+
+
+def _capacity_bytes(volume: JsonObject) -> int:
+    return parse_amounts((volume.get("spec") or {}).get("capacity") or {}).get("storage", 0)

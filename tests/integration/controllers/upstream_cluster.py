@@ -1,0 +1,46 @@
+"""Drive a cluster with the `kubernetes` profile, letting the controllers react after each write."""
+
+from contextlib import asynccontextmanager
+
+from kube32_sim import Cluster
+from kube32_sim.client import EVENTS
+
+
+class UpstreamCluster:
+    def __init__(self, cluster):
+        self.cluster, self.client, self.advance = cluster, cluster.client, cluster.advance
+
+    async def create(self, resource, obj, wait=10):
+        await self.client.create(resource, _namespace(resource), obj)
+        await self.advance(wait)
+
+    async def patch(self, resource, name, wait=15, **spec):
+        await self.client.patch(resource, _namespace(resource), name, {"spec": spec})
+        await self.advance(wait)
+
+    async def delete(self, resource, name, **options):
+        await self.client.delete(resource, _namespace(resource), name, options=options)
+        await self.advance(10)
+
+    async def read(self, resource, *path):
+        """Return the value at `path` in each object, by name."""
+        values = {obj["metadata"]["name"]: obj for obj in (await self.client.list(resource)).items}
+        for key in path:
+            values = {name: value[key] for name, value in values.items()}
+        return values
+
+    async def phases(self, resource):
+        return await self.read(resource, "status", "phase")
+
+    async def reasons(self):
+        return set((await self.read(EVENTS, "reason")).values())
+
+
+def _namespace(resource):
+    return "" if resource.plural in ("persistentvolumes", "storageclasses") else "default"
+
+
+@asynccontextmanager
+async def upstream_cluster(**options):
+    async with Cluster(profile="kubernetes", nodes=2, board="linux", clock="virtual", **options) as cluster:
+        yield UpstreamCluster(cluster)
