@@ -331,6 +331,26 @@ def _parse_endpoint(url: str, text: str) -> tuple[str, int]:
     return host, int(port)
 
 
+WebhookRoutes = dict[tuple[str, str, int], tuple[str, int]]
+"""Hosts and ports by a Service's namespace, name and port. Port 0 stands for all of the Service's ports."""
+
+
+def parse_webhook_routes(values: Sequence[str]) -> WebhookRoutes:
+    """Parse the values of `--webhook-route`."""
+    routes: WebhookRoutes = {}
+    for value in values:
+        match = re.fullmatch(r"([a-z0-9-]+)/([a-z0-9-]+)(?::([0-9]{1,5}))?=(.+):([0-9]{1,5})", value)
+        host = normalize_host(match[4].removeprefix("[").removesuffix("]")) if match else ""
+        if not match or not host or not all(1 <= int(port) <= 65535 for port in match.group(3, 5) if port):
+            reason = "must be NAMESPACE/NAME[:PORT]=HOST:PORT, as in system/hook=localhost:9443"
+            raise OptionError(invalid_value("--webhook-route", value, reason))
+        service = match[1], match[2], int(match[3] or 0)
+        if service in routes:
+            raise OptionError(invalid_value("--webhook-route", value, "each Service port must be routed only once"))
+        routes[service] = host, int(match[5])
+    return routes
+
+
 def read_board_file(path: Path | None) -> dict[str, Any]:
     """Read the definitions in a `--board-file` by name. `kubelet/node_types.py` validates their fields."""
     if path is None:
@@ -423,6 +443,8 @@ class ServeOptions:
     allow_anonymous: bool = False
     allowed_hosts: Sequence[str] = ()
     """Additional hostnames and IP addresses of the server, which are also allowed as browser origins."""
+    webhook_routes: Sequence[str] = ()
+    """Addresses at which to call the webhooks of Services, each as `NAMESPACE/NAME[:PORT]=HOST:PORT`."""
     authorization_mode: str = ""
     """Comma-separated list of `AlwaysAllow`, `RBAC` and `AlwaysDeny`.
 
@@ -451,6 +473,7 @@ class ServeOptions:
         _check_choices(self)
         _check_access(self)
         _check_replicas(self)
+        parse_webhook_routes(self.webhook_routes)
         _ = self.enabled_controllers, self.service_network, self.node_ports, self.authorization_modes, self.store_config
 
     @property

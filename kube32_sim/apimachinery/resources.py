@@ -81,6 +81,19 @@ class CustomSchema(Protocol):
     def migrate(self, obj: JsonObject) -> JsonObject:
         """Prune and default an object that was stored under an earlier schema."""
 
+    def mark_version(self, obj: JsonObject) -> JsonObject:
+        """Return an object to store, with this version as its apiVersion if the CRD has a conversion webhook."""
+
+
+class WebhookConverter(Protocol):
+    """The conversion webhook of a CRD, for one of its versions. Failures raise ApiError."""
+
+    async def convert(self, obj: JsonObject, source: str = "") -> JsonObject:
+        """Return a copy of an object in this version. `source` is its apiVersion, or "" for a stored object."""
+
+    async def to_storage(self, obj: JsonObject) -> JsonObject:
+        """Convert an object from this version to its stored form."""
+
 
 @dataclass(frozen=True, slots=True, eq=False)
 class ResourceType:
@@ -94,6 +107,7 @@ class ResourceType:
         indexed: The selectable fields that the store indexes.
         unlisted: An endpoint that is routed, but is left out of iteration and therefore of discovery and OpenAPI.
         custom: The CRD version's schema, for custom resources.
+        converter: The conversion webhook, for custom resources whose CRD has one.
         lenient: Accept the input that kube32's kubelet and client rely on (see `leniency`).
         upload_subresource: The subresource to which kube32's kubelet can POST data, or "" for the object itself.
     """
@@ -119,6 +133,7 @@ class ResourceType:
     unlisted: bool = False
     list_kind: str = ""
     custom: CustomSchema | None = None
+    converter: WebhookConverter | None = None
     lenient: bool = False
     upload_subresource: str | None = None
     api_version: str = field(init=False)
@@ -142,7 +157,7 @@ def _strip_schema(resource_type: ResourceType) -> ResourceType:
         return resource_type
     from kube32_sim.apimachinery.strategy import Strategy
 
-    return replace(resource_type, custom=None, columns=None, strategy=Strategy())
+    return replace(resource_type, custom=None, converter=None, columns=None, strategy=Strategy())
 
 
 class ResourceTable:

@@ -2,13 +2,21 @@
 
 Events are stored as core/v1 and HorizontalPodAutoscalers as autoscaling/v2. Conversions never modify their input, but
 the result may share nested values with it.
+
+If a CRD has a conversion webhook, its objects stay in the requested version until they are stored, so
+`from_storage_version` and `to_storage_version` return them unchanged.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextvars import ContextVar
+from typing import Any, TypeVar
 
-from kube32_sim.apimachinery.resources import ResourceType
+import orjson
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.resources import ResourceType, WebhookConverter
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.autoscaling.conversion import hpa_v1_to_v2, hpa_v2_to_v1
 
@@ -66,3 +74,51 @@ def to_storage_version(resource_type: ResourceType, obj: JsonObject) -> JsonObje
         return resource_type.custom.to_storage(obj)
     conversions = _CONVERSIONS.get((resource_type.group, resource_type.version, resource_type.kind))
     return conversions[1](obj) if conversions else obj
+
+
+class ConversionFailedError(ApiError):
+    """A conversion webhook failed or returned an invalid object."""
+
+
+class _ConversionPendingError(Exception):
+    """A synchronous step needs a webhook call. The argument is a `_CallKey`."""
+
+
+T = TypeVar("T")
+_CallKey = tuple[WebhookConverter, str, bytes]  # target, source apiVersion and object
+_Results = dict[_CallKey, bytes | ConversionFailedError]
+_RESULTS: ContextVar[_Results] = ContextVar("conversions")
+MAX_CONVERSIONS = 1000  # per step
+
+
+def convert_by_webhook(obj: JsonObject, source: ResourceType | None, target: ResourceType) -> JsonObject:
+    """Convert an object within a step of `run_with_conversions`. `source` is None for a stored object."""
+    if source is target or target.converter is None:
+        return obj
+    key = target.converter, source.api_version if source else "", orjson.dumps(obj, option=orjson.OPT_SORT_KEYS)
+    result = _RESULTS.get({}).get(key)
+    if result is None:
+        raise _ConversionPendingError(key)
+    if isinstance(result, ConversionFailedError):
+        raise result
+    converted: JsonObject = orjson.loads(result)
+    return converted
+
+
+async def run_with_conversions(step: Callable[..., T], *args: Any) -> T:
+    """Run a synchronous, repeatable step, restarting it after each webhook call that `convert_by_webhook` needs."""
+    results: _Results = {}
+    while len(results) < MAX_CONVERSIONS:
+        token = _RESULTS.set(results)
+        try:
+            return step(*args)
+        except _ConversionPendingError as pending:
+            key: _CallKey = pending.args[0]
+        finally:
+            _RESULTS.reset(token)
+        converter, source, raw = key
+        try:
+            results[key] = orjson.dumps(await converter.convert(orjson.loads(raw), source))
+        except ConversionFailedError as error:
+            results[key] = error
+    raise ConversionFailedError(500, "", f"the request needs more than {MAX_CONVERSIONS} conversion webhook calls")

@@ -28,7 +28,7 @@ from kube32_sim.apiserver.registry import reviews, subresources
 from kube32_sim.apiserver.registry.deletion import success_status
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
 from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteResult
-from kube32_sim.apiserver.registry.lists import build_selection, list_page
+from kube32_sim.apiserver.registry.lists import WatchConverter, build_selection, convert_page, convert_stored, list_page
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.client import PATCHES, HeartbeatClient, ListResult, Resource, WatchEvent
@@ -124,9 +124,10 @@ class LocalClient(HeartbeatClient):
     async def get(self, resource: Resource, namespace: str, name: str) -> JsonObject:
         resource_type = self._resolve_type(resource)
         await self._registry.ensure_fresh(resource_type)
-        return self._to_version(
-            resource_type, self._registry.get(self._build_request(resource_type, namespace, name)).copy()
-        )
+        stored = self._registry.get(self._build_request(resource_type, namespace, name))
+        if resource_type.converter is not None:
+            stored = await convert_stored(resource_type, stored)
+        return self._to_version(resource_type, stored.copy())
 
     async def list(
         self,
@@ -146,6 +147,8 @@ class LocalClient(HeartbeatClient):
             revision = parse_resource_version(at)
             await self._wait_for_revision(revision)
             page = list_page(self._registry.store, resource_type, selection, revision=revision)
+        if resource_type.converter is not None:
+            page = await convert_page(resource_type, selection, page)
         return ListResult([self._to_version(resource_type, stored.copy()) for stored in page.items], str(page.revision))
 
     async def _wait_for_revision(self, revision: int | None) -> None:
@@ -185,8 +188,11 @@ class LocalClient(HeartbeatClient):
             heartbeats=heartbeats,
         )
         error_event: WatchEvent | None = None
+        converter = None
         try:
             queue.extend(self._initial_events(resource_type, selection, since))
+            if resource_type.converter is not None:
+                converter = WatchConverter(self._registry.store, resource_type, selection, since)
         except CompactedError as error:
             error_event = WatchEvent("ERROR", errors.resource_version_too_old(error.requested, error.oldest).status())
         watcher.go_live()
@@ -200,7 +206,14 @@ class LocalClient(HeartbeatClient):
                     entry = queue.popleft()
                     if entry is None:
                         return
-                    yield WatchEvent(entry[0], self._to_version(resource_type, entry[1].copy()))
+                    if converter is not None:
+                        try:
+                            entry = await converter.convert(*entry)
+                        except errors.ApiError as error:
+                            yield WatchEvent("ERROR", error.status())
+                            return
+                    if entry is not None:
+                        yield WatchEvent(entry[0], self._to_version(resource_type, entry[1].copy()))
                 await signal.wait()
 
         try:

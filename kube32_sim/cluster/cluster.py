@@ -22,6 +22,7 @@ from kube32_sim.apimachinery.util.hosts import client_host, format_url_host
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apis.builtin import enable_leniency, remove_kube32_types
+from kube32_sim.apiserver.admission.webhook.client import WebhookClient
 from kube32_sim.apiserver.admission.webhook.dispatcher import Dispatcher
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
 from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator
@@ -80,7 +81,7 @@ from kube32_sim.cluster.wiring import (
 from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.strict.warnings import with_warnings
 from kube32_sim.features.why.journal import Journal
-from kube32_sim.options import ServeOptions
+from kube32_sim.options import ServeOptions, parse_webhook_routes
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.watch import WatchBroadcaster
 
@@ -258,7 +259,18 @@ class Cluster:
 
     def _set_up_dynamic_admission(self, table: ResourceTable) -> None:
         registry = self.registry
-        webhooks = Dispatcher(table, self.store, registry.lookup, registry.authorizer, self.clock, self.ids)
+        client = WebhookClient(registry.lookup, parse_webhook_routes(self.options.webhook_routes))
+        registry.webhook_client = client
+        webhooks = Dispatcher(
+            table,
+            self.store,
+            registry.lookup,
+            registry.authorizer,
+            self.clock,
+            self.ids,
+            client,
+            skip_simulated=self.profile.api.skip_simulated_webhooks,
+        )
         policies = AdmissionPolicies(self.store, table, registry.authorizer)
         registry.dynamic_admission.register(policies, webhooks=webhooks)
         if self.profile.controllers:

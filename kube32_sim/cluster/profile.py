@@ -39,6 +39,7 @@ class ApiRules:
         extra_namespaces: Initial namespaces in addition to upstream's.
         warn_about_boards: Warn about writes that real kube32 would reject or partly ignore.
         strict: Serve only kube32's API, with a board's limits, no Service addresses and no namespace checks.
+        skip_simulated_webhooks: Skip, with a warning, admission webhooks that only ready simulated pods back.
         replaces_controllers: The rules for Endpoints, new nodes and quotas only substitute for upstream's controllers,
             so each reverts to that of a bare API server if its controller is disabled.
     """
@@ -54,6 +55,7 @@ class ApiRules:
     extra_namespaces: tuple[str, ...] = ()
     warn_about_boards: bool = False
     strict: bool = False
+    skip_simulated_webhooks: bool = False
     replaces_controllers: bool = False
     kube32_group: bool = False
 
@@ -149,6 +151,7 @@ KUBERNETES = Profile(
         _load_upstream_workloads, UPSTREAM_NODE_RULES, replica_sets=True, on_demand=UPSTREAM_ON_DEMAND
     ),
     api=ApiRules(
+        skip_simulated_webhooks=True,
         replaces_controllers=True,
         bind_on_create=True,
         computed_endpoints=True,

@@ -66,6 +66,7 @@ class Selection:
     labels: Matcher | None = None
     fields: Matcher | None = None
     exact: tuple[str, str] | None = None
+    converted_fields: Matcher | None = None  # for the caller to apply after a conversion webhook
 
     @property
     def key(self) -> tuple[Any, ...]:

@@ -188,6 +188,8 @@ def build_resource_types(crd: JsonObject, custom_type: CustomType) -> list[Resou
     stored = CustomVersion(custom_type, spec, entries[0], None)
     versions = [stored, *(CustomVersion(custom_type, spec, entry, stored) for entry in entries[1:])]
     custom_type.versions = {version.api_version: version for version in versions}
+    stored_versions = (crd.get("status") or {}).get("storedVersions") or [entries[0]["name"]]
+    custom_type.first_stored = f"{spec['group']}/{stored_versions[0]}"
     fields = selectable_paths(versions)
     return [
         _build_resource_type(crd, entry, version, fields if version is stored else version.fields)

@@ -33,11 +33,17 @@ _RULES_SKIPPED_MSG = (
 
 
 class CustomType:
-    """State shared by all versions of one CRD. `versions` is keyed by apiVersion."""
+    """State shared by all versions of one CRD.
+
+    Attributes:
+        versions: The versions by apiVersion, starting with the storage version.
+        first_stored: The apiVersion of objects that were stored before the CRD had a conversion webhook.
+    """
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.versions: Mapping[str, CustomVersion] = {}
+        self.first_stored = ""
         self.terminating = False
         self.deleted = False
 
@@ -51,6 +57,9 @@ class CustomVersion:
         self.type = custom_type
         self._raw: JsonObject = (version.get("schema") or {}).get("openAPIV3Schema") or {}
         self._preserve_unknown = bool(spec.get("preserveUnknownFields"))
+        self.by_webhook = (spec.get("conversion") or {}).get("strategy") == "Webhook"
+        if self.by_webhook:
+            stored = None  # Requests stay in their own version, and the registry converts at the store.
         self._stored = stored
         self._kind: str = spec["names"]["kind"]
         self.api_version = f"{spec['group']}/{version['name']}"
@@ -119,6 +128,19 @@ class CustomVersion:
 
     def migrate(self, obj: JsonObject) -> JsonObject:
         """Prune and default an object that was stored under an earlier schema."""
+        if self.by_webhook:
+            api_version = obj.get("apiVersion") or self.type.first_stored
+            version = self.sibling(api_version)
+            return {**(obj if version is None else version.conform(obj)), "apiVersion": api_version}
+        return self.conform(obj)
+
+    def mark_version(self, obj: JsonObject) -> JsonObject:
+        return {**obj, "apiVersion": self.api_version} if self.by_webhook else obj
+
+    def conform(self, obj: JsonObject) -> JsonObject:
+        """Prune and default an object in this version, and drop its apiVersion."""
+        if "apiVersion" in obj:
+            obj = {name: value for name, value in obj.items() if name != "apiVersion"}
         migrated = self._coerce(obj)
         with suppress(DefaultingLimitError):  # keep the object even if it is only partly defaulted
             self.schema.default(migrated)

@@ -23,7 +23,7 @@ NAMESPACES = ("", "namespaces")
 class AdmissionRequest:
     """A write that is passing through dynamic admission.
 
-    `obj` and `old` are in their storage version, without apiVersion and kind.
+    `obj` and `old` are in their storage version (but see `conversion`), without apiVersion and kind.
 
     Attributes:
         resource_type: The resource type, in the requested version.
@@ -72,6 +72,8 @@ class AdmissionRequest:
             return None
         object_type = self.object_type(resource_type)
         content = conversion.from_storage_version(object_type, obj) if self.body is None else obj
+        if object_type.converter is not None:
+            content = conversion.convert_by_webhook(obj, self.resource_type, object_type)
         return {"kind": object_type.kind, "apiVersion": object_type.api_version, **content}
 
     def change(self, mutated: JsonObject, resource_type: ResourceType | None = None) -> bool:
@@ -85,6 +87,8 @@ class AdmissionRequest:
         obj = _decode(content, object_type)
         if self.body is None:
             obj = conversion.to_storage_version(object_type, obj)
+            if object_type.converter is not None:
+                obj = conversion.convert_by_webhook(obj, object_type, self.resource_type)
             self.resource_type.strategy.default(obj)
         if obj == self.obj:
             return False

@@ -38,7 +38,7 @@ from kube32_sim.apiserver.endpoints.watch import StreamTracker, WatchOptions, Wa
 from kube32_sim.apiserver.registry import connections, logs, subresources
 from kube32_sim.apiserver.registry.deletion import success_status
 from kube32_sim.apiserver.registry.interfaces import WriteResult
-from kube32_sim.apiserver.registry.lists import build_selection, list_page
+from kube32_sim.apiserver.registry.lists import build_selection, convert_page, convert_stored, list_page
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.storage.interface import CompactedError, StoreUnavailableError
@@ -173,6 +173,8 @@ class ResourceHandler:
         context.stale_reason = await self._registry.ensure_fresh(context.resource_type)
         stored = self._registry.get(context.to_write_request())
         context.observed_revision = stored.revision
+        if context.resource_type.converter is not None:
+            stored = await convert_stored(context.resource_type, stored)
         body = response_format.encode_object(context.resource_type, stored)
         if context.accepted is negotiation.DEFAULT_FORMAT:
             return web.Response(body=body, headers=CIMultiDict(JSON_HEADERS))
@@ -200,6 +202,8 @@ class ResourceHandler:
         context.observed_revision = page.revision
         if not await self._wait_until_durable(page.revision):  # a streamed response cannot be retried
             return await self._list(context)
+        if context.resource_type.converter is not None:
+            page = await convert_page(context.resource_type, selection, page)
         headers = context.build_stream_headers()
         return await send_list(context.request, headers, context.accepted, response_format, context.resource_type, page)
 
@@ -360,6 +364,8 @@ class ResourceHandler:
             limit=list_options.limit,
             continue_token=list_options.continue_,
         )
+        if resource_type.converter is not None:
+            page = await convert_page(resource_type, selection, page)
         warnings = await self._registry.delete_collection(context.to_write_request(), page.items, opts)
         page = replace(page, revision=self._registry.store.revision)
         return self._respond(context.accepted, response_format.encode_list(resource_type, page), 200, warnings)
@@ -406,7 +412,7 @@ class ResourceHandler:
         expected = bodies.build_body_type(sub.group, sub.version, sub.kind)
         if context.info.verb == "get":
             await self._wait_for_revision(options.parse_get_options(context.query))
-            obj = subresources.get_scale(self._registry, context.to_write_request())
+            obj = await subresources.get_scale(self._registry, context.to_write_request())
         elif context.info.verb == "update":
             opts = options.parse_update_options(context.query)
             body, _ = await self._decode_body(context, opts.field_validation, expected)

@@ -22,13 +22,14 @@ from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.util.clock import RealClock, yield_to_loop
 from kube32_sim.apiserver.endpoints.formats import ResponseFormat, create_watch_encoder
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
-from kube32_sim.apiserver.registry.lists import list_page
+from kube32_sim.apiserver.registry.lists import WatchConverter, list_page
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.options import DEFAULT_LIMITS, Limits, flag_name
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.objects import StoredObject
-from kube32_sim.storage.watch import Selection, WatchBroadcaster, Watcher
+from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster, Watcher
 
+MAX_UNCONVERTED_EVENTS = 10_000  # per watch, while a conversion webhook is slow
 BATCH_BYTES = 256 << 10  # initial events are written in batches of about this size
 SLOW_READER_BYTES = 256 << 10  # backlog above which a client counts as slow
 BACKLOG_FLAGS = f"{flag_name('max_watch_backlog_bytes')} or {flag_name('max_total_backlog_bytes')}"
@@ -186,18 +187,27 @@ class WatchStream:
         self._live = False
         self._bookmark_seconds = BOOKMARK_SECONDS
         self._start = 0
+        self._unconverted: list[tuple[str, StoredObject]] = []  # events that wait for a conversion webhook
+        self._conversion: asyncio.Task[None] | None = None
         self._streams = StreamTracker()
 
     async def run(self, response: web.StreamResponse, streams: StreamTracker) -> None:
         """Prepare `response` and stream events until the watch ends."""
         self._streams = streams
         maximum = streams.max_backlog_bytes
-        self._watcher = self._broadcaster.add_watcher(
-            self.group_resource, self._selection, self._encoder, self._deliver, self.terminate, limit=maximum
-        )
+        converts = self._resource_type.converter is not None
+        add_watcher = partial(self._broadcaster.add_watcher, self.group_resource, self._selection)
+        if converts:
+            self._watcher = add_watcher(PassthroughEncoder(), self._enqueue, self.terminate, MAX_UNCONVERTED_EVENTS)
+        else:
+            self._watcher = add_watcher(self._encoder, self._deliver, self.terminate, maximum)
         streams.add(self)
         try:
             initial_events = self._initial_events()
+            if converts:
+                since = self._options.since or (None if self._options.initial else self._start)
+                self._converter = WatchConverter(self._store, self._resource_type, self._selection, since)
+                initial_events = list(filter(None, [await self._converter.convert(*event) for event in initial_events]))
             await response.prepare(self._request)
             await self._catch_up(response, initial_events)
             await self._done
@@ -208,6 +218,32 @@ class WatchStream:
             self._watcher.stop()
             for cancel in self._timers:
                 cancel()
+            if self._conversion is not None:
+                self._conversion.cancel()
+
+    def _enqueue(self, events: Iterable[tuple[str, StoredObject]]) -> None:
+        self._unconverted += events
+        if len(self._unconverted) > MAX_UNCONVERTED_EVENTS:
+            self.terminate()
+        elif self._conversion is None or self._conversion.done():
+            self._conversion = asyncio.create_task(self._deliver_converted())
+
+    async def _deliver_converted(self) -> None:
+        """Convert and send the queued events in order. A failed conversion ends the watch with an ERROR event."""
+        while self._unconverted and not self._done.done():
+            try:
+                event = await self._converter.convert(*self._unconverted[0])
+            except errors.ApiError as error:
+                self._deliver_unless_done(self._encoder.frame("ERROR", orjson.dumps(error.status())))
+                self.end()
+            else:
+                if event is not None:
+                    self._deliver_unless_done(self._encoder.encode(*event))
+                del self._unconverted[0]
+
+    def _deliver_unless_done(self, frame: bytes) -> None:
+        if not self._done.done():
+            self._deliver(self._encoder.join([frame]))
 
     def end(self) -> None:
         if not self._done.done():
@@ -310,7 +346,8 @@ class WatchStream:
 
     def _bookmark_now(self) -> None:
         self._broadcaster.flush()  # pending events must precede the bookmark that covers them
-        self._deliver(self._encoder.join([self._encode_bookmark(self._broadcaster.position)]))
+        if not self._unconverted:
+            self._deliver(self._encoder.join([self._encode_bookmark(self._broadcaster.position)]))
 
     def _send_bookmark(self) -> None:
         self._bookmark_now()

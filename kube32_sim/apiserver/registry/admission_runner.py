@@ -16,6 +16,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.conversion import run_with_conversions
 from kube32_sim.apiserver.admission.request import CREATE, DELETE, UPDATE
 from kube32_sim.apiserver.registry.deletion import check_preconditions
 from kube32_sim.apiserver.registry.dynamic_admission import (
@@ -40,13 +41,19 @@ class ObjectChangedError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class AdmissionResult:
-    """The outcome of admission for one revision of an object. `obj` is empty for a deletion."""
+    """The outcome of admission for one revision of an object.
+
+    Attributes:
+        obj: The object to store. Empty for a deletion.
+        converted: The object in the requested version, if its CRD has a conversion webhook.
+    """
 
     obj: JsonObject
     old: JsonObject
     revision: int
     warnings: Sequence[str]
     deletion: bool = False
+    converted: JsonObject | None = None
 
     def check(self, request: WriteRequest, current: StoredObject, pipeline: WritePipeline) -> None:
         """Verify the result just before it is stored.
@@ -81,26 +88,36 @@ class DynamicAdmissionRunner:
     ) -> AdmissionResult:
         """Compute and admit an update of the current object. Raise KeyNotFoundError or ApiError on failure."""
         current, pipeline = self._get_current(request), self._pipeline
-        old = current.object()
-        obj = transform(old) if update.patch else orjson.loads(orjson.dumps(transform({})))  # copied for retries
-        warnings = pipeline.begin_update(request, obj, old, update)
+        converter = request.resource_type.converter
+        old = current.object() if converter is None else await converter.convert(current.object())
+
+        def begin() -> tuple[JsonObject, list[str]]:
+            obj = transform(old) if update.patch else orjson.loads(orjson.dumps(transform({})))  # copied for retries
+            return obj, pipeline.begin_update(request, obj, old, update)
+
+        obj, warnings = await run_with_conversions(begin)
         options = encode_write_options("PatchOptions" if update.patch else "UpdateOptions", request.options)
         attempt = self._dynamic.create_attempt(request, UPDATE, obj, old, options, view=view)
         warnings += await attempt.mutate(lambda changed: pipeline.mutate_update(request, changed, old))
         pipeline.validate_update(request, attempt.obj, old, update, defer_quota=True)
         warnings += await attempt.validate(request.name, attempt.obj)
-        return AdmissionResult(attempt.obj, old, current.revision, warnings)
+        if converter is None:
+            return AdmissionResult(attempt.obj, old, current.revision, warnings)
+        obj = await converter.to_storage(attempt.obj)
+        return AdmissionResult(obj, old, current.revision, warnings, converted=await converter.convert(obj))
 
     async def admit_delete(self, request: WriteRequest, options: DeleteOptions) -> AdmissionResult:
         """Admit the deletion of the current object. Raise KeyNotFoundError or ApiError on failure."""
         current = self._get_current(request)
-        old = current.object()
+        converter = request.resource_type.converter
+        converted = None if converter is None else await converter.convert(current.object())
+        old = converted or current.object()
         check_preconditions(request.resource_type, request.name, old["metadata"], options)
         self._pipeline.admit_deletion(request, old)
         request = request._replace(dry_run=options.dry_run)
         attempt = self._dynamic.create_attempt(request, DELETE, None, old, encode_delete_options(options))
         warnings = [*await attempt.mutate(), *await attempt.validate(request.name, None)]
-        return AdmissionResult({}, old, current.revision, warnings, deletion=True)
+        return AdmissionResult({}, old, current.revision, warnings, deletion=True, converted=converted)
 
     async def admit_post(
         self, request: WriteRequest, operation: str, obj: JsonObject, body: ResourceType

@@ -11,7 +11,7 @@ import logging
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 import orjson
@@ -257,6 +257,14 @@ class CRDController:
         for resource_type in served.resource_types:
             self._table.remove(resource_type)
         new_types = build_resource_types(crd, served.type)
+        if (crd["spec"].get("conversion") or {}).get("strategy") == "Webhook":
+            from kube32_sim.apiserver.registry.conversion_webhook import ConversionWebhook
+
+            config = crd["spec"]["conversion"]["webhook"]
+            new_types = [
+                replace(item, converter=ConversionWebhook(self._registry, config, served.type, item))
+                for item in new_types
+            ]
         old_types = served.resource_types
         served.resource_types = [] if self._is_shadowed(new_types[0]) else new_types
         served.fingerprint = fingerprint

@@ -19,6 +19,7 @@ from kube32_sim.apimachinery.options import DEFAULT_WRITE_OPTIONS, DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.conversion import run_with_conversions
 from kube32_sim.apiserver.admission.request import AdmissionRequest, PolicyDispatcher
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 
@@ -170,15 +171,19 @@ class AdmissionAttempt:
         request, webhooks = self._request, self._dynamic.webhooks
         for policies in self._dynamic.policies:
             if policies.active:
-                warnings += policies.mutate(request, reinvocation=reinvocation)
+                warnings += await run_with_conversions(self._apply_policies, policies, request.obj, reinvocation)
         if webhooks is not None and webhooks.active:
             warnings += await webhooks.mutate(request, reinvocation=reinvocation)
+
+    def _apply_policies(self, policies: PolicyDispatcher, obj: JsonObject | None, reinvocation: bool) -> Sequence[str]:
+        self._request.obj = obj  # Discard the mutations of a run that a conversion interrupted.
+        return policies.mutate(self._request, reinvocation=reinvocation)
 
     async def _run_validators(self, warnings: list[str]) -> None:
         request, webhooks = self._request, self._dynamic.webhooks
         for policies in self._dynamic.policies:
             if policies.active:
-                warnings += policies.validate(request)
+                warnings += await run_with_conversions(policies.validate, request)
         if webhooks is not None and webhooks.active:
             warnings += await webhooks.validate(request)
 

@@ -161,6 +161,8 @@ class TableVersionConverter:
         source_type, target_type = self._find_type(source), self._find_type(target)
         if source_type is None or target_type is None:
             raise ValueError(f"no conversion from {source} to {target}")
+        if target_type.converter is not None:
+            return conversion.convert_by_webhook(obj, source_type, target_type)
         return conversion.from_storage_version(target_type, conversion.to_storage_version(source_type, obj))
 
 
@@ -352,7 +354,10 @@ class FieldManager:
         before, new = (
             conversion.from_storage_version(resource_type, state) for state in (_strip_managed_fields(old), obj)
         )
-        _set_managed_fields(obj, track_update(self._build_write(writer), owners, before, new))
+        try:
+            _set_managed_fields(obj, track_update(self._build_write(writer), owners, before, new))
+        except conversion.ConversionFailedError:  # As upstream, the update succeeds without a change of ownership.
+            _set_managed_fields(obj, owners)
 
     def apply(self, writer: ManagerInfo, config: JsonObject, old: JsonObject | None, *, force: bool) -> JsonObject:
         """Merge an apply configuration into `old`, or into an empty object if `old` is None.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.options import DEFAULT_WRITE_OPTIONS, WriteOptions
@@ -39,8 +39,8 @@ class WriteResult:
     """The outcome of a write.
 
     Attributes:
-        stored: The stored object, or its last state if it was removed. None for a dry run.
-        obj: The object that a dry run would have stored.
+        stored: The stored object, or its last state if it was removed. None for a dry run or a converted result.
+        obj: The object that a dry run would have stored, or the one that a conversion webhook returned.
     """
 
     stored: StoredObject | None
@@ -54,6 +54,21 @@ class WriteResult:
         if self.stored is not None:
             return self.stored.object()
         return self.obj or {}
+
+    def with_content(self, converted: JsonObject) -> WriteResult:
+        """Return the result with the content, labels and annotations that the object has in another version."""
+        metadata = merge_converted_metadata(self.object()["metadata"], converted["metadata"])
+        return replace(self, stored=None, obj={**converted, "metadata": metadata})
+
+
+def merge_converted_metadata(original: JsonObject, converted: JsonObject) -> JsonObject:
+    """Return the original metadata with the converted labels and annotations, which a webhook may change."""
+    metadata = dict(original)
+    for name in ("labels", "annotations"):
+        metadata[name] = converted.get(name)
+        if not metadata[name]:
+            del metadata[name]
+    return metadata
 
 
 class RegistryHooks(Protocol):

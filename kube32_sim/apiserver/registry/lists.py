@@ -6,18 +6,19 @@ import base64
 import posixpath
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import islice
 
 import orjson
 
 from kube32_sim.apimachinery import errors, selectors
 from kube32_sim.apimachinery.field_selectors import FieldSelector
+from kube32_sim.apimachinery.meta import build_field_reader
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import jsontext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.storage.interface import CompactedError, Store
-from kube32_sim.storage.objects import StoredObject
+from kube32_sim.storage.objects import DecodeCache, StoredObject
 from kube32_sim.storage.watch import Selection
 
 _NOT_BASE64 = re.compile(r"[^A-Za-z0-9_-]")
@@ -47,12 +48,15 @@ def build_selection(
             if path in equalities:
                 exact, fields = (path, equalities[path]), fields.without(path)
                 break
+    fields = None if fields is None or fields.matches_all else fields
+    converts = resource_type.converter is not None
     return Selection(
         namespace,
         name,
         None if labels is None or labels.matches_all else labels,
-        None if fields is None or fields.matches_all else fields,
+        None if converts else fields,
         exact,
+        fields if converts else None,
     )
 
 
@@ -70,6 +74,53 @@ class Page:
     revision: int
     continue_token: str = ""
     remaining: int | None = None
+
+
+async def convert_stored(resource_type: ResourceType, stored: StoredObject) -> StoredObject:
+    """Return a stored object as the type's conversion webhook, if any, presents it in the type's version."""
+    if resource_type.converter is None:
+        return stored
+    obj = await resource_type.converter.convert(stored.object())
+    paths, values = resource_type.fields, build_field_reader(resource_type)(obj)
+    return StoredObject(stored.group_resource, stored.key, obj, stored.revision, paths, values, DecodeCache())
+
+
+async def convert_page(resource_type: ResourceType, selection: Selection, page: Page) -> Page:
+    """Convert the items of a page, and apply the field selector to the results."""
+    items = [await convert_stored(resource_type, stored) for stored in page.items]
+    if (fields := selection.converted_fields) is None:
+        return replace(page, items=items)
+    return replace(page, items=[stored for stored in items if fields.matches(stored.fields)], remaining=None)
+
+
+class WatchConverter:
+    """Converter for the events of one watch, which also applies the field selector to the converted objects.
+
+    Args:
+        since: The revision whose objects the client already knows, or None if the watch starts by sending them.
+    """
+
+    def __init__(self, store: Store, resource_type: ResourceType, selection: Selection, since: int | None) -> None:
+        self._resource_type, self._fields = resource_type, selection.converted_fields
+        self._previous: dict[str, StoredObject] = {}
+        if since and self._fields is not None:
+            known = list_page(store, resource_type, selection, revision=since).items
+            self._previous = {stored.key: stored for stored in known}
+
+    async def convert(self, kind: str, stored: StoredObject) -> tuple[str, StoredObject] | None:
+        """Return the type and object of the event to send, if any. Raise ApiError if the webhook fails."""
+        converted = await convert_stored(self._resource_type, stored)
+        if self._fields is None:
+            return kind, converted
+        previous = self._previous.pop(stored.key, None)
+        before = previous and await convert_stored(self._resource_type, previous)
+        if before is not None and not self._fields.matches(before.fields):
+            before = None
+        if kind != "DELETED":
+            self._previous[stored.key] = stored
+            if self._fields.matches(converted.fields):
+                return "ADDED" if before is None else "MODIFIED", converted
+        return None if before is None else ("DELETED", before.at_revision(stored.revision))
 
 
 def encode_continue(revision: int, key: str) -> str:

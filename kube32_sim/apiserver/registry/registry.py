@@ -12,6 +12,7 @@ from collections.abc import Container, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field, replace
 from functools import partial
+from typing import TYPE_CHECKING
 
 import orjson
 
@@ -55,6 +56,9 @@ from kube32_sim.storage.interface import (
     Updater,
 )
 from kube32_sim.storage.objects import StoredObject
+
+if TYPE_CHECKING:
+    from kube32_sim.apiserver.admission.webhook.client import WebhookClient
 
 
 async def still_exists(store: Store, group_resource: GroupResource, key: str) -> bool:
@@ -104,12 +108,14 @@ class _UpdateOutcome:
         revision: The object's revision before the write.
         removed: The write removes the object from the store.
         immediate: The object is removed without first being marked for deletion.
+        converted: See `AdmissionResult`.
     """
 
     obj: JsonObject = field(default_factory=dict)
     revision: str = ""
     removed: bool = False
     immediate: bool = False
+    converted: JsonObject | None = None
     warnings: list[str] = field(default_factory=list)
 
 
@@ -146,6 +152,7 @@ class Registry:
         self.fields = self.pipeline.fields
         self.dynamic_admission = DynamicAdmission(table, self.lookup)
         self._admission_runner = DynamicAdmissionRunner(store, self.pipeline, self.dynamic_admission)
+        self.webhook_client: WebhookClient | None = None
         self._hooks = hooks
         self.check_fit = hooks.check_fit
         self._cascade_by_default = cascade_by_default
@@ -198,7 +205,11 @@ class Registry:
         request = request._replace(name=metadata.get("name", "") or request.name)
         modules = modules or {}
         self._images.extract(request, obj, modules)
-        warnings = self.pipeline.begin_create(request, obj, managed=managed)
+        converter, converted = resource_type.converter, None
+        if converter is None:
+            warnings = self.pipeline.begin_create(request, obj, managed=managed)
+        else:
+            obj, warnings = await conversion.run_with_conversions(self._begin_create_on_copy, request, obj, managed)
         attempt = None
         if self.dynamic_admission.handles(resource_type, request.subresource, CREATE):
             attempt, new_warnings = await self._admission_runner.mutate_create(request, obj)
@@ -212,13 +223,24 @@ class Registry:
             warnings += await attempt.validate(request.name, obj)
             self.pipeline.readmit(request, obj, None)
         identity.check_unversioned(request, obj["metadata"])
+        if converter is not None:
+            obj = await converter.to_storage(obj)
+            converted = await converter.convert(obj)  # before the write, so that a failure stores nothing
+            self.pipeline.readmit(request, obj, None)
         stored, obj, new_warnings = await self._persist_new(request, obj, modules)
         warnings += new_warnings
         if stored is None:
-            return WriteResult(None, obj, created=True, warnings=warnings)
+            return WriteResult(None, converted or obj, created=True, warnings=warnings)
         await self._hooks.after_create(request, stored)
         await self._hooks.after_write(resource_type, stored)
-        return WriteResult(stored, created=True, warnings=warnings)
+        result = WriteResult(stored, created=True, warnings=warnings)
+        return result if converted is None else result.with_content(converted)
+
+    def _begin_create_on_copy(
+        self, request: WriteRequest, obj: JsonObject, managed: bool
+    ) -> tuple[JsonObject, list[str]]:
+        obj = orjson.loads(orjson.dumps(obj))
+        return obj, self.pipeline.begin_create(request, obj, managed=managed)
 
     async def _persist_new(
         self, request: WriteRequest, obj: JsonObject, modules: Modules
@@ -333,7 +355,7 @@ class Registry:
 
         def admitted_updater(admitted: AdmissionResult, current: StoredObject) -> JsonObject | Remove | None:
             admitted.check(request, current, self.pipeline)
-            outcome.warnings = list(admitted.warnings)
+            outcome.warnings, outcome.converted = list(admitted.warnings), admitted.converted
             return self._finish_update(request, admitted.obj, current, outcome)
 
         async def write(update_func: Updater) -> StoredObject:
@@ -359,7 +381,9 @@ class Registry:
             )
 
         try:
-            needs_admission = self.dynamic_admission.handles(resource_type, subresource, UPDATE)
+            needs_admission = resource_type.converter or self.dynamic_admission.handles(
+                resource_type, subresource, UPDATE
+            )
             stored = await (retry_on_conflict(request, admit_and_write) if needs_admission else write(updater))
         except KeyNotFoundError:
             expected_uid = "" if mode.patch else transform({})["metadata"].get("uid", "")
@@ -372,8 +396,10 @@ class Registry:
             await self._hooks.after_write(resource_type, stored)
         if request.dry_run or outcome.removed:
             outcome.obj["metadata"]["resourceVersion"] = outcome.revision
-            return WriteResult(None, outcome.obj, removed=outcome.removed, warnings=outcome.warnings)
-        return WriteResult(stored, warnings=outcome.warnings)
+            result = WriteResult(None, outcome.obj, removed=outcome.removed, warnings=outcome.warnings)
+        else:
+            result = WriteResult(stored, warnings=outcome.warnings)
+        return result if outcome.converted is None else result.with_content(outcome.converted)
 
     def _finish_update(
         self, request: WriteRequest, obj: JsonObject, current: StoredObject, outcome: _UpdateOutcome
@@ -506,7 +532,9 @@ class Registry:
 
         try:
             # Evictions have already passed admission.
-            needs_admission = not request.subresource and self.dynamic_admission.handles(resource_type, "", DELETE)
+            needs_admission = resource_type.converter or (
+                not request.subresource and self.dynamic_admission.handles(resource_type, "", DELETE)
+            )
             stored = await (retry_on_conflict(request, admit_and_write) if needs_admission else write())
             if outcome.removed and not outcome.immediate and not options.dry_run:
                 stored = await ensure_deleted(self.store, stored)
@@ -514,9 +542,11 @@ class Registry:
             raise errors.not_found(resource_type.group, resource_type.plural, request.name) from None
         warnings = (*warnings, *(admitted.warnings if admitted is not None else ()))
         if options.dry_run:
-            return WriteResult(None, outcome.obj, removed=outcome.removed, warnings=warnings)
-        await self._hooks.after_write(resource_type, stored)
-        return WriteResult(stored, removed=outcome.removed, warnings=warnings)
+            result = WriteResult(None, outcome.obj, removed=outcome.removed, warnings=warnings)
+        else:
+            await self._hooks.after_write(resource_type, stored)
+            result = WriteResult(stored, removed=outcome.removed, warnings=warnings)
+        return result if admitted is None or admitted.converted is None else result.with_content(admitted.converted)
 
     async def delete_collection(
         self, request: WriteRequest, items: Sequence[StoredObject], options: DeleteOptions

@@ -25,6 +25,7 @@ from kube32_sim.apiserver.registry.dynamic_admission import SubresourceView
 from kube32_sim.apiserver.registry.eviction import evict
 from kube32_sim.apiserver.registry.identity import ensure_namespace_matches
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.apiserver.registry.lists import convert_stored
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.steps import TransformFunc
 from kube32_sim.apiserver.registry.tokens import create_token
@@ -78,8 +79,9 @@ async def update(registry: Registry, request: WriteRequest, body: JsonObject) ->
     return {"kind": request.resource_type.kind, "apiVersion": request.resource_type.api_version, **result.object()}
 
 
-def get_scale(registry: Registry, request: WriteRequest) -> JsonObject:
-    return scale.to_scale(request.resource_type, registry.get(request).object())
+async def get_scale(registry: Registry, request: WriteRequest) -> JsonObject:
+    stored = await convert_stored(request.resource_type, registry.get(request))
+    return scale.to_scale(request.resource_type, stored.object())
 
 
 async def put_scale(

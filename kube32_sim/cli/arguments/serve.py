@@ -69,6 +69,15 @@ def _add_listening(group: argparse._ArgumentGroup) -> None:
         "allowed as a browser origin. Can be repeated.",
     )
     group.add_argument(
+        "--webhook-route",
+        dest="webhook_routes",
+        action="append",
+        default=[],
+        metavar="ROUTE",
+        help="Call the admission and conversion webhooks of a Service at another address, given as "
+        "NAMESPACE/NAME[:PORT]=HOST:PORT. Can be repeated.",
+    )
+    group.add_argument(
         "--kubeconfig",
         type=Path,
         default=KUBECONFIG,

@@ -22,7 +22,7 @@ from kube32_sim.testing.scenarios.steps import Action, Check, Scenario, Step
 KIND = "Scenario"
 SCENARIO_SUFFIXES = (".scenario.yaml", ".scenario.yml")
 RESERVED_OPTIONS = frozenset(
-    ("host", "port", "kubeconfig", "clock", "store", "limits", "election", "etcd", "allowed_hosts")
+    ("host", "port", "kubeconfig", "clock", "store", "limits", "election", "etcd", "allowed_hosts", "webhook_routes")
 )
 """The `ServeOptions` fields that a scenario cannot set."""
 

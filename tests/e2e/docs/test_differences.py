@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from kube32_sim.apis.sim import annotations as sim_annotations
 from kube32_sim.client import NODES, PODS
@@ -34,27 +33,6 @@ UNSATISFIABLE_SPEC = {
 }
 
 
-DEFINITION: dict[str, Any] = {
-    "apiVersion": "apiextensions.k8s.io/v1",
-    "kind": "CustomResourceDefinition",
-    "metadata": {"name": "widgets.example.com"},
-    "spec": {
-        "group": "example.com",
-        "scope": "Namespaced",
-        "names": {"plural": "widgets", "kind": "Widget"},
-        "versions": [
-            {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
-        ],
-    },
-}
-
-
-CONVERSION = {
-    "strategy": "Webhook",
-    "webhook": {"conversionReviewVersions": ["v1"], "clientConfig": {"url": "https://example.com/convert"}},
-}
-
-
 def pod(name: str, spec: Mapping[str, object]) -> dict[str, object]:
     return objects.with_kind("Pod", objects.pod(name, labels={"app": name}, spec=dict(spec)))
 
@@ -70,13 +48,7 @@ def test_pods_run_without_volumes_images_or_probes(http: Http, namespace: str, k
     ] == [501] * 3
 
 
-def test_conversion_webhooks_and_endpoint_slice_writes_are_rejected(
-    http: Http, namespace: str, kubectl: Kubectl
-) -> None:
-    converted = {**DEFINITION, "spec": {**DEFINITION["spec"], "conversion": CONVERSION}}
-    definition = kubectl.run("create", "--dry-run=server", "-f", "-", stdin=json.dumps(converted))
-    assert (definition.returncode, "spec.conversion.strategy" in definition.stderr) == (1, True)
-
+def test_endpoint_slice_writes_are_rejected(http: Http, namespace: str) -> None:
     manual = {"metadata": {"name": "manual"}, "addressType": "IPv4", "endpoints": []}
     slices = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
     assert http.request("POST", slices, manual)[0] == 405

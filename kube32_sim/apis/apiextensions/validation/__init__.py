@@ -1,7 +1,7 @@
 """Validate CustomResourceDefinitions on create, update and status update.
 
 Rules and messages follow apiextensions-apiserver's `pkg/apis/apiextensions/validation` and `pkg/apiserver/schema`.
-Unlike upstream, conversion webhooks and schemas nested more than 100 levels deep are rejected.
+Unlike upstream, schemas nested more than 100 levels deep are rejected.
 
     definition   the spec and status, except for schemas     schemas      all checks of one openAPIV3Schema, in order
     structural   whether a schema is structural              openapi      constraints on every schema

@@ -138,11 +138,10 @@ def validate_approval(obj: JsonObject, old: JsonObject | None) -> list[FieldErro
 _CONVERSION_PATH = "spec.conversion"
 _STRATEGIES = ("None", "Webhook")
 _ONLY_WEBHOOKS_MSG = "should not be set when strategy is not set to Webhook"
-_WEBHOOK_UNSUPPORTED_MSG = "kube32-sim does not support conversion webhooks; use strategy None"
 
 
 def validate_conversion(conversion: JsonObject | None, *, preserve_unknown: bool) -> list[FieldError]:
-    """Validate `spec.conversion`, rejecting the unsupported Webhook strategy."""
+    """Validate `spec.conversion`."""
     if conversion is None:
         return []
     strategy, webhook = conversion.get("strategy", ""), conversion.get("webhook") or {}
@@ -152,8 +151,7 @@ def validate_conversion(conversion: JsonObject | None, *, preserve_unknown: bool
         errors.append(invalid_value(f"{_CONVERSION_PATH}.strategy", strategy, reason))
     errors += validate_one_of(conversion, _CONVERSION_PATH, "strategy", _STRATEGIES)
     if strategy == "Webhook":
-        errors += _validate_webhook(webhook)
-        return errors or [invalid_value(f"{_CONVERSION_PATH}.strategy", strategy, _WEBHOOK_UNSUPPORTED_MSG)]
+        return errors + _validate_webhook(webhook)
     if webhook.get("clientConfig") is not None:
         errors.append(forbidden_field(f"{_CONVERSION_PATH}.webhookClientConfig", _ONLY_WEBHOOKS_MSG))
     if webhook.get("conversionReviewVersions"):

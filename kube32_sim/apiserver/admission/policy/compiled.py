@@ -55,6 +55,8 @@ def find_params(
     if not params and reference.get("parameterNotFoundAction") == "Deny":
         raise PolicyConfigurationError("no params found for policy binding with `Deny` parameterNotFoundAction")
     type_meta = {"apiVersion": resource_type.api_version, "kind": resource_type.kind}
+    if resource_type.converter is not None:
+        params = [conversion.convert_by_webhook(obj, None, resource_type) for obj in params]
     return [{**type_meta, **conversion.from_storage_version(resource_type, obj)} for obj in params]
 
 

@@ -1,7 +1,7 @@
 """Resolve a webhook's address, verify its certificate and call it over HTTPS. Timeouts use real time.
 
-Nothing listens in simulated pods, so a Service is reachable only if it has type ExternalName or manually written
-Endpoints. In both cases, the certificate must be valid for `NAME.NAMESPACE.svc`.
+Nothing listens in simulated pods, so a Service is reachable only if it has a `--webhook-route`, type ExternalName or
+manually written Endpoints. In all cases, the certificate must be valid for `NAME.NAMESPACE.svc`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,10 @@ from aiohttp.abc import AbstractResolver, ResolveResult
 
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.admission.webhook.review import MAX_RESPONSE_BYTES
+from kube32_sim.options import WebhookRoutes
+from kube32_sim.storage.interface import Store
 from kube32_sim.version import VERSION
 
 HTTPS_PORT = 443
@@ -74,7 +77,8 @@ def _create_ssl_context(bundle: str) -> ssl.SSLContext:
 class ServiceResolver(AbstractResolver):
     """DNS resolver that looks up `NAME.NAMESPACE.svc` in the cluster and other names in real DNS."""
 
-    def __init__(self, cluster: ObjectReader) -> None:
+    def __init__(self, cluster: ObjectReader, routes: WebhookRoutes | None = None) -> None:
+        self._routes = routes or {}
         self._cluster = cluster
         self._fallback = aiohttp.ThreadedResolver()
 
@@ -90,6 +94,8 @@ class ServiceResolver(AbstractResolver):
         return [{**entry, "hostname": host} for entry in addresses]
 
     def _resolve_service(self, namespace: str, name: str, port: int) -> tuple[str, int]:
+        if route := _find_route(self._routes, namespace, name, port):
+            return route
         service = self._cluster.get(_SERVICES, namespace, name)
         if service is None:
             raise WebhookUnreachableError(f'service "{name}" not found')
@@ -104,11 +110,19 @@ class ServiceResolver(AbstractResolver):
                 return address
         raise WebhookUnreachableError(
             f'no endpoints available for service "{name}": simulated pods do not accept connections; '
-            "use an ExternalName Service or set the webhook's clientConfig.url"
+            f"{_format_route_hint(namespace, name)}"
         )
 
     async def close(self) -> None:
         await self._fallback.close()
+
+
+def _find_route(routes: WebhookRoutes, namespace: str, name: str, port: int) -> tuple[str, int] | None:
+    return routes.get((namespace, name, port)) or routes.get((namespace, name, 0))
+
+
+def _format_route_hint(namespace: str, name: str) -> str:
+    return f"to call a local server, use --webhook-route {namespace}/{name}=HOST:PORT"
 
 
 def _find_endpoint(endpoints: JsonObject, service: JsonObject, port: int) -> tuple[str, int] | None:
@@ -182,9 +196,31 @@ HEADERS = {
 class WebhookClient:
     """HTTPS client for webhooks. It reuses connections until `close` is called."""
 
-    def __init__(self, cluster: ObjectReader) -> None:
+    def __init__(self, cluster: ObjectReader, routes: WebhookRoutes | None = None) -> None:
+        self._routes = routes or {}
         self._cluster = cluster
         self._session: aiohttp.ClientSession | None = None
+
+    def explain_simulated(self, client_config: JsonObject, store: Store) -> str:
+        """Return an explanation if a call would go to a ready simulated pod, otherwise ""."""
+        reference = client_config.get("service")
+        if reference is None:
+            return ""
+        namespace, name, port = reference["namespace"], reference["name"], reference.get("port", HTTPS_PORT)
+        spec = (self._cluster.get(_SERVICES, namespace, name) or {}).get("spec", {})
+        if (
+            _find_route(self._routes, namespace, name, port)
+            or not spec.get("selector")
+            or spec.get("type") == "ExternalName"
+            or all(entry.get("port") != port for entry in spec.get("ports") or ())
+        ):
+            return ""
+        selected = (
+            pod for pod in store.list(("", "pods"), namespace) if spec["selector"].items() <= pod.labels.items()
+        )
+        if not any(not pod.deleting and is_ready(pod.object()) for pod in selected):
+            return ""
+        return f"its Service has only simulated pods; {_format_route_hint(namespace, name)}"
 
     async def call(self, client_config: JsonObject, body: JsonObject, timeout: int) -> tuple[int, bytes]:
         """POST `body` to a webhook and return the HTTP status and response body, or raise WebhookUnreachableError."""
@@ -206,7 +242,9 @@ class WebhookClient:
 
     def _get_session(self) -> aiohttp.ClientSession:
         if self._session is None:
-            connector = aiohttp.TCPConnector(limit=0, resolver=ServiceResolver(self._cluster), use_dns_cache=False)
+            connector = aiohttp.TCPConnector(
+                limit=0, resolver=ServiceResolver(self._cluster, self._routes), use_dns_cache=False
+            )
             self._session = aiohttp.ClientSession(
                 headers=HEADERS, connector=connector, cookie_jar=aiohttp.DummyCookieJar()
             )

@@ -20,6 +20,7 @@ from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apis.conversion import run_with_conversions
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 from kube32_sim.apiserver.admission.webhook import review
 from kube32_sim.apiserver.admission.webhook.client import WebhookClient, WebhookUnreachableError
@@ -62,6 +63,9 @@ class Dispatcher:
         authorizer: Authorizer,
         clock: Clock,
         ids: IdGenerator,
+        client: WebhookClient,
+        *,
+        skip_simulated: bool,
     ) -> None:
         self._mutating = WebhookConfigurations(table, store, MUTATING)
         self._validating = WebhookConfigurations(table, store, VALIDATING)
@@ -69,7 +73,9 @@ class Dispatcher:
         self._authorizer = authorizer
         self._clock = clock
         self._ids = ids
-        self._client = WebhookClient(cluster)
+        self._client = client
+        self._store = store
+        self._skip_simulated = skip_simulated
 
     async def stop(self) -> None:
         self._mutating.stop()
@@ -94,7 +100,7 @@ class Dispatcher:
         hooks = self._mutating.find(request.resource_type, request.subresource, request.operation)
         try:
             for hook in hooks:
-                resource_type = self._match(hook, request, self._mutating)
+                resource_type = await self._match(hook, request, self._mutating)
                 if resource_type is None or (reinvocation and hook.key not in state.to_reinvoke):
                     continue
                 if await self._call_mutating(hook, request, resource_type, warnings):
@@ -119,14 +125,14 @@ class Dispatcher:
             raise review.denied_error(hook.name, response.status)
         if not response.patch:
             return False
-        obj = request.versioned_object(resource_type)
+        obj = await run_with_conversions(request.versioned_object, resource_type)
         if obj is None:
             raise review.patch_unsupported_error(hook.name)
-        return request.change(_apply_patch(obj, response.patch), resource_type)
+        return await run_with_conversions(request.change, _apply_patch(obj, response.patch), resource_type)
 
     async def validate(self, request: AdmissionRequest) -> Sequence[str]:
         hooks = self._validating.find(request.resource_type, request.subresource, request.operation)
-        matches = [(hook, self._match(hook, request, self._validating)) for hook in hooks]
+        matches = [(hook, await self._match(hook, request, self._validating)) for hook in hooks]
         calls = [
             self._call_validating(hook, request, resource_type)
             for hook, resource_type in matches
@@ -147,7 +153,9 @@ class Dispatcher:
         error.warnings = response.warnings
         raise error
 
-    def _match(self, hook: Webhook, request: AdmissionRequest, hooks: WebhookConfigurations) -> ResourceType | None:
+    async def _match(
+        self, hook: Webhook, request: AdmissionRequest, hooks: WebhookConfigurations
+    ) -> ResourceType | None:
         """Return the resource type in which to send the request, or None if the webhook does not match."""
         resource_type = hook.matcher.match_type(request, hooks.equivalents, self._cluster)
         if resource_type is None or hook.conditions is None:
@@ -155,8 +163,9 @@ class Dispatcher:
         from kube32_sim.apis.admissionregistration.expressions import ExpressionError
         from kube32_sim.apiserver.admission.policy.evaluation import Evaluation
 
+        match = hook.conditions.match
         try:
-            matches = hook.conditions.match(Evaluation(request, resource_type, self._authorizer))
+            matches = await run_with_conversions(lambda: match(Evaluation(request, resource_type, self._authorizer)))
         except ExpressionError as error:
             raise errors.forbidden(
                 request.resource_type.group, request.resource_type.plural, request.name, str(error)
@@ -169,6 +178,8 @@ class Dispatcher:
         """Call a webhook. Return None if the call fails and its failurePolicy is Ignore."""
         if request.dry_run and not hook.dry_run:
             raise review.dry_run_unsupported_error(hook.name)
+        if self._skip_simulated and (reason := self._client.explain_simulated(hook.client, self._store)):
+            return review.AdmissionResponse(True, {}, None, (f'skipped admission webhook "{hook.name}": {reason}',))
         try:
             return await self._call(hook, request, resource_type, mutating=mutating)
         except (WebhookUnreachableError, review.InvalidResponseError) as error:
@@ -185,7 +196,7 @@ class Dispatcher:
         if not hook.version:
             raise review.InvalidResponseError(review.UNKNOWN_VERSIONS)
         uid = self._ids.uid()
-        body = review.build_review(uid, hook.version, request, resource_type)
+        body = await run_with_conversions(review.build_review, uid, hook.version, request, resource_type)
         with self._clock.external_wait():
             code, data = await self._client.call(hook.client, body, hook.timeout)
         return review.parse_response(code, data, uid, hook.version, mutating=mutating)

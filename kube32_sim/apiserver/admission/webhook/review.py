@@ -70,11 +70,7 @@ def build_review(uid: str, version: str, request: AdmissionRequest, resource_typ
 
 def parse_response(code: int, data: bytes, uid: str, version: str, *, mutating: bool) -> AdmissionResponse:
     """Parse and validate a webhook's HTTP response, or raise InvalidResponseError."""
-    if not 200 <= code <= 206:
-        raise _call_error(_format_http_error(code, data))
-    if not data:
-        raise _call_error(f"0-length response with status code: {code} and content type: application/json")
-    review = _decode_review(data)
+    review = decode_review(code, data, GROUP, KIND)
     response = review.get("response")
     if response is None:
         raise _invalid_response_error("webhook response was absent")
@@ -93,7 +89,12 @@ def _invalid_response_error(reason: str) -> InvalidResponseError:
     return InvalidResponseError(f"received invalid webhook response: {reason}")
 
 
-def _decode_review(data: bytes) -> JsonObject:
+def decode_review(code: int, data: bytes, group: str, kind: str) -> JsonObject:
+    """Decode an HTTP response as a review of the given kind, or raise InvalidResponseError."""
+    if not 200 <= code <= 206:
+        raise _call_error(_format_http_error(code, data))
+    if not data:
+        raise _call_error(f"0-length response with status code: {code} and content type: application/json")
     try:
         review = jsontext.loads(data)
         jsontext.check_limits(review)
@@ -106,7 +107,7 @@ def _decode_review(data: bytes) -> JsonObject:
             raise _call_error(
                 f"Object '{go_name}' is missing in '{data[:_MAX_ERROR_BODY_BYTES].decode('utf-8', 'replace')}'"
             )
-    if review["kind"] != KIND or not review["apiVersion"].startswith(f"{GROUP}/"):
+    if review["kind"] != kind or not review["apiVersion"].startswith(f"{group}/"):
         raise _call_error(f'no kind "{review["kind"]}" is registered for version "{review["apiVersion"]}"')
     return review
 

@@ -125,6 +125,8 @@ class ImportValidator:
         self._check(obj, metadata, resource_type)
         if resource_type.group_resource == CRD_RESOURCE:
             self._register_crd(obj)
+        if resource_type.custom is not None:
+            obj = resource_type.custom.mark_version(obj)
         storage_type = (
             self.table.by_group_resource(resource_type.group_resource)
             if resource_type.custom is None

@@ -124,7 +124,7 @@ async def test_binding_copies_labels_and_annotations_to_pod(cluster: Cluster) ->
 async def test_scale_reads_and_updates_replicas(cluster: Cluster) -> None:
     await cluster.client.create(REPLICASETS, "default", replica_set("web", 2))
     request = write_request(cluster, REPLICASETS, "web", "scale")
-    scale = subresources.get_scale(cluster.registry, request)
+    scale = await subresources.get_scale(cluster.registry, request)
     assert (scale["spec"], scale["status"]["replicas"]) == ({"replicas": 2}, 0)
     scaled = await subresources.put_scale(cluster.registry, request, lambda s: {**s, "spec": {"replicas": 5}})
     assert scaled["spec"] == {"replicas": 5}

@@ -237,13 +237,10 @@ def test_deprecation_warning_is_validated(fields, expected) -> None:
                 'conversionReviewVersions: Invalid value: ["v7","v7"]: must include at least one of v1, v1beta1',
             ],
         ),
-        (
-            {"strategy": "Webhook", "webhook": HOOK},
-            ['strategy: Invalid value: "Webhook": kube32-sim does not support conversion webhooks; use strategy None'],
-        ),
+        ({"strategy": "Webhook", "webhook": HOOK}, []),
     ],
 )
-def test_invalid_or_webhook_conversion_is_rejected(conversion, expected) -> None:
+def test_only_invalid_conversion_is_rejected(conversion, expected) -> None:
     assert crd_create_errors(crd(conversion=conversion)) == [f"spec.conversion.{text}" for text in expected]
 
 

@@ -1,0 +1,124 @@
+"""Call a CRD's conversion webhook and check its response, with upstream's error messages.
+
+Objects of such a CRD are stored with an apiVersion, so that they stay readable when the storage version changes.
+"""
+
+from __future__ import annotations
+
+import orjson
+
+from kube32_sim.apimachinery.errors import go_value
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.serializer.decode import DecodeError
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.validation.meta import validate_annotations, validate_labels
+from kube32_sim.apis.apiextensions.version import CustomType, CustomVersion
+from kube32_sim.apis.conversion import ConversionFailedError
+from kube32_sim.apiserver.admission.webhook.client import WebhookUnreachableError
+from kube32_sim.apiserver.admission.webhook.configuration import REVIEW_VERSIONS
+from kube32_sim.apiserver.admission.webhook.review import InvalidResponseError, decode_review
+from kube32_sim.apiserver.registry.interfaces import merge_converted_metadata
+from kube32_sim.apiserver.registry.registry import Registry
+
+GROUP, KIND = "apiextensions.k8s.io", "ConversionReview"
+TIMEOUT = 30  # seconds
+
+
+class _InvalidObjectError(Exception):
+    """A webhook reported success, but its result is not a conversion of the object that was sent."""
+
+
+class ConversionWebhook:
+    """Implementation of `WebhookConverter`. `config` is the CRD's `spec.conversion.webhook`."""
+
+    def __init__(
+        self, registry: Registry, config: JsonObject, custom_type: CustomType, resource_type: ResourceType
+    ) -> None:
+        self._registry = registry
+        self._config = config
+        self._kind = resource_type.kind
+        self._versions, self._first_stored = custom_type.versions, custom_type.first_stored
+        self._version = self._versions[resource_type.api_version]
+        self._calls = 0
+
+    async def convert(self, obj: JsonObject, source: str = "") -> JsonObject:
+        return await self._convert(obj, source or obj.get("apiVersion") or self._first_stored, self._version)
+
+    async def to_storage(self, obj: JsonObject) -> JsonObject:
+        storage = next(iter(self._versions.values()))
+        return storage.migrate(storage.mark_version(await self._convert(obj, self._version.api_version, storage)))
+
+    async def _convert(self, obj: JsonObject, source: str, target: CustomVersion) -> JsonObject:
+        obj = orjson.loads(orjson.dumps(obj))
+        obj.pop("apiVersion", None)
+        if source == target.api_version or not any(obj.values()):  # The field manager also converts empty objects.
+            return obj
+        if source not in self._versions:
+            raise ConversionFailedError(500, "", f"request to convert CR from an invalid group/version: {source}")
+        sent = {"apiVersion": source, "kind": self._kind, "metadata": {}, **obj}
+        try:
+            return target.prune(_check_object(sent, await self._call(sent, target.api_version), target.api_version))[0]
+        except (WebhookUnreachableError, InvalidResponseError) as error:
+            reason = f"failed: {str(error).removeprefix('failed to call webhook: ')}"
+        except DecodeError as error:
+            reason = f"returned invalid object: {error}"
+        except _InvalidObjectError as error:
+            reason = f"returned {error}"
+        raise ConversionFailedError(500, "", f"conversion webhook for {source}, Kind={self._kind} {reason}")
+
+    async def _call(self, obj: JsonObject, target: str) -> object:
+        """Send one object to the webhook and return the unchecked result."""
+        client = self._registry.webhook_client
+        assert client is not None
+        version = next((name for name in self._config["conversionReviewVersions"] if name in REVIEW_VERSIONS), "v1")
+        self._calls += 1  # Reads must not advance the cluster's seeded ID generator.
+        uid = f"00000000-0000-4000-8000-{self._calls:012x}"
+        request = {"uid": uid, "desiredAPIVersion": target, "objects": [obj]}
+        body = {"kind": KIND, "apiVersion": f"{GROUP}/{version}", "request": request}
+        with self._registry.clock.external_wait():
+            code, data = await client.call(self._config["clientConfig"], body, TIMEOUT)
+        return _extract_object(decode_review(code, data, GROUP, KIND), version, uid)
+
+
+def _extract_object(review: JsonObject, version: str, uid: str) -> object:
+    if version == "v1" and review["apiVersion"] != f"{GROUP}/v1":
+        raise InvalidResponseError(
+            f"expected webhook response of {GROUP}/v1, Kind={KIND}, got {review['apiVersion']}, Kind={KIND}"
+        )
+    response = review.get("response")
+    if not isinstance(response, dict):
+        raise InvalidResponseError("no response provided")
+    if version == "v1" and response.get("uid") != uid:
+        raise InvalidResponseError(f"expected response.uid={go_value(uid)}, got {go_value(response.get('uid', ''))}")
+    result = response["result"] if isinstance(response.get("result"), dict) else {}
+    if (status := result.get("status", "")) != "Success":
+        raise InvalidResponseError(result.get("message") or f"response.result.status was '{status}', not 'Success'")
+    objects = response["convertedObjects"] if isinstance(response.get("convertedObjects"), list) else []
+    if len(objects) != 1:
+        raise _InvalidObjectError(f"{len(objects)} objects, expected 1")
+    return objects[0]
+
+
+def _check_object(sent: JsonObject, converted: object, target: str) -> JsonObject:
+    """Validate a converted object, and return it with its original metadata and without apiVersion and kind."""
+    if not isinstance(converted, dict):
+        raise _InvalidObjectError("invalid object: not a JSON object")
+    for name, label, expected in (("apiVersion", "groupVersion", target), ("kind", "kind", sent["kind"])):
+        if (actual := converted.pop(name, "")) != expected:
+            raise _InvalidObjectError(
+                f"invalid object at index 0: invalid {label} (expected {expected}, received {actual})"
+            )
+    metadata = converted["metadata"] if isinstance(converted.get("metadata"), dict) else {}
+    for label in ("name", "namespace", "UID"):
+        expected, actual = (side.get(label.lower()) or "" for side in (sent["metadata"], metadata))
+        if actual != expected:
+            raise _InvalidObjectError(f"invalid object: must have the same {label}: {expected} != {actual}")
+    for name, validate in (("labels", validate_labels), ("annotations", validate_annotations)):
+        values = metadata.get(name)
+        if values is None or values == sent["metadata"].get(name):
+            continue
+        if not isinstance(values, dict) or not all(isinstance(value, str) for value in values.values()):
+            raise _InvalidObjectError(f"invalid metadata: metadata.{name} must be a map of strings")
+        if field_errors := validate(values, f"metadata.{name}"):
+            raise _InvalidObjectError(f"invalid metadata: {field_errors[0]}")
+    return {**converted, "metadata": merge_converted_metadata(sent["metadata"], metadata)}

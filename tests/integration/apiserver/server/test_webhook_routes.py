@@ -1,0 +1,70 @@
+"""Test `--webhook-route`, and admission webhooks whose Service selects simulated pods."""
+
+from __future__ import annotations
+
+import pytest
+
+from kube32_sim.client import PODS, SERVICES
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.options import OptionError, ServeOptions, parse_webhook_routes
+from tests.support.objects import MAPS, config_map, pod, service
+from tests.support.webhook import MUTATING, VALIDATING, WebhookServer, expect_api_error, rule
+from tests.support.wire import RawConnection
+
+PATH = "/api/v1/namespaces/default/configmaps"
+
+
+async def install(cluster: Cluster, hook: WebhookServer) -> None:
+    await cluster.client.create(SERVICES, "default", service("hook", {"app": "hook"}, ports=[{"port": 443}]))
+    await cluster.client.create(PODS, "default", pod("hook", labels={"app": "hook"}))
+    await cluster.client.patch(
+        PODS,
+        "default",
+        "hook",
+        {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}},
+        subresource="status",
+    )
+    for kind, name in ((MUTATING, "m"), (VALIDATING, "v")):
+        reference = {"namespace": "default", "name": "hook", "path": f"/{name}"}
+        client = {"service": reference, "caBundle": hook.client("")["caBundle"]}
+        await hook.configure(cluster, kind, name, rule(["configmaps"], ["CREATE"]), clientConfig=client)
+
+
+@pytest.mark.parametrize(
+    ("subresource", "patch"), [("status", {"status": {"conditions": None}}), ("", {"metadata": {"labels": None}})]
+)
+async def test_webhook_is_skipped_only_while_a_ready_pod_backs_it(
+    bare: Cluster, wire: RawConnection, subresource, patch
+) -> None:
+    await install(bare, WebhookServer())
+    response = await wire("POST", PATH, config_map("a"))
+    assert (response.status, response.header("warning").count("--webhook-route default/hook=")) == (201, 2)
+    await bare.client.patch(PODS, "default", "hook", patch, subresource=subresource)
+    assert "no endpoints available" in (await wire("POST", PATH, config_map("b"))).json()["message"]
+
+
+async def test_kube32_profile_does_not_skip_webhooks() -> None:
+    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none")) as cluster:
+        await install(cluster, WebhookServer())
+        assert (await expect_api_error(cluster.client.create(MAPS, "default", config_map("a")))).code == 500
+
+
+@pytest.mark.parametrize(("port", "called"), [("", ["m", "v"]), (":443", ["m", "v"]), (":80", [])])
+async def test_routed_service_port_is_called(port: str, called: list[str]) -> None:
+    async with WebhookServer("hook.default.svc").serving() as hook:
+        routes = [f"default/hook{port}=127.0.0.1:{hook.port}"]
+        options = ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes", webhook_routes=routes)
+        async with Cluster(options) as cluster:
+            await install(cluster, hook)
+            await cluster.client.create(MAPS, "default", config_map("a"))
+    assert hook.called == called
+
+
+def test_route_accepts_ipv6_address() -> None:
+    assert parse_webhook_routes(["a/b:1=[::1]:2"]) == {("a", "b", 1): ("::1", 2)}
+
+
+@pytest.mark.parametrize("routes", ["b=h:1", "a/b=h", "a/b=https://h:1", "a/b:0=h:1", "a/b=h:70000", "a/b=h:1 a/b=h:2"])
+def test_invalid_route_is_rejected(routes: str) -> None:
+    with pytest.raises(OptionError, match="--webhook-route"):
+        ServeOptions(webhook_routes=routes.split())
