@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from copy import deepcopy
+
+import orjson
 
 from kube32_controllers.util.ownership import controller_reference, get_controller_of
 from kube32_controllers.util.pod_control import template_hash
@@ -22,7 +23,10 @@ def revision_template(revision: JsonObject) -> JsonObject:
     value = revision
     for key in ("data", "spec", "template"):
         value = value[key] if isinstance(value.get(key), dict) else {}
-    return {key: item for key, item in value.items() if key != "$patch"}
+    template = {key: item for key, item in value.items() if key != "$patch"}
+    if isinstance(metadata := template.get("metadata"), dict):  # Before 1.34, it had `creationTimestamp: null`.
+        template["metadata"] = {key: item for key, item in metadata.items() if item is not None}
+    return template
 
 
 class History:
@@ -55,7 +59,9 @@ class History:
             return [] if self.latest is self.revisions[-1] else [renumber]
         if self._lister.get(CONTROLLER_REVISIONS, self._namespace, name) is not None:
             return [patch_status(self._resource, self._owner, collisionCount=self._collisions + 1)]
-        return [Create(CONTROLLER_REVISIONS, self._namespace, deepcopy(self.latest))]
+        # kubectl detects a rollback to the current template by comparing `data` bytewise with sorted JSON.
+        revision = orjson.loads(orjson.dumps(self.latest, option=orjson.OPT_SORT_KEYS))
+        return [Create(CONTROLLER_REVISIONS, self._namespace, revision)]
 
     def truncate(self, is_live: Callable[[JsonObject], bool]) -> list[Action]:
         """Delete the oldest unused revisions beyond `revisionHistoryLimit`."""

@@ -35,6 +35,7 @@ class AdoptingController(Controller):
     """
 
     event_driven = True
+    watches: tuple[Resource, ...]
     resource: Resource
     dependents: Resource
     api_version: str

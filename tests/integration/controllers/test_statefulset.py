@@ -85,6 +85,7 @@ async def test_rollback_renumbers_the_old_revision(sim):
     await sim.patch(SETS, "cache", template=template("v2"))
     old = dict(data["spec"]["template"])
     assert old.pop("$patch") == "replace"
+    assert list(old["spec"]["containers"][0]) == sorted(old["spec"]["containers"][0])
     await sim.patch(SETS, "cache", template=old)
     numbers = await sim.read(REVISIONS, "revision")
     assert (await images(sim), numbers[name], len(numbers)) == (["v1"], 3, 2)
@@ -147,6 +148,17 @@ async def test_why_pairs_a_pod_with_its_namesake(sim):
     assert "cache-1" not in str(explanation["status"])
 
 
+async def test_revision_from_an_older_cluster_is_reused(sim):
+    await sim.create(SETS, cache(0))
+    old = (await sim.read(SETS, "spec", "template"))["cache"]
+    await sim.delete(SETS, "cache")
+    data = {"spec": {"template": {**old, "metadata": {**old["metadata"], "creationTimestamp": None}}}}
+    await sim.create(REVISIONS, {"metadata": {"name": "old", **old["metadata"]}, "data": data, "revision": 1})
+    await sim.create(SETS, cache(0))
+    assert await sim.read(SETS, "status", "updateRevision") == {"cache": "old"}
+
+
+@pytest.mark.slow
 async def test_restart_resumes_a_rollout(tmp_path):
     async with upstream_cluster(store=f"sqlite:{tmp_path}/db") as sim:
         await sim.create(SETS, cache(**STORAGE, minReadySeconds=3))

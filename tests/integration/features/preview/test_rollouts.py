@@ -98,6 +98,7 @@ async def test_preview_of_update_agrees_with_controllers(profile, old, new, limi
     await compare_with_controllers(profile, old, new, limit)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", ["OrderedReady", "Parallel"])
 @pytest.mark.parametrize(
     ("replicas", "changes"),
