@@ -141,6 +141,7 @@ You can create, read and watch these resources, but no controller implements the
 except with `--controllers none`: {format_resources(UNRECONCILED_KINDS)}.
 
 `--profile kubernetes` does [implement](workloads.md) `replicasets` and `replicationcontrollers`.
+It also [implements](statefulsets.md) `statefulsets`, `persistentvolumeclaims` and `persistentvolumes`.
 
 The following resources have no implementation either, and return no warning:
 
