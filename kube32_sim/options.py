@@ -217,6 +217,8 @@ CONTROLLER_NAMES = (
     "ephemeral-volume",
     "daemonset",
     "job",
+    "cronjob",
+    "horizontalpodautoscaling",
     "endpoints",
     "garbage-collector",
     "namespace",

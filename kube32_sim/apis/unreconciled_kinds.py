@@ -36,6 +36,8 @@ _CONTROLLERS = {
     ("apps", "replicasets"): "replicaset",
     ("", "replicationcontrollers"): "replicationcontroller",
     ("apps", "statefulsets"): "statefulset",
+    ("batch", "cronjobs"): "cronjob",
+    ("autoscaling", "horizontalpodautoscalers"): "horizontalpodautoscaling",
     ("", "persistentvolumeclaims"): "persistentvolume-binder",
     ("", "persistentvolumes"): "persistentvolume-binder",
 }

@@ -28,7 +28,13 @@ from kube32_sim.client.runtime.controller import Controller, Create
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.client.runtime.runner import ControllerRunner, Informer
-from kube32_sim.cluster.on_demand_controllers import KUBE32_GROUP_TRIGGERS, OnDemandControllers, load_kube32_group
+from kube32_sim.cluster.on_demand_controllers import (
+    AUTOSCALER_TRIGGERS,
+    KUBE32_GROUP_TRIGGERS,
+    OnDemandControllers,
+    load_autoscaler,
+    load_kube32_group,
+)
 from kube32_sim.cluster.profile import Profile, resolve_profile
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store
@@ -45,6 +51,8 @@ _SERVICE_ACCOUNTS = {
     "ephemeral-volume": "ephemeral-volume-controller",
     "daemonset": "daemon-set-controller",
     "job": "job-controller",
+    "cronjob": "cronjob-controller",
+    "horizontalpodautoscaling": "horizontal-pod-autoscaler",
     "node-lifecycle": "node-controller",
     "serviceaccount": "service-account-controller",
     "pod-garbage-collector": "pod-garbage-collector",
@@ -210,6 +218,8 @@ class ControllerManager:
         on_demand = partial(OnDemandControllers, store, clock, create_runner=lambda new: runner(new, immediate))
         lazy = profile.controller_rules.on_demand.items()
         self._runners += [on_demand(item.triggers, item.load) for name, item in lazy if name in profile.controllers]
+        if "horizontalpodautoscaling" in profile.controllers:
+            self._runners.append(on_demand(AUTOSCALER_TRIGGERS, partial(load_autoscaler, table, store)))
         if profile.controllers and profile.api.kube32_group:
             framework = scheduler.framework if scheduler else None
             self._runners.append(on_demand(KUBE32_GROUP_TRIGGERS, partial(load_kube32_group, framework)))

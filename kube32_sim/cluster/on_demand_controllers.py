@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from importlib import import_module
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.kube32 import GROUP, I2C_DEVICES, I2C_LABEL_PREFIX
@@ -32,6 +33,14 @@ class LazyController(NamedTuple):
 
 
 UPSTREAM_ON_DEMAND = {
+    "daemonset": LazyController(
+        "kube32_controllers.daemonset.controller:DaemonSetController", {("apps", "daemonsets"): ()}
+    ),
+    "job": LazyController(
+        "kube32_controllers.job.upstream:UpstreamJobController",
+        {("batch", "jobs"): (), ("", "pods"): (b"/job-tracking",)},
+    ),
+    "cronjob": LazyController("kube32_controllers.cronjob.controller:CronJobController", {("batch", "cronjobs"): ()}),
     "statefulset": LazyController(
         "kube32_controllers.statefulset.controller:StatefulSetController", {("apps", "statefulsets"): ()}
     ),
@@ -43,10 +52,23 @@ UPSTREAM_ON_DEMAND = {
         "kube32_controllers.volume.ephemeral:EphemeralVolumeController", {("", "pods"): (b'"ephemeral":',)}
     ),
 }
+SELF_BINDING_DAEMONSETS = LazyController(
+    "kube32_controllers.daemonset.controller:SelfBindingDaemonSetController", {("apps", "daemonsets"): ()}
+)
+AUTOSCALER_TRIGGERS: Triggers = {("autoscaling", "horizontalpodautoscalers"): ()}
 KUBE32_GROUP_TRIGGERS: Triggers = {
     ("", "nodes"): (I2C_LABEL_PREFIX.encode(), I2C_DEVICES.encode()),
     **{(GROUP, plural): () for plural in ("checkpoints", "devices", "firmwarerollouts")},
 }
+
+
+def load_autoscaler(table: ResourceTable, store: Store) -> Iterable[Controller]:
+    """Import and create the HorizontalPodAutoscaler controller, which reads simulated usage."""
+    from kube32_controllers.autoscaler.controller import AutoscalerController
+
+    from kube32_sim.kubelet.usage import simulate_usage
+
+    return (AutoscalerController(table, lambda pod: simulate_usage(store, ("", "pods"), pod)),)
 
 
 def load_kube32_group(framework: Framework | None) -> Iterable[Controller]:

@@ -14,7 +14,7 @@ from kube32_controllers.node_lifecycle.rules import KUBE32_NODE_RULES, UPSTREAM_
 
 from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE
 from kube32_sim.client.runtime.controller import Controller
-from kube32_sim.cluster.on_demand_controllers import UPSTREAM_ON_DEMAND, LazyController
+from kube32_sim.cluster.on_demand_controllers import SELF_BINDING_DAEMONSETS, UPSTREAM_ON_DEMAND, LazyController
 from kube32_sim.options import CONTROLLER_NAMES, ServeOptions
 from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
 
@@ -85,12 +85,10 @@ def _load_kube32_workloads() -> tuple[Controller, ...]:
 
 
 def _load_upstream_workloads() -> tuple[Controller, ...]:
-    from kube32_controllers.daemonset import DaemonSetController
     from kube32_controllers.deployment.controller import DeploymentController
-    from kube32_controllers.job.controller import JobController
     from kube32_controllers.replicaset import ReplicaSetController, ReplicationManager
 
-    return DeploymentController(), ReplicaSetController(), ReplicationManager(), DaemonSetController(), JobController()
+    return DeploymentController(), ReplicaSetController(), ReplicationManager()
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +120,15 @@ def _load_builtin_node_types() -> Mapping[str, NodeType]:
     return builtin_node_types()
 
 
-_UPSTREAM_ONLY = {"replicaset", "replicationcontroller", "statefulset", "persistentvolume-binder", "ephemeral-volume"}
+_UPSTREAM_ONLY = {
+    "replicaset",
+    "replicationcontroller",
+    "statefulset",
+    "persistentvolume-binder",
+    "ephemeral-volume",
+    "cronjob",
+    "horizontalpodautoscaling",
+}
 
 KUBE32 = Profile(
     name="kube32",
@@ -180,6 +186,9 @@ def resolve_profile(options: ServeOptions) -> Profile:
             taint_new_nodes="node-lifecycle" not in controllers,
             quota_in_admission=not controllers,
         )
+    if base is KUBERNETES and options.scheduler_profile in ("kube32", "kestrel"):
+        on_demand = {**base.controller_rules.on_demand, "daemonset": SELF_BINDING_DAEMONSETS}
+        base = replace(base, controller_rules=replace(base.controller_rules, on_demand=on_demand))
     if options.board_file is not None:
         from kube32_sim.kubelet.node_types import load_node_types
 

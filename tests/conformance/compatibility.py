@@ -140,7 +140,8 @@ These resources hold plain data and need no controller: {format_resources(DATA)}
 You can create, read and watch these resources, but no controller implements them. Creating one returns a warning,
 except with `--controllers none`: {format_resources(UNRECONCILED_KINDS)}.
 
-`--profile kubernetes` does [implement](workloads.md) `replicasets` and `replicationcontrollers`.
+`--profile kubernetes` does [implement](workloads.md) `replicasets`, `replicationcontrollers`, `cronjobs` and
+`horizontalpodautoscalers`.
 It also [implements](statefulsets.md) `statefulsets`, `persistentvolumeclaims` and `persistentvolumes`.
 
 The following resources have no implementation either, and return no warning:

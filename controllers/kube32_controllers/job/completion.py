@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from kube32_controllers.job.indexes import NO_INDEXES, IndexSet, format_indexes, parse_indexes, to_index_set
-from kube32_controllers.job.pods import JobPods, completion_index, completions, is_indexed
+from kube32_controllers.job.pods import JobPods, completion_index, is_indexed
 from kube32_controllers.job.policies import (
     fail_job_message,
     failed_indexes,
@@ -120,7 +120,9 @@ def _find_failure_reason(
     message = fail_job_message(job, pods)
     if message:
         return "PodFailurePolicy", message
-    if counts.failed > spec.get("backoffLimit", 6):
+    if counts.failed > spec.get("backoffLimit", 6) or _has_too_many_restarts(
+        spec, observed.active + observed.terminating
+    ):
         return BACKOFF_LIMIT_EXCEEDED
     due = active_deadline(job, job.get("status", {}))
     if due is not None and due <= now:
@@ -134,6 +136,19 @@ def _find_failure_reason(
     return None
 
 
+def _has_too_many_restarts(spec: JsonObject, pods: Iterable[JsonObject]) -> bool:
+    """Return whether the container restarts of unfinished OnFailure pods have reached backoffLimit."""
+    if spec["template"]["spec"].get("restartPolicy") != "OnFailure":
+        return False
+    restarts = sum(
+        container.get("restartCount", 0)
+        for pod in pods
+        for field in ("initContainerStatuses", "containerStatuses")
+        for container in pod.get("status", {}).get(field, ())
+    )
+    return bool(restarts >= max(1, spec.get("backoffLimit", 6)))
+
+
 def active_deadline(job: JsonObject, status: JsonObject) -> float | None:
     """Return the time when activeDeadlineSeconds expires, or None if no deadline is running."""
     seconds = job["spec"].get("activeDeadlineSeconds")
@@ -143,4 +158,6 @@ def active_deadline(job: JsonObject, status: JsonObject) -> float | None:
 
 
 def _completions_reached(job: JsonObject, observed: JobPods, counts: JobCounts) -> bool:
-    return not observed.active and counts.succeeded >= completions(job)
+    return not observed.active and counts.succeeded >= job["spec"].get(
+        "completions", 1
+    )  # A work queue needs one success.

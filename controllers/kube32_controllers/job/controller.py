@@ -25,7 +25,6 @@ from kube32_controllers.job.pods import (
     classify_pods,
     clean_up_orphans,
     completion_index,
-    completions,
     delete_uncounted,
     has_tracking_finalizer,
     is_indexed,
@@ -75,14 +74,27 @@ from kube32_sim.client.runtime.controller import (
 CONTROLLER_NAME = "kubernetes.io/job-controller"
 
 
-def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> ReconcileResult:
-    """Compute the actions for a Job, given the pods that it owns."""
-    if job["spec"].get("managedBy", CONTROLLER_NAME) != CONTROLLER_NAME:
-        return ReconcileResult()
+def is_managed(job: JsonObject) -> bool:
+    """Return whether `managedBy` leaves the Job to the built-in controller."""
+    return bool(job["spec"].get("managedBy", CONTROLLER_NAME) == CONTROLLER_NAME)
+
+
+def reconcile_job(
+    job: JsonObject, pods: Iterable[JsonObject], now: float, failed_pods: dict[str, JsonObject] | None = None
+) -> ReconcileResult:
+    """Compute the actions for a Job, given the pods that it owns.
+
+    Newly failed pods are added to `failed_pods` by UID, so that they still cause a backoff after their deletion.
+    """
+    if not is_managed(job):
+        return _reconcile_finished(job, (), now)  # The TTL applies to every Job.
     owned = filter_owned_pods(pods, "Job", job["metadata"])
     if finished_condition(job) is not None:
         return _reconcile_finished(job, owned, now)
     observed = classify_pods(job, owned)
+    if failed_pods is not None:
+        failed_pods.update((pod["metadata"]["uid"], pod) for pod in observed.failed)
+        owned = [*(pod for pod in owned if pod["metadata"]["uid"] not in failed_pods), *failed_pods.values()]
     counts = count_finished_pods(job, observed, owned)
     reference = object_reference("batch/v1", "Job", job)
     outcome = determine_outcome(job, observed, counts, owned, now)
@@ -174,7 +186,7 @@ def _plan_pod_actions(
     surplus = surplus_indexed_pods(job, observed.active, done) if is_indexed(job) else []
     surplus_ids = {id(pod) for pod in surplus}
     running = [pod for pod in observed.active if id(pod) not in surplus_ids]
-    desired = _desired_active(job, counts)
+    desired = _desired_active(job, counts, len(running))
     if len(running) > desired:
         surplus += removal_order(running)[: len(running) - desired]
     existing = running + (observed.terminating if only_replace_failed_pods(job) else [])
@@ -208,10 +220,13 @@ def _build_pods(
         yield build_job_pod(job, reference, index, annotations)
 
 
-def _desired_active(job: JsonObject, counts: JobCounts) -> int:
+def _desired_active(job: JsonObject, counts: JobCounts, active: int) -> int:
     """Return the parallelism, capped at the number of remaining completions."""
     parallelism: int = job["spec"].get("parallelism", 1)
-    return min(parallelism, max(0, completions(job) - counts.succeeded - len(counts.failed_indexes)))
+    if "completions" not in job["spec"]:  # A work queue starts no more pods after its first success.
+        return active if counts.succeeded else parallelism
+    completions: int = job["spec"]["completions"]
+    return min(parallelism, max(0, completions - counts.succeeded - len(counts.failed_indexes)))
 
 
 def _first_pending_indexes(job: JsonObject, existing: Sequence[JsonObject], number: int, done: IndexSet) -> list[int]:
@@ -219,7 +234,7 @@ def _first_pending_indexes(job: JsonObject, existing: Sequence[JsonObject], numb
     if not is_indexed(job):
         return [-1] * number
     unavailable = done | to_index_set(map(completion_index, existing))
-    return list(islice(unavailable.missing(completions(job)), number))
+    return list(islice(unavailable.missing(job["spec"]["completions"]), number))
 
 
 def _calculate_status(
@@ -234,6 +249,8 @@ def _calculate_status(
     }
     counts = {"active": len(observed.active), "succeeded": tally.succeeded, "failed": tally.failed}
     status |= {name: number for name, number in counts.items() if number} | tally.index_status()
+    if has_backoff_limit_per_index(job):
+        status.setdefault("failedIndexes", "")
     conditions, events = list(old.get("conditions", [])), list[Emit]()
     if outcome is None:
         conditions, events = _update_suspended_condition(job, reference, conditions, now)
@@ -294,8 +311,8 @@ class JobController(Controller):
     """Reconciles Jobs. The key `namespace//name` denotes a pod that has the tracking finalizer but no Job."""
 
     name = "job"
-    watches = (JOBS, PODS)
-    sync = staticmethod(reconcile_job)
+    watches: tuple[Resource, ...] = (JOBS, PODS)
+    sync: staticmethod[[JsonObject, Iterable[JsonObject], float], ReconcileResult] = staticmethod(reconcile_job)
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == JOBS:

@@ -26,6 +26,7 @@ from kube32_sim.client.runtime.controller import Action, Patch
 COMPONENT = "job-controller"
 TRACKING_FINALIZER = "batch.kubernetes.io/job-tracking"
 INDEX_ANNOTATION = "batch.kubernetes.io/job-completion-index"
+MAX_NAME_PREFIX = 58  # The API server truncates a longer generateName, which would drop the index.
 INDEX_ENV_VAR = "JOB_COMPLETION_INDEX"
 
 
@@ -74,12 +75,6 @@ def only_replace_failed_pods(job: JsonObject) -> bool:
 def _is_abandoned(pod: JsonObject) -> bool:
     """Return whether no kubelet will finish the pod, because it is unbound or force-deleted."""
     return not pod["spec"].get("nodeName") or pod["metadata"].get("deletionGracePeriodSeconds") == 0
-
-
-def completions(job: JsonObject) -> int:
-    """Return the required number of successes. Unset means 1 in kube32, not a work queue as in Kubernetes."""
-    number: int = job["spec"].get("completions", 1)
-    return number
 
 
 def has_tracking_finalizer(pod: JsonObject) -> bool:
@@ -149,7 +144,7 @@ def surplus_indexed_pods(job: JsonObject, pods: Sequence[JsonObject], done: Inde
 def build_job_pod(job: JsonObject, reference: JsonObject, index: int, annotations: dict[str, str]) -> JsonObject:
     """Build a pod from the Job's template. `index` is -1 if the Job is not Indexed."""
     name = job["metadata"]["name"]
-    prefix = f"{name}-" if index < 0 else f"{name}-{index}-"
+    prefix = f"{name}-" if index < 0 else f"{name[: MAX_NAME_PREFIX - len(str(index)) - 2]}-{index}-"
     pod = pod_from_template(job["spec"]["template"], reference, prefix)
     pod["metadata"].setdefault("finalizers", []).append(TRACKING_FINALIZER)
     if annotations:

@@ -70,14 +70,17 @@ def count_index_failures(pods: Iterable[JsonObject], job: JsonObject) -> dict[in
     counts: dict[int, int] = {}
     for pod in pods:
         index = completion_index(pod)
-        phase = pod.get("status", {}).get("phase")
-        # A terminating pod without the finalizer was either surplus or has already been counted.
-        failed = phase == "Failed" or (phase != "Succeeded" and is_terminating(pod) and has_tracking_finalizer(pod))
-        if index is None or not failed:
+        if index is None or not _has_failed(pod):
             continue
         ignored = match_pod_failure_policy(job, pod)[0] == "Ignore"
         counts[index] = max(counts.get(index, 0), prior_failure_count(pod) + (not ignored))
     return counts
+
+
+def _has_failed(pod: JsonObject) -> bool:
+    if is_terminating(pod):  # Without the finalizer, the pod was either surplus or has already been counted.
+        return _phase(pod) != "Succeeded" and has_tracking_finalizer(pod)
+    return _phase(pod) == "Failed"
 
 
 def prior_failure_count(pod: JsonObject) -> int:
@@ -109,10 +112,6 @@ def match_success_policy(job: JsonObject, completed: IndexSet) -> str:
     return ""
 
 
-# The first consecutive failures, up to the default backoffLimit, are replaced immediately. After that, the delay
-# doubles from 10 s to 10 min. Kubernetes backs off from the first failure.
-
-IMMEDIATE_RETRIES = 6
 INITIAL_BACKOFF, MAX_BACKOFF = 10.0, 600.0
 WHOLE_JOB = -1
 
@@ -122,8 +121,8 @@ def backoff_deadlines(job: JsonObject, pods: Sequence[JsonObject], now: float) -
 
     Without backoffLimitPerIndex, all pods share one backoff under the key `WHOLE_JOB`.
     """
-    failed = [pod for pod in pods if _phase(pod) == "Failed"]
-    if len(failed) <= IMMEDIATE_RETRIES:
+    failed = [pod for pod in pods if _has_failed(pod)]
+    if not failed:
         return {}
     succeeded = [pod for pod in pods if _phase(pod) == "Succeeded"]
     per_index = has_backoff_limit_per_index(job)
@@ -131,16 +130,15 @@ def backoff_deadlines(job: JsonObject, pods: Sequence[JsonObject], now: float) -
     failures: dict[int, list[float]] = {}
     for pod in failed:
         index, at = _backoff_key(pod, per_index), finished_at(pod)
-        if at > last_success.get(index, 0.0):
+        # A pod that is created and fails in the second of the last success would otherwise be replaced in a loop.
+        if at > last_success.get(index, 0.0) or creation_time(pod) == last_success.get(index):
             failures.setdefault(index, []).append(at)
     until = {index: max(times) + _backoff_delay(len(times)) for index, times in failures.items()}
     return {index: at for index, at in until.items() if at > now}
 
 
 def _backoff_delay(failures: int) -> float:
-    if failures <= IMMEDIATE_RETRIES:
-        return 0.0
-    return min(MAX_BACKOFF, INITIAL_BACKOFF * 2.0 ** min(failures - IMMEDIATE_RETRIES - 1, 10))
+    return min(MAX_BACKOFF, INITIAL_BACKOFF * 2.0 ** min(failures - 1, 10))
 
 
 def _last_finish_times(pods: Iterable[JsonObject], per_index: bool) -> dict[int, float]:
@@ -161,12 +159,16 @@ def _phase(pod: JsonObject) -> str:
 
 
 def finished_at(pod: JsonObject) -> float:
-    """Return the time when the pod's last container exited, or its creation time if none ran."""
-    return max(_container_finish_times(pod), default=creation_time(pod))
+    """Return the time when the pod's last container exited, or else when the pod was deleted or created."""
+    metadata, fallback = pod["metadata"], creation_time(pod)
+    if is_terminating(pod):
+        fallback = parse_time(metadata["deletionTimestamp"]) - metadata.get("deletionGracePeriodSeconds", 0)
+    return max(_container_finish_times(pod), default=fallback)
 
 
 def _container_finish_times(pod: JsonObject) -> Iterator[float]:
-    for container in pod.get("status", {}).get("containerStatuses", ()):
+    status = pod.get("status", {})
+    for container in (*status.get("containerStatuses", ()), *status.get("initContainerStatuses", ())):
         timestamp = container.get("state", {}).get("terminated", {}).get("finishedAt")
         if timestamp:
             yield parse_time(timestamp)

@@ -7,18 +7,26 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from kube32_controllers.daemonset import (
+from kube32_controllers.util.daemons import (
     COMPONENT,
     HASH_LABEL,
-    HOSTNAME_LABEL,
-    DaemonSetController,
-    NodePods,
-    build_daemon_pod,
+    NodeTracker,
     create_cause,
     delete_cause,
     max_unavailable,
 )
-from kube32_controllers.util.pod_control import BURST, create_pod, delete_pod_with_event, template_hash
+from kube32_controllers.util.pod_control import (
+    BURST,
+    create_pod,
+    delete_orphaned_pods,
+    delete_pod_with_event,
+    is_namespace_terminating,
+    object_key,
+    owned_pods_query,
+    owner_key,
+    pod_from_template,
+    template_hash,
+)
 from kube32_controllers.workloads.common import (
     fit_hash,
     has_hash,
@@ -30,8 +38,11 @@ from kube32_controllers.workloads.common import (
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import object_ref
 from kube32_sim.apis.core.pod.state import is_terminating
-from kube32_sim.client import DAEMONSETS
-from kube32_sim.client.runtime.controller import Action, ReconcileResult, object_reference
+from kube32_sim.client import DAEMONSETS, NODES, PODS, Resource
+from kube32_sim.client.runtime.controller import Action, Controller, Lister, ReconcileResult, object_reference
+
+HOSTNAME_LABEL = "kubernetes.io/hostname"
+TOLERATED_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")  # tolerated indefinitely
 
 
 def revision_hash(daemonset: JsonObject) -> str:
@@ -48,9 +59,23 @@ def matching_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> list[s
 
 def build_pod(daemonset: JsonObject, reference: JsonObject, node: str) -> JsonObject:
     """Build the pod for a node. A nodeName in the template is ignored."""
-    pod = build_daemon_pod(daemonset, NodePods(node, node, None, False, (), ()), revision_hash(daemonset), reference)
-    pod["spec"].pop("nodeName", None)
+    labels = {HASH_LABEL: revision_hash(daemonset)}
+    pod = pod_from_template(daemonset["spec"]["template"], reference, f"{daemonset['metadata']['name']}-", labels)
+    spec = pod["spec"]
+    spec["nodeSelector"] = {**spec.get("nodeSelector", {}), HOSTNAME_LABEL: node}
+    spec["tolerations"] = _build_tolerations(spec.get("tolerations", []))
+    spec.pop("nodeName", None)
     return pod
+
+
+def _build_tolerations(existing: Sequence[JsonObject]) -> list[JsonObject]:
+    """Return the template's tolerations, overriding those for `TOLERATED_TAINTS` to have no time limit."""
+    added = [{"key": key, "operator": "Exists", "effect": "NoExecute"} for key in TOLERATED_TAINTS]
+    return [toleration for toleration in existing if not _is_node_failure_toleration(toleration)] + added
+
+
+def _is_node_failure_toleration(toleration: JsonObject) -> bool:
+    return toleration.get("key") in TOLERATED_TAINTS and toleration.get("effect") == "NoExecute"
 
 
 def _target_node(pod: JsonObject) -> str:
@@ -107,7 +132,32 @@ def _select_pods_to_replace(
     return [pod for pod in stale if not is_running_and_ready(pod)] + list(filter(is_running_and_ready, stale))[:budget]
 
 
-class Kube32DaemonSetController(DaemonSetController):
+class Kube32DaemonSetController(Controller):
     """Reconciles DaemonSets as kube32 does."""
 
-    sync = staticmethod(reconcile_daemonset)
+    name = "daemonset"
+    watches = (DAEMONSETS, PODS, NODES)
+
+    def __init__(self) -> None:
+        self._nodes = NodeTracker()
+
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        if resource == DAEMONSETS:
+            return (object_key(obj, DAEMONSETS, lister),)
+        if resource == NODES:
+            return self._nodes.affected_keys(obj, lister)
+        key = owner_key(obj, DAEMONSETS, "apps", "DaemonSet", lister)
+        return (key,) if key is not None else ()
+
+    def owned_by(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+        return owned_pods_query(DAEMONSETS, key, lister)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace, name, *deleted_uid = key.split("/")
+        if deleted_uid:
+            return delete_orphaned_pods(lister, "DaemonSet", key)
+        daemonset = lister.get(DAEMONSETS, namespace, name)
+        if daemonset is None or is_namespace_terminating(lister, namespace):
+            return ReconcileResult()
+        pods = lister.owned(PODS, daemonset["metadata"]["uid"])
+        return reconcile_daemonset(daemonset, pods, lister.list(NODES), now)

@@ -1,4 +1,4 @@
-"""Validate the schedule and time zone of a CronJob.
+"""Parse and validate the schedule and time zone of a CronJob.
 
 The syntax and messages are those of robfig/cron, which Kubernetes uses: five standard fields, or a descriptor such as
 `@daily` or `@every 1h30m`.
@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 from functools import cache
+from typing import NamedTuple
 
 _MONTHS = {
     name: n
@@ -23,12 +24,42 @@ _FIELD_RANGES: tuple[tuple[int, int, dict[str, int]], ...] = (
     (0, 6, _DAYS),
 )
 _MAX_INT64 = 2**63 - 1
-_DESCRIPTORS = ("@yearly", "@annually", "@monthly", "@weekly", "@daily", "@midnight", "@hourly")
+_DESCRIPTORS = {
+    "@yearly": "0 0 1 1 *",
+    "@annually": "0 0 1 1 *",
+    "@monthly": "0 0 1 * *",
+    "@weekly": "0 0 * * 0",
+    "@daily": "0 0 * * *",
+    "@midnight": "0 0 * * *",
+    "@hourly": "0 * * * *",
+}
 _UNITS = frozenset(("ns", "us", "µs", "μs", "ms", "s", "m", "h"))
 _AMOUNT = re.compile(r"(?=\.?[0-9])[0-9]*\.?[0-9]*").match
 _UNIT = re.compile(r"[^.0-9]*").match
 _ZONE_PART = re.compile(r"[A-Za-z._0-9+-]{1,14}").fullmatch
 _LOCAL_MSG = "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones"
+
+
+class CronField(NamedTuple):
+    """The values that a field matches. `wildcard` is true if it contains `*` or `?` without a step above 1."""
+
+    values: set[int]
+    wildcard: bool
+
+
+def expand_fields(schedule: str) -> list[CronField]:
+    """Return the five fields of a valid schedule that has neither a time zone nor `@every`."""
+    fields = []
+    for text, (low, high, names) in zip(_DESCRIPTORS.get(schedule, schedule).split(), _FIELD_RANGES, strict=True):
+        values, wildcard = set[int](), False
+        for part in filter(None, text.split(",")):
+            span, _, step = part.partition("/")
+            star = span[0] in "*?"
+            ends = [low, high] if star else [_parse_number(end, names)[0] for end in span.split("-")]
+            values.update(range(ends[0], (high if step and len(ends) == 1 else ends[-1]) + 1, int(step or 1)))
+            wildcard |= star and int(step or 1) == 1
+        fields.append(CronField(values, wildcard))
+    return fields
 
 
 def validate_schedule(schedule: str, zone: str | None, *, allow_inline_zone: bool) -> list[str]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from kube32_controllers.daemonset import eligible_nodes
+from kube32_controllers.daemonset.pods import build_daemon_pod, match_nodes
 from kube32_controllers.job.pods import build_job_pod, is_indexed
 from kube32_controllers.job.policies import FAILURE_COUNT_ANNOTATION, has_backoff_limit_per_index
 from kube32_controllers.statefulset.identity import build_stateful_pod
@@ -18,22 +18,9 @@ from kube32_controllers.workloads import daemonset, deployment, job
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.runtime.controller import object_reference
-from kube32_sim.scheduler.kubernetes.constraints import REQUIRED, parse_node_selector
 
 TEMPLATE_LABEL = deployment.HASH_LABEL  # its value is also the name suffix of a Deployment's ReplicaSet
 REVISION_LABEL = "controller-revision-hash"
-DAEMON_TOLERATIONS = tuple(
-    {"key": f"node.kubernetes.io/{condition}", "operator": "Exists", "effect": effect}
-    for condition, effect in (
-        ("not-ready", "NoExecute"),
-        ("unreachable", "NoExecute"),
-        ("disk-pressure", "NoSchedule"),
-        ("memory-pressure", "NoSchedule"),
-        ("pid-pressure", "NoSchedule"),
-        ("unschedulable", "NoSchedule"),
-    )
-)
-"""Tolerations that kube-controller-manager gives to the pods of DaemonSets."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,31 +141,11 @@ def _daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFact
 
 def _upstream_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     """Follow upstream: pin pods by node name, add default tolerations and skip untolerated nodes."""
-    from kube32_sim.kestrel.filters import find_untolerated_taint
-    from kube32_sim.scheduler.kestrel import tolerations, translate_node
-
-    owner, revision = _reference_to(obj), template_hash(obj["spec"]["template"])
-    tolerated = [*(obj["spec"]["template"]["spec"].get("tolerations") or ()), *DAEMON_TOLERATIONS]
-    affinity = obj["spec"]["template"]["spec"].get("affinity") or {}
-    node_affinity = affinity.get("nodeAffinity") or {}
-    terms = parse_node_selector(node_affinity.get(REQUIRED))
-    targets = [
-        node["metadata"]["name"]
-        for node in eligible_nodes(obj, nodes)
-        if find_untolerated_taint(translate_node(node)[0].taints, tuple(tolerations(tolerated))) is None
-        and (
-            terms is None
-            or any(term.matches(node["metadata"]["name"], node["metadata"].get("labels") or {}) for term in terms)
-        )
-    ]
+    revision = template_hash(obj["spec"]["template"])
+    targets = [name for name, eligible in match_nodes(obj, nodes).items() if eligible]
 
     def build_pod(index: int) -> JsonObject:
-        pod = pod_from_template(obj["spec"]["template"], owner, _name_prefix(obj), {REVISION_LABEL: revision})
-        spec = pod["spec"]
-        spec["tolerations"] = tolerated
-        term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [targets[index]]}]}
-        spec.setdefault("affinity", {})["nodeAffinity"] = {**node_affinity, REQUIRED: {"nodeSelectorTerms": [term]}}
-        return pod
+        return build_daemon_pod(obj, targets[index], revision)
 
     return PodFactory(
         len(targets), build_pod, "no node matches its nodeSelector and taints", _name_prefix(obj), identical=False

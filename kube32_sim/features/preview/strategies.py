@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_controllers.daemonset import max_unavailable
 from kube32_controllers.deployment.replica_sets import is_recreate, max_size, min_available
 from kube32_controllers.replicaset import rank_for_deletion
+from kube32_controllers.util.daemons import max_unavailable
 from kube32_controllers.util.pod_control import int_or_percent
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -201,6 +201,8 @@ TRACKED_RESOURCES = {
     ("", "replicationcontrollers"): _diff_spec,
     ("apps", "statefulsets"): _diff_spec,
     ("batch", "jobs"): _diff_spec,
+    ("batch", "cronjobs"): _diff_spec,
+    ("autoscaling", "horizontalpodautoscalers"): _diff_spec,
     ("kube32.io", "checkpoints"): _diff_spec,
     ("kube32.io", "devices"): _diff_spec,
 }

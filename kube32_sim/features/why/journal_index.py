@@ -25,6 +25,8 @@ RESOURCE_BY_KIND: dict[str, GroupResource] = {
     "Checkpoint": ("kube32.io", "checkpoints"),
     "Device": ("kube32.io", "devices"),
     "Job": ("batch", "jobs"),
+    "CronJob": ("batch", "cronjobs"),
+    "HorizontalPodAutoscaler": ("autoscaling", "horizontalpodautoscalers"),
 }
 KIND_BY_RESOURCE = {resource: kind for kind, resource in RESOURCE_BY_KIND.items()}
 _NO_REPLACEMENT_REASONS = frozenset(

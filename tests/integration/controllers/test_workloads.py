@@ -3,10 +3,10 @@
 from contextlib import asynccontextmanager
 
 import pytest
-from kube32_controllers.daemonset import DaemonSetController
+from kube32_controllers.daemonset.controller import SelfBindingDaemonSetController
 from kube32_controllers.deployment.controller import DeploymentController
 from kube32_controllers.garbage_collector import GarbageCollector
-from kube32_controllers.job.controller import JobController
+from kube32_controllers.job.upstream import UpstreamJobController
 from kube32_controllers.namespace import NamespaceController
 from kube32_controllers.replicaset import ReplicaSetController
 from kube32_controllers.serviceaccount import SERVICE_ACCOUNTS, ServiceAccountController
@@ -81,7 +81,7 @@ async def workload_harness(*nodes):
     async with control_plane() as plane:
         for controller in (DeploymentController(), ReplicaSetController()):
             plane.run(controller, None)
-        for controller in (DaemonSetController(), JobController()):
+        for controller in (SelfBindingDaemonSetController(), UpstreamJobController()):
             plane.run(controller, 1.0)
         plane.run(ServiceAccountController(), None)
         garbage = GarbageCollector(plane.store, builtin_table())
@@ -164,7 +164,8 @@ async def test_daemonset_tracks_matching_nodes():
         assert [pod["spec"]["nodeName"] for pod in await env.pods()] == ["b"]
         await env.client.delete(NODES, "", "b")
         await env.run_for(2)
-        assert await env.pods() == []
+        assert (await status_of(env.client, DAEMONSETS, "sense"))["desiredNumberScheduled"] == 0
+        assert len(await env.pods()) == 1, "bound pods are left to the pod garbage collector"
 
 
 async def test_daemonset_update_replaces_one_pod_at_a_time():
@@ -209,7 +210,7 @@ async def test_job_fails_at_backoff_limit():
     async with workload_harness("a") as env:
         env.phases["sum-"] = "Failed"
         await env.client.create(JOBS, "default", job("sum", template(restartPolicy="Never"), backoffLimit=2))
-        await env.run_for(12)
+        await env.run_for(40)
         status = await status_of(env.client, JOBS, "sum")
         assert status["failed"] == 3
         assert conditions(status) == {"FailureTarget": "True", "Failed": "True"}

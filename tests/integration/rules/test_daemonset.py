@@ -203,30 +203,25 @@ async def test_ds2_pod_has_hostname_selector_owner_and_tolerations(env: ClusterE
 
 
 @pytest.mark.upstream
-@pytest.mark.parametrize(("labels", "value"), [({HOSTNAME: "kitchen"}, "kitchen"), ({}, "esp32-node-10")])
-async def test_hostname_selector_uses_label_or_node_name(make_env: MakeEnv, labels, value):
-    env = await make_env(nodes=1)
-    body = node("esp32-node-10")
-    body["metadata"]["labels"] = labels
-    await env.client.create(NODES, "", body)
+async def test_pods_run_on_cordoned_nodes_and_wait_for_taint_removal(env: ClusterEnv):
+    cordoned, tainted = env.nodes
+    await env.client.patch(NODES, "", cordoned, {"spec": {"unschedulable": True}})
+    await env.client.patch(NODES, "", tainted, {"spec": {"taints": [{"key": "x", "effect": "NoSchedule"}]}})
     owner = await create(env)
-    await env.wait(2)
-    (pod,) = [pod for pod in await owned_pods(env, owner) if pod["spec"].get("nodeName") != env.nodes[0]]
-    assert pod["spec"]["nodeSelector"] == {HOSTNAME: value}
+    await running_on(env, owner, cordoned)
+    assert len(await pods_of(env)) == 1
+    await env.client.patch(NODES, "", tainted, {"spec": {"taints": None}})
+    await env.wait(0)
+    assert len(await pods_of(env)) == 2
 
 
 @pytest.mark.upstream
-async def test_pending_pod_is_replaced_when_hostname_label_changes(env: ClusterEnv):
-    first = env.nodes[0]
-    await env.client.patch(NODES, "", first, {"spec": {"unschedulable": True}})
-    owner = await create(env)
-    await env.wait(2)
-    (waiting,) = [pod for pod in await owned_pods(env, owner) if not pod["spec"].get("nodeName")]
-    await label(env, first, **{HOSTNAME: "kitchen"})
-    await env.wait(2)
-    (other,) = [pod for pod in await owned_pods(env, owner) if not pod["spec"].get("nodeName")]
-    assert other["metadata"]["uid"] != waiting["metadata"]["uid"]
-    assert other["spec"]["nodeSelector"] == {HOSTNAME: "kitchen"}
+async def test_recreated_daemonset_adopts_orphaned_pods(env: ClusterEnv):
+    before = await running_on(env, await create(env), *env.nodes)
+    await env.client.delete(DAEMONSETS, env.namespace, "agent", options={"propagationPolicy": "Orphan"})
+    await env.wait(1)
+    after = await running_on(env, await create(env), *env.nodes)
+    assert names(after.values()) == names(before.values())
 
 
 @pytest.mark.all_environments
@@ -353,3 +348,11 @@ async def test_pods_rejected_by_kubelet_are_replaced_with_backoff(make_env: Make
     assert event["message"].endswith(f" on node {env.nodes[0]}, will try to kill it")
     status = (await get_daemonset(env))["status"]
     assert (status["currentNumberScheduled"], status["numberReady"], status["numberUnavailable"]) == (1, 0, 1)
+
+
+@pytest.mark.upstream
+@pytest.mark.parametrize("scheduler", ["kube32", "kestrel"])
+async def test_pods_reach_their_node_with_schedulers_that_lack_node_affinity(make_env: MakeEnv, scheduler: str):
+    env = await make_env(scheduler_profile=scheduler)
+    await env.client.patch(NODES, "", env.nodes[0], {"spec": {"unschedulable": True}})
+    await running_on(env, await create(env), *env.nodes)

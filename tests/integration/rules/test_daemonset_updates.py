@@ -6,6 +6,7 @@ from itertools import pairwise
 from typing import Any
 
 import pytest
+from kube32_controllers.util.history import CONTROLLER_REVISIONS
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
@@ -274,3 +275,25 @@ async def test_ds8_on_delete_replaces_only_deleted_pods(env: ClusterEnv):
         return (await get_daemonset(env))["status"].get("updatedNumberScheduled") == 1
 
     await env.until(counted, "one pod is up to date", 10)
+
+
+@pytest.mark.upstream
+async def test_surge_keeps_every_node_available(env: ClusterEnv):
+    strategy = {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
+    owner = await start(env, updateStrategy=strategy, pod={"annotations": {READY_AFTER: "2"}})
+    history = await record(env, PODS)
+    await update(env)
+    await env.wait(1)
+    assert len(await pods_of(env)) == 3
+    await wait_for_rollout(env, owner, "i:2", 30)
+    assert min(map(count_available, await history())) == 2
+
+
+@pytest.mark.upstream
+async def test_revisions_are_renumbered_on_rollback_and_pruned(env: ClusterEnv):
+    owner = await start(env, revisionHistoryLimit=1)
+    for image in ("i:2", "i:3", "i:2"):
+        await update(env, image)
+        await wait_for_rollout(env, owner, image)
+    revisions = (await env.client.list(CONTROLLER_REVISIONS)).items
+    assert {item["revision"]: image_of(item["data"]["spec"]["template"]) for item in revisions} == {3: "i:3", 4: "i:2"}

@@ -58,7 +58,7 @@ async def test_suspend_deletes_pods_and_resume_restarts_job(env: ClusterEnv):
     await env.wait(2)
     assert len(await active(env, owner)) == 2
     current = await wait_until_finished(env, 30)
-    assert current["status"]["startTime"] == rfc3339(started + 10 + 2 + 600 + 1)
+    assert current["status"]["startTime"] == rfc3339(started + 10 + 2 + 600)
     assert conditions(current) == [
         ("Suspended", "False", "JobResumed", "Job resumed"),
         ("SuccessCriteriaMet", "True", *REACHED),
@@ -93,7 +93,7 @@ async def test_job_fails_after_active_deadline(env: ClusterEnv):
     assert conditions(current) == [("FailureTarget", "True", *exceeded), ("Failed", "True", *exceeded)]
     start = parse_time(current["status"]["startTime"])
     offsets = [parse_time(entry["lastTransitionTime"]) - start for entry in current["status"]["conditions"]]
-    assert offsets == [60, 61]
+    assert offsets == [60, 60]
     assert current["status"]["failed"] == 2
     assert await owned_pods(env, owner) == []
     assert [event["message"] for event in await events_of(env, "sum", exceeded[0])] == [exceeded[1]]
@@ -153,7 +153,7 @@ async def test_each_index_of_an_indexed_job_succeeds_once(make_env: MakeEnv):
     status = (await get_job(env))["status"]
     assert (status["completedIndexes"], status["succeeded"], status["failed"]) == ("1", 1, 1)
     for index in (0, 3, 2, 4):
-        await env.wait(3)
+        await env.wait(25)
         await exit_pod(env, (await pods_by_index(env, owner))[index])
     current = await wait_until_finished(env, 10)
     assert (current["status"]["completedIndexes"], current["status"]["succeeded"]) == ("0-4", 5)
@@ -181,7 +181,7 @@ async def test_backoff_limit_per_index_fails_only_that_index(make_env: MakeEnv):
     indexed = {"completionMode": "Indexed", "completions": 3, "parallelism": 3, "backoffLimitPerIndex": 1}
     owner = await create(env, seconds=1000, **indexed)
     for _ in range(2):
-        await env.wait(3)
+        await env.wait(25)
         await exit_pod(env, (await pods_by_index(env, owner))[1], code=1)
     await env.wait(3)
     pods = await pods_by_index(env, owner)
@@ -226,10 +226,10 @@ async def test_pod_failure_policy_ignores_or_fails_by_exit_code(make_env: MakeEn
     policy = {"rules": [exit_code_rule("FailJob", 42), exit_code_rule("Ignore", 7)]}
     owner = await create(env, seconds=1000, backoffLimit=0, podFailurePolicy=policy)
     for _ in range(3):
-        await env.wait(3)
+        await env.wait(25)
         (pod,) = await active(env, owner)
         await exit_pod(env, pod, code=7)
-    await env.wait(3)
+    await env.wait(45)
     assert (await get_job(env))["status"].get("failed", 0) == 0
     (pod,) = await active(env, owner)
     await exit_pod(env, pod, code=42)
@@ -246,7 +246,7 @@ async def test_pod_failure_policy_ignores_or_fails_by_exit_code(make_env: MakeEn
 async def test_ignored_failures_still_back_off(env: ClusterEnv):
     owner = await create(env, seconds=0, code=7, podFailurePolicy={"rules": [exit_code_rule("Ignore", 7)]})
     await env.wait(1800)
-    assert 10 <= len(await owned_pods(env, owner)) <= 18
+    assert len(await owned_pods(env, owner)) == 8
     assert conditions(await get_job(env)) == []
 
 

@@ -152,16 +152,26 @@ async def test_deleted_finished_pod_stays_counted(env: ClusterEnv):
 
 
 @pytest.mark.upstream
-async def test_finalizer_retains_deleted_pod_until_counted(env: ClusterEnv):
-    owner = await create(env, seconds=4, completions=2)
-    await env.wait(5.5)
-    (pod,) = [pod for pod in await owned_pods(env, owner) if pod["status"]["phase"] == "Succeeded"]
-    assert "succeeded" not in (await get_job(env))["status"]
+async def test_force_deleted_pod_is_counted_and_replaced_after_backoff(env: ClusterEnv):
+    owner = await create(env, seconds=100)
+    await env.wait(5)
+    (pod,) = await owned_pods(env, owner)
     await env.client.delete(PODS, env.namespace, pod["metadata"]["name"], options={"gracePeriodSeconds": 0})
+    await env.wait(9)
+    assert ((await get_job(env))["status"]["failed"], await owned_pods(env, owner)) == (1, [])
+    await env.wait(1)
     assert len(await owned_pods(env, owner)) == 1
-    current = await wait_until_finished(env, 30)
-    assert current["status"]["succeeded"] == 2
-    assert len(await owned_pods(env, owner)) == 1
+
+
+@pytest.mark.upstream
+async def test_job_with_manual_selector_adopts_and_counts_orphans(env: ClusterEnv):
+    manual = {"manualSelector": True, "selector": {"matchLabels": {"app": "it"}}}
+    await create(env, **manual)
+    await env.wait(1)
+    await env.client.delete(JOBS, env.namespace, "sum")
+    await env.wait(1)
+    await create(env, **manual)
+    assert (await wait_until_finished(env, 10))["status"]["succeeded"] == len(await pods_of(env)) == 1
 
 
 @pytest.mark.upstream

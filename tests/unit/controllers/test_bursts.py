@@ -1,7 +1,7 @@
 """Test that one reconcile creates or deletes at most a burst of pods, with accurate status and events."""
 
 import pytest
-from kube32_controllers.daemonset import reconcile_daemonset
+from kube32_controllers.daemonset.controller import reconcile_daemonset
 from kube32_controllers.job.controller import JobController, reconcile_job
 from kube32_controllers.job.indexes import parse_indexes, to_index_set
 from kube32_controllers.replicaset import ReplicaSetController
@@ -118,7 +118,7 @@ def test_daemonset_creates_and_deletes_one_burst_at_a_time():
     nodes = [make_node(f"n{number}") for number in range(BURST + 50)]
     assert len(actions_of(reconcile_daemonset(daemonset, [], nodes, NOW), Create)) == BURST
     pods = [make_pod(daemonset, "DaemonSet", nodeName=node["metadata"]["name"], age=1000.0) for node in nodes]
-    assert len(actions_of(reconcile_daemonset(daemonset, pods, [], NOW), Delete)) == BURST
+    assert len(actions_of(reconcile_daemonset(make_daemonset(nodeName="other"), pods, nodes, NOW), Delete)) == BURST
     for pod in pods:
         pod["status"]["phase"] = "Failed"
     result = reconcile_daemonset(daemonset, pods, nodes, NOW)

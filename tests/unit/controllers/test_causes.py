@@ -1,7 +1,7 @@
 """Test the causes that controllers attach to their actions."""
 
 import pytest
-from kube32_controllers.daemonset import reconcile_daemonset
+from kube32_controllers.daemonset.controller import reconcile_daemonset
 from kube32_controllers.job.controller import reconcile_job
 from kube32_controllers.namespace import RemainingObjects, reconcile_namespace
 from kube32_controllers.node_lifecycle.controller import NodeObservation, reconcile_node
@@ -61,7 +61,7 @@ def test_daemon_pod_deletions_have_specific_causes():
         daemon_pod(owner, "app:0", ready=True, nodeName="n0"),
         daemon_pod(owner, "app:1", ready=True, nodeName="n1"),
         daemon_pod(owner, "app:1", nodeName="n1"),
-        daemon_pod(owner, "app:1", ready=True, nodeName="gone"),
+        daemon_pod(owner, "app:1"),
         daemon_pod(owner, "app:1", phase="Failed", age=500, nodeName="n2"),
     ]
     result = reconcile_daemonset(owner, pods, [make_node(f"n{number}") for number in range(3)], NOW)

@@ -1,17 +1,20 @@
 """Test the DaemonSet controller's pod management and status."""
 
 import pytest
-from kube32_controllers.daemonset import DaemonSetController, reconcile_daemonset
+from kube32_controllers.daemonset.controller import DaemonSetController, NodeBackoff, reconcile_daemonset
+from kube32_controllers.daemonset.pods import build_daemon_pod, target_node
 from kube32_controllers.util.pod_control import template_hash
 
-from kube32_sim.client import DAEMONSETS, NODES, PODS
+from kube32_sim.client import DAEMONSETS, NODES
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
 from tests.support.workload_objects import NOW, FakeLister, make_daemonset, make_node, make_pod, template
 
 
 def daemon_pod(node, image="app:1", *, bound=True, **options):
     labels = {"controller-revision-hash": template_hash(template(image))}
-    spec = {"nodeSelector": {"kubernetes.io/hostname": node}} | ({"nodeName": node} if bound else {})
+    spec = {"affinity": build_daemon_pod(make_daemonset(), node, "")["spec"]["affinity"]} | (
+        {"nodeName": node} if bound else {}
+    )
     return make_pod(make_daemonset(), "DaemonSet", labels=labels, name=f"web-{node}", **options, **spec)
 
 
@@ -24,14 +27,14 @@ def actions_of(result, kind):
 
 
 def created_on(result):
-    return [create.obj["spec"]["nodeSelector"]["kubernetes.io/hostname"] for create in actions_of(result, Create)]
+    return [target_node(create.obj) for create in actions_of(result, Create)]
 
 
 def deleted(result):
     return [action.name for action in actions_of(result, Delete)]
 
 
-def test_each_node_gets_one_pod_with_hostname_selector():
+def test_each_node_gets_one_pod_with_node_affinity():
     daemonset = make_daemonset()
     result = reconcile_daemonset(daemonset, [], nodes("b", "a"), NOW)
     assert created_on(result) == ["a", "b"]
@@ -45,7 +48,12 @@ def test_each_node_gets_one_pod_with_hostname_selector():
     assert pod["spec"]["tolerations"] == [
         {"key": "node.kubernetes.io/not-ready", "operator": "Exists", "effect": "NoExecute"},
         {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute"},
+        *(
+            {"key": f"node.kubernetes.io/{key}", "operator": "Exists", "effect": "NoSchedule"}
+            for key in ("disk-pressure", "memory-pressure", "pid-pressure", "unschedulable")
+        ),
     ]
+    assert "nodeSelector" not in pod["spec"]
     assert actions_of(result, Create)[0].succeeded.message == "Created pod: {name}"
 
 
@@ -57,10 +65,10 @@ def test_default_tolerations_replace_time_limited_ones():
         "effect": "NoExecute",
         "tolerationSeconds": 5,
     }
-    result = reconcile_daemonset(make_daemonset(tolerations=[custom, short]), [], nodes("a"), NOW)
+    result = reconcile_daemonset(make_daemonset(tolerations=[custom, short], hostNetwork=True), [], nodes("a"), NOW)
     tolerations = actions_of(result, Create)[0].obj["spec"]["tolerations"]
     assert custom in tolerations
-    assert len(tolerations) == 3
+    assert len(tolerations) == 8
     assert all("tolerationSeconds" not in toleration for toleration in tolerations)
 
 
@@ -84,11 +92,11 @@ def test_pending_pod_counts_for_its_target_node():
     assert deleted(result) == []
 
 
-def test_pods_on_deleted_or_unmatched_nodes_are_deleted():
+def test_misscheduled_pods_and_pending_pods_of_deleted_nodes_are_deleted():
     fleet = [make_node("a", labels={"board": "s3"}), make_node("b")]
     pods = [daemon_pod("a"), daemon_pod("b"), daemon_pod("gone"), daemon_pod("also-gone", bound=False)]
     result = reconcile_daemonset(make_daemonset(update="OnDelete", nodeSelector={"board": "s3"}), pods, fleet, NOW)
-    assert deleted(result) == ["web-b", "web-gone", "web-also-gone"]
+    assert deleted(result) == ["web-b", "web-also-gone"]
     messages = [event.message for event in actions_of(result, Emit) if event.reason == "SuccessfulDelete"]
     assert messages[0] == "Deleted pod: web-b"
 
@@ -100,11 +108,11 @@ def test_pods_stay_on_unreachable_nodes():
     assert deleted(reconcile_daemonset(make_daemonset(), [daemon_pod("a", ready=True)], [node], NOW)) == []
 
 
-def test_oldest_ready_duplicate_is_kept():
+def test_oldest_duplicate_is_kept():
     pods = [daemon_pod("a", ready=True, age=50), daemon_pod("a", ready=True, age=90), daemon_pod("a", age=99)]
     for number, pod in enumerate(pods):
         pod["metadata"]["name"] = f"pod-{number}"
-    assert deleted(reconcile_daemonset(make_daemonset(), pods, nodes("a"), NOW)) == ["pod-0", "pod-2"]
+    assert deleted(reconcile_daemonset(make_daemonset(), pods, nodes("a"), NOW)) == ["pod-1", "pod-0"]
 
 
 def test_rolling_update_replaces_one_node_at_a_time():
@@ -161,9 +169,15 @@ def test_on_delete_strategy_does_not_replace_pods():
 
 def test_failed_pod_is_deleted_after_backoff():
     failed = daemon_pod("a", phase="Failed", age=10)
-    result = reconcile_daemonset(make_daemonset(), [failed], nodes("a"), NOW)
-    assert (created_on(result), deleted(result), result.requeue_at) == ([], [], NOW + 50)
-    result = reconcile_daemonset(make_daemonset(), [failed], nodes("a"), NOW + 50)
+    backoff = NodeBackoff()
+    *earlier, result = (
+        reconcile_daemonset(make_daemonset(), [failed], nodes("a"), NOW + n, backoff=backoff) for n in range(4)
+    )
+    assert [(deleted(item), item.requeue_at) for item in earlier] == [
+        (["web-a"], None),
+        (["web-a"], None),
+        ([], NOW + 3),
+    ]
     assert deleted(result) == ["web-a"]
     assert "FailedDaemonPod" in [event.reason for event in actions_of(result, Emit)]
 
@@ -226,8 +240,24 @@ def test_only_node_creation_deletion_and_relabeling_enqueue_daemonsets():
     assert list(controller.keys(NODES, removed, lister)) == ["default/web"]
 
 
-def test_pods_of_a_deleted_daemonset_are_deleted():
-    pod = daemon_pod("a")
-    lister = FakeLister({PODS: [pod], NODES: nodes("a")})
-    (key,) = DaemonSetController().keys(PODS, pod, lister)
-    assert deleted(DaemonSetController().reconcile(key, lister, NOW)) == ["web-a"]
+@pytest.mark.parametrize(
+    ("effect", "created", "removed"),
+    [("PreferNoSchedule", ["b"], []), ("NoSchedule", [], []), ("NoExecute", [], ["web-a"])],
+)
+def test_untolerated_taints_limit_eligibility(effect, created, removed):
+    fleet = [node | {"spec": {"taints": [{"key": "x", "effect": effect}]}} for node in nodes("a", "b")]
+    result = reconcile_daemonset(make_daemonset(), [daemon_pod("a")], fleet, NOW)
+    assert (created_on(result), deleted(result)) == (created, removed)
+    assert created_on(reconcile_daemonset(make_daemonset(tolerations=[{"key": "x"}]), [], fleet, NOW)) == ["a", "b"]
+
+
+def test_required_node_affinity_limits_eligibility():
+    daemonset = make_daemonset(affinity=daemon_pod("b")["spec"]["affinity"])
+    assert created_on(reconcile_daemonset(daemonset, [], nodes("a", "b"), NOW)) == ["b"]
+
+
+def test_creations_on_a_node_are_limited_per_second():
+    backoff = NodeBackoff()
+    results = [reconcile_daemonset(make_daemonset(), [], nodes("a"), NOW + n // 11, backoff=backoff) for n in range(12)]
+    assert [created_on(result) for result in results[9:]] == [["a"], [], ["a"]]
+    assert results[10].requeue_at == NOW + 1

@@ -119,18 +119,19 @@ def test_the_backoff_limit_is_six_by_default():
     assert conditions(job)["Failed"] == ("True", "BackoffLimitExceeded")
 
 
-def test_container_restarts_do_not_count_as_failures():
-    job = make_job(backoffLimit=0, template=template(restartPolicy="OnFailure"))
+@pytest.mark.parametrize(("limit", "restarts", "fails"), [(0, 0, False), (0, 1, True), (3, 2, False), (3, 3, True)])
+def test_container_restarts_count_against_backoff_limit(limit, restarts, fails):
+    job = make_job(backoffLimit=limit, template=template(restartPolicy="OnFailure"))
     pod = job_pod(job)
-    pod["status"]["containerStatuses"] = [{"name": "app", "restartCount": 9}]
+    pod["status"]["containerStatuses"] = [{"name": "app", "restartCount": restarts}]
     step(job, [pod])
-    assert conditions(job) == {}
+    assert ("FailureTarget" in conditions(job)) == fails
     assert "failed" not in job["status"]
 
 
 def test_terminating_pod_counts_as_failed_and_is_replaced():
     job = make_job()
-    result = step(job, [job_pod(job, deleting=True)])
+    result = step(job, [job_pod(job, deleting=True)], NOW + 60)
     assert len(actions_of(result, Create)) == 1
     assert job["status"]["failed"] == 1
     assert job["status"]["terminating"] == 1
@@ -187,11 +188,12 @@ def test_lowering_parallelism_deletes_pods_without_counting_failures():
     assert "failed" not in job["status"]
 
 
-def test_job_without_completions_needs_one_success():
+def test_job_without_completions_is_a_work_queue():
     job = make_job(parallelism=3)
     del job["spec"]["completions"]
-    assert len(actions_of(step(job, []), Create)) == 1
-    assert actions_of(step(job, [job_pod(job)]), Create) == []
+    assert len(actions_of(step(job, []), Create)) == 3
+    result = step(job, [job_pod(job), job_pod(job, "Succeeded")])
+    assert (actions_of(result, Create), actions_of(result, Delete), conditions(job)) == ([], [], {})
     step(job, [job_pod(job, "Succeeded")])
     assert conditions(job)["Complete"] == ("True", "CompletionsReached")
 

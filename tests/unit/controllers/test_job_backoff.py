@@ -1,7 +1,7 @@
 """Tests for the backoff before a Job replaces failed pods."""
 
 import pytest
-from kube32_controllers.job.policies import IMMEDIATE_RETRIES, WHOLE_JOB, backoff_deadlines
+from kube32_controllers.job.policies import WHOLE_JOB, backoff_deadlines
 
 from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client.runtime.controller import Create
@@ -16,10 +16,8 @@ def finished_pod(job, phase, ago, **options):
     return pod
 
 
-@pytest.mark.parametrize(
-    ("failures", "wait"), [(0, 0), (1, 0), (IMMEDIATE_RETRIES, 0), (7, 10), (8, 20), (12, 320), (13, 600), (500, 600)]
-)
-def test_backoff_doubles_after_immediate_retries(failures, wait):
+@pytest.mark.parametrize(("failures", "wait"), [(0, 0), (1, 10), (2, 20), (6, 320), (7, 600), (500, 600)])
+def test_backoff_doubles_from_first_failure(failures, wait):
     job = make_job()
     pods = [finished_pod(job, "Failed", 0) for _ in range(failures)]
     assert backoff_deadlines(job, pods, NOW) == ({WHOLE_JOB: NOW + wait} if wait else {})
@@ -27,7 +25,7 @@ def test_backoff_doubles_after_immediate_retries(failures, wait):
 
 def test_backoff_counts_from_last_failure_and_expires():
     job = make_job()
-    pods = [finished_pod(job, "Failed", ago) for ago in (30, 25, 20, 15, 12, 9, 4)]
+    pods = [finished_pod(job, "Failed", ago) for ago in (30, 14)]
     assert backoff_deadlines(job, pods, NOW) == {WHOLE_JOB: NOW + 6}
     assert backoff_deadlines(job, pods, NOW + 6) == {}
 
@@ -39,19 +37,17 @@ def test_success_resets_backoff():
         finished_pod(job, "Succeeded", 10),
         finished_pod(job, "Failed", 0),
     ]
-    assert backoff_deadlines(job, pods, NOW) == {}
+    assert backoff_deadlines(job, pods, NOW) == {WHOLE_JOB: NOW + 10}
 
 
 def test_pod_that_never_ran_uses_creation_time():
     job = make_job()
-    assert backoff_deadlines(job, [job_pod(job, "Failed", age=3) for _ in range(7)], NOW) == {WHOLE_JOB: NOW + 7}
+    assert backoff_deadlines(job, [job_pod(job, "Failed", age=3)], NOW) == {WHOLE_JOB: NOW + 7}
 
 
 def test_per_index_limit_gives_per_index_backoff():
     job = make_job(completionMode="Indexed", completions=3, parallelism=3, backoffLimit=99, backoffLimitPerIndex=9)
-    pods = [finished_pod(job, "Failed", 0, index=1) for _ in range(7)] + [
-        finished_pod(job, "Failed", 0, index=2) for _ in range(6)
-    ]
+    pods = [finished_pod(job, "Failed", 0, index=1), finished_pod(job, "Failed", 10, index=2)]
     assert backoff_deadlines(job, pods, NOW) == {1: NOW + 10}
     result = step(job, pods)
     assert sorted(create.obj["metadata"]["generateName"] for create in actions_of(result, Create)) == [
@@ -63,7 +59,7 @@ def test_per_index_limit_gives_per_index_backoff():
 
 def test_job_is_requeued_after_backoff():
     job = make_job(backoffLimit=99)
-    pods = [finished_pod(job, "Failed", 0) for _ in range(7)]
+    pods = [finished_pod(job, "Failed", 0)]
     result = step(job, pods)
     assert (actions_of(result, Create), result.requeue_at) == ([], NOW + 10)
     assert len(actions_of(step(job, pods, NOW + 10), Create)) == 1

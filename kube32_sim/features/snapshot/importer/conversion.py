@@ -11,9 +11,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 import orjson
-from kube32_controllers.daemonset import HASH_LABEL as DAEMON_HASH_LABEL
 from kube32_controllers.deployment.replica_sets import HASH_LABEL as DEPLOYMENT_HASH_LABEL
 from kube32_controllers.deployment.replica_sets import current_hash, without_hash
+from kube32_controllers.util.daemons import HASH_LABEL as DAEMON_HASH_LABEL
 from kube32_controllers.util.pod_control import get_controller_ref, template_hash
 
 from kube32_sim.apimachinery.resources import ResourceType
@@ -112,6 +112,8 @@ class WorkloadConverter:
         return self._by_name.get((pod["metadata"]["namespace"], controller["name"].rpartition("-")[0]))
 
     def _label_daemon_pod(self, pod: JsonObject, uid: str) -> None:
+        if self._keep_replica_sets and uid in self._latest_revisions:
+            return  # Upstream's controller reads the hash from the imported revision.
         desired_hash = self._daemon_sets.get(uid)
         labels = pod["metadata"].get("labels") or {}
         newest = self._latest_revisions.get(uid, (0, labels.get(DAEMON_HASH_LABEL, "")))[1]

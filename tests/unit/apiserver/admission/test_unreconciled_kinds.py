@@ -82,6 +82,8 @@ def test_replica_set_with_controller_owner_causes_no_warning() -> None:
         ("replicasets", "apps"),
         ("replicationcontrollers", ""),
         ("statefulsets", "apps"),
+        ("cronjobs", "batch"),
+        ("horizontalpodautoscalers", "autoscaling"),
         ("persistentvolumes", ""),
         ("persistentvolumeclaims", ""),
     ],

@@ -1,0 +1,58 @@
+"""Apply an autoscaler's stabilization windows, scaling policies and replica limits."""
+
+from __future__ import annotations
+
+from math import ceil
+
+from kube32_sim.apimachinery.types import JsonObject
+
+DOWNSCALE_STABILIZATION = 300
+MAX_POLICY_PERIOD = 1800
+
+
+class ScalingHistory:
+    """The recent recommendations and replica changes of one autoscaler, as (time, replicas) pairs."""
+
+    def __init__(self) -> None:
+        self.recommendations: list[tuple[float, int]] = []
+        self.changes: list[tuple[float, int]] = []
+
+    def stabilize(self, spec: JsonObject, current: int, desired: int, now: float) -> int:
+        """Record a recommendation, and return the most cautious one within the stabilization windows."""
+        behavior = spec.get("behavior", {})
+        up = behavior.get("scaleUp", {}).get("stabilizationWindowSeconds", 0)
+        down = behavior.get("scaleDown", {}).get("stabilizationWindowSeconds", DOWNSCALE_STABILIZATION)
+        recent = [(at, count) for at, count in self.recommendations if at > now - max(up, down)]
+        self.recommendations = [*recent, (now, desired)]
+        lowest = min([desired, *(count for at, count in recent if at > now - up)])
+        highest = max([desired, *(count for at, count in recent if at > now - down)])
+        return min(max(current, lowest), highest) if behavior else highest
+
+    def limit(self, spec: JsonObject, current: int, desired: int, now: float) -> tuple[int, str]:
+        """Return the allowed replica count and the reason for the ScalingLimited condition."""
+        self.changes = [(at, change) for at, change in self.changes if at > now - MAX_POLICY_PERIOD]
+        lowest, highest = 0, max(2 * current, 4)
+        if behavior := spec.get("behavior"):
+            lowest = current - self._max_step(behavior["scaleDown"], current, -1, now)
+            highest = current + self._max_step(behavior["scaleUp"], current, 1, now)
+        minimum, maximum = spec["minReplicas"], spec["maxReplicas"]
+        if desired > min(highest, maximum):
+            return (highest, "ScaleUpLimit") if highest < maximum else (maximum, "TooManyReplicas")
+        if desired < max(lowest, minimum):
+            return (lowest, "ScaleDownLimit") if lowest > minimum else (minimum, "TooFewReplicas")
+        return desired, "DesiredWithinRange"
+
+    def _max_step(self, rules: JsonObject, current: int, sign: int, now: float) -> int:
+        """Return how many replicas the policies allow to be added (`sign` is 1) or removed (-1)."""
+        if rules["selectPolicy"] == "Disabled":
+            return 0
+        steps: list[int] = []
+        for policy in rules["policies"]:
+            start = current - sum(change for at, change in self.changes if at > now - policy["periodSeconds"])
+            if policy["type"] == "Pods":
+                allowed = start + sign * policy["value"]
+            else:
+                scaled = start * (1 + sign * policy["value"] / 100)
+                allowed = ceil(scaled) if sign > 0 else int(scaled)
+            steps.append(sign * (allowed - current))
+        return max(0, min(steps) if rules["selectPolicy"] == "Min" else max(steps))

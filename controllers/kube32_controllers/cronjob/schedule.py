@@ -1,0 +1,77 @@
+"""Compute the times of a validated cron schedule, as robfig/cron does."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from datetime import datetime
+from functools import lru_cache, partial
+from importlib.resources import files
+from math import floor, inf
+from zoneinfo import ZoneInfo
+
+from kube32_sim.apimachinery.util.durations import parse_duration
+from kube32_sim.apis.batch.cron import CronField, expand_fields
+
+Schedule = Callable[[float], float]
+"""Returns the first scheduled Unix time after the given one, or infinity if there is none."""
+
+_SEARCH_SECONDS = 6 * 365 * 86400
+
+
+@lru_cache(maxsize=256)
+def parse_schedule(text: str, zone: str = "") -> Schedule:
+    """Parse a schedule. The default time zone is UTC, whatever the host uses."""
+    if text.startswith(("TZ=", "CRON_TZ=")):
+        zone, _, text = text.partition("=")[2].partition(" ")
+        text = text.strip()
+    if text.startswith("@every "):
+        duration = text.removeprefix("@every ").removeprefix("+")
+        period = 1 if duration.startswith("-") else max(1, floor(parse_duration(duration)))
+        return lambda after: floor(after) + period
+    return partial(_find_next_time, expand_fields(text), load_time_zone(zone))
+
+
+@lru_cache(maxsize=64)
+def load_time_zone(zone: str) -> ZoneInfo:
+    """Load a time zone from the tzdata package, so that results do not depend on the host."""
+    with files("tzdata").joinpath(f"zoneinfo/{'UTC' if zone in ('', 'Local') else zone}").open("rb") as file:
+        return ZoneInfo.from_file(file)
+
+
+def _find_next_time(fields: Sequence[CronField], zone: ZoneInfo, after: float) -> float:
+    """Step through absolute time, so that a skipped local time never matches and a repeated one matches twice."""
+    minutes, hours, days, months, weekdays = fields
+    if not all(field.values for field in (minutes, hours, months)):
+        return inf
+    combine = all if days.wildcard or weekdays.wildcard else any
+    at = (after // 60 + 1) * 60
+    while at < after + _SEARCH_SECONDS:
+        local = datetime.fromtimestamp(at, zone)
+        day_matches = combine((local.day in days.values, local.isoweekday() % 7 in weekdays.values))
+        if local.month not in months.values or not day_matches:
+            at += max(1, 22 - local.hour) * 3600 - local.minute * 60  # The day may have only 22 hours.
+        elif local.hour not in hours.values:
+            at += 3600 - local.minute * 60
+        elif local.minute not in minutes.values:
+            at += 60
+        else:
+            return at
+    return inf
+
+
+def find_most_recent_time(schedule: Schedule, earliest: float, now: float) -> tuple[float | None, int]:
+    """Return the last scheduled time in (earliest, now], and an estimate of the number of such times.
+
+    As in Kubernetes, the search extrapolates from the first interval instead of visiting every missed time.
+    """
+    first = schedule(earliest)
+    if now < first:
+        return None, 0
+    interval = schedule(first) - first
+    if now < first + interval:
+        return first, 1
+    missed = int((now - first) // interval) + 1
+    latest, at = None, first + (missed - 2) * interval
+    while (at := schedule(at)) <= now:
+        latest = at
+    return latest, missed

@@ -1,0 +1,1 @@
+"""The DaemonSet controller of the `kubernetes` profile."""

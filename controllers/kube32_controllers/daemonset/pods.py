@@ -1,0 +1,85 @@
+"""Decide which nodes run a DaemonSet's pods, and build those pods."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from kube32_controllers.util.daemons import HASH_LABEL
+from kube32_controllers.util.pod_control import pod_from_template
+from kube32_sim.apimachinery.meta import annotations_of, name_of
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client.runtime.controller import object_reference
+from kube32_sim.kestrel.filters import tolerates
+from kube32_sim.kestrel.models import Taint, Toleration
+from kube32_sim.scheduler.kubernetes.constraints import REQUIRED, parse_node_selector
+
+_TOLERATED = {
+    "not-ready": "NoExecute",
+    "unreachable": "NoExecute",
+    "disk-pressure": "NoSchedule",
+    "memory-pressure": "NoSchedule",
+    "pid-pressure": "NoSchedule",
+    "unschedulable": "NoSchedule",
+}
+
+
+def match_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> dict[str, bool]:
+    """Map each node that may keep a pod, in name order, to whether it should also get a new one.
+
+    A node with an untolerated NoSchedule taint only keeps its pod.
+    """
+    spec = daemonset["spec"]["template"]["spec"]
+    selector, terms = spec.get("nodeSelector", {}).items(), parse_node_selector(_required_affinity(spec))
+    tolerations = [
+        Toleration(item.get("key", ""), item.get("operator", "Equal"), item.get("value", ""), item.get("effect", ""))
+        for item in _build_tolerations(spec)
+    ]
+    matching = {}
+    for node in sorted(nodes, key=name_of):
+        name, labels = name_of(node), node["metadata"].get("labels") or {}
+        if (spec.get("nodeName") or name) != name or not selector <= labels.items():
+            continue
+        taints = (
+            Taint(item["key"], item.get("value", ""), item["effect"])
+            for item in node.get("spec", {}).get("taints") or ()
+        )
+        effects = {taint.effect for taint in taints if not any(tolerates(item, taint) for item in tolerations)}
+        if "NoExecute" not in effects and (terms is None or any(term.matches(name, labels) for term in terms)):
+            matching[name] = "NoSchedule" not in effects
+    return matching
+
+
+def revision_labels(daemonset: JsonObject, revision_hash: str) -> dict[str, str]:
+    """Return the labels of new pods. A pod that has either one is up to date."""
+    generation = annotations_of(daemonset).get("deprecated.daemonset.template.generation")
+    return {HASH_LABEL: revision_hash} | ({"pod-template-generation": generation} if generation else {})
+
+
+def build_daemon_pod(daemonset: JsonObject, node: str, revision_hash: str) -> JsonObject:
+    """Build a pod whose required node affinity is replaced by the node's name."""
+    reference, labels = object_reference("apps/v1", "DaemonSet", daemonset), revision_labels(daemonset, revision_hash)
+    pod = pod_from_template(daemonset["spec"]["template"], reference, f"{name_of(daemonset)}-"[:253], labels)
+    spec, term = pod["spec"], {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
+    spec["tolerations"] = _build_tolerations(spec)
+    spec.setdefault("affinity", {}).setdefault("nodeAffinity", {})[REQUIRED] = {"nodeSelectorTerms": [term]}
+    return pod
+
+
+def target_node(pod: JsonObject) -> str:
+    """Return the node that the pod is bound or pinned to, or ""."""
+    terms = (_required_affinity(pod["spec"]) or {}).get("nodeSelectorTerms", ())
+    pinned = (item["values"][0] for term in terms for item in term.get("matchFields", ()) if item["operator"] == "In")
+    return str(pod["spec"].get("nodeName") or next(pinned, ""))
+
+
+def _required_affinity(spec: JsonObject) -> JsonObject | None:
+    affinity: JsonObject = spec.get("affinity", {}).get("nodeAffinity", {})
+    return affinity.get(REQUIRED)
+
+
+def _build_tolerations(spec: JsonObject) -> list[JsonObject]:
+    """Add the daemon tolerations to the template's, replacing those that differ only by a time limit."""
+    effects = _TOLERATED | ({"network-unavailable": "NoSchedule"} if spec.get("hostNetwork") else {})
+    added = [{"key": f"node.kubernetes.io/{key}", "operator": "Exists", "effect": effects[key]} for key in effects]
+    existing = [next((new for new in added if new.items() <= old.items()), old) for old in spec.get("tolerations", ())]
+    return existing + [new for new in added if new not in existing]

@@ -1,0 +1,46 @@
+"""Run Jobs as kube-controller-manager does: on events, with adoption, and with a memory of failed pods."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from kube32_controllers.job.controller import JobController, finished_condition, is_managed, reconcile_job
+from kube32_controllers.job.pods import COMPONENT, TRACKING_FINALIZER, has_tracking_finalizer
+from kube32_controllers.util.ownership import MIN_AGE, AdoptingController, get_controller_of
+from kube32_controllers.util.pod_control import BURST, creation_time, is_namespace_terminating
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import JOBS, PODS, Resource
+from kube32_sim.client.runtime.controller import Lister, Patch, ReconcileResult
+
+
+class UpstreamJobController(JobController, AdoptingController):
+    """Reconciles running Jobs, and leaves the cleanup after finished and deleted ones to `JobController`."""
+
+    resource, dependents = JOBS, PODS
+    api_version, kind, component = "batch/v1", "Job", COMPONENT
+
+    def __init__(self) -> None:
+        AdoptingController.__init__(self)
+        self._failed_pods: dict[str, dict[str, JsonObject]] = {}  # Job UID -> pod UID -> pod
+
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        return (*super().keys(resource, obj, lister), *AdoptingController.keys(self, resource, obj, lister))
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace, name, *deleted_uid = key.split("/")
+        job = None if deleted_uid else lister.get(JOBS, namespace, name)
+        if job is None or finished_condition(job) or not is_managed(job) or is_namespace_terminating(lister, namespace):
+            self._failed_pods.pop(job["metadata"]["uid"] if job else "".join(deleted_uid), None)
+            return super().reconcile(key, lister, now)
+        pods = self.list_controlled(job, lister)
+        orphans, mismatched = self.find_claims(job, pods, lister)
+        if claims := orphans + [pod for pod in mismatched if creation_time(pod) + MIN_AGE <= now]:
+            return ReconcileResult(tuple(self.claim(job, pod) for pod in claims[:BURST]))
+        result = reconcile_job(job, pods, now, self._failed_pods.setdefault(job["metadata"]["uid"], {}))
+        return ReconcileResult(result.actions, now + MIN_AGE) if mismatched else result
+
+    def claim(self, owner: JsonObject, obj: JsonObject) -> Patch:
+        action = super().claim(owner, obj)
+        if get_controller_of(obj) is None and not has_tracking_finalizer(obj):
+            action.patch["metadata"]["finalizers"] = [*obj["metadata"].get("finalizers", ()), TRACKING_FINALIZER]
+        return action

@@ -1,0 +1,54 @@
+"""Provide the helpers that the DaemonSet controllers of both profiles share."""
+
+from __future__ import annotations
+
+from kube32_controllers.util.pod_control import int_or_percent
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
+from kube32_sim.client import DAEMONSETS, NODES
+from kube32_sim.client.runtime.controller import Lister
+
+COMPONENT = "daemonset-controller"
+HASH_LABEL = "controller-revision-hash"
+_DELETE_MESSAGES = {
+    "NotWanted": "DaemonSet {name} should not run on the pod's node",
+    "TooMany": "DaemonSet {name} already has a pod on the same node",
+    "Finished": "the pod has finished, and DaemonSet {name} is replacing it",
+    "OldTemplate": "the pod has an outdated template, and DaemonSet {name} is replacing it",
+}
+
+
+def delete_cause(owner: ObjectRef, reason: str) -> Cause:
+    return Cause(COMPONENT, reason, _DELETE_MESSAGES[reason].format(name=owner.name), owner)
+
+
+def create_cause(owner: ObjectRef, node: str) -> Cause:
+    message = f"DaemonSet {owner.name} is missing a pod on node {node}"
+    return Cause(COMPONENT, "Missing", message, owner, (ObjectRef("Node", "", node),))
+
+
+def max_unavailable(spec: JsonObject, desired: int) -> int:
+    """Return how many nodes may lack an available pod during an update, rounded up and at least 1."""
+    rolling = spec.get("updateStrategy", {}).get("rollingUpdate", {})
+    return max(1, int_or_percent(rolling.get("maxUnavailable", 1), desired, up=True))
+
+
+class NodeTracker:
+    """The last seen labels, and optionally taints, of each node. Other node changes do not affect DaemonSets."""
+
+    def __init__(self, *, taints: bool = False) -> None:
+        self._taints = taints
+        self._seen: dict[str, object] = {}
+
+    def affected_keys(self, node: JsonObject, lister: Lister) -> list[str]:
+        """Return the keys of all DaemonSets if the node was added, deleted or changed since the last call."""
+        name = node["metadata"]["name"]
+        before = self._seen.pop(name, None)
+        if (latest := lister.get(NODES, "", name)) is not None:
+            self._seen[name] = (
+                latest["metadata"].get("labels", {}),
+                self._taints and latest.get("spec", {}).get("taints"),
+            )
+        if before == self._seen.get(name):
+            return []
+        return [f"{obj['metadata']['namespace']}/{obj['metadata']['name']}" for obj in lister.list(DAEMONSETS)]
