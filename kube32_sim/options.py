@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, fields, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from kube32_sim.apimachinery.util.hosts import is_loopback, normalize_host
 
@@ -224,6 +224,8 @@ CONTROLLER_NAMES = (
     "namespace",
     "serviceaccount",
     "pod-garbage-collector",
+    "root-ca-cert-publisher",
+    "service-lb",
 )
 """Values of --controllers."""
 
@@ -426,10 +428,10 @@ class ServeOptions:
     lease_check_interval: float = 0.5
     lease_interval: float | None = None
     """Interval between Lease renewals: 5 by default, or a third of `node_lease_duration_seconds` if that is set."""
-    not_ready_timeout: float = 15.0
-    """Time until a node is marked Unknown if its Lease is missing or has no duration."""
-    eviction_timeout: float = 30.0
-    """The NoExecute taint follows Unknown after this time minus `not_ready_timeout`."""
+    not_ready_timeout: float | None = None
+    """Time until a node is marked Unknown: 50 under `kubernetes`. Under `kube32`, 15 unless its Lease sets one."""
+    eviction_timeout: float | None = None
+    """Time until the NoExecute taint, including `not_ready_timeout`: 30, or no further delay under `kubernetes`."""
     default_toleration_seconds: int = 300
     controllers: str = "*"
     scheduler_profile: str | None = None
@@ -480,8 +482,23 @@ class ServeOptions:
 
     @property
     def heartbeat(self) -> HeartbeatConfig:
-        return resolve_heartbeat(
-            self.node_lease_duration_seconds, self.node_status_update_frequency, self.lease_interval
+        lease, renew = self.node_lease_duration_seconds, self.lease_interval
+        config = resolve_heartbeat(lease, self.node_status_update_frequency, renew)
+        if self.profile != "kubernetes":
+            return config
+        lease = lease or max(40, config.lease_seconds)
+        renew = renew or max(0.01, min(lease / 4, (self.not_ready_timeout or math.inf) / 5))
+        return replace(config, lease_seconds=lease, renew_interval=renew)
+
+    @property
+    def node_timeouts(self) -> tuple[float, float]:
+        """The not-ready and eviction timeouts, with the profile's defaults."""
+        not_ready, eviction = (
+            (1.25 * self.heartbeat.lease_seconds, 0.0) if self.profile == "kubernetes" else (15.0, 30.0)
+        )
+        return (
+            not_ready if self.not_ready_timeout is None else self.not_ready_timeout,
+            eviction if self.eviction_timeout is None else self.eviction_timeout,
         )
 
     @property
@@ -596,6 +613,23 @@ class HeartbeatConfig:
     lease_seconds: int = 15
     report_interval: float = 10.0
     renew_interval: float = 5.0
+
+
+class KubeletRules(NamedTuple):
+    """Kubelet behavior that differs between profiles.
+
+    Attributes:
+        wasm_only: A board fails pods whose image is neither `wasm://` nor inline.
+        waits_for_volumes: Pods on Linux nodes wait for the sources of their volumes.
+        survives_power_loss: A Linux node restarts its containers after a power loss, instead of deleting its pods.
+    """
+
+    wasm_only: bool = False
+    waits_for_volumes: bool = False
+    survives_power_loss: bool = False
+
+
+DEFAULT_KUBELET_RULES = KubeletRules()
 
 
 def resolve_heartbeat(lease: int | None, report: float, renew: float | None) -> HeartbeatConfig:

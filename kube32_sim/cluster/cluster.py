@@ -183,8 +183,8 @@ class Cluster:
         self.hooks = hooks
         computed = None
         if self.profile.api.computed_endpoints:
-            broadcasters, numbered = {self.broadcaster, external_broadcaster}, self.profile.api.numbered_slices
-            computed = ComputedEndpoints(self.store, broadcasters, self.clock, self.ids, numbered_slices=numbered)
+            broadcasters = {self.broadcaster, external_broadcaster}
+            computed = ComputedEndpoints(self.store, broadcasters, self.clock, self.ids)
         self.registry = Registry(
             table,
             self.store,

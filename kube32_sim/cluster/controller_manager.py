@@ -9,7 +9,7 @@ from kube32_controllers.disruption import DisruptionController
 from kube32_controllers.event_ttl import EventTTLController
 from kube32_controllers.garbage_collector import GarbageCollector
 from kube32_controllers.namespace import NamespaceController
-from kube32_controllers.node_lifecycle.controller import NodeLifecycleController, NodeTimeouts
+from kube32_controllers.node_lifecycle.controller import NodeTimeouts
 from kube32_controllers.pod_garbage_collector import CHECK_PERIOD, PodGarbageCollector
 from kube32_controllers.resource_quota import ResourceQuotaController
 from kube32_controllers.scheduler import COMPONENT as SCHEDULER_COMPONENT
@@ -58,6 +58,9 @@ _SERVICE_ACCOUNTS = {
     "pod-garbage-collector": "pod-garbage-collector",
     "namespace": "namespace-controller",
     "garbage-collector": "generic-garbage-collector",
+    "endpoints": "endpoint-controller",
+    "service-lb": "service-controller",
+    "root-ca-cert-publisher": "root-ca-cert-publisher",
     "disruption": "disruption-controller",
     "resourcequota": "resourcequota-controller",
     "volume-protection": "pvc-protection-controller",
@@ -118,8 +121,8 @@ def create_recorder(client: LocalClient, clock: Clock) -> EventRecorder:
 
 
 def node_timeouts(options: ServeOptions) -> NodeTimeouts:
-    delay = max(0.0, options.eviction_timeout - options.not_ready_timeout)
-    return NodeTimeouts(options.not_ready_timeout, delay, options.lease_check_interval)
+    not_ready, eviction = options.node_timeouts
+    return NodeTimeouts(not_ready, max(0.0, eviction - not_ready), options.lease_check_interval)
 
 
 class MeteredBinder:
@@ -197,10 +200,6 @@ class ControllerManager:
             return runner(controller, immediate, controller.source)
 
         factories: dict[str, Callable[[], ControllerRunner]] = {
-            "node-lifecycle": lambda: runner(
-                NodeLifecycleController(clock.now, node_timeouts(options), profile.controller_rules.node_lifecycle),
-                options.lease_check_interval,
-            ),
             "serviceaccount": lambda: runner(ServiceAccountController(), immediate),
             "pod-garbage-collector": lambda: runner(PodGarbageCollector(), CHECK_PERIOD),
             "namespace": lambda: sweeping_runner(NamespaceController(store, table, computed)),
@@ -231,6 +230,15 @@ class ControllerManager:
             for workload in workloads
             if workload.name in profile.controllers
         ]
+        if "node-lifecycle" in profile.controllers:
+            self._runners += [
+                runner(part, immediate if part.event_driven else options.lease_check_interval)
+                for part in profile.controller_rules.load_node_lifecycle(clock.now, node_timeouts(options))
+            ]
+        if "root-ca-cert-publisher" in profile.controllers:
+            from kube32_controllers.root_ca_publisher import RootCAPublisher
+
+            self._runners.append(runner(RootCAPublisher(ca), immediate))
         self._runners += [factory() for name, factory in factories.items() if name in profile.controllers]
 
     def start(self) -> None:

@@ -101,7 +101,7 @@ class LocalKubelets:
                 nodes,
                 options.heartbeat,
                 node_types,
-                wasm_only=options.strict,
+                rules=self._profile.kubelet,
                 control_plane=next((name for name, kind in nodes if node_types[kind].chip), ""),
             )
         return self._kubelets

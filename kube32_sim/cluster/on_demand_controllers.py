@@ -41,6 +41,14 @@ UPSTREAM_ON_DEMAND = {
         {("batch", "jobs"): (), ("", "pods"): (b"/job-tracking",)},
     ),
     "cronjob": LazyController("kube32_controllers.cronjob.controller:CronJobController", {("batch", "cronjobs"): ()}),
+    "endpoints": LazyController("kube32_controllers.endpoints:EndpointsController", {("", "services"): ()}),
+    "service-lb": LazyController(
+        "kube32_controllers.load_balancer:LoadBalancerController", {("", "services"): (b'"LoadBalancer"',)}
+    ),
+    "serviceaccount": LazyController(
+        "kube32_controllers.assumed_secrets:AssumedSecretsController",
+        {("rbac.authorization.k8s.io", "roles"): (b'"secrets"', b'"*"')},
+    ),
     "statefulset": LazyController(
         "kube32_controllers.statefulset.controller:StatefulSetController", {("apps", "statefulsets"): ()}
     ),

@@ -10,12 +10,12 @@ from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
-from kube32_controllers.node_lifecycle.rules import KUBE32_NODE_RULES, UPSTREAM_NODE_RULES, NodeLifecycleRules
+from kube32_controllers.node_lifecycle.controller import NodeLifecycleController, NodeTimeouts
 
 from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.cluster.on_demand_controllers import SELF_BINDING_DAEMONSETS, UPSTREAM_ON_DEMAND, LazyController
-from kube32_sim.options import CONTROLLER_NAMES, ServeOptions
+from kube32_sim.options import CONTROLLER_NAMES, DEFAULT_KUBELET_RULES, KubeletRules, ServeOptions
 from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
 
 if TYPE_CHECKING:
@@ -35,12 +35,11 @@ class ApiRules:
         taint_new_nodes: Add the not-ready taint to a node on creation.
         quota_in_admission: Admission, rather than a controller, updates the usage in a ResourceQuota's status.
         cascade_by_default: A deletion without a propagation policy deletes the dependents of every kind, even a Job.
-        numbered_slices: Name EndpointSlices `NAME`, `NAME-1` and so on after their Service, with no size limit.
         extra_namespaces: Initial namespaces in addition to upstream's.
         warn_about_boards: Warn about writes that real kube32 would reject or partly ignore.
         strict: Serve only kube32's API, with a board's limits, no Service addresses and no namespace checks.
         skip_simulated_webhooks: Skip, with a warning, admission webhooks that only ready simulated pods back.
-        replaces_controllers: The rules for Endpoints, new nodes and quotas only substitute for upstream's controllers,
+        replaces_controllers: The rules for new nodes and quotas only substitute for upstream's controllers,
             so each reverts to that of a bare API server if its controller is disabled.
     """
 
@@ -51,7 +50,6 @@ class ApiRules:
     taint_new_nodes: bool
     quota_in_admission: bool
     cascade_by_default: bool = False
-    numbered_slices: bool = False
     extra_namespaces: tuple[str, ...] = ()
     warn_about_boards: bool = False
     strict: bool = False
@@ -71,7 +69,7 @@ class ControllerRules:
     """
 
     load_workloads: Callable[[], tuple[Controller, ...]]
-    node_lifecycle: NodeLifecycleRules
+    load_node_lifecycle: Callable[[Callable[[], float], NodeTimeouts], tuple[Controller, ...]]
     replica_sets: bool = False
     on_demand: Mapping[str, LazyController] = field(default_factory=dict)
 
@@ -107,11 +105,18 @@ class Profile:
     controllers: frozenset[str]
     scheduler: str
     load_node_types: Callable[[], Mapping[str, NodeType]]
+    kubelet: KubeletRules = DEFAULT_KUBELET_RULES
 
     @property
     def scheduler_plugins(self) -> PluginSet:
         """The plugin set, which is imported on first use."""
         return load_plugin_set(self.scheduler)
+
+
+def _load_upstream_node_lifecycle(now: Callable[[], float], timeouts: NodeTimeouts) -> tuple[Controller, ...]:
+    from kube32_controllers.node_lifecycle.upstream import NodeMonitor, NodeTaintController, TaintEvictionController
+
+    return NodeMonitor(now, timeouts), NodeTaintController(timeouts.eviction), TaintEvictionController()
 
 
 def _load_builtin_node_types() -> Mapping[str, NodeType]:
@@ -121,6 +126,8 @@ def _load_builtin_node_types() -> Mapping[str, NodeType]:
 
 
 _UPSTREAM_ONLY = {
+    "root-ca-cert-publisher",
+    "service-lb",
     "replicaset",
     "replicationcontroller",
     "statefulset",
@@ -132,10 +139,11 @@ _UPSTREAM_ONLY = {
 
 KUBE32 = Profile(
     name="kube32",
-    controller_rules=ControllerRules(_load_kube32_workloads, KUBE32_NODE_RULES),
+    controller_rules=ControllerRules(
+        _load_kube32_workloads, lambda now, timeouts: (NodeLifecycleController(now, timeouts),)
+    ),
     api=ApiRules(
         cascade_by_default=True,
-        numbered_slices=True,
         warn_about_boards=True,
         extra_namespaces=(KUBE32_NAMESPACE,),
         bind_on_create=True,
@@ -154,13 +162,13 @@ KUBE32 = Profile(
 KUBERNETES = Profile(
     name="kubernetes",
     controller_rules=ControllerRules(
-        _load_upstream_workloads, UPSTREAM_NODE_RULES, replica_sets=True, on_demand=UPSTREAM_ON_DEMAND
+        _load_upstream_workloads, _load_upstream_node_lifecycle, replica_sets=True, on_demand=UPSTREAM_ON_DEMAND
     ),
     api=ApiRules(
         skip_simulated_webhooks=True,
         replaces_controllers=True,
         bind_on_create=True,
-        computed_endpoints=True,
+        computed_endpoints=False,
         taint_new_nodes=False,
         quota_in_admission=False,
         lenient=False,
@@ -168,6 +176,7 @@ KUBERNETES = Profile(
     ),
     controllers=frozenset(CONTROLLER_NAMES),
     scheduler="kubernetes",
+    kubelet=KubeletRules(waits_for_volumes=True, survives_power_loss=True),
     load_node_types=_load_builtin_node_types,
 )
 
@@ -178,11 +187,11 @@ def resolve_profile(options: ServeOptions) -> Profile:
     controllers = base.controllers & options.enabled_controllers
     api = base.api
     if options.strict:
+        base = replace(base, kubelet=KubeletRules(wasm_only=True))
         api, controllers = replace(api, strict=True), controllers - {"serviceaccount"}
     if api.replaces_controllers:
         api = replace(
             api,
-            computed_endpoints="endpoints" in controllers,
             taint_new_nodes="node-lifecycle" not in controllers,
             quota_in_admission=not controllers,
         )

@@ -109,6 +109,7 @@ _PLACEMENT_OPTIONS = (
 def placement_options(options: ServeOptions) -> dict[str, str]:
     """Return the options that affect pod placement and timing, by field name. Unset options are omitted."""
     values = {name: getattr(options, name) for name in _PLACEMENT_OPTIONS}
+    values["not_ready_timeout"], values["eviction_timeout"] = options.node_timeouts
     values["lease_interval"] = options.heartbeat.renew_interval  # Replay recognizes older recordings by its absence.
     return {name: str(value) for name, value in values.items() if value is not None and value is not False}
 

@@ -23,7 +23,8 @@ _FIREWALL_PREFIX = "Capability Admission Rejected: "
 CONFIG_ERROR = "CreateContainerConfigError"
 IMAGE_ERROR = "ErrImagePull"
 INSUFFICIENT_MEMORY = "InsufficientMemory"
-RETRY_SECONDS = {INSUFFICIENT_MEMORY: 5.0, CONFIG_ERROR: 10.0}
+FAILED_MOUNT = "FailedMount"
+RETRY_SECONDS = {FAILED_MOUNT: 2.0, INSUFFICIENT_MEMORY: 5.0, CONFIG_ERROR: 10.0}
 """The reasons that keep a pod waiting. All others fail it."""
 
 

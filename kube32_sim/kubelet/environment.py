@@ -1,13 +1,15 @@
-"""Check that the ConfigMaps, Secrets and keys in a pod's `env` and `envFrom` exist."""
+"""Check that the ConfigMaps, Secrets, keys and claims that a pod refers to exist."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import annotations_of
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import Client, Resource
-from kube32_sim.kubelet.admission import CONFIG_ERROR, Rejection
+from kube32_sim.apis.sim.annotations import ASSUME_SECRETS
+from kube32_sim.client import NAMESPACES, Client, Resource
+from kube32_sim.kubelet.admission import CONFIG_ERROR, FAILED_MOUNT, Rejection
 
 _KINDS = {
     "configMapRef": "ConfigMap",
@@ -27,11 +29,69 @@ async def check_environment(client: Client, pod: JsonObject) -> Rejection | None
             try:
                 objects[kind, name] = await client.get(Resource("", "v1", f"{kind.lower()}s"), namespace, name)
             except ApiError as error:
+                if kind == "Secret" and await _assumes_secrets(client, namespace):
+                    continue
                 message = f'{kind.lower()} "{name}" not found' if error.code == 404 else error.message
                 return Rejection(CONFIG_ERROR, message, container)
         if key is not None and key not in (objects[kind, name].get("data") or ()):
             return Rejection(CONFIG_ERROR, f"couldn't find key {key} in {kind} {namespace}/{name}", container)
     return None
+
+
+async def _assumes_secrets(client: Client, namespace: str) -> bool:
+    try:
+        return annotations_of(await client.get(NAMESPACES, "", namespace)).get(ASSUME_SECRETS) == "true"
+    except ApiError:
+        return False
+
+
+async def check_volumes(client: Client, pod: JsonObject) -> Rejection | None:
+    """Return a rejection for the first volume that a container uses and that cannot be mounted, or None."""
+    spec, namespace = pod["spec"], pod["metadata"]["namespace"]
+    used = {
+        mount["name"]
+        for container in (*(spec.get("initContainers") or ()), *spec["containers"])
+        for mount in (*(container.get("volumeMounts") or ()), *(container.get("volumeDevices") or ()))
+    }
+    for volume in (volume for volume in spec.get("volumes") or () if volume["name"] in used):
+        if (claim := volume.get("persistentVolumeClaim")) and (
+            problem := await _check_claim(client, namespace, claim["claimName"])
+        ):
+            message = f"Unable to attach or mount volumes: error processing PVC {namespace}/{claim['claimName']}"
+            return Rejection(FAILED_MOUNT, f"{message}: {problem}")
+        for source in (volume, *((volume.get("projected") or {}).get("sources") or ())):
+            for kind in ("configMap", "secret"):
+                if source.get(kind) and (problem := await _check_source(client, namespace, kind.lower(), source[kind])):
+                    return Rejection(
+                        FAILED_MOUNT, f'MountVolume.SetUp failed for volume "{volume["name"]}" : {problem}'
+                    )
+    return None
+
+
+async def _check_claim(client: Client, namespace: str, name: str) -> str:
+    try:
+        claim = await client.get(Resource("", "v1", "persistentvolumeclaims"), namespace, name)
+    except ApiError as error:
+        return f"failed to fetch PVC from API server: {error.message}"
+    return "" if (claim.get("status") or {}).get("phase") == "Bound" else "PVC is not bound"
+
+
+async def _check_source(client: Client, namespace: str, kind: str, source: JsonObject) -> str:
+    """Return why a ConfigMap or Secret cannot be mounted, or ""."""
+    name = source.get("secretName") or source.get("name", "")
+    if source.get("optional"):
+        return ""
+    try:
+        obj = await client.get(Resource("", "v1", f"{kind}s"), namespace, name)
+    except ApiError as error:
+        problem = f'{kind} "{name}" not found' if error.code == 404 else error.message
+    else:
+        keys = {*(obj.get("data") or ()), *(obj.get("binaryData") or ())}
+        prefix = "references non-existent secret" if kind == "secret" else "configmap references non-existent config"
+        problem = next(
+            (f"{prefix} key: {item['key']}" for item in source.get("items") or () if item["key"] not in keys), ""
+        )
+    return "" if problem and kind == "secret" and await _assumes_secrets(client, namespace) else problem
 
 
 def _iter_required_references(spec: JsonObject) -> Iterator[tuple[str, str, JsonObject]]:

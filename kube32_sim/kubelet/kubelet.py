@@ -22,7 +22,7 @@ from kube32_sim.kubelet.node_status import NodeStatusManager
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.pod_manager import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, PodEntry, PodManager
 from kube32_sim.kubelet.retry import list_and_watch, try_call
-from kube32_sim.options import HeartbeatConfig
+from kube32_sim.options import DEFAULT_KUBELET_RULES, HeartbeatConfig, KubeletRules
 
 USAGE_REPORT_DELAY = 1.5
 """Seconds until a board reports newly used resources.
@@ -91,7 +91,7 @@ class Kubelet:
         name: str,
         node_type: NodeType,
         heartbeat_config: HeartbeatConfig | None = None,
-        wasm_only: bool = False,
+        rules: KubeletRules = DEFAULT_KUBELET_RULES,
     ) -> None:
         self.name = name
         self._heartbeat = heartbeat_config or HeartbeatConfig()
@@ -105,7 +105,7 @@ class Kubelet:
         self._node = NodeStatusManager(
             client, clock, self._recorder, name, node_type, self._wake.set, self._heartbeat.lease_seconds
         )
-        self._pods = PodManager(client, clock, self._recorder, name, node_type, wasm_only)
+        self._pods = PodManager(client, clock, self._recorder, name, node_type, rules)
         self._report_at, self._report_backoff = 0.0, INITIAL_RETRY_DELAY
         self._report_succeeded = False  # the last report succeeded or was unnecessary
         self._renew_at = 0.0

@@ -17,7 +17,14 @@ from dataclasses import dataclass, replace
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
-from kube32_sim.kubelet.admission import CAPABILITY_FAILURE, CONFIG_ERROR, IMAGE_ERROR, RETRY_SECONDS, Rejection
+from kube32_sim.kubelet.admission import (
+    CAPABILITY_FAILURE,
+    CONFIG_ERROR,
+    FAILED_MOUNT,
+    IMAGE_ERROR,
+    RETRY_SECONDS,
+    Rejection,
+)
 from kube32_sim.kubelet.behavior import PodBehavior, parse_behavior, run_duration
 
 INITIAL_BACKOFF = 10.0
@@ -173,7 +180,10 @@ def reject_pod(
     if reason not in RETRY_SECONDS:
         return replace(previous, failure=rejection, blocked=None, admit_at=None), (event,)
     repeated = previous.blocked is not None and previous.blocked.message == rejection.message
-    return replace(previous, blocked=rejection, admit_at=now + RETRY_SECONDS[reason]), () if repeated else (event,)
+    delay = RETRY_SECONDS[reason]
+    if reason == FAILED_MOUNT:  # A claim is often bound just after its pod is scheduled.
+        delay = min(delay, max(0.1, now - previous.started))
+    return replace(previous, blocked=rejection, admit_at=now + delay), () if repeated else (event,)
 
 
 def advance(pod: JsonObject, state: PodState, now: float) -> AdvanceResult:
@@ -228,14 +238,14 @@ def reboot_board(state: PodState, stopped_at: float, now: float, message: str = 
 
 
 def restart_after_reset(
-    pod: JsonObject, state: PodState, reset_at: float, now: float
+    pod: JsonObject, state: PodState, reset_at: float, now: float, message: str = BROWNOUT_MESSAGE
 ) -> tuple[PodState, tuple[PodLifecycleEvent, ...]]:
     """Restart a pod's containers after a chip reset, as their restart policies allow.
 
     `state` must be advanced to `reset_at`. As after a real node reboot, the backoff is reset.
     """
     if state.on_board:
-        return reboot_board(state, reset_at, now, BROWNOUT_MESSAGE), ()
+        return reboot_board(state, reset_at, now, message), ()
     if state.is_terminal or state.blocked is not None:
         return state, ()
     events = [PodLifecycleEvent("Normal", "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")]
@@ -244,7 +254,7 @@ def restart_after_reset(
     def restart(container: JsonObject, before: ContainerState) -> ContainerState:
         terminated = before.last_terminated
         if before.running_since is not None:
-            terminated = TerminatedState(EXIT_POWER_LOSS, before.running_since, reset_at, BROWNOUT_MESSAGE)
+            terminated = TerminatedState(EXIT_POWER_LOSS, before.running_since, reset_at, message)
         if before.terminated is not None or terminated is None:
             return before
         restartable = is_sidecar(container) or should_restart(pod, container, terminated.code)

@@ -16,7 +16,7 @@ from kube32_sim.client.runtime.controller import Emit, object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet import addresses
 from kube32_sim.kubelet.admission import Grant, Rejection, check_image, create_ledger, restore_order
-from kube32_sim.kubelet.environment import check_environment
+from kube32_sim.kubelet.environment import check_environment, check_volumes
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.pod_lifecycle import (
     AdvanceResult,
@@ -33,6 +33,7 @@ from kube32_sim.kubelet.pod_lifecycle import (
     start_pod,
 )
 from kube32_sim.kubelet.pod_status import generate_pod_status, restore_pod_state, status_inputs, status_patch
+from kube32_sim.options import KubeletRules
 
 COMPONENT = "kubelet"
 PodKey = tuple[str, str]
@@ -72,20 +73,18 @@ class PodEntry:
 
 
 class PodManager:
-    """Manager of the pods bound to one node. Only `sync` calls the API server.
-
-    With `wasm_only`, a board fails pods whose image is neither `wasm://` nor inline.
-    """
+    """Manager of the pods bound to one node. Only `sync` calls the API server."""
 
     def __init__(
-        self, client: Client, clock: Clock, recorder: EventRecorder, name: str, node_type: NodeType, wasm_only: bool
+        self, client: Client, clock: Clock, recorder: EventRecorder, name: str, node_type: NodeType, rules: KubeletRules
     ) -> None:
         self._client = client
         self._clock = clock
         self._recorder = recorder
         self._ledger = create_ledger(node_type)
         self._on_board = node_type.reports_free
-        self._wasm_only = wasm_only and self._on_board
+        self._rules = rules
+        self._wasm_only = rules.wasm_only and self._on_board
         self._cidr_index = addresses.node_cidr_index(name)
         self._host_ip = node_type.host_ip or addresses.node_ip(self._cidr_index)
         self._entries: dict[PodKey, PodEntry] = {}
@@ -126,7 +125,7 @@ class PodManager:
             entry.due, entry.published = 0.0, None
 
     def power_cycle(self, stopped_at: float) -> None:
-        """Handle a power loss at `stopped_at`: a board restarts its unfinished pods, and other nodes fail them.
+        """Handle a power loss at `stopped_at`: restart or fail the unfinished pods.
 
         Unsent events are discarded. Pods that were bound while the node was off are unaffected.
         """
@@ -137,6 +136,9 @@ class PodManager:
             if self._on_board:
                 entry.state = reboot_board(entry.state, stopped_at, self._clock.now())
                 self._set_grant(entry, None)
+            elif self._rules.survives_power_loss:
+                entry.state, events = restart_after_reset(entry.pod, entry.state, stopped_at, self._clock.now(), "")
+                entry.pending_events.extend(events)
             elif not is_finished(entry.pod):
                 entry.state, event = fail_after_power_loss(entry.state, stopped_at, self._clock.now())
                 entry.pending_events.append(event)
@@ -215,7 +217,9 @@ class PodManager:
             self._restore(entry)
         admit_at = 0.0 if entry.state is None else entry.state.admit_at
         if admit_at is not None and admit_at <= self._clock.now() and not is_terminating(entry.pod):
-            config_error = await check_environment(self._client, self._effective_pod(entry))
+            pod = self._effective_pod(entry)
+            config_error = await check_volumes(self._client, pod) if self._rules.waits_for_volumes else None
+            config_error = config_error or await check_environment(self._client, pod)
             if self._entries.get(_key(entry.pod)) is not entry or is_finished(entry.pod):
                 return  # The pod changed during the requests.
             self._admit(entry, node, config_error)

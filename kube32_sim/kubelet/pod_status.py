@@ -12,7 +12,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339
-from kube32_sim.kubelet.admission import CAPABILITY_FAILURE, IMAGE_ERROR, RETRY_SECONDS, Rejection
+from kube32_sim.kubelet.admission import CAPABILITY_FAILURE, FAILED_MOUNT, IMAGE_ERROR, RETRY_SECONDS, Rejection
 from kube32_sim.kubelet.behavior import PodBehavior, parse_behavior
 from kube32_sim.kubelet.pod_lifecycle import (
     INITIAL_BACKOFF,
@@ -77,6 +77,8 @@ def _build_rejected_container_statuses(pod: JsonObject, state: PodState, rejecti
     elif state.blocked is None and rejection.reason != IMAGE_ERROR:
         return {}
     waiting = {"waiting": {"reason": "PodInitializing" if _is_initializing(state) else "ContainerCreating"}}
+    if _waits_for_volumes(state):  # Only the event names the volume.
+        cause = waiting
     lists: JsonObject = {}
     reached = False
     for kind, containers in (("initContainer", state.init), ("container", state.containers)):
@@ -92,7 +94,13 @@ def _build_rejected_container_statuses(pod: JsonObject, state: PodState, rejecti
     return lists
 
 
+def _waits_for_volumes(state: PodState) -> bool:
+    return state.blocked is not None and state.blocked.reason == FAILED_MOUNT
+
+
 def _is_initializing(state: PodState) -> bool:
+    if _waits_for_volumes(state):
+        return bool(state.init)
     return state.blocked is not None and any(container.name == state.blocked.container for container in state.init)
 
 
@@ -135,14 +143,24 @@ def restore_pod_state(pod: JsonObject, now: float, *, on_board: bool = False) ->
     )
     if phase in ("Succeeded", "Failed"):
         return _mark_finished(state, now)
+    unmounted = (
+        phase == "Pending"
+        and bool(spec.get("volumes"))
+        and any(
+            (condition.get("type"), condition.get("status")) == ("PodReadyToStartContainers", "False")
+            for condition in status.get("conditions") or ()
+        )
+    )
     for name, container in (inits | statuses).items():
         waiting = (container.get("state") or {}).get("waiting") or {}
-        if waiting.get("reason") in RETRY_SECONDS:
+        if unmounted or waiting.get("reason") in RETRY_SECONDS:
             return replace(
                 state,
                 init=tuple(ContainerState(container.name) for container in state.init),
                 containers=tuple(replace(container, running_since=None) for container in state.containers),
-                blocked=Rejection(waiting["reason"], waiting.get("message", ""), name),
+                blocked=Rejection(FAILED_MOUNT, "")
+                if unmounted
+                else Rejection(waiting["reason"], waiting.get("message", ""), name),
                 admit_at=now,
             )
     return _restore_on_board(state, statuses) if on_board else state
@@ -249,7 +267,7 @@ def _digest(*parts: str) -> str:
 
 def _build_conditions(pod: JsonObject, state: PodState, behavior: PodBehavior) -> Iterator[Condition]:
     """Yield the pod's conditions with the real kubelet's order, reasons and messages."""
-    yield Condition("PodReadyToStartContainers", not state.is_terminal)
+    yield Condition("PodReadyToStartContainers", not state.is_terminal and not _waits_for_volumes(state))
     if state.is_terminal:
         reason = "PodFailed" if _compute_phase(state) == "Failed" else "PodCompleted"
         yield Condition("Initialized", True, "" if reason == "PodFailed" else reason)

@@ -17,7 +17,7 @@ from kube32_sim.client.kubeconfig import Access
 from kube32_sim.kubelet.imported_nodes import annotated_node_type
 from kube32_sim.kubelet.kubelet import Kubelet
 from kube32_sim.kubelet.node_types import NodeType, builtin_node_types
-from kube32_sim.options import RENEWALS_PER_LEASE, HeartbeatConfig
+from kube32_sim.options import DEFAULT_KUBELET_RULES, RENEWALS_PER_LEASE, HeartbeatConfig, KubeletRules
 
 START_INTERVAL = 0.003  # seconds between kubelet starts, to spread out registrations
 
@@ -42,14 +42,14 @@ class KubeletGroup:
         heartbeat_config: HeartbeatConfig | None = None,
         node_types: Mapping[str, NodeType] | None = None,
         control_plane: str = "",
-        wasm_only: bool = False,
+        rules: KubeletRules = DEFAULT_KUBELET_RULES,
     ) -> None:
         node_types = node_types or builtin_node_types()
         self._client_factory = client_factory
         self._clock = clock
         self._ids = ids
         self._heartbeat = heartbeat_config
-        self._wasm_only = wasm_only
+        self._rules = rules
         self._kubelets = [
             self._create_kubelet(
                 name, replace(node_types[kind], control_plane=True) if name == control_plane else node_types[kind]
@@ -59,7 +59,7 @@ class KubeletGroup:
 
     def _create_kubelet(self, name: str, node_type: NodeType) -> Kubelet:
         return Kubelet(
-            self._client_factory(name), self._clock, self._ids, name, node_type, self._heartbeat, self._wasm_only
+            self._client_factory(name), self._clock, self._ids, name, node_type, self._heartbeat, self._rules
         )
 
     async def start(self) -> None:

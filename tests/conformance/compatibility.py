@@ -126,8 +126,8 @@ The JavaScript client is tested on Node.js {programs.NODE.version}.
 
 ## Served resources
 
-All generally available resources are served. Endpoints and EndpointSlices become writable if you disable the
-`endpoints` controller.
+All generally available resources are served. Endpoints and EndpointSlices are writable under
+`--profile kubernetes`.
 
 {served_table()}
 ## Resources with behavior

@@ -16,7 +16,6 @@ from dataclasses import dataclass
 from math import inf
 from typing import Any, NamedTuple
 
-from kube32_controllers.node_lifecycle.rules import UPSTREAM_NODE_RULES, NodeLifecycleRules
 from kube32_controllers.node_lifecycle.taint_eviction import (
     COMPONENT,
     NO_EXECUTE,
@@ -24,8 +23,6 @@ from kube32_controllers.node_lifecycle.taint_eviction import (
     UNREACHABLE,
     evict_actions,
     eviction_time,
-    mark_pod_not_ready,
-    restore_pod_readiness,
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
@@ -78,7 +75,6 @@ class NodeObservation:
     expires: float
     unknown_since: float | None
     pods: Sequence[JsonObject] = ()
-    rules: NodeLifecycleRules = UPSTREAM_NODE_RULES
 
 
 def _get_conditions(node: JsonObject) -> Sequence[JsonObject]:
@@ -110,11 +106,6 @@ def is_tainted(node: JsonObject) -> bool:
     return any(unreachable_taint(node, effect) for effect in (NO_SCHEDULE, NO_EXECUTE))
 
 
-def is_down(node: JsonObject) -> bool:
-    """Return whether the node is marked Unknown or has an unreachable taint."""
-    return is_unknown(node) or is_tainted(node)
-
-
 def taint_time_added(node: JsonObject) -> float | None:
     """Return the timeAdded of the unreachable:NoExecute taint, or None."""
     return parse_optional_time((unreachable_taint(node, NO_EXECUTE) or {}).get("timeAdded"))
@@ -125,7 +116,7 @@ def _update_conditions(node: JsonObject, conditions: Sequence[JsonObject], cause
     return Update(NODES, "", {**node, "status": status}, "status", cause)
 
 
-def _node_cause(node: JsonObject, reason: str, message: str) -> Cause:
+def node_cause(node: JsonObject, reason: str, message: str) -> Cause:
     return Cause(COMPONENT, reason, message, object_ref("Node", node))
 
 
@@ -139,42 +130,35 @@ def _build_taint_patch(node: JsonObject, effects: dict[str, JsonObject], cause: 
     return (Patch(NODES, "", node["metadata"]["name"], {"spec": {"taints": new or None}}, cause=cause),)
 
 
-def _build_status_event(node: JsonObject, reason: str, kind: str = "Normal", suffix: str = "") -> Emit:
+def build_status_event(node: JsonObject, reason: str, kind: str = "Normal", suffix: str = "") -> Emit:
     message = f"Node {node['metadata']['name']} status is now: {reason}{suffix}"
     return Emit(object_reference("v1", "Node", node), kind, reason, message, COMPONENT)
 
 
-def _recover(observed: NodeObservation, now: float) -> tuple[Action, ...]:
-    """Return the actions that restore a node and its pods after its lease is renewed."""
-    node, timestamp = observed.node, rfc3339(now)
-    actions: list[Action] = []
-    cause = _node_cause(node, "LeaseRenewed", f"node {node['metadata']['name']} resumed renewing its lease")
-    untaint: tuple[Action, ...] = (*_build_taint_patch(node, {}, cause), _build_status_event(node, "NodeReady"))
-    if not observed.rules.manages_readiness:
-        return untaint if is_tainted(node) else ()
-    if is_unknown(node):
-        message = "kubelet is renewing its lease again"
-        ready = {"type": "Ready", "status": "True", "reason": "KubeletReady", "message": message}
-        ready |= {"lastHeartbeatTime": timestamp, "lastTransitionTime": timestamp}
-        conditions = [ready if _is_ready_condition(condition) else condition for condition in _get_conditions(node)]
-        actions.append(_update_conditions(node, conditions, cause))
-    actions += untaint
-    for pod in observed.pods:
-        actions += restore_pod_readiness(pod, now)
-    return tuple(actions)
+def _recover(node: JsonObject) -> tuple[Action, ...]:
+    """Return the actions that untaint a node after its lease is renewed."""
+    cause = node_cause(node, "LeaseRenewed", f"node {node['metadata']['name']} resumed renewing its lease")
+    return *_build_taint_patch(node, {}, cause), build_status_event(node, "NodeReady")
 
 
-def _mark_unknown(observed: NodeObservation, now: float) -> Action:
-    """Set the node's conditions to Unknown."""
-    node, expired, affected = observed.node, observed.expires, observed.rules.unknown_conditions
+def mark_unknown(
+    observed: NodeObservation,
+    now: float,
+    affected: Sequence[str] = ("Ready",),
+    missing_reason: str = REASON_STATUS_UNKNOWN,
+) -> Action:
+    """Set the `affected` conditions to Unknown. If the node has never reported, add them with `missing_reason`."""
+    node, expired = observed.node, observed.expires
     unknown = {"status": "Unknown", "reason": REASON_STATUS_UNKNOWN, "message": "Kubelet stopped posting node status."}
     unknown["lastTransitionTime"] = rfc3339(now)
     conditions = [old | unknown if old.get("type") in affected else old for old in _get_conditions(node)]
     if not ready_condition(node):
-        conditions.append({"type": "Ready", **unknown, "message": "Kubelet never posted node status."})
+        missing = {**unknown, "reason": missing_reason, "message": "Kubelet never posted node status."}
+        present = {condition.get("type") for condition in conditions}
+        conditions += [{"type": kind, **missing} for kind in affected if kind not in present]
     when = f" at {rfc3339(expired)}" if expired > 0 else ""
     message = f"the lease of node {node['metadata']['name']} expired{when} and was not renewed"
-    return _update_conditions(node, conditions, _node_cause(node, "LeaseExpired", message))
+    return _update_conditions(node, conditions, node_cause(node, "LeaseExpired", message))
 
 
 def _desired_taints(node: JsonObject, execute: bool, now: float) -> dict[str, JsonObject]:
@@ -201,9 +185,7 @@ def _toleration_start(taint: JsonObject | None, due: float, now: float) -> float
     return due if added < due < added + 1 else added
 
 
-def _plan_pod_actions(
-    observed: NodeObservation, added: float, lost_at: float, now: float
-) -> tuple[tuple[Action, ...], float]:
+def _plan_pod_actions(observed: NodeObservation, added: float, now: float) -> tuple[tuple[Action, ...], float]:
     """Return the actions for an unreachable node's pods in eviction order, and the next eviction time."""
     actions: list[Action] = []
     next_eviction = inf
@@ -211,9 +193,8 @@ def _plan_pod_actions(
     due = [(eviction_time(pod, added), pod) for pod in observed.pods]
     for when, pod in sorted(due, key=lambda entry: entry[0]):
         if when <= now:
-            actions += evict_actions(pod, name, observed.rules.eviction_reason, now)
+            actions += evict_actions(pod, name, "EvictionByNodeLifecycleController", now)
         else:
-            actions += mark_pod_not_ready(pod, lost_at, now) if observed.rules.manages_readiness else ()
             next_eviction = min(next_eviction, when)
     return tuple(actions), next_eviction
 
@@ -222,21 +203,18 @@ def reconcile_node(observed: NodeObservation, eviction_timeout: float, now: floa
     """Compute the actions for a node and the time of its next check."""
     node = observed.node
     if now < observed.expires:
-        return ReconcileResult(_recover(observed, now) if is_down(node) else (), observed.expires)
+        return ReconcileResult(_recover(node) if is_tainted(node) else (), observed.expires)
     unknown = is_unknown(node)
     since = now if observed.unknown_since is None else min(now, observed.unknown_since)
     due = since + eviction_timeout
     taints = _desired_taints(node, now >= due, now)
     name, effects = node["metadata"]["name"], " and ".join(taints)
-    cause = _node_cause(node, "Tainted", f"node {name} is not Ready and was tainted {UNREACHABLE}:{effects}")
-    actions = (*(() if unknown else (_mark_unknown(observed, now),)), *_build_taint_patch(node, taints, cause))
+    cause = node_cause(node, "Tainted", f"node {name} is not Ready and was tainted {UNREACHABLE}:{effects}")
+    actions = (*(() if unknown else (mark_unknown(observed, now),)), *_build_taint_patch(node, taints, cause))
     if not unknown or not is_tainted(node):
-        actions += (_build_status_event(node, "NodeNotReady", *observed.rules.not_ready_event),)
-    transition_time = parse_optional_time(ready_condition(node).get("lastTransitionTime")) if unknown else None
+        actions += (build_status_event(node, "NodeNotReady", "Warning", " (lease not renewed)"),)
     added = _toleration_start(taints.get(NO_EXECUTE), due, now)
-    pod_actions, next_eviction = _plan_pod_actions(
-        observed, added, now if transition_time is None else transition_time, now
-    )
+    pod_actions, next_eviction = _plan_pod_actions(observed, added, now)
     requeue_at = next_eviction if NO_EXECUTE in taints else due
     return ReconcileResult(actions + pod_actions, None if requeue_at == inf else requeue_at)
 
@@ -267,9 +245,7 @@ class NodeLifecycleController(Controller):
         self,
         now: Callable[[], float],
         timeouts: NodeTimeouts | None = None,
-        rules: NodeLifecycleRules = UPSTREAM_NODE_RULES,
     ) -> None:
-        self._rules = rules
         self._now = now
         self._timeouts = timeouts or NodeTimeouts()
         self._started = now()
@@ -356,7 +332,7 @@ class NodeLifecycleController(Controller):
         health = self._nodes.get(key)
         if health is None or health.uid != uid:
             health = self._nodes[key] = _NodeHealth(uid, self._started)
-        down = is_down(node)
+        down = self._is_down(node)
         expires = self._last_heartbeat(health, node, is_unknown(node), now) + self._lease_duration(
             self._renewals.get(key)
         )
@@ -371,9 +347,15 @@ class NodeLifecycleController(Controller):
         if since is None:
             since = parse_optional_time(ready_condition(node).get("lastTransitionTime"))
         pods = lister.by_field(PODS, "spec.nodeName", key) if lost or down else ()
-        result = reconcile_node(NodeObservation(node, expires, since, pods, self._rules), self._timeouts.eviction, now)
+        result = self._reconcile_node(NodeObservation(node, expires, since, pods), now)
         health.watched, health.deadline = down or lost, inf if result.requeue_at is None else result.requeue_at
         return result
+
+    def _is_down(self, node: JsonObject) -> bool:
+        return is_unknown(node) or is_tainted(node)
+
+    def _reconcile_node(self, observed: NodeObservation, now: float) -> ReconcileResult:
+        return reconcile_node(observed, self._timeouts.eviction, now)
 
     def _last_heartbeat(self, health: _NodeHealth, node: JsonObject, unknown: bool, now: float) -> float:
         """Return the last time that the node was known to be alive.

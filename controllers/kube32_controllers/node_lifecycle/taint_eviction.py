@@ -1,4 +1,4 @@
-"""Update and evict the pods of an unreachable node.
+"""Evict the pods of an unreachable node as kube32 does.
 
 When a pod's toleration of `node.kubernetes.io/unreachable:NoExecute` expires, the pod is unbound and rescheduled
 rather than deleted. No other taint causes evictions.
@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from math import inf
 
-from kube32_controllers.util.pod_conditions import disruption_target, with_condition
+from kube32_controllers.util.pod_conditions import disruption_target
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
-from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339
-from kube32_sim.apis.core.pod.state import is_finished, is_terminating, ready_condition
+from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Action, Delete, Emit, Update, object_reference
 
@@ -34,23 +34,23 @@ _CLEARED_STATUS_FIELDS = (
 _KUBELET_CONDITIONS = frozenset(("Ready", "ContainersReady", "Initialized", "PodReadyToStartContainers"))
 
 
-def _tolerates(toleration: JsonObject) -> bool:
-    """Return whether the toleration matches the unreachable:NoExecute taint."""
+def _tolerates(toleration: JsonObject, taint_key: str, value: str) -> bool:
+    """Return whether the toleration matches a NoExecute taint."""
     if toleration.get("effect") not in (None, "", NO_EXECUTE):
         return False
     key, operator = toleration.get("key") or "", toleration.get("operator") or "Equal"
-    if key not in ("", UNREACHABLE):
+    if key not in ("", taint_key):
         return False
-    return operator == "Exists" or (operator == "Equal" and key != "" and not toleration.get("value"))
+    return operator == "Exists" or (operator == "Equal" and key != "" and (toleration.get("value") or "") == value)
 
 
-def tolerated_seconds(pod: JsonObject) -> float:
-    """Return how long the pod tolerates the taint: 0 without a toleration, or infinity without a limit.
+def tolerated_seconds(pod: JsonObject, key: str = UNREACHABLE, value: str = "") -> float:
+    """Return how long the pod tolerates a NoExecute taint: 0 without a toleration, or infinity without a limit.
 
     As in Kubernetes, the first matching toleration applies.
     """
     for toleration in (pod.get("spec") or {}).get("tolerations") or ():
-        if _tolerates(toleration):
+        if _tolerates(toleration, key, value):
             seconds = toleration.get("tolerationSeconds")
             return inf if seconds is None else max(0.0, float(seconds))
     return 0.0
@@ -76,37 +76,6 @@ def _is_daemonset(owner: JsonObject) -> bool:
 def eviction_time(pod: JsonObject, time_added: float) -> float:
     """Return the Unix time at which to evict the pod, or infinity for never."""
     return inf if is_eviction_exempt(pod) else time_added + tolerated_seconds(pod)
-
-
-def mark_pod_not_ready(pod: JsonObject, lost_at: float, now: float) -> tuple[Action, ...]:
-    """Return the actions that set a pod's Ready condition to False after its node was lost at `lost_at`.
-
-    A pod that became Ready after that time is skipped, because its status is evidently still being reported.
-    """
-    old = ready_condition(pod)
-    since = parse_optional_time(old.get("lastTransitionTime")) if old else None
-    if old is None or (since is not None and since > lost_at):
-        return ()
-    condition = {**old, "status": "False", "lastTransitionTime": rfc3339(now)}
-    event = Emit(object_reference("v1", "Pod", pod), "Warning", "NodeNotReady", "Node is not ready", COMPONENT)
-    return _status_update(pod, condition), event
-
-
-def restore_pod_readiness(pod: JsonObject, now: float) -> tuple[Action, ...]:
-    """Return the actions that undo `mark_pod_not_ready`.
-
-    Such pods have ready containers and no reason for Ready=False, whereas a kubelet always gives a reason.
-    """
-    conditions = {entry.get("type"): entry for entry in (pod.get("status") or {}).get("conditions") or ()}
-    old, containers = conditions.get("Ready", {}), conditions.get("ContainersReady", {})
-    if is_finished(pod) or old.get("status") != "False" or old.get("reason") or containers.get("status") != "True":
-        return ()
-    return (_status_update(pod, {**old, "status": "True", "lastTransitionTime": rfc3339(now)}),)
-
-
-def _status_update(pod: JsonObject, condition: JsonObject) -> Update:
-    status = with_condition(pod["status"], condition)
-    return Update(PODS, pod["metadata"]["namespace"], {**pod, "status": status}, "status")
 
 
 def build_unbound_pod(pod: JsonObject) -> JsonObject:

@@ -10,7 +10,7 @@ import zlib
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from itertools import chain, count
+from itertools import chain, count, filterfalse
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import ALPHABET
@@ -49,12 +49,15 @@ def compute_slices(
 
 
 def build_slices(
-    service: JsonObject, entries: Sequence[PodEndpoint], existing: Iterable[JsonObject] = ()
+    service: JsonObject,
+    entries: Sequence[PodEndpoint],
+    existing: Iterable[JsonObject] = (),
+    is_taken: Callable[[str], bool] = lambda _: False,
 ) -> list[JsonObject]:
     """Build a Service's EndpointSlices, reusing `existing` ones. An IP family without pods gets an empty slice."""
     owned = [_parse_slice(obj) for obj in existing if _owner_uid(obj) == service["metadata"]["uid"]]
     owned.sort(key=lambda slice_: slice_.name)
-    names = _generate_names(service["metadata"], {slice_.name for slice_ in owned})
+    names = filterfalse(is_taken, generate_names(service["metadata"], {slice_.name for slice_ in owned}))
     result: list[JsonObject] = []
     for family in ip_families(service):
         family_slices = [slice_ for slice_ in owned if slice_.family == family]
@@ -87,11 +90,11 @@ def _owner_uid(obj: JsonObject) -> str:
 
 
 def _parse_slice(obj: JsonObject) -> _Slice:
-    uids = [endpoint["targetRef"]["uid"] for endpoint in obj.get("endpoints") or ()]
+    uids = [(endpoint.get("targetRef") or {}).get("uid", "") for endpoint in obj.get("endpoints") or ()]
     return _Slice(obj["metadata"]["name"], obj["addressType"], uids)
 
 
-def _generate_names(metadata: JsonObject, taken: set[str]) -> Iterator[str]:
+def generate_names(metadata: JsonObject, taken: set[str]) -> Iterator[str]:
     """Yield unused slice names, derived deterministically from the Service's name and UID."""
     number = 0
     while True:

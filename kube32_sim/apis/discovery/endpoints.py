@@ -45,8 +45,11 @@ def selects_pods(service: JsonObject) -> bool:
 
 def pod_endpoints(service: JsonObject, pod: JsonObject) -> tuple[PodEndpoint, ...]:
     """Return a pod's endpoint for each IP family of the Service, or none if the pod is terminating."""
-    if is_terminating(pod):
-        return ()
+    return () if is_terminating(pod) else resolve_pod_endpoints(service, pod)
+
+
+def resolve_pod_endpoints(service: JsonObject, pod: JsonObject) -> tuple[PodEndpoint, ...]:
+    """Return a pod's endpoint for each IP family of the Service in which it has an address."""
     addresses = ((family, _find_pod_ip(pod, family)) for family in ip_families(service))
     return tuple(
         _build_pod_endpoint(service, pod, family, address) for family, address in addresses if address is not None

@@ -23,6 +23,7 @@ MEMORY_USAGE = PREFIX + "memory-usage"
 FAULT = PREFIX + "fault"
 BOARD_DEFINITION = PREFIX + "board-definition"  # fields of a user-defined board type, as JSON
 RUNS_AS = PREFIX + "runs-as"  # node type used to simulate an imported node (see `kubelet/imported_nodes`)
+ASSUME_SECRETS = PREFIX + "assume-secrets"  # on a Namespace: its pods do not wait for missing Secrets
 
 FOREVER = "forever"  # value of `run-seconds`
 

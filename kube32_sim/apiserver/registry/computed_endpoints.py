@@ -21,7 +21,6 @@ from kube32_sim.apis.discovery.endpoint_slices import (
     MANAGER,
     SERVICE_LABEL,
     build_numbered_slices,
-    build_slices,
 )
 from kube32_sim.apis.discovery.endpoints import PodEndpoint, build_endpoints, pod_endpoints, selects_pods
 from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Store, StoreUnavailableError
@@ -86,10 +85,7 @@ class ComputedEndpoints:
         broadcasters: Iterable[WatchBroadcaster],
         clock: Clock,
         ids: IdGenerator,
-        *,
-        numbered_slices: bool = False,
     ) -> None:
-        self._numbered_slices = numbered_slices
         self._store = store
         self._broadcasters = tuple(broadcasters)
         self._locks = {group_resource: asyncio.Lock() for group_resource in COMPUTED_RESOURCES}
@@ -237,7 +233,7 @@ class ComputedEndpoints:
             if (stored := self._store.get(SLICES, old_key)) is not None
             and stored.labels.get(SERVICE_LABEL) == key.partition("/")[2]
         }
-        slices = self._build_slices(service_state, existing.values()) if service_state else []
+        slices = self._build_slices(service_state) if service_state else []
         desired = {f"{obj['metadata']['namespace']}/{obj['metadata']['name']}": obj for obj in slices}
         for stale in (old_key for old_key in existing if old_key not in desired):
             await self._drop(SLICES, stale)
@@ -251,13 +247,9 @@ class ComputedEndpoints:
                     await self._drop(SLICES, slice_key)
                 await self._put(service_state, SLICES, slice_key, obj)
 
-    def _build_slices(self, state: ServiceState, existing: Iterable[JsonObject]) -> list[JsonObject]:
+    def _build_slices(self, state: ServiceState) -> list[JsonObject]:
         entries = self._load_entries(state)
-        if self._numbered_slices:
-            return build_numbered_slices(
-                state.service, entries, lambda name: f"{state.namespace}/{name}" in self._services
-            )
-        return build_slices(state.service, entries, existing)
+        return build_numbered_slices(state.service, entries, lambda name: f"{state.namespace}/{name}" in self._services)
 
     @contextmanager
     def _mark_own_writes(self) -> Iterator[None]:

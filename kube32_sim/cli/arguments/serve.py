@@ -175,15 +175,15 @@ def _add_node_failure(group: argparse._ArgumentGroup) -> None:
         "--not-ready-timeout",
         type=duration_or_milliseconds,
         metavar="DURATION",
-        default="15s",
-        help="Time until a node is marked Unknown if its Lease is missing or has no duration. (default: %(default)s)",
+        help="Time until a node is marked Unknown. Under kube32, the duration of its Lease takes precedence. "
+        "(default: 15s, or 50s under kubernetes)",
     )
     group.add_argument(
         "--eviction-timeout",
         type=duration_or_milliseconds,
-        default="30s",
         metavar="DURATION",
-        help="Time until a failed node is tainted NoExecute, including the not-ready timeout. (default: %(default)s)",
+        help="Time until a failed node is tainted NoExecute, including the not-ready timeout. "
+        "(default: 30s, or the not-ready timeout under kubernetes)",
     )
     group.add_argument(
         "--default-toleration-seconds",

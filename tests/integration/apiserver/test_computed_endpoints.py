@@ -26,9 +26,7 @@ from tests.support.seeds import seeds
 
 @pytest_asyncio.fixture
 async def cluster() -> AsyncIterator[Cluster]:
-    async with Cluster(
-        ServeOptions(port=0, nodes=0, controllers="endpoints", profile="kubernetes", clock="virtual")
-    ) as started:
+    async with Cluster(ServeOptions(port=0, nodes=0, controllers="endpoints", clock="virtual")) as started:
         for resource in (ENDPOINTS, SLICES):  # Remove the API server's static endpoints.
             await started.store.delete((resource.group, resource.plural), "default/kubernetes", lambda _: None)
         yield started
@@ -353,7 +351,7 @@ async def test_endpoints_are_writable_when_controller_is_disabled(resource: Any)
 class CallCounter:
     def __init__(self, cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
         self.calls: Counter[str] = Counter()
-        for name in ("pod_endpoints", "build_endpoints", "build_slices"):
+        for name in ("pod_endpoints", "build_endpoints", "build_numbered_slices"):
             monkeypatch.setattr(computed_endpoints, name, self._counted(name, getattr(computed_endpoints, name)))
         monkeypatch.setattr(
             computed_endpoints.ServiceState,
@@ -404,26 +402,25 @@ async def test_pod_change_recomputes_only_selecting_services(cluster: Cluster, m
 
 
 @pytest.mark.slow
-async def test_pod_change_in_large_service_rewrites_one_slice(
+async def test_pod_change_in_large_service_recomputes_one_endpoint(
     cluster: Cluster, start_watch: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     for number in range(1000):
         await run_pod(cluster, f"p{number}", f"10.0.{number // 250}.{number % 250}")
     watcher = await start_watch(SLICES)
-    assert len(await watcher.drain()) == 10
+    assert len(await watcher.drain()) == 1
     counter = CallCounter(cluster, monkeypatch)
     await make_ready(cluster, "p500", "False")
     (event,) = await watcher.drain()
-    assert len(event.object["endpoints"]) <= 100
+    assert len(event.object["endpoints"]) == 1000
     counts = counter.pop_counts()
-    assert (counts["pod_endpoints"], counts["build_slices"], counts["build_endpoints"]) == (1, 1, 0)
-    assert counts["bytes"] < 40_000  # About the size of one slice.
+    assert (counts["pod_endpoints"], counts["build_numbered_slices"], counts["build_endpoints"]) == (1, 1, 0)
     for number in range(10):
         await patch_status(cluster, f"p{number}", message="nothing that matters")
     assert await watcher.drain() == []
     counts = counter.pop_counts()
-    assert (counts["pod_endpoints"], counts["build_slices"], counts["bytes"]) == (10, 0, 0)
+    assert (counts["pod_endpoints"], counts["build_numbered_slices"], counts["bytes"]) == (10, 0, 0)
 
 
 async def test_creation_timestamp_matches_service(cluster: Cluster) -> None:

@@ -29,7 +29,7 @@ async def running_pods(cluster: Cluster) -> dict[str, str]:
 
 @pytest.mark.parametrize(("resource", "kind", "spec"), WORKLOADS, ids=[kind for _, kind, _ in WORKLOADS])
 @pytest.mark.parametrize("downtime", [5, 60])
-async def test_pods_are_replaced_after_node_power_cycle(
+async def test_containers_restart_after_node_power_cycle(
     downtime: int, resource: Resource, kind: str, spec: dict[str, Any]
 ) -> None:
     """A 5 s outage goes undetected. After 60 s the node is tainted, but its pods are not yet evicted."""
@@ -50,11 +50,7 @@ async def test_pods_are_replaced_after_node_power_cycle(
         assert await running_pods(cluster) == before
         await annotate(cluster, None)
         await cluster.settle()
-        surviving = {uid for uid, node in before.items() if node == "linux-1"}
-        assert set(before) & set(await running_pods(cluster)) == surviving
-        await cluster.advance(30)
-        after = await running_pods(cluster)
-        # A ReplicaSet replaces the pod at once, before the node's taint is removed.
-        replacement = "linux-1" if (kind, downtime) == ("Deployment", 60) else "linux-0"
-        assert sorted(after.values()) == [replacement, "linux-1"]
-        assert set(before) & set(after) == surviving
+        assert await running_pods(cluster) == before
+        pods = (await cluster.client.list(PODS, "default")).items
+        restarts = {item["spec"]["nodeName"]: item["status"]["containerStatuses"][0]["restartCount"] for item in pods}
+        assert restarts == {"linux-0": 1, "linux-1": 0}

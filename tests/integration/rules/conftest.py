@@ -52,8 +52,10 @@ async def _virtual_env(stack: AsyncExitStack, options: dict[str, Any]) -> Virtua
     cluster = await stack.enter_async_context(Cluster(clock="virtual", **with_equal_boards(options)))
     effective = cluster.options
     timings = Timings(
-        lease=effective.heartbeat.lease_seconds,
-        eviction=max(0.0, effective.eviction_timeout - effective.not_ready_timeout),
+        lease=round(effective.node_timeouts[0])
+        if effective.profile == "kubernetes"
+        else effective.heartbeat.lease_seconds,
+        eviction=max(0.0, effective.node_timeouts[1] - effective.node_timeouts[0]),
         toleration=effective.default_toleration_seconds,
         reconcile=effective.reconcile_interval,
         lease_check=effective.lease_check_interval,

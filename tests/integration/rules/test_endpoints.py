@@ -360,6 +360,7 @@ async def test_e5_address_references_pod_and_node(bare: ClusterEnv) -> None:
 
 async def layout(env: ClusterEnv) -> dict[str, str]:
     """Return the slice name of each pod."""
+    await env.wait(0)
     current = await slices(env)
     assert all(len(item["endpoints"]) <= 100 for item in current)
     return {

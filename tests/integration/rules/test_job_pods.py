@@ -101,14 +101,13 @@ async def test_j1_evicted_pod_is_rescheduled_without_counting_as_failure(env: Cl
 async def test_failing_job_waits_for_terminating_pod_on_lost_node(env: ClusterEnv):
     owner = await create(env, seconds=100_000, activeDeadlineSeconds=60)
     before = await wait_for_ready_pod(env, owner)
-    started = await env.now()
     await env.unplug(before["spec"]["nodeName"])
-    await env.wait(70)
+    await env.wait(400)
     current = await get_job(env)
     assert [entry["type"] for entry in current["status"]["conditions"]] == ["FailureTarget"]
     assert current["status"]["terminating"] == 1
-    current = await wait_until_finished(env, 400)
-    assert 320 <= await env.now() - started <= 335
+    await env.plug_in(before["spec"]["nodeName"])
+    current = await wait_until_finished(env, 10)
     assert [entry["type"] for entry in current["status"]["conditions"]] == ["FailureTarget", "Failed"]
     assert (current["status"]["failed"], current["status"]["terminating"]) == (1, 0)
     assert await owned_pods(env, owner) == []

@@ -69,14 +69,14 @@ async def test_n2_leases_are_checked_at_configured_interval(make_env: MakeEnv, i
 
 
 @pytest.mark.upstream
-async def test_node_is_unknown_15_seconds_after_last_renewal(env: ClusterEnv) -> None:
+async def test_node_is_unknown_50_seconds_after_last_renewal(env: ClusterEnv) -> None:
     node, renewed = await unplug_node(env)
-    await wait_until(env, renewed + 14.9)
+    await wait_until(env, renewed + 49.9)
     healthy = await node_of(env, node)
     assert is_ready(healthy)
     assert taints(healthy) == {}
     assert await events_of(env, node, "NodeNotReady") == []
-    await wait_until(env, renewed + 15.5)
+    await wait_until(env, renewed + 50.5)
     lost = await node_of(env, node)
     assert [
         (entry["type"], entry["status"], entry["reason"], entry["message"]) for entry in lost["status"]["conditions"]
@@ -86,8 +86,10 @@ async def test_node_is_unknown_15_seconds_after_last_renewal(env: ClusterEnv) ->
     ]
     ready = condition(lost, "Ready")
     assert ready["lastHeartbeatTime"] == condition(healthy, "Ready")["lastHeartbeatTime"]
-    assert parse_time(ready["lastTransitionTime"]) == pytest.approx(renewed + 15, abs=1.0)
-    assert lost["spec"]["taints"] == [NO_SCHEDULE]
+    assert parse_time(ready["lastTransitionTime"]) == pytest.approx(renewed + 50, abs=1.0)
+    assert [(taint["key"], taint["effect"]) for taint in lost["spec"]["taints"]] == [
+        (NO_SCHEDULE["key"], effect) for effect in ("NoSchedule", "NoExecute")
+    ]
     (event,) = await events_of(env, node, "NodeNotReady")
     assert (event["type"], event["message"]) == ("Normal", f"Node {node} status is now: NodeNotReady")
     assert (event["source"]["component"], event["involvedObject"]["kind"]) == ("node-controller", "Node")
@@ -248,15 +250,15 @@ async def test_pods_on_lost_node_are_not_ready_until_recovery(env: ClusterEnv) -
     await env.client.create(SERVICES, "default", service("s", {"app": "p"}))
     node, renewed = await unplug_node(env)
     before = await env.client.get(PODS, "default", "p")
-    await wait_until(env, renewed + 14.9)
+    await wait_until(env, renewed + 49.9)
     assert await env.client.get(PODS, "default", "p") == before
-    await wait_until(env, renewed + 15.5)
+    await wait_until(env, renewed + 50.5)
     lost = await env.client.get(PODS, "default", "p")
     assert (lost["status"]["phase"], lost["spec"]["nodeName"]) == ("Running", node)
     assert lost["status"]["containerStatuses"] == before["status"]["containerStatuses"]
     statuses = {entry["type"]: entry["status"] for entry in lost["status"]["conditions"]}
     assert statuses == {entry["type"]: "True" for entry in before["status"]["conditions"]} | {"Ready": "False"}
-    assert parse_time(condition(lost, "Ready")["lastTransitionTime"]) == pytest.approx(renewed + 15, abs=1.0)
+    assert parse_time(condition(lost, "Ready")["lastTransitionTime"]) == pytest.approx(renewed + 50, abs=1.0)
     assert condition(lost, "Ready").keys() == condition(before, "Ready").keys()
     (event,) = await events_of(env, "p", "NodeNotReady")
     assert (event["type"], event["message"]) == ("Warning", "Node is not ready")
@@ -289,7 +291,7 @@ async def test_available_replicas_track_node_failure_and_recovery(env: ClusterEn
         return int(status.get("availableReplicas", 0))
 
     assert await available() == 2
-    await wait_until(env, renewed + 17)
+    await wait_until(env, renewed + 52)
     assert await available() == 1
     await wait_until(env, renewed + 200)
     await env.plug_in(node)

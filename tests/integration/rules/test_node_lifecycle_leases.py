@@ -241,18 +241,18 @@ async def test_n6_removed_taints_are_restored_on_lost_node(empty_env: ClusterEnv
 
 
 @pytest.mark.upstream
-async def test_controller_restores_pod_readiness_without_kubelet(empty_env: ClusterEnv) -> None:
+async def test_lease_renewal_alone_does_not_restore_pod_readiness(empty_env: ClusterEnv) -> None:
     await add_node(empty_env)
     await add_lease(empty_env)
     await empty_env.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
     ready = [{"type": kind, "status": "True"} for kind in ("Ready", "ContainersReady")]
     status = {"status": {"phase": "Running", "conditions": ready}}
     await empty_env.client.patch(PODS, "default", "p", status, subresource="status")
-    await empty_env.wait(20)
+    await empty_env.wait(55)
     assert not is_ready(await empty_env.client.get(PODS, "default", "p"))
     await renew(empty_env)
     await empty_env.wait(0.5)
-    assert is_ready(await empty_env.client.get(PODS, "default", "p"))
+    assert not is_ready(await empty_env.client.get(PODS, "default", "p"))
 
 
 @asynccontextmanager

@@ -1,0 +1,198 @@
+"""Maintain the Endpoints and EndpointSlices of Services, as kube-controller-manager does."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+
+from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
+from kube32_sim.apis.discovery.endpoint_slices import MANAGED_BY, MANAGER, SERVICE_LABEL, build_slices, generate_names
+from kube32_sim.apis.discovery.endpoints import PodEndpoint, build_endpoints, resolve_pod_endpoints, selects_pods
+from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
+from kube32_sim.client.runtime.controller import Action, Controller, Create, Delete, Lister, ReconcileResult, Update
+
+ENDPOINTS = Resource("", "v1", "endpoints")
+SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
+MIRRORING_MANAGER = "endpointslicemirroring-controller.k8s.io"
+MAX_ADDRESSES = 1000  # in an Endpoints object, and in a mirrored slice
+_OVER_CAPACITY = "endpoints.kubernetes.io/over-capacity"
+_UNMIRRORED_ANNOTATIONS = (
+    "kubectl.kubernetes.io/last-applied-configuration",
+    "endpoints.kubernetes.io/last-change-trigger-time",
+)
+
+
+@dataclass(slots=True)
+class _Selection:
+    """A Service, its endpoints by pod name, and the names of the pods that have changed since they were computed."""
+
+    service: JsonObject
+    changed: set[str] = field(default_factory=set)
+    entries: dict[str, list[PodEndpoint]] = field(default_factory=dict)
+
+    def matches(self, pod: JsonObject) -> bool:
+        return selects_pods(self.service) and self.service["spec"]["selector"].items() <= _labels(pod).items()
+
+    def refresh(self, lister: Lister) -> list[PodEndpoint]:
+        for name in self.changed:
+            pod = lister.get(PODS, self.service["metadata"]["namespace"], name)
+            if pod is None or is_finished(pod) or not self.matches(pod):
+                self.entries.pop(name, None)
+            else:
+                self.entries[name] = list(_build_entries(self.service, pod, lister))
+        self.changed.clear()
+        return [entry for entries in self.entries.values() for entry in entries]
+
+
+class EndpointsController(Controller):
+    """Publishes the pods that a Service selects, or mirrors the Endpoints of a Service without a selector."""
+
+    name = "endpoints"
+    watches = (SERVICES, PODS, ENDPOINTS, SLICES)
+
+    def __init__(self) -> None:
+        self._selections: dict[str, dict[str, _Selection]] = {}  # by namespace and name
+
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        namespace, name = obj["metadata"]["namespace"], obj["metadata"]["name"]
+        if resource == PODS:
+            for service, selection in self._selections.get(namespace, {}).items():
+                if selection.matches(obj):
+                    selection.changed.add(name)
+                    yield f"{namespace}/{service}"
+        elif resource != SLICES:
+            yield f"{namespace}/{name}"
+        elif _labels(obj).get(MANAGED_BY) in (MANAGER, MIRRORING_MANAGER):
+            yield f"{namespace}/{_labels(obj).get(SERVICE_LABEL, '')}"
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace, _, name = key.partition("/")
+        service, endpoints = lister.get(SERVICES, namespace, name), lister.get(ENDPOINTS, namespace, name)
+        if service is None:  # The garbage collector deletes the slices.
+            selections = self._selections.get(namespace, {})
+            existed = selections.pop(name, None) is not None
+            if not selections:
+                self._selections.pop(namespace, None)
+            if endpoints and (
+                existed or _labels(endpoints).get("endpoints.kubernetes.io/managed-by") == "endpoint-controller"
+            ):
+                return ReconcileResult(tuple(_sync(ENDPOINTS, [endpoints], ())))
+            return ReconcileResult()
+        entries = self._select(service, lister).refresh(lister)
+        actions: list[Action] = []
+        if selects_pods(service):
+
+            def is_taken(slice_name: str) -> bool:
+                return lister.get(SLICES, namespace, slice_name) is not None
+
+            slices = _owned_slices(service, MANAGER, lister)
+            actions += _sync(SLICES, slices, build_slices(service, entries, slices, is_taken))
+            actions += _sync(
+                ENDPOINTS, [endpoints] if endpoints else (), [_build_endpoints(service, entries, endpoints)]
+            )
+        if endpoints is not None:
+            mirrored = () if service["spec"].get("selector") else _mirror(endpoints)
+            actions += _sync(SLICES, _owned_slices(endpoints, MIRRORING_MANAGER, lister), mirrored)
+        if any(
+            owner and is_terminating(owner) for owner in (service, endpoints, lister.get(NAMESPACES, "", namespace))
+        ):
+            actions = [action for action in actions if not isinstance(action, Create)]
+        return ReconcileResult(tuple(actions))
+
+    def _select(self, service: JsonObject, lister: Lister) -> _Selection:
+        namespace, name = service["metadata"]["namespace"], service["metadata"]["name"]
+        selections = self._selections.setdefault(namespace, {})
+        if name not in selections or selections[name].service["spec"] != service["spec"]:
+            selection = selections[name] = _Selection(service)
+            if selects_pods(service):
+                selection.changed = {
+                    pod["metadata"]["name"] for pod in lister.list(PODS, namespace) if selection.matches(pod)
+                }
+        return selections[name]
+
+
+def _labels(obj: JsonObject) -> dict[str, str]:
+    return obj["metadata"].get("labels") or {}
+
+
+def _owned_slices(owner: JsonObject, manager: str, lister: Lister) -> list[JsonObject]:
+    return [obj for obj in lister.owned(SLICES, owner["metadata"]["uid"]) if _labels(obj).get(MANAGED_BY) == manager]
+
+
+def _build_entries(service: JsonObject, pod: JsonObject, lister: Lister) -> Iterator[PodEndpoint]:
+    serving, terminating = is_ready(pod), is_terminating(pod)
+    ready = bool(service["spec"].get("publishNotReadyAddresses")) or (serving and not terminating)
+    fields: JsonObject = {"conditions": {"ready": ready, "serving": serving, "terminating": terminating}}
+    node = lister.get(NODES, "", pod["spec"].get("nodeName", ""))
+    if node is not None and (zone := _labels(node).get("topology.kubernetes.io/zone")):
+        fields["zone"] = zone
+    for entry in resolve_pod_endpoints(service, pod):
+        yield replace(entry, serving=ready, endpoint=entry.endpoint | fields)
+
+
+def _build_endpoints(service: JsonObject, entries: Iterable[PodEndpoint], old: JsonObject | None) -> JsonObject:
+    listed = [entry for entry in entries if entry.serving or not entry.endpoint["conditions"]["terminating"]]
+    annotations = {key: value for key, value in (annotations_of(old) if old else {}).items() if key != _OVER_CAPACITY}
+    if len(listed) > MAX_ADDRESSES:
+        listed = sorted(listed, key=lambda entry: (not entry.serving, entry.order))[:MAX_ADDRESSES]
+        annotations[_OVER_CAPACITY] = "truncated"
+    obj = build_endpoints(service, listed)
+    obj["metadata"]["annotations"] = annotations
+    return {"subsets": [], **obj}
+
+
+def _mirror(endpoints: JsonObject) -> Iterator[JsonObject]:
+    """Yield an EndpointSlice for each combination of IP family and ports in an Endpoints object."""
+    meta, labels, annotations = endpoints["metadata"], _labels(endpoints), annotations_of(endpoints)
+    if (
+        labels.get("endpointslice.kubernetes.io/skip-mirror") == "true"
+        or "control-plane.alpha.kubernetes.io/leader" in annotations
+    ):
+        return
+    groups: dict[tuple[str, str], JsonObject] = {}
+    for subset in endpoints.get("subsets") or ():
+        ports = [{"name": "", **port} for port in subset.get("ports") or ()]
+        for section in ("addresses", "notReadyAddresses"):
+            for address in subset.get(section) or ():
+                family = "IPv6" if ":" in address["ip"] else "IPv4"
+                group = groups.setdefault(
+                    (family, repr(ports)), {"addressType": family, "ports": ports, "endpoints": []}
+                )
+                endpoint = {"addresses": [address["ip"]], "conditions": {"ready": section == "addresses"}}
+                if len(group["endpoints"]) < MAX_ADDRESSES:
+                    group["endpoints"].append(endpoint | {key: value for key, value in address.items() if key != "ip"})
+    owner = {"apiVersion": "v1", "kind": "Endpoints", "name": meta["name"], "uid": meta["uid"]}
+    metadata = {
+        "generateName": f"{meta['name']}-",
+        "namespace": meta["namespace"],
+        "labels": {**labels, SERVICE_LABEL: meta["name"], MANAGED_BY: MIRRORING_MANAGER},
+        "annotations": {key: value for key, value in annotations.items() if key not in _UNMIRRORED_ANNOTATIONS},
+        "ownerReferences": [{**owner, "controller": True, "blockOwnerDeletion": True}],
+    }
+    for name, group in zip(generate_names(meta, set()), groups.values(), strict=False):
+        yield {"metadata": {"name": name, **metadata}, **group}
+
+
+def _sync(resource: Resource, existing: Sequence[JsonObject], desired: Iterable[JsonObject]) -> Iterator[Action]:
+    """Yield the writes that turn the existing objects into the desired ones."""
+    stale = {obj["metadata"]["name"]: obj for obj in existing}
+    for obj in desired:
+        meta = obj["metadata"]
+        old = stale.get(meta["name"])
+        if old is None:
+            yield Create(resource, meta["namespace"], obj)
+        elif old.get("addressType") == obj.get("addressType"):  # Otherwise, the slice is deleted and then recreated.
+            del stale[meta["name"]]
+            metadata = {key: meta[key] for key in ("labels", "annotations") if key in meta}
+            body = {key: value for key, value in obj.items() if key != "metadata"}
+            if _differs(old, body) or _differs(old["metadata"], metadata):
+                yield Update(resource, meta["namespace"], {**body, "metadata": old["metadata"] | metadata})
+    for name, obj in stale.items():
+        if not is_terminating(obj):
+            yield Delete(resource, obj["metadata"]["namespace"], name, obj["metadata"]["uid"])
+
+
+def _differs(old: JsonObject, fields: JsonObject) -> bool:
+    return any((old.get(key) or None) != (value or None) for key, value in fields.items())

@@ -1,0 +1,254 @@
+"""Monitor, taint and drain nodes as kube-controller-manager does.
+
+Missed heartbeats change a node's conditions, conditions cause taints, and NoExecute taints cause evictions. Each step
+is a separate controller, so it also reacts to conditions and taints that clients write.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from math import inf
+
+from kube32_controllers.node_lifecycle.controller import (
+    LeaseRenewal,
+    NodeLifecycleController,
+    NodeObservation,
+    NodeTimeouts,
+    build_status_event,
+    mark_unknown,
+    node_cause,
+    ready_condition,
+)
+from kube32_controllers.node_lifecycle.taint_eviction import (
+    COMPONENT,
+    NO_EXECUTE,
+    NO_SCHEDULE,
+    UNREACHABLE,
+    tolerated_seconds,
+)
+from kube32_controllers.util.pod_conditions import disruption_target, with_condition
+from kube32_sim.apimachinery.meta import conditions_of
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, object_ref
+from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339
+from kube32_sim.apis.core.pod import state as pod_state
+from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Controller,
+    Delete,
+    Emit,
+    Lister,
+    Patch,
+    ReconcileResult,
+    Update,
+    object_reference,
+)
+
+NOT_READY = "node.kubernetes.io/not-ready"
+UNSCHEDULABLE = "node.kubernetes.io/unschedulable"
+OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
+EVICTION_COMPONENT = "taint-eviction-controller"
+_KUBELET_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
+_CONDITION_TAINTS = {
+    ("Ready", "False"): NOT_READY,
+    ("Ready", "Unknown"): UNREACHABLE,
+    ("MemoryPressure", "True"): "node.kubernetes.io/memory-pressure",
+    ("DiskPressure", "True"): "node.kubernetes.io/disk-pressure",
+    ("PIDPressure", "True"): "node.kubernetes.io/pid-pressure",
+    ("NetworkUnavailable", "True"): "node.kubernetes.io/network-unavailable",
+}
+_MANAGED_TAINTS = {
+    *((key, NO_SCHEDULE) for key in (*_CONDITION_TAINTS.values(), UNSCHEDULABLE)),
+    (NOT_READY, NO_EXECUTE),
+    (UNREACHABLE, NO_EXECUTE),
+}
+
+
+def _get_taints(node: JsonObject) -> Sequence[JsonObject]:
+    return (node.get("spec") or {}).get("taints") or ()
+
+
+def _is_ready(node: JsonObject) -> bool:
+    return ready_condition(node).get("status") == "True"
+
+
+def _set_pod_condition(pod: JsonObject, condition: JsonObject) -> Update:
+    status = with_condition(pod.get("status") or {}, condition)
+    return Update(PODS, pod["metadata"]["namespace"], {**pod, "status": status}, "status")
+
+
+class NodeMonitor(NodeLifecycleController):
+    """Marks nodes without heartbeats as Unknown, and the pods of unready nodes as not ready."""
+
+    def __init__(self, now: Callable[[], float], timeouts: NodeTimeouts) -> None:
+        super().__init__(now, timeouts)
+        self._reported_at: dict[str, float] = {}
+
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        if resource == NODES:  # `obj` is also passed in its state before the write, which reveals a status heartbeat.
+            name = obj["metadata"]["name"]
+            if (node := lister.get(NODES, "", name)) is None:
+                self._reported_at.pop(name, None)
+            elif ready_condition(node).get("lastHeartbeatTime") != ready_condition(obj).get("lastHeartbeatTime"):
+                self._reported_at[name] = self._now()
+        return super().keys(resource, obj, lister)
+
+    def _lease_duration(self, renewal: LeaseRenewal | None) -> float:
+        return self._timeouts.not_ready
+
+    def _is_down(self, node: JsonObject) -> bool:
+        return not _is_ready(node)
+
+    def _reconcile_node(self, observed: NodeObservation, now: float) -> ReconcileResult:
+        node, ready = observed.node, ready_condition(observed.node)
+        reported_at = self._reported_at.get(node["metadata"]["name"], -inf)
+        expires = max(observed.expires, reported_at + self._timeouts.not_ready if reported_at <= now else -inf)
+        actions: list[Action] = []
+        if now >= expires and ready.get("status") != "Unknown":
+            actions.append(mark_unknown(observed, now, _KUBELET_CONDITIONS, "NodeStatusNeverUpdated"))
+            if _is_ready(node):
+                actions.append(build_status_event(node, "NodeNotReady"))
+            actions += _mark_pods_not_ready(observed.pods, now, now)
+        elif ready and not _is_ready(node):
+            actions += _mark_pods_not_ready(
+                observed.pods, parse_optional_time(ready.get("lastTransitionTime")) or now, now
+            )
+        return ReconcileResult(tuple(actions), expires if now < expires else None)
+
+
+def _mark_pods_not_ready(pods: Iterable[JsonObject], lost_at: float, now: float) -> Iterator[Action]:
+    """Set Ready to False, except on pods that became ready after `lost_at` and so still have a kubelet."""
+    for pod in pods:
+        old = pod_state.ready_condition(pod)
+        if old is not None and (parse_optional_time(old.get("lastTransitionTime")) or 0) <= lost_at:
+            yield _set_pod_condition(pod, {**old, "status": "False", "lastTransitionTime": rfc3339(now)})
+            yield Emit(object_reference("v1", "Pod", pod), "Warning", "NodeNotReady", "Node is not ready", COMPONENT)
+
+
+class NodeTaintController(Controller):
+    """Keeps taints in line with conditions and cordoning. NoExecute taints are added after `delay` seconds.
+
+    If no node is ready, the control plane is probably the one that is cut off, so no node is tainted NoExecute.
+    """
+
+    name = "node-lifecycle"
+    event_driven = True
+    watches = (NODES,)
+
+    def __init__(self, delay: float) -> None:
+        self._delay = delay
+        self._ready: set[str] = set()
+
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        name, any_ready = obj["metadata"]["name"], bool(self._ready)
+        if _is_ready(lister.get(NODES, "", name) or {}):
+            self._ready.add(name)
+        else:
+            self._ready.discard(name)
+        return (name,) if any_ready == bool(self._ready) else [node["metadata"]["name"] for node in lister.list(NODES)]
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        node = lister.get(NODES, "", key)
+        if node is None:
+            return ReconcileResult()
+        states = {(condition.get("type"), condition.get("status")) for condition in conditions_of(node)}
+        desired = [(taint, NO_SCHEDULE) for state, taint in _CONDITION_TAINTS.items() if state in states]
+        if (node.get("spec") or {}).get("unschedulable"):
+            desired.append((UNSCHEDULABLE, NO_SCHEDULE))
+        ready, requeue_at = ready_condition(node), None
+        if self._ready and (failure := _CONDITION_TAINTS.get(("Ready", ready.get("status", "")))):
+            due = (parse_optional_time(ready.get("lastTransitionTime")) or 0) + self._delay
+            if self._delay and now < due:
+                requeue_at = due
+            else:
+                desired.append((failure, NO_EXECUTE))
+        old = {(taint["key"], taint["effect"]): taint for taint in _get_taints(node)}
+        new = {pair: taint for pair, taint in old.items() if pair not in _MANAGED_TAINTS or pair in desired}
+        for name, effect in desired:
+            new.setdefault((name, effect), {"key": name, "effect": effect, "timeAdded": rfc3339(now)})
+        if new == old:
+            return ReconcileResult((), requeue_at)
+        added = " and ".join(":".join(pair) for pair in new if pair not in old)
+        reason = "Tainted" if UNREACHABLE in added else "TaintsUpdated"
+        message = f"node {key} was tainted {added}" if added else f"a taint of node {key} no longer applies"
+        patch = {
+            "metadata": {"resourceVersion": node["metadata"]["resourceVersion"]},
+            "spec": {"taints": list(new.values()) or None},
+        }
+        return ReconcileResult((Patch(NODES, "", key, patch, cause=node_cause(node, reason, message)),), requeue_at)
+
+
+class TaintEvictionController(Controller):
+    """Deletes pods that do not tolerate, or no longer tolerate, a NoExecute taint of their node."""
+
+    name = "node-lifecycle"
+    event_driven = True
+    watches = (NODES, PODS)
+
+    def __init__(self) -> None:
+        self._first_seen: dict[str, dict[str, float]] = {}  # by node name and taint key
+
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        if resource == NODES:
+            return (obj["metadata"]["name"],) if _get_taints(obj) else ()
+        node = obj["spec"].get("nodeName")
+        return (node,) if node in self._first_seen else ()
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        node, previous = lister.get(NODES, "", key) or {}, self._first_seen.pop(key, {})
+        taints = [taint for taint in _get_taints(node) if taint["effect"] == NO_EXECUTE]
+        if not taints:
+            return ReconcileResult()
+        seen = self._first_seen[key] = {
+            taint["key"]: min(now, previous.get(taint["key"]) or _trusted_time_added(taint) or now) for taint in taints
+        }
+        out_of_service = not _is_ready(node) and any(taint["key"] == OUT_OF_SERVICE for taint in _get_taints(node))
+        actions: list[Action] = []
+        requeue_at = inf
+        for pod in lister.by_field(PODS, "spec.nodeName", key):
+            meta = pod["metadata"]
+            if pod_state.is_terminating(pod):
+                if out_of_service and meta.get("deletionGracePeriodSeconds") != 0:
+                    cause = node_cause(
+                        node, "NodeUnreachable", f"the pod was terminating, and node {key} is out of service"
+                    )
+                    actions.append(
+                        Delete(PODS, meta["namespace"], meta["name"], meta["uid"], grace_period_seconds=0, cause=cause)
+                    )
+                continue
+            bound_at = min(now, _binding_time(pod))
+            due, taint_key = min(
+                (
+                    max(seen[taint["key"]], bound_at) + tolerated_seconds(pod, taint["key"], taint.get("value", "")),
+                    taint["key"],
+                )
+                for taint in taints
+            )
+            if due <= now:
+                actions += _evict(pod, node, taint_key, now)
+            else:
+                requeue_at = min(requeue_at, due)
+        return ReconcileResult(tuple(actions), None if requeue_at == inf else requeue_at)
+
+
+def _trusted_time_added(taint: JsonObject) -> float | None:
+    """Return the timeAdded of a node failure taint, so that forks and restarts keep their eviction times."""
+    return parse_optional_time(taint.get("timeAdded")) if (taint["key"], NO_EXECUTE) in _MANAGED_TAINTS else None
+
+
+def _binding_time(pod: JsonObject) -> float:
+    scheduled = next((entry for entry in conditions_of(pod) if entry.get("type") == "PodScheduled"), {})
+    return parse_optional_time(scheduled.get("lastTransitionTime") or pod["metadata"].get("creationTimestamp")) or 0.0
+
+
+def _evict(pod: JsonObject, node: JsonObject, taint_key: str, now: float) -> Iterator[Action]:
+    namespace, name, uid = (pod["metadata"][field] for field in ("namespace", "name", "uid"))
+    message = f"the pod does not tolerate {taint_key}:{NO_EXECUTE} on node {node['metadata']['name']} any longer"
+    reason = "Evicted" if taint_key == UNREACHABLE else "TaintManagerEviction"
+    cause = Cause(EVICTION_COMPONENT, reason, message, object_ref("Node", node))
+    note = f"Marking for deletion Pod {namespace}/{name}"
+    event = Emit(object_reference("v1", "Pod", pod), "Normal", "TaintManagerEviction", note, EVICTION_COMPONENT)
+    target = disruption_target("DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint", rfc3339(now))
+    yield _set_pod_condition(pod, target)
+    yield Delete(PODS, namespace, name, uid, continue_on_error=True, succeeded=event, cause=cause)

@@ -1,0 +1,38 @@
+"""Publish the API server's CA certificate in every namespace."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import NAMESPACES, Resource
+from kube32_sim.client.runtime.controller import Controller, Create, Lister, ReconcileResult, Update
+
+CONFIG_MAPS = Resource("", "v1", "configmaps")
+NAME = "kube-root-ca.crt"
+_ANNOTATIONS = {"kubernetes.io/description": "The CA bundle for verifying the API server."}
+
+
+class RootCAPublisher(Controller):
+    """Creates and repairs the `kube-root-ca.crt` ConfigMaps. `ca` is empty if the server does not use TLS."""
+
+    name = "root-ca-cert-publisher"
+    watches = (NAMESPACES, CONFIG_MAPS)
+
+    def __init__(self, ca: str) -> None:
+        self._data = {"ca.crt": ca}
+
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        metadata = obj["metadata"]
+        if resource == NAMESPACES:
+            return (metadata["name"],)
+        return (metadata["namespace"],) if metadata["name"] == NAME else ()
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace, old = lister.get(NAMESPACES, "", key), lister.get(CONFIG_MAPS, key, NAME)
+        if namespace is None or "deletionTimestamp" in namespace["metadata"] or (old and old.get("data") == self._data):
+            return ReconcileResult()
+        if old is not None:
+            return ReconcileResult((Update(CONFIG_MAPS, key, {**old, "data": self._data}),))
+        obj = {"metadata": {"name": NAME, "annotations": _ANNOTATIONS}, "data": self._data}
+        return ReconcileResult((Create(CONFIG_MAPS, key, obj),))

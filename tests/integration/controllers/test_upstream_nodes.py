@@ -1,0 +1,164 @@
+"""Test taints, eviction and kubelets under the `kubernetes` profile."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from typing import Any
+
+import pytest
+import pytest_asyncio
+from kube32_controllers.assumed_secrets import ROLE_BINDINGS, ROLES
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS
+from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS, Resource
+from kube32_sim.cluster.cluster import Cluster
+from tests.support.objects import config_map, container, deployment, node, pod
+
+
+@pytest_asyncio.fixture
+async def cluster() -> AsyncIterator[Cluster]:
+    async with Cluster(profile="kubernetes", clock="virtual") as started:
+        await started.settle()
+        yield started
+
+
+async def patch_node(cluster: Cluster, name: str = "linux-0", **patch: Any) -> None:
+    await cluster.client.patch(NODES, "", name, patch, subresource="status" if "status" in patch else "")
+    await cluster.settle()
+
+
+async def taints(cluster: Cluster, name: str = "linux-0") -> set[str]:
+    spec = (await cluster.client.get(NODES, "", name))["spec"]
+    return {f"{taint['key'].removeprefix('node.kubernetes.io/')}:{taint['effect']}" for taint in spec.get("taints", ())}
+
+
+async def pods(cluster: Cluster, selector: str = "") -> dict[str, JsonObject]:
+    return {item["metadata"]["name"]: item for item in (await cluster.client.list(PODS, field_selector=selector)).items}
+
+
+async def start_with_volume(cluster: Cluster, volume: JsonObject, name: str = "p") -> JsonObject:
+    spec = {
+        "nodeName": "linux-0",
+        "volumes": [{"name": "v", **volume}],
+        "containers": [container(volumeMounts=[{"name": "v", "mountPath": "/v"}])],
+    }
+    await cluster.client.create(PODS, "default", pod(name, spec=spec))
+    await cluster.advance(1)
+    return dict((await pods(cluster))[name]["status"])
+
+
+async def test_taints_follow_conditions_and_cordoning(cluster: Cluster) -> None:
+    conditions = [{"type": "Ready", "status": "False"}, {"type": "DiskPressure", "status": "True"}]
+    await cluster.client.create(NODES, "", node("n", conditions=conditions))
+    await patch_node(cluster, "n", spec={"unschedulable": True})
+    assert await taints(cluster, "n") == {
+        "not-ready:NoSchedule",
+        "not-ready:NoExecute",
+        "disk-pressure:NoSchedule",
+        "unschedulable:NoSchedule",
+    }
+    await patch_node(cluster, "n", spec={"unschedulable": False})
+    for _ in range(3):  # Status reports count as heartbeats.
+        ready = {"type": "Ready", "status": "True", "lastHeartbeatTime": cluster.clock.timestamp()}
+        await patch_node(cluster, "n", status={"conditions": [ready]})
+        await cluster.advance(40)
+        assert await taints(cluster, "n") == set()
+    await cluster.advance(11)
+    assert await taints(cluster, "n") == {"unreachable:NoSchedule", "unreachable:NoExecute"}
+
+
+async def test_no_execute_taint_deletes_pods_as_tolerations_expire(cluster: Cluster) -> None:
+    for name, fields in {
+        "other": {"value": "x"},
+        "a": {"tolerationSeconds": 10},
+        "b": {"tolerationSeconds": 20},
+        "c": {},
+    }.items():
+        spec = {"nodeName": "linux-0", "tolerations": [{"key": "k", "value": "v", "effect": "NoExecute"} | fields]}
+        await cluster.client.create(PODS, "default", pod(name, spec=spec))
+    await cluster.advance(30)
+    await patch_node(cluster, spec={"taints": [{"key": "k", "value": "v", "effect": "NoExecute"}]})
+    await cluster.advance(9)
+    assert set(await pods(cluster)) == {"a", "b", "c"}
+    await cluster.advance(1)
+    await patch_node(cluster, spec={"taints": None})
+    await cluster.advance(30)
+    assert set(await pods(cluster)) == {"b", "c"}
+
+
+async def test_pod_of_lost_node_is_replaced_and_terminates_until_out_of_service(cluster: Cluster) -> None:
+    await cluster.client.create(DEPLOYMENTS, "default", deployment("web"))
+    await cluster.advance(1)
+    await patch_node(cluster, metadata={"annotations": {FAULT: "stopped"}})
+    await cluster.advance(345)
+    (name,) = await pods(cluster)
+    await cluster.advance(60)
+    old = (await pods(cluster, "spec.nodeName=linux-0"))[name]
+    assert "deletionTimestamp" in old["metadata"]
+    assert old["status"]["conditions"][-1]["reason"] == "DeletionByTaintManager"
+    await patch_node(cluster, spec={"taints": [{"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}]})
+    assert [item["spec"]["nodeName"] for item in (await pods(cluster)).values()] == ["linux-1"]
+
+
+async def test_eviction_pauses_while_no_node_is_ready(cluster: Cluster) -> None:
+    for name in ("linux-0", "linux-1"):
+        await patch_node(cluster, name, metadata={"annotations": {FAULT: "partitioned"}})
+    await cluster.advance(60)
+    assert await taints(cluster) == {"unreachable:NoSchedule"}
+    await patch_node(cluster, "linux-1", metadata={"annotations": {FAULT: None}})
+    assert "unreachable:NoExecute" in await taints(cluster)
+
+
+@pytest.mark.parametrize(("runs_as", "cpu"), [("linux", "4"), ("{}", "64")])
+async def test_annotation_gives_hand_written_node_a_kubelet(cluster: Cluster, runs_as: str, cpu: str) -> None:
+    metadata = {"name": "big", "labels": {"size": "big"}, "annotations": {RUNS_AS: runs_as}}
+    await cluster.client.create(
+        NODES, "", {"metadata": metadata, "status": {"capacity": {"cpu": "64", "memory": "1Ti", "pods": "10"}}}
+    )
+    await cluster.advance(60)
+    await cluster.client.create(
+        PODS, "default", pod("p", requests={"cpu": cpu, "memory": "1Gi"}, spec={"nodeSelector": {"size": "big"}})
+    )
+    await cluster.advance(1)
+    assert (await pods(cluster))["p"]["status"]["phase"] == "Running"
+
+
+async def test_pod_waits_for_required_volume_sources(cluster: Cluster) -> None:
+    missing: dict[str, JsonObject] = {
+        'configmap "c" not found': {"configMap": {"name": "c"}},
+        'secret "s" not found': {"projected": {"sources": [{"secret": {"name": "s"}}]}},
+        "non-existent config key: k": {"configMap": {"name": "kube-root-ca.crt", "items": [{"key": "k", "path": "k"}]}},
+        'persistentvolumeclaims "c" not found': {"persistentVolumeClaim": {"claimName": "c"}},
+    }
+    for number, (message, volume) in enumerate(missing.items()):
+        status = await start_with_volume(cluster, volume, f"p{number}")
+        assert status["containerStatuses"][0]["state"] == {"waiting": {"reason": "ContainerCreating"}}
+        events = await cluster.client.list(EVENTS, field_selector=f"reason=FailedMount,involvedObject.name=p{number}")
+        assert events.items[0]["message"].endswith(message)
+    await start_with_volume(cluster, {"secret": {"secretName": "s", "optional": True}}, "optional")
+    async with cluster.fork() as fork:
+        await fork.advance(1)
+        await fork.client.create(Resource("", "v1", "configmaps"), "default", config_map("c"))
+        await fork.client.delete(PODS, "default", "p3")
+        await fork.advance(2)
+        assert set(await pods(fork, "status.phase=Running")) == {"optional", "p0"}
+        assert set(await pods(fork, "status.phase!=Running")) == {"p1", "p2"}
+
+
+@pytest.mark.parametrize(("verb", "phase"), [("create", "Running"), ("get", "Pending")])
+async def test_secret_is_assumed_after_hook_that_could_create_it(cluster: Cluster, verb: str, phase: str) -> None:
+    hook: dict[Resource, JsonObject] = {
+        ROLES: {"rules": [{"apiGroups": [""], "resources": ["secrets"], "verbs": [verb]}]},
+        ROLE_BINDINGS: {
+            "roleRef": {"kind": "Role", "name": "hook"},
+            "subjects": [{"kind": "ServiceAccount", "name": "default"}],
+        },
+        PODS: pod(),
+    }
+    for resource, body in hook.items():
+        await cluster.client.create(resource, "default", {**body, "metadata": {"name": "hook"}})
+        await cluster.settle()
+    for resource in hook:
+        await cluster.client.delete(resource, "default", "hook")
+    assert (await start_with_volume(cluster, {"secret": {"secretName": "s"}}))["phase"] == phase

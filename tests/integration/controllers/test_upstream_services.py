@@ -1,0 +1,93 @@
+"""Test endpoints, load balancers and published objects under the `kubernetes` profile."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+
+import pytest_asyncio
+from kube32_controllers.endpoints import ENDPOINTS, SLICES
+from kube32_controllers.root_ca_publisher import CONFIG_MAPS
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import NAMESPACES, PODS, SERVICES, Resource
+from kube32_sim.cluster.cluster import Cluster
+from tests.support.objects import container, pod, service
+
+
+@pytest_asyncio.fixture
+async def cluster() -> AsyncIterator[Cluster]:
+    async with Cluster(profile="kubernetes", clock="virtual") as started:
+        await started.client.create(NAMESPACES, "", {"metadata": {"name": "n"}})
+        await started.settle()
+        yield started
+
+
+async def settled(cluster: Cluster, resource: Resource) -> list[JsonObject]:
+    await cluster.advance(0.1)
+    return (await cluster.client.list(resource, "n")).items
+
+
+async def test_terminating_pod_stays_in_slice_and_leaves_endpoints(cluster: Cluster) -> None:
+    client, spec = cluster.client, {"containers": [container(lifecycle={"preStop": {"sleep": {"seconds": 5}}})]}
+    await client.create(SERVICES, "n", service("s", {"app": "x"}))
+    await client.create(PODS, "n", pod("p", labels={"app": "x"}, spec=spec))
+    assert len((await settled(cluster, ENDPOINTS))[0]["subsets"][0]["addresses"]) == 1
+    await client.delete(PODS, "n", "p")
+    for publish in (False, True):
+        await client.patch(SERVICES, "n", "s", {"spec": {"publishNotReadyAddresses": publish}})
+        (endpoint,) = (await settled(cluster, SLICES))[0]["endpoints"]
+        assert endpoint["conditions"] == {"ready": publish, "serving": True, "terminating": True}
+        assert ("subsets" in (await settled(cluster, ENDPOINTS))[0]) == publish
+    await cluster.advance(5)
+    await client.delete(SLICES, "n", (await settled(cluster, SLICES))[0]["metadata"]["name"])
+    assert not (await settled(cluster, SLICES))[0].get("endpoints")
+    await client.delete(SERVICES, "n", "s")
+    assert await settled(cluster, SLICES) == await settled(cluster, ENDPOINTS) == []
+
+
+async def test_endpoints_of_selectorless_service_are_mirrored(cluster: Cluster) -> None:
+    client = cluster.client
+    subset = {"addresses": [{"ip": "10.0.0.1"}], "notReadyAddresses": [{"ip": "fd00::1"}], "ports": [{"port": 1}]}
+    await client.create(ENDPOINTS, "n", {"metadata": {"name": "s"}, "subsets": [subset]})
+    assert await settled(cluster, SLICES) == []
+    await client.create(SERVICES, "n", service("s", None))
+    assert {obj["addressType"]: obj["endpoints"] for obj in await settled(cluster, SLICES)} == {
+        "IPv4": [{"addresses": ["10.0.0.1"], "conditions": {"ready": True}}],
+        "IPv6": [{"addresses": ["fd00::1"], "conditions": {"ready": False}}],
+    }
+    metadata = {"name": "own", "labels": {"kubernetes.io/service-name": "s"}}
+    await client.create(SLICES, "n", {"metadata": metadata, "addressType": "IPv4"})
+    await client.patch(
+        ENDPOINTS, "n", "s", {"metadata": {"labels": {"endpointslice.kubernetes.io/skip-mirror": "true"}}}
+    )
+    assert [obj["metadata"]["name"] for obj in await settled(cluster, SLICES)] == ["own"]
+    await client.delete(SERVICES, "n", "s")
+    assert await settled(cluster, ENDPOINTS) == []
+
+
+async def test_load_balancers_get_addresses_unless_they_have_a_class(cluster: Cluster) -> None:
+    for name, spec in {
+        "a": {},
+        "b": {},
+        "c": {"loadBalancerIP": "10.1.1.1"},
+        "d": {"loadBalancerClass": "x.io/y"},
+    }.items():
+        await cluster.client.create(SERVICES, "n", service(name, None, type="LoadBalancer", **spec))
+    statuses = [obj["status"]["loadBalancer"] for obj in await settled(cluster, SERVICES)]
+    assert [entry["ip"] for status in statuses for entry in status.get("ingress", ())] == [
+        "198.18.0.1",
+        "198.18.0.2",
+        "10.1.1.1",
+    ]
+    await cluster.client.patch(SERVICES, "n", "a", {"spec": {"type": "NodePort"}})
+    assert (await settled(cluster, SERVICES))[0]["status"]["loadBalancer"] == {}
+
+
+async def test_root_ca_is_repaired_until_namespace_is_deleted(cluster: Cluster) -> None:
+    await cluster.client.patch(CONFIG_MAPS, "n", "kube-root-ca.crt", {"data": {"ca.crt": "wrong"}})
+    assert (await settled(cluster, CONFIG_MAPS))[0]["data"] == {"ca.crt": ""}
+    await cluster.client.delete(CONFIG_MAPS, "n", "kube-root-ca.crt")
+    assert len(await settled(cluster, CONFIG_MAPS)) == 1
+    await cluster.client.delete(NAMESPACES, "", "n")
+    await cluster.advance(10)
+    assert await settled(cluster, CONFIG_MAPS) == []
