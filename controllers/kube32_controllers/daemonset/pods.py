@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from kube32_controllers.node_lifecycle.taint_eviction import tolerates
 from kube32_controllers.util.daemons import HASH_LABEL
 from kube32_controllers.util.pod_control import pod_from_template
 from kube32_sim.apimachinery.meta import annotations_of, name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.runtime.controller import object_reference
-from kube32_sim.kestrel.filters import tolerates
-from kube32_sim.kestrel.models import Taint, Toleration
 from kube32_sim.scheduler.kubernetes.constraints import REQUIRED, parse_node_selector
 
 _TOLERATED = {
@@ -30,20 +29,17 @@ def match_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> dict[str,
     """
     spec = daemonset["spec"]["template"]["spec"]
     selector, terms = spec.get("nodeSelector", {}).items(), parse_node_selector(_required_affinity(spec))
-    tolerations = [
-        Toleration(item.get("key", ""), item.get("operator", "Equal"), item.get("value", ""), item.get("effect", ""))
-        for item in _build_tolerations(spec)
-    ]
+    tolerations = _build_tolerations(spec)
     matching = {}
     for node in sorted(nodes, key=name_of):
         name, labels = name_of(node), node["metadata"].get("labels") or {}
         if (spec.get("nodeName") or name) != name or not selector <= labels.items():
             continue
-        taints = (
-            Taint(item["key"], item.get("value", ""), item["effect"])
-            for item in node.get("spec", {}).get("taints") or ()
-        )
-        effects = {taint.effect for taint in taints if not any(tolerates(item, taint) for item in tolerations)}
+        effects = {
+            taint["effect"]
+            for taint in node.get("spec", {}).get("taints") or ()
+            if not any(tolerates(item, taint["key"], taint.get("value", ""), taint["effect"]) for item in tolerations)
+        }
         if "NoExecute" not in effects and (terms is None or any(term.matches(name, labels) for term in terms)):
             matching[name] = "NoSchedule" not in effects
     return matching

@@ -34,9 +34,9 @@ _CLEARED_STATUS_FIELDS = (
 _KUBELET_CONDITIONS = frozenset(("Ready", "ContainersReady", "Initialized", "PodReadyToStartContainers"))
 
 
-def _tolerates(toleration: JsonObject, taint_key: str, value: str) -> bool:
-    """Return whether the toleration matches a NoExecute taint."""
-    if toleration.get("effect") not in (None, "", NO_EXECUTE):
+def tolerates(toleration: JsonObject, taint_key: str, value: str, effect: str = NO_EXECUTE) -> bool:
+    """Return whether the toleration matches a taint."""
+    if toleration.get("effect") not in (None, "", effect):
         return False
     key, operator = toleration.get("key") or "", toleration.get("operator") or "Equal"
     if key not in ("", taint_key):
@@ -50,7 +50,7 @@ def tolerated_seconds(pod: JsonObject, key: str = UNREACHABLE, value: str = "") 
     As in Kubernetes, the first matching toleration applies.
     """
     for toleration in (pod.get("spec") or {}).get("tolerations") or ():
-        if _tolerates(toleration, key, value):
+        if tolerates(toleration, key, value):
             seconds = toleration.get("tolerationSeconds")
             return inf if seconds is None else max(0.0, float(seconds))
     return 0.0

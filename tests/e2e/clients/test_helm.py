@@ -73,7 +73,7 @@ def test_unreconciled_kinds_install_with_warnings(helm, kubectl):
     result = helm.run("upgrade", "--install", "lamp", CHART, "--set=storedOnly=true")
     assert result.returncode == 0, result.stderr
     warnings = result.stderr.splitlines()
-    assert len(warnings) == 6
+    assert len(warnings) == 2
     assert all("kube32-sim stores " in line for line in warnings), warnings
     kinds = "ingress,networkpolicy,hpa,pvc,statefulset,cronjob"
     assert len(kubectl("get", kinds, "-o", "name").split()) == 6

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from tests.support.kubectl import Kubectl
+from tests.support.objects import with_kind, workload
 from tests.support.servers import FAST, running_server
 from tests.support.text import rows
 
@@ -106,6 +107,19 @@ def test_rollout_undo_returns_to_the_previous_replica_set(upstream_kubectl):
     assert replicas_by_image() == [("shop:1", 0), ("shop:2", 2)]
     assert kubectl("rollout", "undo", "deploy/shop") == "deployment.apps/shop rolled back\n"
     assert replicas_by_image() == [("shop:1", 2), ("shop:2", 0)]
+
+
+@pytest.mark.slow
+def test_rollout_undo_restores_a_daemonset_revision(upstream_kubectl):
+    kubectl = upstream_kubectl
+    kubectl("create", "-f", "-", stdin=json.dumps(with_kind("DaemonSet", workload("agent"))))
+    kubectl("rollout", "status", "ds/agent")
+    kubectl("set", "image", "ds/agent", "c=i:2")
+    kubectl("rollout", "status", "ds/agent")
+    kubectl("rollout", "undo", "ds/agent")
+    kubectl("rollout", "status", "ds/agent")
+    assert kubectl("get", "ds/agent", "-o", "jsonpath={.spec.template.spec.containers[0].image}") == "i"
+    assert kubectl("rollout", "history", "ds/agent").split()[-4::2] == ["2", "3"]
 
 
 def test_rollout_status_fails_after_progress_deadline(upstream_kubectl):
