@@ -176,7 +176,9 @@ def _reject(
     actions = _finish(checkpoint, "Failed", message, now, blockers), event
     if checkpoint["metadata"].get("labels", {}).get(TRIGGER_LABEL) != EVICTION or not _was_evicted(pod):
         return actions
-    cause = Cause(COMPONENT, "Evicted", "it was evicted and could not move", object_ref("Checkpoint", checkpoint))
+    cause = Cause(
+        COMPONENT, "Evicted", "the pod was evicted and could not be moved", object_ref("Checkpoint", checkpoint)
+    )
     return Delete(PODS, pod["metadata"]["namespace"], name_of(pod), pod["metadata"]["uid"], cause=cause), *actions
 
 

@@ -78,12 +78,12 @@ def _finalize(namespace: JsonObject) -> Update:
     return Update(NAMESPACES, "", obj, "finalize")
 
 
-def _content_remaining(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
+def _describe_remaining_content(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
     parts = (f"{kind.title} has {len(kind.objects) + kind.omitted} resource instances" for kind in content)
     return "True", "SomeResourcesRemain", f"Some resources are remaining: {', '.join(parts)}"
 
 
-def _finalizers_remaining(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
+def _describe_remaining_finalizers(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
     counts = Counter(name for kind in content for obj in kind.objects for name in obj["metadata"].get("finalizers", []))
     if not counts:
         return "False", "ContentHasNoFinalizers", "All content-preserving finalizers finished"
@@ -94,7 +94,7 @@ def _finalizers_remaining(content: Sequence[RemainingObjects]) -> tuple[str, str
 _CONTENT_DELETED = ("False", "ContentDeleted", "All content successfully deleted, may be waiting on finalization")
 
 
-def _deletion_failure(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
+def _describe_deletion_failure(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
     """Return the condition for a failed deletion. `Patch` fills in the `{error}` placeholder."""
     return "True", "ContentDeletionFailed", f"Failed to delete all resource types, {len(content)} remaining: {{error}}"
 
@@ -110,9 +110,9 @@ def calculate_conditions(
             "ParsedGroupVersions",
             "All legacy kube types successfully parsed",
         ),
-        "NamespaceDeletionContentFailure": _deletion_failure(content) if failed else _CONTENT_DELETED,
-        "NamespaceContentRemaining": _content_remaining(content),
-        "NamespaceFinalizersRemaining": _finalizers_remaining(content),
+        "NamespaceDeletionContentFailure": _describe_deletion_failure(content) if failed else _CONTENT_DELETED,
+        "NamespaceContentRemaining": _describe_remaining_content(content),
+        "NamespaceFinalizersRemaining": _describe_remaining_finalizers(content),
     }
     before = {condition["type"]: condition for condition in old}
     others = [condition for condition in old if condition["type"] not in desired]

@@ -151,7 +151,10 @@ class Scheduler(SweepingController):
         self._known_nodes: set[str] = set()
 
     def load(self, store: Store) -> None:
-        """Load the stored nodes and pods. The caller must subscribe `cache.observe` before yielding."""
+        """Load the stored nodes and pods into the cache.
+
+        The caller must subscribe `cache.observe` to the store before its next `await`, or the cache may miss writes.
+        """
         self.cache.load(store.list(("", "nodes")), store.list(("", "pods")))
 
     def handles(self, pod: JsonObject) -> bool:
@@ -161,7 +164,7 @@ class Scheduler(SweepingController):
     def bind_on_create(self, pod: JsonObject, now: str) -> list[Emit]:
         """Schedule a new pod in place, and return the events to record after it is stored.
 
-        The caller must store the pod without yielding, because the cache learns of the binding from that write.
+        The caller must store the pod before its next `await`, because only that write adds the binding to the cache.
         """
         if not self.handles(pod):
             return []

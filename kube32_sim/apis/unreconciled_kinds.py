@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 
 WARNING_PREFIX = "kube32-sim stores "
 _NO_CONTROLLER_MSG = "runs no controller for them"
-_NO_BINDING_MSG = "binds no volumes: they stay Pending"
+_NO_BINDING_MSG = "does not bind them, so they stay Pending"
 _NOT_ENFORCED_MSG = "does not enforce them"
 _NETWORK = "networking.k8s.io"
 

@@ -112,7 +112,7 @@ def _get_list(fields: dict[str, Any], key: str) -> list[Any]:
 def _parse_labels(fields: dict[str, Any], key: str) -> Labels:
     value = fields.get(key, {})
     if type(value) is not dict or not all(type(text) is str for text in value.values()):
-        raise InvalidSpecError(f"{key}: must be an object of strings")
+        raise InvalidSpecError(f"{key}: must be an object with string values")
     return tuple(sorted(value.items()))
 
 

@@ -107,7 +107,7 @@ class BoardLedger(ResourceLedger):
                 )
         for name, needed in memory.items():
             if needed > self._free_amount(name):
-                message = f"the container needs {-(-needed // KIB)}Ki of {name}, which is more than the node has free"
+                message = f"the pod needs {-(-needed // KIB)}Ki of {name}, which is more than the node has free"
                 return Rejection(INSUFFICIENT_MEMORY, message)
         claims = read_claims(pod["spec"])
         try:

@@ -88,7 +88,7 @@ def read_claims(spec: JsonObject) -> Claims:
 def _add_request(claims: Claims, name: str, amount: int) -> None:
     if name in (RMT_TX, RMT_RX):
         if amount > 1:
-            claims.problem = f"{name} is {amount}, but a pod can claim only one channel"
+            claims.problem = f"{amount} channels of {name} were requested, but a pod can claim only one channel"
         elif amount:
             claims.counts[name] = 1
     elif name in COUNTED_RESOURCES:
@@ -108,7 +108,9 @@ def _add_volumes(claims: Claims, volumes: list[JsonObject]) -> None:
     if len(names) > 1:
         claims.problem = f"a pod can use only one volume claim, but this pod has {', '.join(names)}"
     elif names and not re.fullmatch("[a-z0-9][a-z0-9-]{0,31}", names[0]):
-        claims.problem = f"volume claim '{names[0]}' must be 1 to 32 characters of a-z, 0-9 and non-leading '-'"
+        claims.problem = (
+            f"volume claim '{names[0]}' must be named with 1 to 32 characters (a-z, 0-9, '-') and not start with '-'"
+        )
     elif claims.needs_card and not names:
         claims.problem = f"{SD} requires a persistentVolumeClaim or {SD_VOLUME} volume"
 

@@ -47,10 +47,10 @@ async def list_and_watch(
             if clock.now() - started >= 1.0:
                 delay = INITIAL_BACKOFF
         except (ApiError, UnreachableError) as error:
-            log.debug("watching %s (%s): %s", resource.plural, field_selector, error)
+            log.debug("failed to watch %s (field selector %r), will retry: %s", resource.plural, field_selector, error)
             revision = ""
         except Exception:
-            log.exception("watching %s (%s) failed", resource.plural, field_selector)
+            log.exception("failed to watch %s (field selector %r), will retry", resource.plural, field_selector)
             revision = ""
         await clock.sleep(delay)
         delay = min(MAX_BACKOFF, delay * 2)

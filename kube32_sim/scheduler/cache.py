@@ -333,7 +333,7 @@ class SchedulerCache:
         capacity = free if self.model.capacity_is_allocatable else node.capacity
         reason = node.unschedulable_reason
         if uncountable and not reason:
-            reason = f"node(s) had a pod that Kestrel cannot count ({min(uncountable)})"
+            reason = f"node(s) had a pod whose requests Kestrel cannot count ({min(uncountable)})"
         self.bindings.put_node(replace(node, capacity=capacity, free=free, unschedulable_reason=reason))
         self.position += self.table.position != before
 

@@ -106,13 +106,16 @@ class DeviceController(Controller):
         chips = list_chips(node) if node else ()
         chip = next((chip.name for chip in chips if chip.i2c == device["spec"].get("i2c")), "")
         if pod is not None and _owner_uid(pod, name) != uid:
-            result, pod = _DriverResult("Pending", f"pod {name}-driver exists and belongs to another owner"), None
+            result, pod = (
+                _DriverResult("Pending", f"pod {name}-driver already exists and is not owned by this Device"),
+                None,
+            )
         else:
             result = _reconcile_driver(device, node, chip, pod, state, now)
         if service is None:
             actions.append(Create(SERVICES, namespace, build_service(device)))
         elif _owner_uid(service, name) != uid:
-            result.message = f"Service {name} exists and belongs to another owner"
+            result.message = f"Service {name} already exists and is not owned by this Device"
         observed = {"nodeName": node and name_of(node), "podName": pod and name_of(pod), "chip": chip}
         patch = patch_status(DEVICES, device, phase=result.phase, message=result.message, **observed)
         patch = replace(patch, failure_patch={"status": {"phase": "Pending", "message": "{error}"}})
@@ -173,7 +176,7 @@ def _reconcile_driver(
         phase = "Pending"
         message = f"node {spec['nodeName']} not found" if "nodeName" in spec else "no ready node matches nodeSelector"
     elif now >= idle_at:
-        phase, message = "Idle", "idle: the driver starts on the next use"
+        phase, message = "Idle", "the driver is idle and starts when the device is next used"
     else:
         result = _run_driver(device, build_pod(device, node), pod, state, now)
         return replace(result, requeue_at=min(result.requeue_at, idle_at))

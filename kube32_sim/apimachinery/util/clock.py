@@ -399,7 +399,9 @@ class VirtualClock(Clock):
 
     async def advance(self, seconds: float) -> float:
         if not 0 <= seconds < math.inf:
-            raise ValueError(f"cannot advance the clock by {seconds}: must be 0 or more seconds")
+            raise ValueError(
+                f"cannot advance the clock by {seconds} seconds: the duration must be finite and non-negative"
+            )
         async with self._advance_lock:
             until = round_to_micros(self._now + seconds)
             if until > MAX_TIME:

@@ -64,5 +64,5 @@ def to_seconds(duration: str | float | timedelta) -> float:
         return parse_duration(duration)
     seconds = duration.total_seconds() if isinstance(duration, timedelta) else float(duration)
     if not 0 <= seconds < math.inf:
-        raise ValueError(f"invalid duration {duration!r}: must be 0 or more seconds")
+        raise ValueError(f"invalid duration {duration!r}: must be finite and non-negative")
     return seconds

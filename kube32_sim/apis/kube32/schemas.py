@@ -46,31 +46,42 @@ def _build_kind_schemas(name: str, description: str, spec: JsonObject, status: J
 
 def _build_device_schemas() -> dict[str, JsonObject]:
     spec = {
-        "driver": string("One of bme688, button, chip-temp, miniscale, rfid and switch. Required."),
+        "driver": string("The driver to run: bme688, button, chip-temp, miniscale, rfid or switch. Required."),
         "nodeName": string("The node that has the hardware. Either this or nodeSelector is required."),
         "nodeSelector": _build_map_schema("Labels of the node that has the hardware.", {"type": "string"}),
         "i2c": reference(f"{PREFIX}.DeviceI2C", "The location of an I2C device."),
-        "pins": _build_map_schema("GPIO numbers by name. button and switch require `pin`.", integer("A GPIO number.")),
+        "pins": _build_map_schema(
+            "GPIO numbers by name. The button and switch drivers require `pin`.", integer("A GPIO number.")
+        ),
         "intervalMs": integer("Milliseconds between readings, 50 to 3600000. The default depends on the driver."),
-        "config": _build_map_schema("Strings, numbers or booleans for the driver.", {"$ref": f"#/$defs/{_ANY_VALUE}"}),
+        "config": _build_map_schema(
+            "Driver settings. Values are strings, numbers or booleans.", {"$ref": f"#/$defs/{_ANY_VALUE}"}
+        ),
         "image": string("A wasm:// image that overrides the built-in driver."),
-        "activation": string("OnDemand (default) runs the driver only after a use. Always never stops it."),
+        "activation": string(
+            "When the driver runs. OnDemand (default) starts it when the device is used; Always keeps it running."
+        ),
         "idleSeconds": integer("Seconds until an unused OnDemand driver stops, 10 to 86400. Defaults to 300."),
     }
     status = {
-        "phase": string("Pending, Running, Idle, Failed or Absent."),
+        "phase": string("The current phase: Pending, Running, Idle, Failed or Absent."),
         "nodeName": string("The selected node."),
         "podName": string("The name of the driver pod, if it exists."),
         "chip": string("The chip that the node detected."),
         "message": string("Details about the phase."),
-        "lastUsedAt": reference(f"{META}.MicroTime", "Time of the last use. Only the simulator sets this field."),
+        "lastUsedAt": reference(
+            f"{META}.MicroTime", "When the device was last used. Only the simulator sets this field."
+        ),
     }
     i2c = {
-        "bus": integer("0 (default) or 1."),
-        "address": reference(_INT_OR_STRING, "0x08 to 0x77. The default depends on the driver."),
+        "bus": integer("The I2C bus number: 0 (default) or 1."),
+        "address": reference(_INT_OR_STRING, "The device's address, 0x08 to 0x77. The default depends on the driver."),
         "mux": reference(f"{PREFIX}.DeviceMux", "The multiplexer between the bus and the device."),
     }
-    mux = {"address": reference(_INT_OR_STRING, "0x70 (default) to 0x77."), "channel": integer("0 to 7. Required.")}
+    mux = {
+        "address": reference(_INT_OR_STRING, "The multiplexer's address, 0x70 (default) to 0x77."),
+        "channel": integer("The multiplexer channel, 0 to 7. Required."),
+    }
     return {
         **_build_kind_schemas(
             "Device", "A sensor or actuator on a node, exposed by a driver pod and a Service.", spec, status
@@ -82,19 +93,22 @@ def _build_device_schemas() -> dict[str, JsonObject]:
 
 def _build_checkpoint_schemas() -> dict[str, JsonObject]:
     spec = {
-        "podName": string("A running pod in the same namespace. Required."),
-        "containerName": string("Required if the pod has several containers."),
-        "action": string("Save (default) or Move."),
+        "podName": string("The name of a running pod in the same namespace. Required."),
+        "containerName": string("The container to save. Required if the pod has several containers."),
+        "action": string("The action to perform: Save (default) or Move."),
         "target": reference(f"{PREFIX}.CheckpointTarget", "The destination of a move. Defaults to any other node."),
     }
     status = {
-        "phase": string("Pending, Saving, Saved, Moving, Completed or Failed."),
+        "phase": string("The current phase: Pending, Saving, Saved, Moving, Completed or Failed."),
         "nodeName": string("The pod's original node."),
         "takenAt": reference(f"{META}.Time", "Time at which the pod was saved."),
         "finishedAt": reference(f"{META}.Time", "Time at which the phase became Saved, Completed or Failed."),
         "sizeBytes": integer("Size of the saved state. The simulator does not set this field."),
         "snapshotSha256": string("Digest of the saved state. The simulator does not set this field."),
-        "podTimeMs": {**integer("The pod's clock. The simulator does not set this field."), "format": "int64"},
+        "podTimeMs": {
+            **integer("The pod's clock when it was saved, in milliseconds. The simulator does not set this field."),
+            "format": "int64",
+        },
         "imageSha256": string("Digest of the pod's module."),
         "targetNode": string("The selected destination."),
         "newPodName": string("The name of the replacement pod."),
@@ -102,8 +116,8 @@ def _build_checkpoint_schemas() -> dict[str, JsonObject]:
         "blockers": string_array("The reasons why the pod cannot be saved or moved."),
     }
     target = {
-        "nodeName": string("A node name."),
-        "nodeSelector": _build_map_schema("Required node labels.", {"type": "string"}),
+        "nodeName": string("The name of the destination node."),
+        "nodeSelector": _build_map_schema("Labels that the destination node must have.", {"type": "string"}),
     }
     return {
         **_build_kind_schemas(
@@ -116,14 +130,14 @@ def _build_checkpoint_schemas() -> dict[str, JsonObject]:
 def _build_rollout_schemas() -> dict[str, JsonObject]:
     spec = {
         "sha256": string("Hex digest of the staged firmware image. Required."),
-        "nodeTimeoutSeconds": integer("Time limit for updating one node. Defaults to 900."),
+        "nodeTimeoutSeconds": integer("Time limit for updating one node, in seconds. Defaults to 900."),
     }
     status = {
-        "phase": string("Progressing, Complete or Failed."),
-        "version": string("The version in the image."),
+        "phase": string("The current phase: Progressing, Complete or Failed."),
+        "version": string("The firmware version of the staged image."),
         "node": string("The node that is being updated, or that failed."),
         "updatedNodes": integer("Number of nodes that have confirmed the image."),
-        "totalNodes": integer("Number of nodes."),
+        "totalNodes": integer("Total number of nodes in the rollout."),
         "message": string("Details about the phase."),
     }
     return _build_kind_schemas(

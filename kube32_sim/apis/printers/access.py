@@ -196,10 +196,10 @@ COLUMNS = {
         _print_flow_schema,
         NAME,
         string_column("PriorityLevel", "The priority level of matching requests."),
-        string_column("MatchingPrecedence", "Lower numbers are tried first."),
+        string_column("MatchingPrecedence", "The matching order. Lower numbers are tried first."),
         string_column("DistinguisherMethod", "How requests are divided into flows."),
         AGE,
-        string_column("MissingPL", "Whether the priority level does not exist."),
+        string_column("MissingPL", "Whether the referenced priority level is missing."),
     ),
     ("flowcontrol.apiserver.k8s.io", "PriorityLevelConfiguration"): build_table(
         _print_priority_level,

@@ -66,7 +66,7 @@ def _print_event(obj: JsonObject) -> Sequence[Cell]:
 _EVENT_COLUMNS = build_table(
     _print_event,
     string_column("Last Seen", "Time since the event last occurred."),
-    string_column("Type", "Normal or Warning."),
+    string_column("Type", "The type of the event: Normal or Warning."),
     string_column("Reason", "A short, machine-readable reason for the event."),
     string_column("Object", "The object that the event is about."),
     string_column("Subobject", "The field path within the object.", wide=True),

@@ -156,7 +156,7 @@ COLUMNS = {
     ("discovery.k8s.io", "EndpointSlice"): build_table(
         _print_endpoint_slice,
         NAME,
-        string_column("AddressType", "IPv4, IPv6 or FQDN."),
+        string_column("AddressType", "The address type: IPv4, IPv6 or FQDN."),
         string_column("Ports", "The ports of each endpoint."),
         string_column("Endpoints", "The addresses of the endpoints."),
         AGE,

@@ -149,7 +149,7 @@ def _print_resource_slice(obj: JsonObject) -> Sequence[Cell]:
     return name_of(obj), spec.get("nodeName", ""), spec.get("driver", ""), pool, age_of(obj)
 
 
-_VOLUME_MODE = string_column("VolumeMode", "File system or block device.", wide=True)
+_VOLUME_MODE = string_column("VolumeMode", "Whether the volume is a file system or a block device.", wide=True)
 _ATTRIBUTES = string_column("VolumeAttributesClass", "The name of the VolumeAttributesClass.")
 _STORAGE_CLASS = string_column("StorageClass", "The name of the StorageClass.")
 

@@ -250,7 +250,7 @@ COLUMNS = {
         string_column("Timezone", "The time zone of the schedule."),
         boolean_column("Suspend", "Whether the creation of new jobs is suspended."),
         integer_column("Active", "The number of jobs that are running."),
-        string_column("Last Schedule", "Time since the last job was started."),
+        string_column("Last Schedule", "Time since the last job was scheduled."),
         AGE,
         CONTAINERS,
         IMAGES,

@@ -48,7 +48,7 @@ def _split_fields(line: str) -> list[str]:
     if _VALID_QUOTING.fullmatch(line) is None:
         raise ValueError('a quote (") is not closed or does not enclose a whole field')
     if _has_control_characters(line.replace("\t", " ")):
-        raise ValueError("contains control characters")
+        raise ValueError("a field contains control characters")
     (fields,) = csv.reader([line], skipinitialspace=True, strict=True)
     if any("\t" in field.strip(" \t") for field in fields):
         raise ValueError("a field contains a tab")
@@ -103,7 +103,7 @@ def select_kubeconfig_token(tokens: Mapping[bytes, User], options: ServeOptions)
     if options.authorization_mode and "AlwaysAllow" not in options.authorization_modes:
         log.warning(
             "--token-file %s: no user is in the group system:masters, so with --authorization-mode=%s there is no "
-            "administrator unless a certificate or stored binding provides one; the kubeconfig uses %s",
+            "administrator unless a certificate or stored binding provides one; the kubeconfig uses the token of %s",
             options.token_file, options.authorization_mode, escape_unprintable(user.name),
         )  # fmt: skip
     return token

@@ -92,7 +92,9 @@ async def _record_event(registry: Registry, request: WriteRequest, event: JsonOb
     """Create an Event or count its repetition. The name is a digest, so that every replica finds the same Event."""
     involved, now = event["involvedObject"], registry.clock.timestamp()
     if not involved.get("name"):
-        raise errors.invalid("", "Event", "", [errors.required("involvedObject.name", "or set metadata.name")])
+        raise errors.invalid(
+            "", "Event", "", [errors.required("involvedObject.name", "set involvedObject.name or metadata.name")]
+        )
     component = event.get("reportingComponent") or event.get("source", {}).get("component")
     identity = (involved.get("kind"), involved["name"], event.get("reason"), event.get("message"), component)
     name = f"{involved['name'][:236]}.{hashlib.sha256(orjson.dumps(identity)).hexdigest()[:16]}"
@@ -118,7 +120,9 @@ async def upload(registry: Registry, context: RequestContext) -> web.Response:
         raise errors.bad_request("dryRun is not supported for uploads")
     data = await read_body(context.request)
     if len(data) > MAX_UPLOAD_BYTES:
-        raise errors.too_large(f"Request entity too large: limit is {MAX_UPLOAD_BYTES} for log and metrics uploads")
+        raise errors.too_large(
+            f"Request entity too large: limit is {MAX_UPLOAD_BYTES} bytes for log and metrics uploads"
+        )
     response: JsonObject = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success"}
     if context.info.subresource:
         response = registry.logs.upload(registry.get(context.to_write_request()).object(), data, registry.clock.now())

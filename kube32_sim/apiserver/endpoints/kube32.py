@@ -87,7 +87,9 @@ class Kube32Handler:
         if (status["phase"], status["sha256"]) != ("Staged", digest):
             raise ApiError(409, "Conflict", f"firmware image {digest} is not staged")
         if offset >= status["size"]:
-            raise ApiError(416, "RequestedRangeNotSatisfiable", f"offset must be less than {status['size']}")
+            raise ApiError(
+                416, "RequestedRangeNotSatisfiable", f"offset must be less than {status['size']}, the image size"
+            )
         return self._read(offset, offset + min(length, MAX_RANGE_BYTES))
 
     async def _upload(self, query: Query, data: bytes) -> None:
@@ -116,7 +118,7 @@ class Kube32Handler:
     async def _verify(self, image: bytes, status: JsonObject) -> JsonObject:
         """Return the status fields of a complete image, or discard it and raise a 422."""
         if (actual := sha256(image).hexdigest()) != status["sha256"]:
-            message = f"sha256 is {status['sha256']}, but the uploaded image has the digest {actual}"
+            message = f"the sha256 parameter is {status['sha256']}, but the uploaded image has the digest {actual}"
             await self._delete_blobs()
             await self._blobs.write(FIRMWARE_BLOB, **status | {"phase": "Failed", "message": message})
             raise ApiError(422, "Invalid", message)
@@ -146,5 +148,5 @@ def _parse_digest(query: Query) -> str:
 
 def _parse_bytes(query: Query, name: str) -> int:
     if not re.fullmatch("[0-9]{1,18}", text := query.get(name, ("",))[0]):
-        raise errors.bad_request(f"the {name} parameter must be a non-negative number of bytes")
+        raise errors.bad_request(f"the {name} parameter must be a non-negative integer of at most 18 digits")
     return int(text)

@@ -103,7 +103,7 @@ class InlineImages:
             module = self._blobs.read(digest) if is_sha256(digest := text.removeprefix("sha256:")) else b""
             problem = "no module with this digest is stored; set the base64-encoded module instead"
         else:
-            module, problem = _decode(text), "must be a base64-encoded module, or sha256: and the digest of one"
+            module, problem = _decode(text), "must be a base64-encoded module, or sha256:<digest> of a stored module"
         if not module:
             error = errors.invalid_value(field, text if len(text) <= 80 else f"{text[:40]}...", problem)
             raise errors.invalid(request.resource_type.group, request.resource_type.kind, request.name, [error])

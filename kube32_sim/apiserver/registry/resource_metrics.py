@@ -46,7 +46,7 @@ class ResourceMetrics:
         try:
             timestamp = gotime.canonicalize(reader.string("timestamp", "") or self._clock.timestamp())
         except gotime.TimeError:
-            raise reader.error("timestamp", "must be an RFC 3339 time") from None
+            raise reader.error("timestamp", "must be an RFC 3339 time in the years 1 to 9999") from None
         period = {"timestamp": timestamp, "window": f"{reader.integer('window_ms', 0, _MAX_WINDOW_MS) / 1000:.3f}s"}
         samples = [(NODES, node, {node: _read_usage(reader.child("usage"))})]
         for pod in reader.children("pods"):

@@ -177,7 +177,7 @@ def _too_large_error(code: int, subject: str, maximum: int, limit_field: str = "
     """Build a size limit error. `limit_field` names the `Limits` field if the limit is configurable."""
     option = f" ({flag_name(limit_field)})" if limit_field else ""
     error = ApiError(
-        code, "RequestEntityTooLarge", f"Request entity too large: the {subject}: limit is {maximum}{option}"
+        code, "RequestEntityTooLarge", f"Request entity too large: the limit on the {subject} is {maximum}{option}"
     )
     error.limit = flag_name(limit_field) if limit_field else f"the limit on the {subject}"
     return error

@@ -59,7 +59,10 @@ class Evaluator:
         return self._select(cycle, feasible) if feasible.any() else None
 
     def _select(self, cycle: Cycle, feasible: Mask) -> ScoredNode:
-        """Select the highest total. kube-scheduler breaks ties at random; here the first name wins."""
+        """Return the total score and name of the highest-scoring feasible node, and update `runner_up`.
+
+        Ties go to the node whose name sorts first, whereas kube-scheduler breaks them at random.
+        """
         totals, names = np.where(feasible, sum(run_scores(cycle, feasible).values()), -1), self._snapshot.names
         best = int(totals.argmax())
         score, totals[best] = int(totals[best]), -1

@@ -33,7 +33,7 @@ def unsupported_field(field: str, limitation: str) -> Problem:
 
 
 SCHEDULING_FIELDS = {
-    "topologySpreadConstraints": "does not spread pods",
+    "topologySpreadConstraints": "does not support topology spread constraints",
     "resourceClaims": "does not support device allocation",
     "schedulingGroup": "does not support gang scheduling",
 }

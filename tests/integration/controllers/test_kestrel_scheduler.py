@@ -229,7 +229,7 @@ async def test_dry_run_does_not_preempt(harness: SchedulerHarness) -> None:
                     {"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": {}}
                 ]
             },
-            "spec.topologySpreadConstraints: Kestrel does not spread pods",
+            "spec.topologySpreadConstraints: Kestrel does not support topology spread constraints",
         ),
         (
             {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "v"}}]},
@@ -289,7 +289,8 @@ async def test_node_with_uncountable_pod_accepts_no_new_pods(harness: SchedulerH
     await harness.node("n1")
     await harness.pod("odd", nodeName="n1", resources={"requests": {"cpu": "1"}})
     assert scheduling_message(await harness.pod("p", cpu="0")) == (
-        "0/1 nodes are available: 1 node(s) had a pod that Kestrel cannot count (default/odd: spec.resources)."
+        "0/1 nodes are available: 1 node(s) had a pod whose requests Kestrel cannot count "
+        "(default/odd: spec.resources)."
     )
     await harness.force_delete("odd")
     await harness.cluster.advance("2s")

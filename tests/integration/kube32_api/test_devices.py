@@ -125,7 +125,7 @@ async def test_failed_driver_is_replaced_with_backoff(cluster):
 async def test_missing_node_and_foreign_service_are_reported(cluster):
     await cluster.client.create(SERVICES, "default", objects.service("d", {"app": "other"}))
     await cluster.client.create(DEVICES, "default", device(nodeName="missing"))
-    assert (await status_after(cluster, 1))["message"] == "Service d exists and belongs to another owner"
+    assert (await status_after(cluster, 1))["message"] == "Service d already exists and is not owned by this Device"
     await cluster.client.delete(SERVICES, "default", "d")
     assert await status_after(cluster, 1) == {"phase": "Pending", "message": "node missing not found"}
 

@@ -21,7 +21,7 @@ def unwrap(data: bytes) -> tuple[str, str, bytes]:
         raise ValueError("empty body")
     unknown: Any = message_class(_UNKNOWN).FromString(data[len(PREFIX) :])
     if unknown.f3 or unknown.f4 not in ("", PROTOBUF):
-        raise ValueError(f"unsupported content of the envelope: type {unknown.f4!r}, encoding {unknown.f3!r}")
+        raise ValueError(f"unsupported content in the protobuf envelope: type {unknown.f4!r}, encoding {unknown.f3!r}")
     return unknown.f1.f1, unknown.f1.f2, unknown.f2
 
 

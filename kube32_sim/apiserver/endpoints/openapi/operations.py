@@ -94,7 +94,7 @@ def _build_query_parameters(*specs: tuple[str, str, str]) -> tuple[Parameter, ..
     return tuple(Parameter(*spec) for spec in specs)
 
 
-PRETTY = Parameter("pretty", "string", "Defaults to 'false'; if 'true', the output is indented.")
+PRETTY = Parameter("pretty", "string", "If 'true', the output is indented. Defaults to 'false'.")
 _DRY_RUN = Parameter("dryRun", "string", "When present, nothing is persisted; the only value is All.")
 _WRITE_PARAMETERS = (
     _DRY_RUN,
@@ -119,12 +119,12 @@ _LIST_PARAMETERS = (_BOOKMARKS, *_COLLECTION_PARAMETERS, _WATCH)
 _DELETE_PARAMETERS = (
     _DRY_RUN,
     *_build_query_parameters(
-        ("gracePeriodSeconds", "integer", "The time before the object is deleted."),
+        ("gracePeriodSeconds", "integer", "Seconds to wait before the object is deleted."),
         ("orphanDependents", "boolean", "Deprecated: use propagationPolicy."),
         ("propagationPolicy", "string", "The deletion policy for dependents: Orphan, Background or Foreground."),
     ),
 )
-_FORCE = Parameter("force", "boolean", "Take over fields that others manage (apply only).")
+_FORCE = Parameter("force", "boolean", "Take ownership of conflicting fields (server-side apply only).")
 _BY_VERB: dict[str, tuple[Parameter, ...]] = {
     "get": (),
     "list": _LIST_PARAMETERS,
@@ -152,7 +152,7 @@ _BY_SUBRESOURCE: dict[str, tuple[Parameter, ...]] = {
         ("limitBytes", "integer", "The maximum number of bytes to return."),
         ("previous", "boolean", "Return the log of the previous container instance."),
         ("sinceSeconds", "integer", "Return only lines newer than this many seconds."),
-        ("stream", "string", "All, Stdout or Stderr."),
+        ("stream", "string", "The log stream to return: All, Stdout or Stderr."),
         ("tailLines", "integer", "The number of lines to return from the end of the log."),
         ("timestamps", "boolean", "Prefix each line with its timestamp."),
     ),

@@ -60,7 +60,7 @@ def test_rbac_token_file_without_admin_logs_warning(tmp_path: Path, caplog: pyte
         assert token == (b"u" if "masters" in tokens else b"t")
         expected = f"--token-file {path}: no user is in the group system:masters, so with --authorization-mode=RBAC"
         assert [message.startswith(expected) for message in caplog.messages] == [True] * warns
-        assert all(message.endswith("the kubeconfig uses ann") for message in caplog.messages)
+        assert all(message.endswith("the kubeconfig uses the token of ann") for message in caplog.messages)
 
 
 def test_kubeconfig_is_rewritten_with_owner_only_permissions(tmp_path: Path) -> None:

@@ -117,7 +117,7 @@ async def test_url_is_accepted_at_limit_and_rejected_above_it() -> None:
             await wire("GET", path + "a" * (2001 - len(path))),
             414,
             "RequestEntityTooLarge",
-            "limit is 2000 (--max-url-bytes)",
+            "request URL is 2000 (--max-url-bytes)",
         )
 
 
@@ -125,14 +125,10 @@ async def test_total_header_size_is_limited() -> None:
     async with limited_server(max_header_bytes=5000) as (cluster, wire):
         assert (await wire("GET", MAPS, A="x" * 2000, B="x" * 2000)).status == 200
         response = await wire("GET", MAPS, A="x" * 2000, B="x" * 2000, C="x" * 2000)
-        assert_error_status(
-            response, 431, "RequestEntityTooLarge", "request headers: limit is 5000 (--max-header-bytes)"
-        )
+        assert_error_status(response, 431, "RequestEntityTooLarge", "request headers is 5000 (--max-header-bytes)")
         async with connected(cluster.port) as other:
             response = await other("GET", MAPS, A="x" * 6000)
-            assert_error_status(
-                response, 431, "RequestEntityTooLarge", "request headers: limit is 5000 (--max-header-bytes)"
-            )
+            assert_error_status(response, 431, "RequestEntityTooLarge", "request headers is 5000 (--max-header-bytes)")
 
 
 async def test_endless_headers_return_431_and_close_connection() -> None:
@@ -144,14 +140,14 @@ async def test_endless_headers_return_431_and_close_connection() -> None:
             await wire.read_response(),
             431,
             "RequestEntityTooLarge",
-            "request headers: limit is 5000 (--max-header-bytes)",
+            "request headers is 5000 (--max-header-bytes)",
         )
         assert await wire.rest() == b""
 
 
 async def test_header_count_is_limited(wire: RawConnection) -> None:
     response = await wire("GET", MAPS, **{f"H{number}": "x" for number in range(300)})
-    assert_error_status(response, 431, "RequestEntityTooLarge", "number of request headers: limit is 256")
+    assert_error_status(response, 431, "RequestEntityTooLarge", "number of request headers is 256")
 
 
 async def test_malformed_http_returns_bad_request_status(wire: RawConnection) -> None:

@@ -351,7 +351,7 @@ def test_unsupported_fields_of_bound_pod_warn_only_on_eviction():
     assert list(placer.warnings) == [
         "pods would be preempted, and Kestrel ignores PodDisruptionBudgets",
         "pod default/hopeful is evicted, and rescheduling it ignores spec.topologySpreadConstraints: "
-        "Kestrel does not spread pods",
+        "Kestrel does not support topology spread constraints",
         "pod default/hopeful is evicted, and rescheduling it ignores "
         "spec.affinity.podAffinity.preferredDuringSchedulingIgnoredDuringExecution: "
         "Kestrel supports only required terms",

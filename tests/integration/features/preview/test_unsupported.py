@@ -63,7 +63,11 @@ UNSUPPORTED_CASES = [
     ({"affinity": {"podAffinity": {PREFERRED: [{}]}}}, f"{AFFINITY}.{PREFERRED}", "supports only required terms"),
     ({"affinity": {"nodeAffinity": {REQUIRED: NODE_TERM}}}, "spec.affinity.nodeAffinity", "supports only nodeSelector"),
     ({"affinity": {"nodeAffinity": {PREFERRED: [{}]}}}, "spec.affinity.nodeAffinity", "supports only nodeSelector"),
-    ({"topologySpreadConstraints": [{}]}, "spec.topologySpreadConstraints", "does not spread pods"),
+    (
+        {"topologySpreadConstraints": [{}]},
+        "spec.topologySpreadConstraints",
+        "does not support topology spread constraints",
+    ),
     (
         {"schedulingGates": [{"name": "g"}]},
         "spec.schedulingGates",

@@ -100,7 +100,7 @@ async def test_timer_in_past_fires_immediately() -> None:
 @pytest.mark.parametrize("seconds", [-1.0, math.nan, math.inf, -math.inf])
 async def test_advance_rejects_negative_and_non_finite_durations(seconds: float) -> None:
     clock = VirtualClock()
-    with pytest.raises(ValueError, match="must be 0 or more seconds"):
+    with pytest.raises(ValueError, match="must be finite and non-negative"):
         await clock.advance(seconds)
     assert clock.now() == EPOCH
 

@@ -51,7 +51,7 @@ def test_warning_names_the_kind(group_resource: tuple[str, str]) -> None:
         (
             "persistentvolumeclaims",
             "",
-            "kube32-sim stores PersistentVolumeClaims but binds no volumes: they stay Pending",
+            "kube32-sim stores PersistentVolumeClaims but does not bind them, so they stay Pending",
         ),
         ("networkpolicies", "networking.k8s.io", "kube32-sim stores NetworkPolicies but does not enforce them"),
     ],
