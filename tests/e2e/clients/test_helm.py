@@ -64,7 +64,7 @@ def test_install_upgrade_rollback_and_uninstall_release(helm, kubectl):
     assert revision_statuses(helm) == ["superseded", "superseded", "deployed"]
     assert 'release "lamp" uninstalled' in helm.run_without_warnings("uninstall", "lamp", *WAIT_FLAGS)
     remaining = kubectl("get", "deploy,ds,svc,cm,secret,role,rolebinding,pdb,sa", "-o", "name").split()
-    assert remaining == ["serviceaccount/default"]
+    assert remaining == ["configmap/kube-root-ca.crt", "serviceaccount/default"]
     assert helm.json("list", "--all" if helm.major < 4 else "--uninstalled") == []
 
 
@@ -114,13 +114,13 @@ def test_failed_atomic_install_leaves_no_objects(helm, kubectl):
     rollback_flag = "--atomic" if helm.major < 4 else "--rollback-on-failure"
     options = ("--timeout=3s", rollback_flag)
     assert "INSTALLATION FAILED" in helm.fails("install", "lamp", CHART, *options, TOO_LARGE)
-    assert kubectl("get", "deploy,ds,cm,secret", "-o", "name") == ""
+    assert kubectl("get", "deploy,ds,cm,secret", "-o", "name") == "configmap/kube-root-ca.crt\n"
 
 
 def test_server_dry_run_creates_nothing(helm, kubectl):
     output = helm.run_without_warnings("install", "lamp", CHART, "--dry-run=server")
     assert 'nodes: "2"' in output
-    assert kubectl("get", "deploy,cm,secret", "-o", "name") == ""
+    assert kubectl("get", "deploy,cm,secret", "-o", "name") == "configmap/kube-root-ca.crt\n"
 
 
 def test_only_helm_4_uses_server_side_apply(helm, kubectl):
