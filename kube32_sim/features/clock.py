@@ -61,7 +61,7 @@ class ClockResource:
     def _parse_duration(self, spec: JsonObject) -> float:
         duration = spec.get("duration", "")
         if not duration:
-            raise _invalid_error(errors.required(DURATION_FIELD, "how far to advance, such as 330s"))
+            raise _invalid_error(errors.required(DURATION_FIELD, "must specify how far to advance, such as 330s"))
         try:
             seconds = parse_duration(duration)
         except ValueError as error:

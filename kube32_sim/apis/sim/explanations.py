@@ -43,7 +43,7 @@ def _build_cause_schema() -> JsonObject:
                 "items": {"format": "int32", "type": "integer"},
                 "type": ["array", "null"],
             },
-            "source": string("Recorded if observed directly; Event or Object if reconstructed from one."),
+            "source": string("Recorded (observed directly), Event (from an Event) or Object (from the pod's fields)."),
         },
     )
 
@@ -65,7 +65,7 @@ def _build_status_schema() -> JsonObject:
 
 
 def definitions() -> dict[str, JsonObject]:
-    pod = sim_reference("ExplainedPod", "The pod to explain. Without a UID, the most recent pod of that name.")
+    pod = sim_reference("ExplainedPod", "The pod to explain. If uid is omitted, the latest pod of that name is used.")
     state = {
         **_IDENTITY,
         "phase": string("The pod's status.phase. Empty if the pod was deleted."),

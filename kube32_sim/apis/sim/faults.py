@@ -58,7 +58,7 @@ def _build_rule_schemas() -> dict[str, JsonObject]:
             "name": string("Name shown in responses and the transcript. Must be a DNS label. Required."),
             "match": sim_reference("FaultMatch", "The requests to match. Defaults to all that support the effect."),
             "probability": probability,
-            "every": integer("Affect every Nth matching request. An alternative to probability."),
+            "every": integer("Affect every Nth matching request. Cannot be combined with probability."),
             "times": integer("Maximum number of times to inject the fault."),
             "effect": sim_reference("FaultEffect", "The fault to inject. Required."),
         },
@@ -71,7 +71,7 @@ def _build_rule_schemas() -> dict[str, JsonObject]:
             ),
             "groups": string_array('API groups; "" is the core group.'),
             "resources": string_array(
-                "Resources, such as pods, pods/status, */scale or *. pods excludes subresources."
+                "Resources, such as pods, pods/status, */scale or *. A plain name does not match subresources."
             ),
             "namespaces": string_array("Namespaces of the requested objects."),
             "names": string_array("Object names as they appear in the URL. A create request has no name."),
@@ -79,7 +79,7 @@ def _build_rule_schemas() -> dict[str, JsonObject]:
             "users": string_array("Usernames, such as system:serviceaccount:default:*."),
             "from": string(f"Start of the active period, in cluster time since the scenario was set. {_DURATION}"),
             "until": string(f"End of the active period, in cluster time since the scenario was set. {_DURATION}"),
-            "first": integer("Match only the first N requests."),
+            "first": integer("Apply the rule to only the first N matching requests."),
         },
     )
     effect = object_schema(
@@ -88,7 +88,7 @@ def _build_rule_schemas() -> dict[str, JsonObject]:
             "status": integer("HTTP status to return: 409, 410, 429, 500, 503 or 504."),
             "retryAfter": integer("Retry-After header in seconds. Defaults to 1 for a 429 and is omitted for a 503."),
             "reset": boolean("Reset the connection without sending a response."),
-            "when": string("Fail Before (default) or After processing. With After, a write still takes effect."),
+            "when": string("Before (default) fails the request without processing it. After processes it first."),
             "latency": string(f"Response delay, in real time. {_DURATION}"),
             "latencyMost": string(f"If set, the delay is random between latency and this value. {_DURATION}"),
             "watch": sim_reference("FaultWatch", "The disruption to apply to a watch."),

@@ -64,7 +64,7 @@ def _build_victim_schema() -> JsonObject:
             "pod": string("Namespace and name of the pod."),
             "priority": integer("Priority of the pod."),
             "node": string("Node to which the pod would be rescheduled."),
-            "phase": string("Pending if the pod would not fit on any node, or Deleted if nothing recreates it."),
+            "phase": string("Pending if the pod would not fit on any node, or Deleted if it would not be recreated."),
         },
     )
 

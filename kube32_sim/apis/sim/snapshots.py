@@ -22,7 +22,7 @@ def definitions() -> dict[str, JsonObject]:
             "more": boolean("Whether more parts follow. Nothing is stored until the last part arrives."),
             "lines": string("Objects of any kind, in JSON Lines format."),
             "time": string("When the snapshot was taken (RFC 3339). A virtual clock is advanced to this time."),
-            "profile": string("The profile of the simulator that was saved. If set, it must match this server's."),
+            "profile": string("Profile of the saved cluster. If set, it must match this server's profile."),
             "complete": boolean("Whether the snapshot covers the whole cluster, so missing owners count as deleted."),
             "onConflict": string("How to handle objects that already exist: Fail (default), Skip or Replace."),
             "foreign": boolean("Whether the snapshot comes from a real cluster, so its objects need translation."),

@@ -214,7 +214,7 @@ class _ScenarioParser:
     def parse_rule(self, path: str, rule: JsonObject) -> Rule:
         name = rule.get("name") or ""
         if not name:
-            self.errors.append(errors.required(f"{path}.name", "identifies the rule in responses and the transcript"))
+            self.errors.append(errors.required(f"{path}.name", "every rule must have a name"))
         elif not _NAME_PATTERN.fullmatch(name) or len(name) > _MAX_NAME_LENGTH:
             reason = (
                 "must be a DNS label: at most 63 lowercase letters, digits or hyphens, with no hyphen at either end"
@@ -225,7 +225,7 @@ class _ScenarioParser:
         starts_at = self.parse_duration(f"{path}.match.from", match.get("from")) or 0.0
         ends_at = self.parse_duration(f"{path}.match.until", match.get("until"))
         if ends_at is not None and ends_at <= starts_at:
-            reason = "must be later than from"
+            reason = "must be later than match.from"
             self.errors.append(errors.invalid_value(f"{path}.match.until", match["until"], reason))
         every, probability = self.check_minimum(f"{path}.every", rule.get("every"), 1), rule.get("probability")
         if probability is not None and not 0 <= probability <= 1:
@@ -303,7 +303,7 @@ class _ScenarioParser:
             allowed = ", ".join(map(str, POST_WRITE_STATUSES))
             self.forbid(f"{path}.when", f"{status} implies that nothing was written; After requires {allowed} or reset")
         if watch is not None:
-            self.forbid(f"{path}.when", "cannot be combined with watch")
+            self.forbid(f"{path}.when", "After cannot be combined with watch")
 
     def parse_latency(self, path: str, effect: JsonObject) -> tuple[float, float]:
         minimum = self.parse_duration(f"{path}.latency", effect.get("latency"))
@@ -328,7 +328,7 @@ class _ScenarioParser:
         self.check_supported(f"{path}.ending", ending, WATCH_ENDINGS)
         has_limit = watch.get("afterEvents") is not None or watch.get("after") is not None
         if ending is not None and not has_limit:
-            self.errors.append(errors.required(f"{path}.after", "ending requires after or afterEvents"))
+            self.errors.append(errors.required(f"{path}.after", "must specify after or afterEvents if ending is set"))
         elif not has_limit and not drop_bookmarks:
             self.errors.append(errors.required(path, "must specify afterEvents, after or dropBookmarks"))
         return WatchFault(events, seconds, ending or "Close", drop_bookmarks)

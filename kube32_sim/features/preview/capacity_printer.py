@@ -67,7 +67,7 @@ def _format_limiting_factor(capacity: Capacity) -> Iterator[str]:
             if consumes_nothing
             else "all pods fit"
         )
-        yield f"No limit found: {reason} ({capacity.tried} tried, {MAX_PODS} at most)."
+        yield f"No limit found: {reason} ({capacity.tried} tried; the search stops at {MAX_PODS} pods)."
         return
     factor, nodes = capacity.stop.limiting_factor
     mix = len(capacity.templates) > 1

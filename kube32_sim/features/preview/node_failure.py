@@ -82,7 +82,9 @@ def failure_domains(state: ClusterState, domain_type: str) -> tuple[dict[str, tu
         raise PreviewError(f"--survive zone: no node has the label {ZONE_LABEL}")
     unlabeled = [name for name, zone in zones.items() if not zone]
     warnings = (
-        [f"no label {ZONE_LABEL} on node {format_names(unlabeled)}: excluded from zone failures"] if unlabeled else []
+        [f"nodes without the label {ZONE_LABEL} are excluded from zone failures: {format_names(unlabeled)}"]
+        if unlabeled
+        else []
     )
     return {zone: tuple(nodes) for zone, nodes in sorted(by_zone.items())}, warnings
 

@@ -262,7 +262,7 @@ def skip_reason(pod: JsonObject, any_scheduler_name: bool) -> str:
         return "spec.nodeName is set: the pod bypasses the scheduler"
     if spec.get("schedulingGates"):
         return "Scheduling is blocked due to non-empty scheduling gates"
-    return f"handled by scheduler {spec.get('schedulerName', '')!r} (spec.schedulerName)"
+    return f"the pod uses scheduler {spec.get('schedulerName', '')!r} (spec.schedulerName)"
 
 
 def create_placer(

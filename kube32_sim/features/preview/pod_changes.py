@@ -285,8 +285,9 @@ def _propose_affinity_removals(target: str, pod: JsonObject) -> Iterator[Change]
 
 
 def _format_selector(term: JsonObject) -> str:
-    match = (term.get("labelSelector") or {}).get("matchLabels") or {}
-    return ",".join(f"{key}={value}" for key, value in sorted(match.items())) or "all pods"
+    selector = term.get("labelSelector") or {}
+    labels = ",".join(f"{key}={value}" for key, value in sorted((selector.get("matchLabels") or {}).items()))
+    return labels or ("the selected pods" if selector.get("matchExpressions") else "all pods")
 
 
 def _without_term(pod: JsonObject, kind: str, index: int) -> JsonObject:

@@ -148,7 +148,11 @@ def _upstream_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -
         return build_daemon_pod(obj, targets[index], revision)
 
     return PodFactory(
-        len(targets), build_pod, "no node matches its nodeSelector and taints", _name_prefix(obj), identical=False
+        len(targets),
+        build_pod,
+        "no node satisfies its node selector, affinity and tolerations",
+        _name_prefix(obj),
+        identical=False,
     )
 
 

@@ -146,7 +146,7 @@ def _format_reason(result: NodeResult, placement: Placement) -> str:
     if chosen and placement.note:
         reasons.append(placement.note)
     if chosen and placement.victims:
-        reasons.append(f"fits after evicting {len(placement.victims)}")
+        reasons.append(f"fits after evicting {len(placement.victims)} pod{'s' if len(placement.victims) > 1 else ''}")
     return "; ".join(filter(None, reasons))
 
 

@@ -231,7 +231,7 @@ def _validate_topology(nodes: Sequence[JsonObject], users: Mapping[str, str]) ->
     """Check Kestrel's assumptions for the topologies in use: every node has a zone and a unique hostname."""
     zoneless = _nodes_without_label(nodes, ZONE_LABEL)
     if ZONE in users and zoneless:
-        yield f"no label {ZONE_LABEL} on node {format_names(zoneless)}: {users[ZONE]} has zone affinity terms"
+        yield f"no label {ZONE_LABEL} on node {format_names(zoneless)}, but {users[ZONE]} has zone affinity terms"
     if NODE in users:
         for label, names in _group_by_hostname(nodes).items():
             if len(names) > 1:

@@ -110,7 +110,7 @@ def assume_pod_limits(state: ClusterState) -> ClusterState:
         if allocatable and "pods" not in allocatable and not reports_free_resources(node):
             nodes[index] = {**node, "status": {**node["status"], "allocatable": {**allocatable, "pods": "110"}}}
             names.append(node["metadata"]["name"])
-    warning = f"no status.allocatable.pods on node {format_names(names)}: assuming 110"
+    warning = f"no status.allocatable.pods on node {format_names(names)}: assuming 110 pods"
     return replace(state, nodes=nodes, warnings=[*state.warnings, warning]) if names else state
 
 

@@ -47,7 +47,7 @@ from kube32_sim.features.preview.volumes import CLAIM, VOLUME, generate_claims, 
 _POD_REPLACED_WARNING = "is already bound to a node; the preview replaces it"
 MAX_PODS = 50_000  # makes a huge replica count fail instead of hang
 
-_CRON_JOB_WARNING = "CronJobs are skipped; preview its spec.jobTemplate as a Job"
+_CRON_JOB_WARNING = "CronJobs are skipped; to preview one, create a Job manifest from its spec.jobTemplate"
 _WORKLOAD_KINDS = ", ".join(resource_type.kind for resource_type in WORKLOADS)
 _ObjectKey = tuple[str, str, str, str]  # group, kind, namespace, name
 
@@ -131,7 +131,7 @@ def _order_warnings(pods: Iterable[CandidatePod]) -> Iterator[str]:
     """Warn if several controllers create the pods, because they run in no fixed order."""
     kinds = list(dict.fromkeys(pod.owner.partition("/")[0] for pod in pods if pod.owner))
     if len(kinds) > 1:
-        yield f"controllers may create pods in any order; this preview assumes: {', '.join(kinds)}"
+        yield f"controllers may create pods in any order; this preview assumes the order {', '.join(kinds)}"
 
 
 def _namespace_warnings(
@@ -143,7 +143,7 @@ def _namespace_warnings(
     existing = {*state.namespaces, *(manifest.name for manifest in manifests if manifest.kind == "Namespace")}
     for name in dict.fromkeys(workload.namespace for workload in workloads):
         if name not in existing:
-            yield f'namespaces "{name}" not found: create it before these manifests'
+            yield f'namespaces "{name}" not found: create it before applying these manifests'
 
 
 @dataclass(slots=True)

@@ -97,7 +97,7 @@ class RecordingBuffer:
         name = (obj.get("metadata") or {}).get("name") or ""
         spec = obj.get("spec") or {}
         if not name:
-            field_error = errors.required("metadata.name", "identifies the recording in later requests")
+            field_error = errors.required("metadata.name", "a recording must have a name")
             raise errors.invalid(GROUP, "Recording", name, [field_error])
         await self._store.wait_until_durable(self._store.revision)  # pod events arrive once they are durable
         self._expire_readers()

@@ -62,7 +62,7 @@ def _find_reason(index: JournalIndex, observed: ObservedStep) -> str:
 
 PODS = ("", "pods")
 PROGRAM = "kube32-sim-replay"
-_EXPECTED_NOTES = ("computed from Services and Pods", "are now run by simulated kubelets")
+_EXPECTED_NOTES = ("computed from Services and Pods", "now run by simulated kubelets")
 """Suffixes of the import notes that every recording produces, which are not worth printing."""
 _KUBELET_AGENT_PREFIX = "kubelet/"
 _SIM_AGENT_SUFFIX = "(kube32-sim)"  # ends the user agent of this project's clients

@@ -96,7 +96,9 @@ def check_head(request: web.BaseRequest, info: RequestInfo) -> ApiError | None:
     for name, value in request.raw_headers:
         size += len(name) + len(value) + 4
     if size > MAX_HEAD_BYTES:
-        return ApiError(431, "RequestHeaderFieldsTooLarge", f"kube32 limits a request head to {MAX_HEAD_BYTES} bytes")
+        return ApiError(
+            431, "RequestHeaderFieldsTooLarge", f"kube32 limits the request line and headers to {MAX_HEAD_BYTES} bytes"
+        )
     if _is_file_upload(info):
         return None
     if "Transfer-Encoding" in request.headers:

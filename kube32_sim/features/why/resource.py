@@ -159,7 +159,7 @@ class ExplanationResource:
         pod = (obj.get("spec") or {}).get("pod") or {}
         name, uid = pod.get("name") or "", pod.get("uid") or ""
         if not name:
-            error = errors.required("spec.pod.name", "the name of the pod to explain")
+            error = errors.required("spec.pod.name", "must specify the pod to explain")
             raise errors.invalid(GROUP, KIND, "", [error])
         return ObjectRef("Pod", pod.get("namespace") or "default", name, uid)
 
@@ -256,7 +256,7 @@ class ExplanationResource:
             return [], 0
         results = self._scheduler.node_results(pod)
         listed = list(results.items())[:MAX_NODES]
-        fits = "fits now; the next scheduling attempt will bind the pod"
+        fits = "fits now; the pod is waiting for the next scheduling attempt"
         return [{"name": name, "reason": reason or fits} for name, reason in listed], len(results) - len(listed)
 
 
@@ -278,7 +278,7 @@ def _build_pod_state(pod_ref: ObjectRef, pod: JsonObject | None) -> JsonObject:
 def _summarize(pod: JsonObject | None, links: Sequence[CausalLink]) -> str:
     if pod is None:
         node = next((link.node for link in reversed(links) if link.node and link.about.kind == "Pod"), "")
-        return f"deleted; last ran on {node}" if node else "deleted"
+        return f"deleted; last bound to {node}" if node else "deleted"
     node, phase = pod["spec"].get("nodeName", ""), pod.get("status", {}).get("phase", "Pending")
     location = f"on {node}" if node else "without a node"
     if "deletionTimestamp" in pod["metadata"]:

@@ -165,7 +165,7 @@ class SnapshotResource:
         name = metadata.get("name", "")
         if not name:
             raise errors.invalid(
-                GROUP, KIND, "", [errors.required("metadata.name", "identifies the parts of one snapshot")]
+                GROUP, KIND, "", [errors.required("metadata.name", "all parts of a snapshot must share a name")]
             )
         request = request._replace(name=name)
         policy, time = _parse_conflict_policy(name, spec), _parse_snapshot_time(name, spec)
@@ -258,7 +258,8 @@ class SnapshotResource:
         if request.dry_run:
             return _build_response(request.name, "Checked", result)
         if result.nodes:
-            result.notes.append(f"{len(result.nodes)} nodes are now run by simulated kubelets")
+            verb = "is" if len(result.nodes) == 1 else "are"
+            result.notes.append(f"{pluralize(len(result.nodes), 'node')} {verb} now run by simulated kubelets")
         return _build_response(request.name, "Loaded", result)
 
     async def _set_clock(self, time: float | None) -> list[str]:
@@ -304,7 +305,12 @@ def _parse_snapshot_time(name: str, spec: JsonObject) -> float | None:
     except ValueError:
         time = MAX_TIME + 1
     if not 0 <= time <= MAX_TIME:
-        raise errors.invalid(GROUP, KIND, name, [errors.invalid_value("spec.time", text, "must be an RFC 3339 time")])
+        raise errors.invalid(
+            GROUP,
+            KIND,
+            name,
+            [errors.invalid_value("spec.time", text, "must be an RFC 3339 time between the years 1970 and 9999")],
+        )
     return time
 
 

@@ -438,12 +438,12 @@ class ImportTransaction:
         ]
         for kind, number in self._dangling.items():
             if number:
-                notes.append(f"{kind}: {number} references to missing owners were dropped")
+                notes.append(f"{kind}: dropped {pluralize(number, 'dangling owner reference')}")
         if self._converter is not None and self._converter.reparented_pods:
             notes.append(f"{self._converter.reparented_pods} ReplicaSet pods are now owned by their Deployments")
         if self._result.stopped_nodes:
             notes.append(
-                f"nodes that were not Ready are stopped (sim.kube32.io/fault): "
+                f"nodes that were not Ready are annotated with sim.kube32.io/fault=stopped: "
                 f"{format_names(self._result.stopped_nodes)}"
             )
 

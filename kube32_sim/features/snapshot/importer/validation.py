@@ -139,7 +139,7 @@ class ImportValidator:
             raise InvalidObjectError([FieldError("FieldValueInvalid", "", str(error))]) from None
         raw = encoded.content
         if len(raw) > self.max_bytes:
-            reason = f"the object has {len(raw)} bytes, more than {self.max_bytes} (--max-object-bytes)"
+            reason = f"the object is {len(raw)} bytes, which exceeds the limit of {self.max_bytes} (--max-object-bytes)"
             raise InvalidObjectError([FieldError("FieldValueTooLong", "", reason)])
         key = object_key(resource_type, metadata.get("namespace", ""), metadata["name"])
         # The selectable fields of a custom resource depend on the CRD that ends up being served.
@@ -172,7 +172,7 @@ class ImportValidator:
         resource_type = self.custom.get(gvk) or self.table.by_kind(*gvk)
         if resource_type is None:
             versions = [served.version for served in self.table.resource_types(group) if served.kind == kind]
-            hint = f" except in {' and '.join(versions)}" if versions else ""
+            hint = f" in this API version, only in {' and '.join(versions)}" if versions else ""
             raise SkippedObjectError(f"{kind} ({api_version})", f"the simulator does not serve this type{hint}")
         if not resource_type.stored:
             raise SkippedObjectError(f"{kind} ({api_version})", "objects of this type are not persisted")

@@ -174,9 +174,9 @@ MAX_TIME_MESSAGE = "the clock cannot advance past 9999-12-31T23:59:59Z"
 @pytest.mark.parametrize(
     ("body", "reason", "message"),
     [
-        (advance(None), "FieldValueRequired", "Required value: how far to advance, such as 330s"),
-        ({"spec": {}}, "FieldValueRequired", "Required value: how far to advance, such as 330s"),
-        ({}, "FieldValueRequired", "Required value: how far to advance, such as 330s"),
+        (advance(None), "FieldValueRequired", "Required value: must specify how far to advance, such as 330s"),
+        ({"spec": {}}, "FieldValueRequired", "Required value: must specify how far to advance, such as 330s"),
+        ({}, "FieldValueRequired", "Required value: must specify how far to advance, such as 330s"),
         (advance("-5s"), "FieldValueInvalid", "Invalid value: \"-5s\": invalid duration '-5s': use a value"),
         (advance("soon"), "FieldValueInvalid", "Invalid value: \"soon\": invalid duration 'soon': use a value"),
         (advance("9" * 400), "FieldValueInvalid", "too long"),

@@ -280,7 +280,7 @@ ONE_PER_NODE = pod(labels={"app": "x"}, affinity=affinity(term({"app": "x"})))
 def test_zone_terms_require_zone_label_on_every_node():
     state = ClusterState([labeled_node("n1", hostname="n1", zone="a"), labeled_node("n2", hostname="n2")], [])
     assert preview_errors(state, CandidatePod(ONE_PER_ZONE, source="app.yaml")) == [
-        "no label topology.kubernetes.io/zone on node n2: app.yaml has zone affinity terms"
+        "no label topology.kubernetes.io/zone on node n2, but app.yaml has zone affinity terms"
     ]
     placer = create_placer("kestrel", state, [CandidatePod(ONE_PER_NODE)])
     assert placer.warnings == ()

@@ -150,7 +150,7 @@ def test_wide_output_lists_victims() -> None:
     assert render_lines([placed("urgent", "n1", None, victims=victims, node_results=node_results)], "wide")[3:] == [
         "default/urgent: n1",
         "  NODE   SCORE   REASON",
-        "* n1     -       Insufficient cpu: 500m asked, 0 free; fits after evicting 2",
+        "* n1     -       Insufficient cpu: 500m asked, 0 free; fits after evicting 2 pods",
         "  n2     -       Insufficient cpu",
         "  EVICTED         PRIORITY   NODE",
         "  default/low-a   0          n2",

@@ -194,7 +194,7 @@ def test_node_manifests_add_nodes_that_do_not_exist():
 
 def test_missing_namespace_produces_warning():
     (message,) = warnings(pod("a", namespace="mine"), namespaces=["default"])
-    assert message == 'namespaces "mine" not found: create it before these manifests'
+    assert message == 'namespaces "mine" not found: create it before applying these manifests'
     assert warnings(pod("a"), namespaces=["default"]) == []
     assert warnings(manifest("v1", "Namespace", "mine"), pod("a", namespace="mine"), namespaces=["default"]) == []
 
@@ -407,5 +407,5 @@ async def test_expanded_pods_match_those_created_by_controllers(virtual_cluster)
 
 def test_mixed_workload_kinds_warn_about_creation_order():
     (message,) = warnings(workload("Job", "a"), workload("Deployment", "b"), pod("c"))
-    assert message == "controllers may create pods in any order; this preview assumes: Job, Deployment"
+    assert message == "controllers may create pods in any order; this preview assumes the order Job, Deployment"
     assert warnings(workload("Job", "a"), workload("Job", "b"), pod("c")) == []

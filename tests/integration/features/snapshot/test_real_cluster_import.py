@@ -52,7 +52,7 @@ async def test_import_reports_skipped_and_changed_objects(cluster: Cluster) -> N
         "VolumeSnapshot (snapshot.storage.k8s.io/v1): skipped 1 object because the simulator does not serve this type",
         "the virtual clock was set to 2026-03-02T10:15:03Z, the time of the snapshot",
         "5 ReplicaSet pods are now owned by their Deployments",
-        "nodes that were not Ready are stopped (sim.kube32.io/fault): kind-worker3",
+        "nodes that were not Ready are annotated with sim.kube32.io/fault=stopped: kind-worker3",
         "4 nodes are now run by simulated kubelets",
     ]
     assert result.loaded == 48
@@ -191,7 +191,7 @@ def partial_snapshot(tmp_path: Path) -> str:
 
 async def test_pods_with_missing_owners_survive_partial_import(cluster: Cluster, partial_snapshot: str) -> None:
     result = await load_files(cluster, partial_snapshot)
-    assert "Pod: 9 references to missing owners were dropped" in result.notes
+    assert "Pod: dropped 9 dangling owner references" in result.notes
     assert "created namespaces that are missing from the snapshot: shop" in result.notes
     before = await placements(cluster)
     await cluster.advance("5m")

@@ -157,7 +157,7 @@ async def test_colliding_uid_is_remapped(cluster: Cluster) -> None:
 async def test_missing_owner_references_are_dropped_only_for_partial_snapshots(cluster: Cluster) -> None:
     child = config_map("child", ownerReferences=[owner_reference("gone", UID)])
     result = await load_objects(cluster, [child])
-    assert result.notes == ["ConfigMap: 1 references to missing owners were dropped"]
+    assert result.notes == ["ConfigMap: dropped 1 dangling owner reference"]
     garbage = config_map("garbage", ownerReferences=[owner_reference("gone", OTHER)])
     await load_objects(cluster, [garbage], {"complete": True, "foreign": False})
     await cluster.advance("1m")
@@ -186,7 +186,7 @@ async def test_unknown_types_and_fields_are_skipped_unless_strict(cluster: Clust
     notes = [
         "Tune (example.com/v1): skipped 1 object because the simulator does not serve this type",
         "HorizontalPodAutoscaler (autoscaling/v2beta2): skipped 1 object because "
-        "the simulator does not serve this type except in v2 and v1",
+        "the simulator does not serve this type in this API version, only in v2 and v1",
         'ConfigMap (v1): unknown field "colour" was dropped from 1 object',
     ]
     with pytest.raises(CommandError) as caught:

@@ -106,7 +106,7 @@ async def test_explanation_covers_terminating_and_deleted_pod(cluster: Cluster, 
     await cluster.client.patch(PODS, "default", "p", {"metadata": {"finalizers": None}})
     await cluster.advance("60s")
     status = await explain(wire, "p")
-    assert (status["summary"], status["pod"]["gone"]) == ("deleted; last ran on esp32-node-01", True)
+    assert (status["summary"], status["pod"]["gone"]) == ("deleted; last bound to esp32-node-01", True)
     assert reasons(status)[-2:] == ["Deleted", "Removed"]
 
 
