@@ -84,9 +84,7 @@ class Limits:
     request_timeout: float = _limit_field(
         60.0, "Timeout for requests other than watches. Slower requests get HTTP 504.", 0.1
     )
-    min_request_timeout: int = _limit_field(
-        1800, "Watches that set no timeout are closed after between N and 2N seconds.", 1
-    )
+    min_request_timeout: int = _limit_field(1800, "Watches that set no timeout are closed after N to 2N seconds.", 1)
     watch_history_events: int = _limit_field(
         50_000,
         "Maximum number of events in the watch history. Watches and lists at an older resourceVersion get HTTP 410.",
@@ -118,7 +116,7 @@ class LeaderElectionOptions:
     """The `--leader-elect*` options. Durations are in seconds. Invalid values raise ValueError."""
 
     leader_elect: bool | None = _option_field(
-        None, "Elect one of the replicas that share an etcd to run the controllers and nodes.", "true with etcd"
+        None, "Elect one of the replicas that share an etcd cluster to run the controllers and nodes.", "true with etcd"
     )
     leader_elect_lease_duration: float = _option_field(
         15.0, "Time without a renewal after which another replica can become leader, in whole seconds.", "15s"
@@ -331,7 +329,7 @@ def _parse_endpoint(url: str, text: str) -> tuple[str, int]:
     host, _, port = text.rpartition(":")
     host = host.removeprefix("[").removesuffix("]")
     if not host or not _is_number(port) or not 1 <= int(port) <= 65535:
-        raise OptionError(invalid_value("--store", url, f'etcd endpoint "{text}" must be HOST:PORT'))
+        raise OptionError(invalid_value("--store", url, f'etcd endpoint "{text}" must be HOST:PORT (port 1-65535)'))
     return host, int(port)
 
 
@@ -371,7 +369,10 @@ def read_board_file(path: Path | None) -> dict[str, Any]:
         if name in BOARDS:
             raise OptionError(f"--board-file {path}: {name} is a built-in type; choose another name")
         if not re.fullmatch("[a-z0-9]([-a-z0-9]{0,48}[a-z0-9])?", name):
-            raise OptionError(f"--board-file {path}: {name!r}: must be at most 50 lowercase letters, digits and dashes")
+            raise OptionError(
+                f"--board-file {path}: type name {name!r} must be at most 50 lowercase letters, digits and dashes, "
+                "and must start and end with a letter or digit"
+            )
     return tables
 
 
@@ -552,7 +553,9 @@ class ServeOptions:
             reason = f"must be an IPv4 CIDR ({error})"
             raise OptionError(invalid_value("--service-cluster-ip-range", cidr, reason)) from None
         if not 12 <= network.prefixlen <= 28:
-            raise OptionError(invalid_value("--service-cluster-ip-range", network, "must be between a /12 and a /28"))
+            raise OptionError(
+                invalid_value("--service-cluster-ip-range", network, "prefix length must be between 12 and 28")
+            )
         return network
 
     @property
@@ -561,7 +564,8 @@ class ServeOptions:
         text = self.service_node_port_range
         low, dash, high = text.partition("-")
         if not (dash and low.isdecimal() and high.isdecimal() and 1 <= int(low) <= int(high) <= 65535):
-            raise OptionError(invalid_value("--service-node-port-range", text, "must be a range such as 30000-32767"))
+            reason = "must be a range such as 30000-32767, with ports between 1 and 65535 and the lower port first"
+            raise OptionError(invalid_value("--service-node-port-range", text, reason))
         return range(int(low), int(high) + 1)
 
 
@@ -666,7 +670,7 @@ def _check_replicas(options: ServeOptions) -> None:
             raise OptionError(f"--leader-elect requires --store etcd://HOST:PORT, not {options.store}")
         return
     if options.clock == "virtual":
-        raise OptionError("--clock virtual cannot be shared by etcd replicas; use --store memory or sqlite:PATH")
+        raise OptionError("--clock virtual cannot be used with etcd; use --store memory or sqlite:PATH")
     if options.seed is not None:
         raise OptionError("--seed cannot be used with etcd: all replicas would generate the same names and UIDs")
 

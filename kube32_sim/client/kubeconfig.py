@@ -293,7 +293,7 @@ def _decode_token(content: bytes, source: str) -> str:
     try:
         return content.decode("ascii").strip()
     except UnicodeDecodeError:
-        raise KubeconfigError(f"the kubeconfig {source}: tokenFile does not contain a valid token") from None
+        raise KubeconfigError(f"the kubeconfig {source}: the token in tokenFile must be ASCII text") from None
 
 
 def _get_username(user: JsonObject, source: str) -> str:

@@ -59,7 +59,7 @@ def parse_reference(table: ResourceTable, text: str, namespace: str = DEFAULT_NA
     """Parse `TYPE/NAME`, or `TYPE` for all objects of a type."""
     kind, slash, name = text.partition("/")
     if not kind or (slash and not name) or "/" in name:
-        raise ValueError(f"{text!r} does not name an object: use TYPE/NAME, or TYPE for all objects")
+        raise ValueError(f"{text!r} is not a valid reference: use TYPE/NAME, or TYPE for all objects")
     resource_type = find_type(table, kind)
     return Reference(resource_type, namespace if resource_type.namespaced else "", name)
 

@@ -52,4 +52,9 @@ def _notify(event: Event, listeners: Iterable[Listener]) -> None:
         try:
             listener(event)
         except Exception:
-            log.exception("a listener failed on %s %s %s", event.type, event.stored.group_resource[1], event.stored.key)
+            log.exception(
+                "a store listener failed on the %s event for %s %s",
+                event.type,
+                event.stored.group_resource[1],
+                event.stored.key,
+            )

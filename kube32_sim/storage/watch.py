@@ -125,7 +125,7 @@ class WatchGroup:
             try:
                 watcher.send(payload)
             except Exception:
-                log.exception("a watcher of %s failed", self.group_resource[1])
+                log.exception("failed to send events to a watcher of %s", self.group_resource[1])
                 watcher.terminate()
 
     def terminate(self) -> None:

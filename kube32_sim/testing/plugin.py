@@ -30,15 +30,15 @@ SETTINGS = {
     "board": "board type of the nodes",
     "worker_board": "board type of all nodes but the first",
     "board_file": "TOML file that defines additional board types",
-    "clock": "virtual (the default) or real",
+    "clock": "clock mode: virtual (the default) or real",
     "controllers": "controllers to run: *, none, or a list",
     "seed": "seed for generated names and UIDs",
-    "authorization_mode": "RBAC, AlwaysAllow or AlwaysDeny",
+    "authorization_mode": "comma-separated list of authorizers: RBAC, AlwaysAllow or AlwaysDeny",
     "tls_self_signed": "true to serve HTTPS, with a token in the kubeconfig",
     "reconcile_interval": "interval between controller passes",
     "lease_interval": "interval between renewals of a node lease",
     "lease_check_interval": "interval between checks of node leases",
-    "default_toleration_seconds": "seconds before pods are evicted from a failed node",
+    "default_toleration_seconds": "seconds that pods tolerate a failed node's NoExecute taint by default",
     "node_lease_duration_seconds": "duration of a node lease in seconds",
 }
 """The `ServeOptions` fields that can be set in the pytest configuration as `kube32_<field>`."""

@@ -94,13 +94,16 @@ def test_parse_controllers_follows_kube_controller_manager_syntax(selection: str
         ),
         (
             {"store": "etcd://a:1,b/x"},
-            'invalid value "etcd://a:1,b/x" for --store: etcd endpoint "b" must be HOST:PORT',
+            'invalid value "etcd://a:1,b/x" for --store: etcd endpoint "b" must be HOST:PORT (port 1-65535)',
         ),
         (
             {"store": "etcd://root:secret@a:1"},
             "invalid value for --store: etcd usernames and passwords are not supported; use etcd://HOST:PORT",
         ),
-        ({"store": "etcd://a:0"}, 'invalid value "etcd://a:0" for --store: etcd endpoint "a:0" must be HOST:PORT'),
+        (
+            {"store": "etcd://a:0"},
+            'invalid value "etcd://a:0" for --store: etcd endpoint "a:0" must be HOST:PORT (port 1-65535)',
+        ),
         (
             {"scheduler_profile": "kestral"},
             'invalid value "kestral" for --scheduler-profile: must be one of kube32, kestrel, kubernetes',
@@ -147,7 +150,7 @@ def test_parse_controllers_follows_kube_controller_manager_syntax(selection: str
         ),
         (
             {"service_cluster_ip_range": "10.96.0.0"},
-            'invalid value "10.96.0.0/32" for --service-cluster-ip-range: must be between a /12 and a /28',
+            'invalid value "10.96.0.0/32" for --service-cluster-ip-range: prefix length must be between 12 and 28',
         ),
         (
             {"service_cluster_ip_range": "10.96.0.1/16"},
@@ -156,7 +159,8 @@ def test_parse_controllers_follows_kube_controller_manager_syntax(selection: str
         ),
         (
             {"service_node_port_range": "32767-30000"},
-            'invalid value "32767-30000" for --service-node-port-range: must be a range such as 30000-32767',
+            'invalid value "32767-30000" for --service-node-port-range: must be a range such as 30000-32767, '
+            "with ports between 1 and 65535 and the lower port first",
         ),
     ],
 )

@@ -35,7 +35,7 @@ def add_heartbeat_options(group: argparse._ActionsContainer) -> None:
         "--node-lease-duration-seconds",
         type=int,
         metavar="N",
-        help="Duration of a node's Lease. (default: three renewal intervals, and at least 15)",
+        help="Duration of a node's Lease in seconds. (default: three renewal intervals, and at least 15)",
     )
     group.add_argument(
         "--node-status-update-frequency",

@@ -37,7 +37,7 @@ def add(commands: Commands) -> None:
     action = parser.add_mutually_exclusive_group()
     action.add_argument("--list", action="store_true", help="List the forks.")
     action.add_argument(
-        "--delete", default="", metavar="NAME", help="Delete a fork, and its kubeconfig if that is at the default path."
+        "--delete", default="", metavar="NAME", help="Delete a fork, and its kubeconfig if it is at the default path."
     )
     parser.add_argument(
         "--port", type=parse_port, default=0, metavar="N", help="Port for the fork to listen on. (default: a free port)"

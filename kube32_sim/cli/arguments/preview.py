@@ -132,5 +132,5 @@ def _parse_count(text: str) -> tuple[str, int]:
     if not name or not (number.isascii() and number.isdigit()) or len(number) > 5:
         raise argparse.ArgumentTypeError("must be NAME=N, such as web=50, with N between 0 and 50000")
     if int(number) > 50_000:
-        raise argparse.ArgumentTypeError("must be at most 50000 pods")
+        raise argparse.ArgumentTypeError("the count must be at most 50000")
     return name, int(number)

@@ -69,17 +69,17 @@ def add(commands: Commands) -> None:
 
 def _add_overrides(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
-        "--profile", metavar="NAME", help="Profile for an audit log, as for `serve`. A recording has its own profile."
+        "--profile", metavar="NAME", help="System to simulate when replaying an audit log: kube32 or kubernetes."
     )
     group.add_argument(
         "--nodes",
         metavar="N",
         help="Nodes to add to the initial state: a number, or counts by type such as esp32-s3=20,esp32-c3=5.",
     )
-    group.add_argument("--board", metavar="NAME", help="Type of the added nodes, as for `serve`.")
+    group.add_argument("--board", metavar="NAME", help="Type of the added nodes. See `serve --board`.")
     group.add_argument("--worker-board", metavar="NAME", help="Type of all added nodes but the first.")
     add_board_file_option(group)
-    group.add_argument("--controllers", metavar="LIST", help="Controllers to run, as for `serve`.")
+    group.add_argument("--controllers", metavar="LIST", help="Controllers to run. See `serve --controllers`.")
     group.add_argument("--scheduler-profile", metavar="NAME", help="Scheduler profile: kube32, kestrel or kubernetes.")
     group.add_argument(
         "--eviction-timeout",

@@ -33,7 +33,7 @@ def add(commands: Commands) -> None:
             "Mix node types": "--nodes esp32-s3=20,esp32-c3=5",
             "Persist objects across restarts": "--store sqlite:cluster.db",
             "Accept authenticated remote clients": "--host 0.0.0.0 --tls-self-signed --token-file tokens.csv",
-            "Run only an upstream API server": "--profile kubernetes --controllers none --nodes 0",
+            "Simulate only a Kubernetes API server": "--profile kubernetes --controllers none --nodes 0",
         },
     )
     _add_listening(parser.add_argument_group("serving"))
@@ -175,15 +175,15 @@ def _add_node_failure(group: argparse._ArgumentGroup) -> None:
         "--not-ready-timeout",
         type=duration_or_milliseconds,
         metavar="DURATION",
-        help="Time until a node is marked Unknown. Under kube32, the duration of its Lease takes precedence. "
-        "(default: 15s, or 50s under kubernetes)",
+        help="Time without a heartbeat before a node is marked Unknown. With --profile kube32, the node's Lease "
+        "duration takes precedence. (default: 15s, or 50s with --profile kubernetes)",
     )
     group.add_argument(
         "--eviction-timeout",
         type=duration_or_milliseconds,
         metavar="DURATION",
         help="Time until a failed node is tainted NoExecute, including the not-ready timeout. "
-        "(default: 30s, or the not-ready timeout under kubernetes)",
+        "(default: 30s, or the not-ready timeout with --profile kubernetes)",
     )
     group.add_argument(
         "--default-toleration-seconds",

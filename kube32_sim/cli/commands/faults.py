@@ -22,7 +22,7 @@ from kube32_sim.options import CommandError, OptionError
 SCENARIOS = Resource(GROUP, VERSION, "faultscenarios")
 NAME = "cluster"
 NONE = "none"
-NO_FAULTS_MESSAGE = "no faults are set\n"
+NO_FAULTS_MESSAGE = "no API faults are set\n"
 
 ClientCall = Callable[[Client], Coroutine[None, None, str]]
 

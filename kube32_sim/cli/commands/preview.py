@@ -112,7 +112,7 @@ def read_operations(path: str) -> list[Any]:
     except ValueError:
         raise PreviewError(f"{path}: a number has more than {MAX_INT_DIGITS} digits") from None
     if not isinstance(operations, list):
-        raise PreviewError(f'{path}: not a list of operations, such as [["pending"]]')
+        raise PreviewError(f'{path}: must be a JSON list of operations, such as [["pending"]]')
     return operations
 
 
@@ -163,9 +163,9 @@ def run_preview(parsed: argparse.Namespace) -> int:
     output = parsed.output or "table"
     node_count = min(len(state.nodes), parsed.limit or len(state.nodes))
     if output != "table" and len(pods) * node_count > MAX_NODE_RESULTS:
-        size = f"{len(pods)} pods on {node_count} nodes"
-        hint = "use -o table, or --limit"
-        raise PreviewError(f"-o {output} prints a result per pod and node, which is too much for {size}: {hint}")
+        size = f"{len(pods)} pods on {node_count} nodes would produce {len(pods) * node_count}"
+        hint = "use -o table or --limit"
+        raise PreviewError(f"-o {output} is limited to {MAX_NODE_RESULTS} per-node results: {size}; {hint}")
     with _progress(len(pods), "pods") as progress:
         placements = place_all(placer, pods, details=output != "table", limit=parsed.limit, progress=progress)
     for warning in dict.fromkeys((*state.warnings, *missing_controller_warnings(pods, profile), *placer.warnings)):
@@ -367,7 +367,7 @@ def _find_pending_pod(text: str, state: ClusterState, namespace: str) -> tuple[C
         hint = f"Pending pods: {format_names(pending)}" if pending else "no pod is Pending"
         raise PreviewError(f"--explain: no pod {pod_namespace}/{name} in the cluster; {hint}; use -f for manifests")
     if is_finished(pod):
-        raise PreviewError(f"--explain: pod {pod_namespace}/{name} has finished")
+        raise PreviewError(f"--explain: pod {pod_namespace}/{name} has finished, so it will not be scheduled")
     if not _is_pending(pod):
         raise PreviewError(f"--explain: pod {pod_namespace}/{name} is already bound to node {pod['spec']['nodeName']}")
     manifest = {key: value for key, value in pod.items() if key != "status"}

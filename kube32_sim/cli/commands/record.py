@@ -40,7 +40,7 @@ def run(parsed: argparse.Namespace) -> int:
     destination = "" if parsed.file == files.STDIO else f" in {parsed.file}"
     print_stderr(f"{stats.requests} requests and {stats.steps} placement changes recorded{destination}")
     if stats.lost:
-        raise CommandError(f"{stats.lost} lines were lost because the recorder could not keep up")
+        raise CommandError(f"the recording is incomplete: the recorder fell behind and {stats.lost} lines were lost")
     return 0
 
 

@@ -51,7 +51,7 @@ def _explain_error(server: str, action: str, error: ApiError) -> str:
     if error.code == 404 and action == "load":
         return f"{server} cannot load snapshots: it is not kube32-sim, or its version is too old"
     if error.code == 413:
-        return f"{server}: an object is too large to be sent: {error.message}"
+        return f"{server}: an object exceeds the server's size limit: {error.message}"
     return f"{server}: {error.message}"
 
 

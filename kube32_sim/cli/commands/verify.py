@@ -176,7 +176,7 @@ def message_mismatch(placement: Placement, pending_pod: JsonObject) -> str:
     if not message or message == placement.message:
         return ""
     pod = placement.pod
-    return f"{pod.namespace}/{pod.name}: previewed with {placement.message!r}, rejected with {message!r}"
+    return f"{pod.namespace}/{pod.name}: the preview reported {placement.message!r}, the scheduler {message!r}"
 
 
 class PreemptionVerifier:

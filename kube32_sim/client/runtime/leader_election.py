@@ -177,7 +177,7 @@ class LeaderElector:
         """Release the Lease and wait for one lease duration, so that another replica can try to lead."""
         seconds = self._config.lease_duration
         log.warning(
-            "failed %d times to start leading %s; backing off for %d s", self._failures, self._config.name, seconds
+            "the leader's work for %s failed %d times; backing off for %d s", self._config.name, self._failures, seconds
         )
         self._failures = 0
         await self._release()
@@ -306,7 +306,7 @@ class LeaderElector:
     def _log_error_once(self, reason: str) -> None:
         """Log the first error as a warning, and further errors at debug level until an attempt succeeds."""
         level = logging.DEBUG if self._error_logged else logging.WARNING
-        log.log(level, "failed to update the lease %s: %s", self._config.name, reason)
+        log.log(level, "failed to acquire or renew the lease %s: %s", self._config.name, reason)
         self._error_logged = True
 
     async def _acquire_or_renew(self) -> bool:

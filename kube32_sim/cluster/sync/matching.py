@@ -90,7 +90,9 @@ def _diff_lists(expected: Sequence[Any], actual: Sequence[Any], path: str) -> It
         return
     if len(expected) != len(actual):
         yield Difference(
-            path or ".", f"{len(expected)} items: {_format_value(expected)}", f"{len(actual)}: {_format_value(actual)}"
+            path or ".",
+            f"{len(expected)} items: {_format_value(expected)}",
+            f"{len(actual)} items: {_format_value(actual)}",
         )
         return
     for index, (entry, actual_entry) in enumerate(zip(expected, actual, strict=True)):

@@ -123,7 +123,9 @@ class ClusterOperations:
     async def _apply(self, obj: JsonObject, namespace: str) -> JsonObject:
         resource_type, name = self._resolve_resource_type(obj), (obj.get("metadata") or {}).get("name")
         if not isinstance(name, str):
-            raise ValueError(f"{resource_type.kind}: metadata.name is missing; use create() with generateName")
+            raise ValueError(
+                f"{resource_type.kind}: metadata.name must be a string; to use generateName, call create()"
+            )
         target_namespace = self._namespace_for(obj, namespace) if resource_type.namespaced else ""
         request = WriteRequest(resource_type, target_namespace, name, manager=FIELD_MANAGER)
         await self._wait_until_idle()
@@ -138,7 +140,8 @@ class ClusterOperations:
         resource_type = self.cluster.registry.table.by_kind(group, version, obj["kind"])
         if resource_type is None:
             raise ValueError(
-                f"unknown kind {obj['kind']} in version {obj['apiVersion']}; apply its CustomResourceDefinition first"
+                f"unknown kind {obj['kind']} in version {obj['apiVersion']}; "
+                "if it is a custom resource, apply its CustomResourceDefinition first"
             )
         return resource_type
 

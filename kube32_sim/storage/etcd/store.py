@@ -299,7 +299,7 @@ class EtcdStore(WatchCache):
             return 0
         revision = int(response.header.revision)
         if revision <= before:
-            raise StoreUnavailableError(f"{self._data_loss_message()}; this write was still stored")
+            raise StoreUnavailableError(f"{self._data_loss_message()} (this write was stored)")
         if scope is not None:
             scope.record_write(revision)
         if write is not None:

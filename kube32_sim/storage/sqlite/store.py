@@ -76,8 +76,8 @@ class SqliteStore(MemoryStore):
             clock.resume(state["time"])
         elif state["time"] > clock.now() + _MAX_CLOCK_SKEW:
             log.warning(
-                "the time in %s is %s, but the system time is %s: ages and run-seconds do not advance until the "
-                "system time catches up; use --clock virtual to resume from the stored time",
+                "the time in %s is %s, but the system time is %s: object ages and pod run times do not advance until "
+                "the system time catches up; use --clock virtual to resume from the stored time",
                 file.path,
                 rfc3339(state["time"]),
                 clock.timestamp(),
@@ -258,7 +258,9 @@ def _read(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: Led
             _LogLoader(store, table, ledger, state).read(file)
             store._private = file.read_private()
             if len(store._private) != state["private"]:
-                raise CorruptRecordError("a private value is missing")
+                raise CorruptRecordError(
+                    f"found {len(store._private)} rows in the private table, expected {state['private']}"
+                )
             return state
     except (CorruptRecordError, sqlite3.Error, orjson.JSONDecodeError, UnicodeDecodeError) as error:
         file.close()
@@ -298,7 +300,10 @@ class _LogLoader:
             self._load_row(revision, raw, decode_row(revision, header, raw, crc))
         ledger = self._ledger
         if (ledger.rows, ledger.total) != (state["rows"], state["total"]):
-            raise CorruptRecordError(f"found {ledger.rows} rows, expected {state['rows']}")
+            raise CorruptRecordError(
+                f"the log does not match the state record: found {ledger.rows} rows with a revision sum of "
+                f"{ledger.total}, expected {state['rows']} rows with a sum of {state['total']}"
+            )
         for name, oldest in state["oldest"].items():
             bucket = self._get_bucket(name).bucket
             bucket.oldest = max(bucket.oldest, oldest)
@@ -316,7 +321,7 @@ class _LogLoader:
         self._ledger.count_row(revision)
         if kind == "D":
             if previous is None:
-                raise CorruptRecordError(f"the row before revision {revision} is missing")
+                raise CorruptRecordError(f"the object deleted at revision {revision} has no earlier row")
             stored = previous.at_revision(revision)
             del loading.objects[key]
         else:
@@ -333,7 +338,7 @@ class _LogLoader:
 
     def _append_event(self, bucket: Bucket, event: Event) -> None:
         if (event.type == "ADDED") != (event.previous is None):
-            raise CorruptRecordError(f"the row before revision {event.revision} is missing")
+            raise CorruptRecordError(f"the {event.type} event at revision {event.revision} contradicts earlier rows")
         bucket.events.append(event)
         self._store._log.append(event)
         self._store._log_bytes += event.retained_bytes

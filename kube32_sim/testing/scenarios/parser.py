@@ -73,10 +73,10 @@ def _read_file(path: Path) -> bytes:
 def parse_scenario(value: Any, path: Path) -> Scenario:
     """Parse one document, or raise `ScenarioValidationError`. Manifest paths are relative to the file `path`."""
     if not isinstance(value, dict):
-        raise ScenarioValidationError("must be an object")
+        raise ScenarioValidationError("a scenario must be an object")
     root = _FieldReader(value, "", ("apiVersion", "kind", "metadata", "spec"))
     if value.get("apiVersion") != API_VERSION or value.get("kind") != KIND:
-        raise ScenarioValidationError(f"apiVersion and kind: must be {API_VERSION} and {KIND}")
+        raise ScenarioValidationError(f"apiVersion must be {API_VERSION} and kind must be {KIND}")
     metadata = _FieldReader(root.get_object("metadata"), "metadata", ("name", "labels", "annotations"))
     spec = _FieldReader(root.get_object("spec"), "spec", ("description", "cluster", "steps"))
     name = metadata.text("name") or path.name.partition(".")[0]
@@ -121,7 +121,7 @@ def _parse_option(value: Any, annotation: str, location: str) -> Any:
             return value
     if "Path" in annotation and isinstance(value, str):
         return Path(value)
-    words = {"bool": "true or false", "int": "a number", "str": "a string", "Path": "a path"}
+    words = {"bool": "true or false", "int": "an integer", "str": "a string", "Path": "a path"}
     expected_words = " or ".join(word for name, word in words.items() if name in annotation)
     raise ScenarioValidationError(f"{location}: must be {expected_words}, not {value!r}")
 
@@ -150,7 +150,7 @@ class _FieldReader:
     def __init__(self, value: Any, location: str, allowed: Sequence[str]) -> None:
         self.location = location
         if not isinstance(value, dict):
-            raise ScenarioValidationError(f"{location}: must be an object with {' or '.join(allowed)}")
+            raise ScenarioValidationError(f"{location}: must be an object; valid fields: {', '.join(allowed)}")
         if "on" in allowed and "true" in value:  # YAML parses an unquoted `on` as true
             value = {("on" if name == "true" else name): item for name, item in value.items()}
         self.value: Mapping[str, Any] = value

@@ -89,7 +89,7 @@ def test_unknown_fault_is_rejected(faults: Callable[..., CommandResult]) -> None
 
 
 def test_set_show_and_clear_scenario(faults: Callable[..., CommandResult], http: Http, file: Path) -> None:
-    assert faults("show") == (0, "no faults are set\n", "")
+    assert faults("show") == (0, "no API faults are set\n", "")
     code, stdout, _ = faults("set", str(file))
     assert (code, stdout.splitlines()[0].startswith("seed 4, 0 requests since ")) == (0, True)
     assert [http.request("GET", f"{NODE}1")[0] for _ in range(4)] == [200, 429, 200, 429]
@@ -97,8 +97,8 @@ def test_set_show_and_clear_scenario(faults: Callable[..., CommandResult], http:
     assert stdout.splitlines()[1:] == ["RULE   EFFECT   MATCHED   HIT", "busy   429      4         2"]
     assert json.loads(faults("show", "-o", "json")[1])["status"]["transcript"][0]["n"] == 2
     assert yaml.safe_load(faults("show", "-o", "yaml")[1])["kind"] == "FaultScenario"
-    assert faults("clear") == (0, "no faults are set\n", "")
-    assert faults("clear") == (0, "no faults are set\n", "")
+    assert faults("clear") == (0, "no API faults are set\n", "")
+    assert faults("clear") == (0, "no API faults are set\n", "")
     assert http.request("GET", SCENARIO)[0] == 404
     assert json.loads(faults("show", "-o", "json")[1])["items"] == []
 

@@ -37,7 +37,7 @@ def test_invalid_election_durations_are_rejected(durations: tuple[float, float, 
             {"election": LeaderElectionOptions(leader_elect=True)},
             "--leader-elect requires --store etcd://HOST:PORT, not memory",
         ),
-        ({"store": ETCD, "clock": "virtual"}, "--clock virtual cannot be shared by etcd replicas"),
+        ({"store": ETCD, "clock": "virtual"}, "--clock virtual cannot be used with etcd"),
         ({"store": ETCD, "seed": 1}, "--seed cannot be used with etcd"),
     ],
 )

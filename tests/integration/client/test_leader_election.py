@@ -486,6 +486,6 @@ async def test_renewal_failure_is_logged_once_per_outage(election: Election, cap
         election.clients["first"].failing = True
         await election.cluster.advance(CONFIG.renew_deadline * 5)
         logged = [message for message in caplog.messages if message.endswith("etcd does not answer")]
-        assert logged == ["failed to update the lease kube32-sim: etcd does not answer"] * outage
+        assert logged == ["failed to acquire or renew the lease kube32-sim: etcd does not answer"] * outage
         election.clients["first"].failing = False
         await election.cluster.advance(CONFIG.renew_deadline * 5)

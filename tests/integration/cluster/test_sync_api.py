@@ -136,7 +136,7 @@ def test_apply_accepts_text_paths_and_dicts_and_rejects_invalid_input(cluster: B
     for invalid, message in (
         ({"kind": "Pod"}, "the object has no apiVersion"),
         ({**POD, "kind": "Pot"}, "unknown kind Pot in version v1"),
-        ({**POD, "metadata": {}}, "metadata.name is missing"),
+        ({**POD, "metadata": {}}, "metadata.name must be a string"),
         ("a: [\n", "document 1: "),
         (tmp_path / "missing.yaml", "missing.yaml"),
         ("-", "standard input is not supported"),

@@ -26,7 +26,7 @@ VALID = '[b]\nmemory = "64Ki"\n'
     [
         ("[b", "not valid TOML"),
         ("[generic]", "generic is a built-in type"),
-        ("[My_Board]", "'My_Board': must be at most 50 lowercase"),
+        ("[My_Board]", "type name 'My_Board' must be at most 50 lowercase"),
         ('memory = "1Ki"', "memory: must be a table"),
         ("[b]", "b.memory: must be set"),
         ('[b]\nmemory = "64KB"', "b.memory: '64KB' must be a multiple of 1Ki"),

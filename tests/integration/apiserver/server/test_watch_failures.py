@@ -84,7 +84,7 @@ async def test_delivery_error_disconnects_only_that_watcher(harness: WatchHarnes
     await harness.create("b")
     await harness.settle()
     assert (harness.disconnected, seen) == (["one"], ["a", "b"])
-    assert "a watcher of configmaps failed" in caplog.text
+    assert "failed to send events to a watcher of configmaps" in caplog.text
 
 
 async def test_backlog_limit_counts_events_not_batches(harness: WatchHarness) -> None:

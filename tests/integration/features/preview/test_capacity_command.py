@@ -302,7 +302,7 @@ def test_survive_does_not_move_daemonset_pods(profile: str, files: Path, capsys:
         ("-f x --count y=3", "--count requires --how-many"),
         ("-f x --how-many --count y=3 --count y=4", "--count: y is given more than once"),
         ("-f x --how-many --count y", 'invalid value "y" for --count: must be NAME=N, such as web=50'),
-        ("-f x --how-many --count y=60000", 'invalid value "y=60000" for --count: must be at most 50000 pods'),
+        ("-f x --how-many --count y=60000", 'invalid value "y=60000" for --count: the count must be at most 50000'),
         ("--how-many", "--how-many requires -f"),
         ("--survive node", "--survive requires -f"),
         ("-f x --survive rack", 'invalid value "rack" for --survive'),

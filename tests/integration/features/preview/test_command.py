@@ -93,7 +93,7 @@ def test_operations_preserves_huge_integers_and_lone_surrogates(
     ("content", "message"),
     [
         (b"[[1,?]]", "is not JSON: Expecting value (line 1, column 5)"),
-        (b"{}", 'not a list of operations, such as [["pending"]]'),
+        (b"{}", 'must be a JSON list of operations, such as [["pending"]]'),
         (b"\xff", "is not UTF-8"),
         (b"[" * 100_000, "is nested too deeply"),
         (b"[[" + b"9" * 100_001 + b"]]", "a number has more than 100000 digits"),
@@ -221,9 +221,7 @@ def test_json_output_rejects_too_many_node_results(
 ) -> None:
     monkeypatch.setattr(placer, "MAX_NODE_RESULTS", 2)
     assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "-o", "json") == 1
-    assert (
-        "-o json prints a result per pod and node, which is too much for 3 pods on 1 nodes" in capsys.readouterr().err
-    )
+    assert "per-node results: 3 pods on 1 nodes would produce 3" in capsys.readouterr().err
     assert preview("-f", "fits.yaml", "--nodes", "nodes.yaml") == 0
 
 
@@ -245,7 +243,7 @@ def test_limit_shows_only_best_nodes(
     monkeypatch.setattr(placer, "MAX_NODE_RESULTS", 3)
     assert preview(*arguments, "-o", "wide", "--limit", "1") == 0
     assert preview(*arguments, "-o", "wide") == 1
-    assert "use -o table, or --limit" in capsys.readouterr().err
+    assert "use -o table or --limit" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

@@ -101,10 +101,10 @@ def test_reference_resolves_resource_aliases(text: str, expected: str) -> None:
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("", "does not name an object"),
-        ("pod/", "does not name an object"),
-        ("/web", "does not name an object"),
-        ("pod/a/b", "does not name an object"),
+        ("", "is not a valid reference"),
+        ("pod/", "is not a valid reference"),
+        ("/web", "is not a valid reference"),
+        ("pod/a/b", "is not a valid reference"),
         ("pds", "unknown resource type 'pds'; did you mean '(pods|pdb)"),
         ("deployments.batch/x", "unknown resource type 'deployments.batch'"),
     ],
