@@ -126,8 +126,8 @@ The JavaScript client is tested on Node.js {programs.NODE.version}.
 
 ## Served resources
 
-All generally available resources are served. Endpoints and EndpointSlices are writable under
-`--profile kubernetes`.
+All generally available resources are served. The table shows the default profile. Under `--profile kubernetes`,
+Endpoints and EndpointSlices are writable, and `kube32.io/v1` is not served.
 
 {served_table()}
 ## Resources with behavior
@@ -137,14 +137,16 @@ These resources hold plain data and need no controller: {format_resources(DATA)}
 
 ## Stored-only resources
 
-You can create, read and watch these resources, but no controller implements them. Creating one returns a warning,
-except with `--controllers none`: {format_resources(UNRECONCILED_KINDS)}.
+The default profile stores the following resources but does not implement them, so creating one returns a warning
+unless you use `--controllers none`: {format_resources(UNRECONCILED_KINDS)}.
+
+Ingresses route no traffic, but the default profile does [publish an address](profiles.md#api-rules) in their status.
 
 `--profile kubernetes` does [implement](workloads.md) `replicasets`, `replicationcontrollers`, `cronjobs` and
 `horizontalpodautoscalers`.
 It also [implements](statefulsets.md) `statefulsets`, `persistentvolumeclaims` and `persistentvolumes`.
 
-The following resources have no implementation either, and return no warning:
+The following resources have little or no effect, but return no warning:
 
 {description_table(STORED_ONLY, ["Resource", "Limitation"])}
 ## Unsupported requests

@@ -63,7 +63,7 @@ STORED_ONLY: Mapping[Key, str] = {
     ("", "componentstatuses"): "The list is empty",
     ("flowcontrol.apiserver.k8s.io", "flowschemas"): "Not enforced",
     ("flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations"): "Not enforced",
-    ("node.k8s.io", "runtimeclasses"): "No containers run",
+    ("node.k8s.io", "runtimeclasses"): "Applied to pods at admission; the handler is unused",
     ("storage.k8s.io", "csidrivers"): "CSI volumes are not provisioned, attached or modified",
     ("storage.k8s.io", "csinodes"): "CSI volumes are not provisioned, attached or modified",
     ("storage.k8s.io", "csistoragecapacities"): "CSI volumes are not provisioned, attached or modified",
