@@ -7,6 +7,7 @@ import logging
 import signal
 import sys
 from collections.abc import Callable
+from typing import Any
 
 from kube32_sim.apimachinery.types import Work
 
@@ -28,8 +29,16 @@ def run_until_stopped(work: Work) -> None:
     log.info("stopped")
 
 
+def _handle_loop_error(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    # If a connection is cancelled just as its TLS handshake ends, uvloop still writes to the closed socket.
+    if context["message"] == "Fatal error on SSL protocol" and "the handler is closed" in str(context.get("exception")):
+        return
+    loop.default_exception_handler(context)
+
+
 async def _run_with_signal_handlers(work: Work) -> None:
     loop = asyncio.get_running_loop()
+    loop.set_exception_handler(_handle_loop_error)
     task = loop.create_task(work(), name="main")
     stopped = False
 
