@@ -64,7 +64,8 @@ COMMANDS = "serve, kubelet, preview, clock, snapshot, fork, diff"
         ),
         (
             "preview -f x --profile kestral",
-            'invalid value "kestral" for --profile: must be one of kube32, kestrel; did you mean "kestrel"?',
+            'invalid value "kestral" for --profile: must be one of kube32, kestrel, kubernetes; '
+            'did you mean "kestrel"?',
         ),
         ("--context dev top", f"--context must come after the subcommand ({COMMAND_LIST})"),
         ("clock --kubeconfig=file show", "--kubeconfig must come after the subcommand (show, advance)"),

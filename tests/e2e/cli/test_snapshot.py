@@ -71,6 +71,7 @@ def test_load_and_save_dump_of_real_cluster(
         "time": "",
         "server": "v1.36.0+kube32-sim",
         "resourceVersion": "",
+        "profile": "kube32",
         "foreign": False,
         "complete": True,
     }

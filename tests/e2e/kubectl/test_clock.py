@@ -28,7 +28,7 @@ def test_virtual_clock_can_be_read_and_advanced(
         assert kubectl("get", "node", "esp32-node-01", "--no-headers").split()[:4] == [
             "esp32-node-01",
             "Ready",
-            "<none>",
+            "control-plane",
             "5m30s",
         ]
 

@@ -72,7 +72,7 @@ class RandomNodes:
             labels = {"disk": rng.choice(("ssd", "hdd"))}
             scale = 2**60 if self.large and rng.random() < 0.2 else 1
             free = tuple(amount * scale for amount in self.amounts(30))
-            self.table.put(Node(name, "z", labels, taints, self.amounts(30), free, unschedulable))
+            self.table.put(Node(name, "z", labels, taints, self.amounts(30), free, unschedulable, self.amounts(30)))
 
     def request(self):
         rng = self.rng

@@ -113,10 +113,10 @@ async def drain(wire: RawConnection, counts: dict[str, int]) -> None:
         counts[event["type"]] = counts.get(event["type"], 0) + 1
 
 
-async def fuzz(seed: int, count: int, controllers: str, caplog: Any) -> None:
+async def fuzz(seed: int, count: int, controllers: str, caplog: Any, profile: str = "kube32") -> None:
     caplog.set_level(logging.ERROR)
     nodes = 0 if controllers == "none" else 1
-    options = ServeOptions(port=0, nodes=nodes, controllers=controllers, clock="virtual", seed=seed)
+    options = ServeOptions(port=0, nodes=nodes, controllers=controllers, clock="virtual", seed=seed, profile=profile)
     async with Cluster(options) as cluster, watch_all_resources(cluster) as wires:
         assert isinstance(cluster.clock, VirtualClock)
         for name in NAMESPACES:
@@ -158,4 +158,4 @@ async def test_fuzzed_requests_cause_no_server_errors(seed: int, controllers: st
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(100, 110))
 async def test_long_fuzz_run_causes_no_server_errors(seed: int, caplog: Any) -> None:
-    await fuzz(seed, 10_000, "none" if seed % 2 else "*", caplog)
+    await fuzz(seed, 10_000, "none" if seed % 2 else "*", caplog, "kube32" if seed % 3 else "kubernetes")
