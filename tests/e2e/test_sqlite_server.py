@@ -119,6 +119,7 @@ def test_acknowledged_writes_and_watch_history_survive_kill(tmp_path: Path) -> N
         (lambda path: path.symlink_to(CLONE / "none" / "there"), "cannot be opened"),
     ],
 )
+@pytest.mark.slow
 def test_invalid_store_path_fails_startup_with_one_line_error(
     tmp_path: Path, prepare: Callable[[Path], object], expected: str
 ) -> None:

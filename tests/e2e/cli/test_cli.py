@@ -216,6 +216,7 @@ def test_usage_shows_invoked_program_name(
     assert ("  python3 run.py serve --port 0" in text) == (command == ["serve"])
 
 
+@pytest.mark.slow
 def test_unusable_files_produce_short_errors(tmp_path: Path) -> None:
     missing, empty, foreign = tmp_path / "none", tmp_path / "empty", tmp_path / "foreign"
     empty.touch()

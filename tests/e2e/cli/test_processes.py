@@ -47,6 +47,7 @@ def test_banner_explains_virtual_clock(tmp_path: Path) -> None:
     assert lines[3] == "The clock is virtual. To advance it, run:  kube32-sim clock advance 10s\n"
 
 
+@pytest.mark.slow
 def test_serve_warns_when_replacing_kubeconfig_of_another_server(tmp_path: Path) -> None:
     (tmp_path / "second").mkdir()
     options = ("--nodes", "0", "--kubeconfig", str(tmp_path / "shared"))
@@ -104,6 +105,7 @@ def test_kubelet_process_registers_nodes_and_runs_pods(tmp_path: Path) -> None:
             until(lambda: http.request("GET", f"{PODS}/a")[0] == 404, "the pod is deleted")
 
 
+@pytest.mark.slow
 def test_kubelet_waits_for_server_and_reconnects_after_restart(tmp_path: Path) -> None:
     port = str(reserve_port())
     with running_kubelets(tmp_path, "--name", "bench", "--server", f"127.0.0.1:{port}"):

@@ -110,6 +110,7 @@ def test_helm_test_reports_failed_pod(helm):
     assert "Phase:          Failed" in helm.run("test", "lamp").stdout
 
 
+@pytest.mark.slow
 def test_failed_atomic_install_leaves_no_objects(helm, kubectl):
     rollback_flag = "--atomic" if helm.major < 4 else "--rollback-on-failure"
     options = ("--timeout=3s", rollback_flag)
@@ -123,6 +124,7 @@ def test_server_dry_run_creates_nothing(helm, kubectl):
     assert kubectl("get", "deploy,cm,secret", "-o", "name") == ""
 
 
+@pytest.mark.slow
 def test_only_helm_4_uses_server_side_apply(helm, kubectl):
     helm.run_without_warnings("install", "lamp", CHART)
     config_map = json.loads(kubectl("get", "configmap/lamp", "-o", "json", "--show-managed-fields"))

@@ -45,6 +45,7 @@ def test_rollout_restart_replaces_the_pods(kubectl):
     assert new != old
 
 
+@pytest.mark.slow
 def test_paused_rollout_scales_but_updates_only_after_resume(upstream_kubectl):
     kubectl = upstream_kubectl
     kubectl("create", "deployment", "web", "--image=web:1", "--replicas=2")

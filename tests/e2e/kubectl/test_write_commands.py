@@ -44,6 +44,7 @@ def web(kubectl):
         ("pdb it --selector=a=b --min-available=1", "pdb", "{.spec.minAvailable}", "1"),
     ],
 )
+@pytest.mark.slow
 def test_create_subcommands_build_expected_objects(kubectl, arguments, kind, path, value):
     assert kubectl("create", *arguments.split()).endswith("/it created\n")
     assert kubectl("get", kind, "it", "-o", f"jsonpath={path}") == value

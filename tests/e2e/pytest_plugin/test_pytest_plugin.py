@@ -208,6 +208,7 @@ def pytest_unconfigure():
 """
 
 
+@pytest.mark.slow
 def test_failure_output_shows_actual_state_and_cause(suite: Suite) -> None:
     suite.write(test_failing=FAILING, conftest=PRINT_THREADS_CONFTEST)
     result = suite.run("-vv")

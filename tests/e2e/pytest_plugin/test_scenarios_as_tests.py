@@ -39,6 +39,7 @@ def test_each_yaml_document_is_collected_as_a_test(suite: Suite) -> None:
     assert "Traceback" not in output
 
 
+@pytest.mark.slow
 def test_invalid_scenario_file_is_a_collection_error(suite: Suite) -> None:
     (suite.home / "some.scenario.yaml").write_text(
         SCENARIO_TEMPLATE.replace("advance", "advanc") % ("x", 0), encoding="utf-8"

@@ -109,6 +109,7 @@ def _election_events(client: Http) -> set[tuple[str, str]]:
     return {(action, identity) for event in events for identity, _, action in [event["message"].partition(" ")]}
 
 
+@pytest.mark.slow
 def test_paused_leader_creates_no_pods_after_takeover(tmp_path: Path, etcd: Etcd) -> None:
     with running_replicas(tmp_path, f"{etcd.url}/paused", 2, *STABLE, "--nodes", "1") as replicas:
         first = replicas.leader()

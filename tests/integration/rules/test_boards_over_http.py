@@ -62,6 +62,7 @@ async def reasons(env: ProcessEnv, name: str) -> list[str]:
 
 
 @in_processes
+@pytest.mark.slow
 async def test_killed_kubelet_loses_its_pods_and_recovers_on_restart(env: ProcessEnv) -> None:
     first = await run(env, "a")
     lost = first["spec"]["nodeName"]

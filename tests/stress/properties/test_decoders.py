@@ -85,6 +85,7 @@ def test_random_input_causes_no_unexpected_exception(name: str, data: st.DataObj
 @pytest.mark.parametrize("name", sorted(DECODERS))
 @property_settings(25)
 @given(data=st.data())
+@pytest.mark.slow
 def test_corrupted_valid_input_causes_no_unexpected_exception(name: str, data: st.DataObject) -> None:
     seed = bytearray(data.draw(st.sampled_from(SEEDS[name])))
     for _ in range(data.draw(st.integers(1, 4))):

@@ -15,6 +15,8 @@ from tests.support.http import Http
 from tests.support.properties import property_settings
 from tests.support.servers import Server
 
+pytestmark = pytest.mark.slow
+
 Values = dict[str, str]
 
 MAPS = "/api/v1/namespaces/default/configmaps"

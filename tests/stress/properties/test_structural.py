@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
+import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
@@ -14,6 +15,8 @@ from kube32_sim.apis.apiextensions.structural.fast_validation import FastValidat
 from kube32_sim.apis.apiextensions.structural.validation import validate_value
 from kube32_sim.apis.apiextensions.structural.values import deep_copy, deep_equal
 from tests.support.properties import property_settings
+
+pytestmark = pytest.mark.slow
 
 names = st.sampled_from(["a", "b", "c", "k"])
 scalars = st.sampled_from(["", "a", "ab", "1.2.3.4", 0, 1, 2, 7, 1 << 31, 1 << 63, 0.5, 1.0, 2.5, 1e300, True, False])

@@ -309,6 +309,7 @@ async def test_shutdown_during_advance_reports_clock_time() -> None:
     assert parse_time(message.rpartition(" ")[2]) > EPOCH + 10
 
 
+@pytest.mark.slow
 def test_sigterm_during_advance_exits_cleanly(start_server: Callable[..., AbstractContextManager[Server]]) -> None:
     with start_server("--clock", "virtual") as server:
         http, other = server.http(), server.http()

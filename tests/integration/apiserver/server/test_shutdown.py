@@ -22,6 +22,7 @@ LARGE = '{"metadata":{"generateName":"m-"},"data":{"x":"%s"}}' % ("x" * 900_000)
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+@pytest.mark.slow
 async def test_signal_stops_a_process_with_open_connections(tmp_path: Path, number: signal.Signals) -> None:
     """Cover an idle watch, an unread watch and a partially sent request."""
     process = start_command(

@@ -86,6 +86,7 @@ def test_explanation_sorts_changes_and_does_not_mutate_inputs(profile: str) -> N
 
 
 @pytest.mark.parametrize("profile", PROFILES)
+@pytest.mark.slow
 def test_reported_limit_is_largest_request_that_fits(profile: str) -> None:
     checked = 0
     for seed in range(150):

@@ -69,6 +69,7 @@ def uid(cluster: Cluster, group_resource: tuple[str, str], key: str) -> str:
 
 
 @pytest.mark.parametrize("times", [1, 3])
+@pytest.mark.slow
 async def test_concurrently_created_default_service_account_is_replaced(
     etcd: Etcd, monkeypatch: pytest.MonkeyPatch, times: int
 ) -> None:
@@ -139,6 +140,7 @@ async def test_load_that_loses_lease_explains_how_to_resume(etcd: Etcd, monkeypa
 
 
 @pytest.mark.parametrize("policy", ["Skip", "Replace"])
+@pytest.mark.slow
 async def test_partial_cluster_load_can_be_resumed_with_controllers_running(
     etcd: Etcd, monkeypatch: pytest.MonkeyPatch, policy: str
 ) -> None:

@@ -6,6 +6,7 @@ import string
 from pathlib import Path
 
 import orjson
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
@@ -169,6 +170,7 @@ def _normalize(obj: JsonObject) -> JsonObject:
 @given(
     st.lists(config_maps(), max_size=6, unique_by=lambda obj: (obj["metadata"]["namespace"], obj["metadata"]["name"]))
 )
+@pytest.mark.slow
 async def test_round_trip_preserves_generated_configmaps(objects: list[JsonObject]) -> None:
     async with Cluster(**BARE) as first, Cluster(**BARE) as second:
         await load_objects(first, objects)

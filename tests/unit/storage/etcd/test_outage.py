@@ -221,6 +221,7 @@ async def test_open_reports_dns_failure() -> None:
     assert str(caught.value) == "--store: etcd at nowhere.invalid:2379 cannot be reached: DNS resolution failed"
 
 
+@pytest.mark.slow
 async def test_writes_are_rejected_after_etcd_data_loss(stores: Stores, own_etcd: Etcd) -> None:
     store = await stores.open()
     for number in range(5):
