@@ -28,7 +28,7 @@ _INLINE_MODULE = "kube32.io/wasm-base64"
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _SUFFIXED_NUMBER = re.compile(r"[0-9]{1,20}(\.[0-9]{0,20})? ?[A-Za-z]{1,20}").fullmatch
 
-# A context variable, because the two rules that read it are many calls below every workload's strategy.
+# A context variable, because the rules that read it are many calls below every workload's strategy.
 _lenient = ContextVar("lenient", default=False)
 
 
@@ -41,9 +41,23 @@ def run_validation(validate: Callable[[], list[FieldError]], lenient: bool) -> l
         _lenient.reset(token)
 
 
+def is_lenient() -> bool:
+    """Return whether kube32's exceptions apply to the current validation."""
+    return _lenient.get()
+
+
 def is_limit_optional(resource: str) -> bool:
     """Return whether an extended resource may be requested without an equal limit."""
     return _lenient.get() and resource.startswith(_BOARD_DOMAINS)
+
+
+def omits_probe_handler(container: JsonObject, kind: str) -> bool:
+    """Return whether a container has a `wasm://` image and a probe of this kind without a handler."""
+    return (
+        kind in container
+        and container.get("image", "").startswith("wasm://")
+        and container[kind].keys().isdisjoint(("exec", "grpc", "httpGet", "tcpSocket"))
+    )
 
 
 def size_limited_annotations(annotations: Mapping[str, str]) -> Mapping[str, str]:

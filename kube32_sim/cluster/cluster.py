@@ -301,7 +301,7 @@ class Cluster:
             inflight,
             middleware=[
                 partial(with_faults, self.faults),
-                *([with_warnings] if self.profile.api.warn_about_boards else []),
+                *([partial(with_warnings, self.registry.blobs)] if self.profile.api.warn_about_boards else []),
             ],
             request_filter=self._enable_strict_mode(non_resource_handler) if self.profile.api.strict else None,
             audit=RecordingSink(self._recording_buffer, self.registry),

@@ -2,31 +2,38 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Iterator
 from functools import lru_cache
 
 import orjson
 from aiohttp import web
 
+from kube32_sim.apimachinery.leniency import omits_probe_handler
+from kube32_sim.apis.core.pod.validation.containers import PROBES
+from kube32_sim.apis.kube32 import WASM_SHA256, WASM_SIZE, is_sha256
 from kube32_sim.apis.unreconciled_kinds import WARNING_PREFIX
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.endpoints.responses import warning_header
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.apiserver.filters.inflight import HandlerFunc
+from kube32_sim.apiserver.registry.inline_images import BlobStore
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.ignored_fields import IGNORED_FIELDS, describe_ignored
 
 _build_header = lru_cache(maxsize=64)(warning_header)
 
 
-def with_warnings(handler: HandlerFunc) -> HandlerFunc:
+def with_warnings(blobs: BlobStore, handler: HandlerFunc) -> HandlerFunc:
     """Wrap a request handler so that it warns about differences from real kube32."""
 
     async def write(context: RequestContext, accept: str) -> web.StreamResponse:
         response = await handler(context, accept)
         if isinstance(response, web.Response) and isinstance(response.body, bytes):
             data = await context.request.read() if surface.has_object_body(context) else b""
-            if messages := _find_differences(context, data, response.body):
+            messages = _find_differences(context, data, response.body)
+            if data and not context.info.subresource and context.resource_type.group_resource in IGNORED_FIELDS:
+                messages += _find_wasm_mistakes(blobs, response.body, "dryRun" in context.query)
+            if messages:
                 _add_warning(response, messages)
         return response
 
@@ -56,6 +63,25 @@ def _find_differences(context: RequestContext, data: bytes, result: bytes) -> li
     if error is None and data and len(result) > surface.MAX_OBJECT_BYTES and group_resource in surface.PERSISTED:
         error = surface.check_object_size(surface.stored_size(orjson.loads(result)))
     return messages if error is None else [f"{error.message}, so real boards would reject this request", *messages]
+
+
+def _find_wasm_mistakes(blobs: BlobStore, result: bytes, dry_run: bool) -> Iterator[str]:
+    """Describe the invalid probes and module annotations of a stored pod or workload, which kube32 accepts."""
+    if not result.startswith(b"{") or (b'Probe"' not in result and b'"kube32.io/wasm-s' not in result):
+        return
+    obj = orjson.loads(result)
+    pod = surface.lookup(obj, "spec", "template") or obj
+    for container in surface.lookup(pod, "spec", "containers") or ():
+        if kinds := ", ".join(kind for kind in PROBES if omits_probe_handler(container, kind)):
+            yield f"container {container['name']} has no handler in {kinds}, but kube32 runs no probes"
+    annotations = surface.lookup(pod, "metadata", "annotations") or {}
+    if annotations.keys() & (WASM_SHA256, WASM_SIZE) and not dry_run:  # A dry run does not store its module.
+        digest = annotations.get(WASM_SHA256, "")
+        size = len(blobs.read(digest)) if is_sha256(digest) else 0
+        if not size:
+            yield f"{WASM_SHA256} names no stored module, so a board cannot download it; set kube32.io/wasm-base64"
+        elif annotations.get(WASM_SIZE, str(size)) != str(size):
+            yield f"{WASM_SIZE} should be {size}, the size of the stored module"
 
 
 def _add_warning(response: web.Response, messages: list[str]) -> None:

@@ -162,3 +162,16 @@ async def test_discovery_and_openapi_list_the_three_kinds(api):
 async def test_node_storage_upload_is_not_supported(api):
     status = (await api("PUT", "/api/v1/nodes/esp32-node-01/proxy/storage/a.wasm", MODULE)).json()
     assert (status["code"], "not supported" in status["message"]) == (501, True)
+
+
+async def test_wrong_digest_or_size_is_accepted_with_a_warning(api):
+    for path in (f"{POD_PATH}?dryRun=All", POD_PATH):
+        assert not (await api("POST", path, wasm_pod("p", annotations=inline(MODULE)))).header("warning")
+    for annotations, expected in (
+        ({"kube32.io/wasm-size": "-1"}, "kube32.io/wasm-size should be 256"),
+        ({"kube32.io/wasm-sha256": "xyz"}, "names no stored module"),
+        (reference(b"other"), "names no stored module"),
+    ):
+        response = await api("PATCH", f"{POD_PATH}/p", {"metadata": {"annotations": annotations}}, **MERGE)
+        assert response.status == 200
+        assert expected in response.header("warning")

@@ -15,6 +15,7 @@ DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 MODULE = {"kube32.io/wasm-base64": "AGFzbQEAAAAA" + "A" * 300_000}
 BURSTABLE = {"requests": {"esp32.io/psram": "1Mi"}, "limits": {"esp32.io/psram": "2Mi"}}
+PROBED = container(image="wasm://probed", livenessProbe={"periodSeconds": 2})
 CARD = {"name": "card", "kube32.io/sd": {"claim": "diary"}}
 
 
@@ -29,6 +30,7 @@ async def lenient():
     [
         pytest.param({"requests": {"esp32.io/gpio": "1", "hardware.kube32.io/ipc": "1"}}, 422, id="requests only"),
         pytest.param({"spec": {"containers": [container(resources=BURSTABLE)]}}, 422, id="limit above request"),
+        pytest.param({"spec": {"containers": [PROBED]}}, 422, id="probe without handler"),
         pytest.param({"spec": {"volumes": [CARD]}}, 400, id="SD volume"),
         pytest.param({"annotations": {**MODULE, LAST_APPLIED: json.dumps(MODULE)}}, 422, id="large module"),
         pytest.param({"requests": {"memory": "64KB"}}, 400, id="unknown suffix"),
@@ -54,6 +56,10 @@ async def test_only_kube32_accepts_its_extensions_in_pods_and_templates(lenient,
 async def test_leniency_does_not_extend_to_similar_mistakes(lenient):
     for fields, code in [
         ({"requests": {"example.com/gpu": "1"}}, 422),
+        ({"spec": {"containers": [PROBED | {"image": "nginx"}]}}, 422),
+        ({"spec": {"containers": [PROBED | {"livenessProbe": {"exec": {}}}]}}, 422),
+        ({"spec": {"containers": [PROBED | {"livenessProbe": {"periodSeconds": -1}}]}}, 422),
+        ({"spec": {"containers": [PROBED | {"lifecycle": {"preStop": {}}}]}}, 422),
         ({"requests": {"memory": "lots"}}, 400),
         ({"annotations": {"note": "A" * 300_000}}, 422),
         ({"spec": {"volumes": [{"name": "v", "emptyDir": {"sizeLimit": "64KB"}}]}}, 400),
@@ -82,3 +88,12 @@ async def test_limit_with_unknown_suffix_does_not_invalidate_the_request(lenient
 async def test_only_kube32_publishes_the_sd_volume_source(lenient, wire):
     assert b'"kube32.io/sd"' in (await lenient("GET", "/openapi/v3/apis/batch/v1")).body
     assert b'"kube32.io/sd"' not in (await wire("GET", "/openapi/v3/apis/batch/v1")).body
+
+
+@pytest.mark.parametrize("strict", [False, True])
+async def test_wasm_pod_with_probe_without_handler_runs_with_a_warning(strict):
+    async with Cluster(nodes=1, clock="virtual", strict=strict) as cluster, connected(cluster.port) as send:
+        response = await send("POST", PODS, pod("p", spec={"containers": [PROBED]}))
+        assert "has no handler in livenessProbe" in response.header("warning")
+        await cluster.advance(2)
+        assert (await send("GET", f"{PODS}/p")).json()["status"]["phase"] == "Running"

@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.errors import (
     not_supported,
     required,
 )
+from kube32_sim.apimachinery.leniency import is_lenient, omits_probe_handler
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import (
     validate_dns1123_label,
@@ -223,7 +224,8 @@ def _validate_hooks(container: JsonObject, pod: PodContext, path: str) -> list[F
         errors += validate_lifecycle(lifecycle, pod.grace, f"{path}.lifecycle")
     for kind in PROBES:
         if kind in container:
-            errors += validate_probe(kind, container[kind], f"{path}.{kind}")
+            skip_handler = is_lenient() and omits_probe_handler(container, kind)
+            errors += validate_probe(kind, container[kind], f"{path}.{kind}", skip_handler=skip_handler)
     return errors
 
 
@@ -280,9 +282,9 @@ def _validate_resize_policy(policies: Sequence[JsonObject], restart_policy: str,
     return errors
 
 
-def validate_probe(kind: str, probe: JsonObject, path: str) -> list[FieldError]:
+def validate_probe(kind: str, probe: JsonObject, path: str, *, skip_handler: bool = False) -> list[FieldError]:
     """Validate a probe. `kind` is one of `PROBES`."""
-    errors = _validate_handler(probe, _PROBE_HANDLERS, None, path)
+    errors = [] if skip_handler else _validate_handler(probe, _PROBE_HANDLERS, None, path)
     for field in _PROBE_NUMERIC_FIELDS:
         if probe.get(field, 0) < 0:
             errors.append(invalid_value(f"{path}.{field}", probe[field], NON_NEGATIVE_MSG))
