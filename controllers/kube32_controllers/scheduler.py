@@ -156,7 +156,7 @@ class Scheduler(SweepingController):
 
     def handles(self, pod: JsonObject) -> bool:
         """Return whether the pod is waiting for this scheduler."""
-        return needs_scheduling(pod, self.cache.model.any_scheduler_name)
+        return needs_scheduling(pod, self.cache.model.schedules_all_pods)
 
     def bind_on_create(self, pod: JsonObject, now: str) -> list[Emit]:
         """Schedule a new pod in place, and return the events to record after it is stored.

@@ -109,7 +109,7 @@ class ResourceModel:
     Attributes:
         resources: Kubernetes resource names, in the order of every `Amounts` tuple.
         read_pod: Takes a pod and, if its generation is unchanged, its previous record.
-        any_scheduler_name: Schedule pods regardless of their `spec.schedulerName`.
+        schedules_all_pods: Schedule pods regardless of their `spec.schedulerName` and `spec.schedulingGates`.
         capacity_is_allocatable: Scores are relative to allocatable, so crediting a pod also raises the capacity.
         load_order: Sort key that recovers the binding order of stored pods, if the order matters.
         related_kinds: The kinds besides Node and Pod that the plugins read.
@@ -119,7 +119,7 @@ class ResourceModel:
     resources: tuple[str, ...]
     read_node: Callable[[JsonObject], Node]
     read_pod: Callable[[JsonObject, PodInfo | None], Requirements]
-    any_scheduler_name: bool = False
+    schedules_all_pods: bool = False
     capacity_is_allocatable: bool = False
     load_order: Callable[[JsonObject], tuple[str, str]] | None = None
     related_kinds: Mapping[GroupResource, str] = field(default_factory=dict)
@@ -129,13 +129,13 @@ def pod_key(pod: JsonObject) -> str:
     return f"{pod['metadata'].get('namespace', '')}/{pod['metadata']['name']}"
 
 
-def needs_scheduling(pod: JsonObject, any_scheduler_name: bool = False) -> bool:
+def needs_scheduling(pod: JsonObject, schedules_all_pods: bool = False) -> bool:
     """Return whether the pod is waiting for this scheduler to assign a node."""
     spec = pod.get("spec") or {}
     return (
         not spec.get("nodeName")
-        and not spec.get("schedulingGates")
-        and (any_scheduler_name or spec.get("schedulerName", "") in SCHEDULER_NAMES)
+        and (schedules_all_pods or not spec.get("schedulingGates"))
+        and (schedules_all_pods or spec.get("schedulerName", "") in SCHEDULER_NAMES)
         and "deletionTimestamp" not in pod["metadata"]
         and not is_finished(pod)
     )
@@ -340,7 +340,7 @@ class SchedulerCache:
     def read_pod(self, obj: JsonObject, revision: int = 0, previous: PodInfo | None = None) -> PodInfo:
         """Convert a pod without adding it. `previous` is an earlier record of the same pod."""
         metadata, status = obj["metadata"], obj.get("status") or {}
-        generation, pending = metadata.get("generation"), needs_scheduling(obj, self.model.any_scheduler_name)
+        generation, pending = metadata.get("generation"), needs_scheduling(obj, self.model.schedules_all_pods)
         same_spec = previous is not None and generation is not None and previous.generation == generation
         requirements = self.model.read_pod(obj, previous if same_spec else None)
         arrival = previous.order[2] if previous else next(self._sequence)

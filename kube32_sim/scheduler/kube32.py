@@ -135,7 +135,7 @@ def amounts_by_name(amounts: Amounts) -> dict[str, int]:
 
 PLUGINS = PluginSet(
     KUBE32.name,
-    ResourceModel(KUBE32, KUBE32.fitted, node_resources, _read_pod, any_scheduler_name=True),
+    ResourceModel(KUBE32, KUBE32.fitted, node_resources, _read_pod, schedules_all_pods=True),
     filters=(
         filter_unschedulable,
         filter_node_name,

@@ -68,7 +68,7 @@ class RandomClients:
         return [
             lambda: client.create(PODS, "default", {"metadata": {"name": name}, "spec": template(app)["spec"]}),
             lambda: client.create(
-                PODS, "default", pod(name, labels={"app": app}, spec={"schedulingGates": [{"name": "g"}]})
+                PODS, "default", pod(name, labels={"app": app}, spec={"nodeSelector": {"pool": "spare"}})
             ),
             lambda: client.create(PODS, "default", binding, subresource="binding", name=pod_name),
             lambda: client.create(
@@ -79,7 +79,7 @@ class RandomClients:
             lambda: client.patch(
                 PODS, "default", pod_name, {"metadata": {"finalizers": rng.choice([None, ["x.example/f"]])}}
             ),
-            lambda: client.patch(PODS, "default", pod_name, {"spec": {"schedulingGates": None}}),
+            lambda: client.patch(NODES, "", node, {"metadata": {"labels": {"pool": rng.choice([None, "spare"])}}}),
             lambda: client.create(kind, "default", workload(app)),
             lambda: client.delete(
                 kind, "default", app, options={"propagationPolicy": rng.choice(["Foreground", "Orphan"])}

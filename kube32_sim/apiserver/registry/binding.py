@@ -86,7 +86,7 @@ def _check_bindable(request: WriteRequest, pod: JsonObject) -> None:
         reason = f"pod {request.name} is being deleted, cannot be assigned to a host"
     elif pod["spec"].get("nodeName"):
         reason = f'pod {request.name} is already assigned to node "{pod["spec"]["nodeName"]}"'
-    elif pod["spec"].get("schedulingGates"):
+    elif pod["spec"].get("schedulingGates") and not request.resource_type.lenient:
         reason = f"pod {request.name} has non-empty .spec.schedulingGates"
     if reason:
         raise errors.conflict("", "pods/binding", request.name, reason)

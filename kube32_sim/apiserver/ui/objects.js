@@ -84,7 +84,9 @@ function tone(metadata, status, phase, allReady) {
 }
 
 function waitingText(spec, scheduled, status) {
-  if (spec.schedulingGates?.length) return `Blocked by scheduling gates: ${spec.schedulingGates.map((gate) => gate.name).join(", ")}`;
+  if (spec.schedulingGates?.length && scheduled?.reason !== "Unschedulable") {
+    return `Blocked by scheduling gates: ${spec.schedulingGates.map((gate) => gate.name).join(", ")}`;
+  }
   const scheduler = spec.schedulerName ?? "default-scheduler";
   if (scheduled?.message) return scheduled.message;
   if (status.message) return status.message;

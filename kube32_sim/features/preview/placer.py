@@ -63,7 +63,7 @@ class Placer:
         name = self._register(entry, pod.obj)
         if pod.denied:
             return Placement(pod, "", None, pod.denied)
-        if skipped := skip_reason(pod.obj, self._cache.model.any_scheduler_name):
+        if skipped := skip_reason(pod.obj, self._cache.model.schedules_all_pods):
             node = pod.obj["spec"].get("nodeName", "")
             if node and node not in self._cache.table.nodes:
                 return Placement(pod, "", None, f"spec.nodeName refers to unknown node {node}")
@@ -253,9 +253,9 @@ def _format_amount(resource: str, amount: int) -> str:
     return quantity.from_nanos(amount * NANOS_PER_UNIT.get(resource, quantity.NANO), suffixes).text
 
 
-def skip_reason(pod: JsonObject, any_scheduler_name: bool) -> str:
+def skip_reason(pod: JsonObject, schedules_all_pods: bool) -> str:
     """Return the reason why the scheduler would skip a pod, or "" if it would schedule the pod."""
-    if needs_scheduling(pod, any_scheduler_name):
+    if needs_scheduling(pod, schedules_all_pods):
         return ""
     spec = pod["spec"]
     if spec.get("nodeName"):

@@ -238,7 +238,7 @@ class ExplanationResource:
         if pod is None or spec.get("nodeName") or "deletionTimestamp" in pod["metadata"]:
             return notices
         gates = [gate.get("name", "") for gate in spec.get("schedulingGates") or ()]
-        if gates:
+        if gates and not self._is_pending(pod):
             notices.append(f"the pod is blocked by scheduling gates: {', '.join(gates)}")
         if spec.get("schedulerName", "") not in SCHEDULER_NAMES and not self._is_pending(pod):
             notices.append(f"the pod is waiting for scheduler {spec['schedulerName']} (spec.schedulerName)")

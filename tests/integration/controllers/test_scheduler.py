@@ -1,6 +1,5 @@
 """Binding during pod creation, the Unschedulable condition and scheduling retries."""
 
-import pytest
 from kube32_controllers.scheduler import (
     Scheduler,
     bind_actions,
@@ -69,12 +68,8 @@ def test_create_marks_oversized_pod_unschedulable():
     assert (event.type, event.reason, event.message) == ("Warning", "FailedScheduling", TOO_BIG)
 
 
-@pytest.mark.parametrize(
-    "spec",
-    [{"nodeName": "elsewhere"}, {"schedulingGates": [{"name": "wait"}]}],
-)
-def test_bound_and_gated_pods_skip_scheduling(spec):
-    obj = pod("p", **spec)
+def test_bound_pod_skips_scheduling():
+    obj = pod("p", nodeName="elsewhere")
     before = {**obj["spec"]}, {**obj["status"]}
     assert scheduler_with(node("a", allocatable=NODE_RESOURCES)).bind_on_create(obj, NOW) == []
     assert (obj["spec"], obj["status"]) == before

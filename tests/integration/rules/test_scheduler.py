@@ -188,9 +188,26 @@ async def test_s2_first_retry_comes_one_interval_after_start(make_env: MakeEnv, 
     assert await node_of(env, "p") != ""
 
 
+@pytest.mark.rule("S28")
+async def test_s28_gates_are_ignored_on_creation_and_on_retry(make_env: MakeEnv) -> None:
+    env, gates = await scheduler_only(make_env), [{"name": "a"}]
+    early = await env.client.create(PODS, "default", pod_requesting("early", schedulingGates=gates))
+    assert condition(early, "PodScheduled")["reason"] == "Unschedulable"
+    await add_node(env, "n")
+    for name, node_name in (("late", ""), ("pinned", "n")):
+        bound = await env.client.create(
+            PODS, "default", pod_requesting(name, schedulingGates=gates, nodeName=node_name)
+        )
+        assert (bound["spec"]["nodeName"], bound["spec"]["schedulingGates"]) == ("n", gates)
+        assert "SchedulingGated" not in str(bound["status"])
+    await env.wait(1)
+    assert await node_of(env, "early") == "n"
+    await env.client.patch(PODS, "default", "early", {"metadata": {"labels": {"still": "valid"}}})
+
+
 @pytest.mark.rule("S2", "S28")
-async def test_s2_gated_pod_is_bound_after_gates_are_removed(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
+async def test_s2_kestrel_binds_gated_pod_after_gates_are_removed(make_env: MakeEnv) -> None:
+    env = await scheduler_only(make_env, scheduler_profile="kestrel")
     await add_node(env, "n")
     await env.client.create(PODS, "default", pod_requesting("p", schedulingGates=[{"name": "a"}]))
     await env.wait(2.5)

@@ -122,8 +122,7 @@ def test_decisions_match_reference_after_every_change(seed, mode, monkeypatch):
 
 def test_only_unbound_schedulable_pods_are_waiting():
     cache = SchedulerCache(kube32.PLUGINS.model)
-    cache.put_pod(pod("a"), 1)
-    cache.put_pod(pod("gated", schedulingGates=[{"name": "x"}]), 2)
+    cache.put_pod(pod("a", schedulingGates=[{"name": "ignored"}]), 1)
     cache.put_pod(pod("bound", node_name="n"), 4)
     cache.put_pod(pod("done", phase="Failed"), 5)
     terminating = pod("leaving")

@@ -43,7 +43,7 @@ class PodStrategy(Strategy):
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         obj["metadata"]["generation"] = 1
         status: JsonObject = {"phase": "Pending", "qosClass": qos_class(obj["spec"])}
-        if obj["spec"].get("schedulingGates"):
+        if obj["spec"].get("schedulingGates") and not obj["spec"].get("nodeName"):
             status["conditions"] = [
                 {
                     "type": "PodScheduled",

@@ -107,7 +107,7 @@ async def test_dry_run_has_no_side_effects(scheduling: Cluster) -> None:
     cluster, client, registry = scheduling, scheduling.client, scheduling.registry
     await client.create(NODES, "", node("n1"))
     await client.create(PODS, "default", pod("there", labels={"app": "x"}))
-    await client.create(PODS, "default", pod("waits", spec={"schedulingGates": [{"name": "g"}]}))
+    await client.create(PODS, "default", pod("waits", spec={"nodeSelector": {"pool": "spare"}}))
     await client.create(SERVICES, "default", service("there", {"app": "x"}))
     await client.create(NAMESPACES, "", {"metadata": {"name": "there"}})
     budget = {"metadata": {"name": "b"}, "spec": {"selector": {"matchLabels": {"app": "x"}}, "minAvailable": 0}}

@@ -9,6 +9,7 @@ from functools import lru_cache
 import orjson
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, required, too_long
+from kube32_sim.apimachinery.leniency import is_lenient
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_labels, validate_template_metadata
 from kube32_sim.apimachinery.validation.names import (
@@ -76,7 +77,7 @@ def validate_pod(pod: JsonObject) -> list[FieldError]:
     errors = validate_pod_object(pod)
     if spec.get("ephemeralContainers"):
         errors.append(forbidden_field("spec.ephemeralContainers", "cannot be set on create"))
-    if spec.get("nodeName") and spec.get("schedulingGates"):
+    if spec.get("nodeName") and spec.get("schedulingGates") and not is_lenient():
         reason = "cannot be set until all schedulingGates have been cleared"
         errors.append(forbidden_field("spec.nodeName", reason))
     if annotations := pod["metadata"].get("annotations"):
