@@ -68,16 +68,23 @@ class LocalClient(HeartbeatClient):
     """In-process API client. Admission sees its writes as `user`'s, but authorization is skipped."""
 
     def __init__(
-        self, registry: Registry, broadcaster: WatchBroadcaster, user: User = ADMIN, field_manager: str = "kube32-sim"
+        self,
+        registry: Registry,
+        broadcaster: WatchBroadcaster,
+        user: User = ADMIN,
+        field_manager: str = "kube32-sim",
+        *,
+        strict: bool = False,
     ) -> None:
         self._registry = registry
         self._broadcaster = broadcaster
         self._user = user
+        self._strict = strict
         self._field_manager = field_manager
 
-    def with_identity(self, field_manager: str, user: User | None = None) -> LocalClient:
-        """Return a client with a different field manager and, optionally, a different user."""
-        return LocalClient(self._registry, self._broadcaster, user or self._user, field_manager)
+    def with_identity(self, field_manager: str, user: User | None = None, *, strict: bool = False) -> LocalClient:
+        """Return a client with a different field manager and, optionally, user. See `WriteRequest` for `strict`."""
+        return LocalClient(self._registry, self._broadcaster, user or self._user, field_manager, strict=strict)
 
     def _resolve_type(self, resource: Resource, verb: str = "") -> ResourceType:
         """Look up a resource type. Raise 404 if it is unknown, or 405 if it is virtual and lacks `verb`."""
@@ -92,7 +99,9 @@ class LocalClient(HeartbeatClient):
         self, resource_type: ResourceType, namespace: str, name: str, subresource: str = ""
     ) -> WriteRequest:
         scope = namespace if resource_type.namespaced else ""
-        return WriteRequest(resource_type, scope, name, subresource, user=self._user, manager=self._field_manager)
+        return WriteRequest(
+            resource_type, scope, name, subresource, user=self._user, manager=self._field_manager, strict=self._strict
+        )
 
     @staticmethod
     def _to_version(resource_type: ResourceType, obj: JsonObject) -> JsonObject:

@@ -14,9 +14,11 @@ from typing import Any
 import orjson
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis import sim
 from kube32_sim.apis.sim.annotations import FAULT, FAULT_SYNTAX, parse_fault
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
@@ -40,6 +42,7 @@ from kube32_sim.cluster.sync.wait import (
     format_section,
     poll_real_time,
 )
+from kube32_sim.features.strict import surface
 
 Objects = list[JsonObject]
 FIELD_MANAGER = "kube32-test"
@@ -55,7 +58,16 @@ class ClusterOperations:
 
     @property
     def _client(self) -> LocalClient:
-        return self.cluster.client.with_identity(FIELD_MANAGER)
+        return self.cluster.client.with_identity(FIELD_MANAGER, strict=self.cluster.options.strict)
+
+    def _check_strict(self, verb: str, resource_type: ResourceType, body: JsonObject, subresource: str = "") -> None:
+        """In strict mode, raise the `ApiError` that kube32 would return for a write. The registry checks sizes."""
+        group, plural = resource_type.group, resource_type.plural
+        if not self.cluster.options.strict or group == sim.GROUP:
+            return
+        info = RequestInfo("resource", verb, path="", group=group, plural=plural, subresource=subresource)
+        if error := surface.check_resource(info) or (resource_type.stored and surface.check_body(info, body)):
+            raise error
 
     async def _wait_until_idle(self) -> None:
         await self.cluster.clock.wait_until_idle()
@@ -102,6 +114,7 @@ class ClusterOperations:
             self._resolve_resource_type(manifest),
             self._namespace_for(manifest, namespace),
         )
+        self._check_strict("create", resource_type, manifest)
         if resource_type.schema:
             bodies.decode_body(orjson.dumps(manifest), "application/json", resource_type, field_validation.STRICT)
         await self._wait_until_idle()
@@ -125,7 +138,10 @@ class ClusterOperations:
         if not isinstance(name, str):
             raise ValueError(f"{resource_type.kind}: metadata.name is missing; use create() with generateName")
         target_namespace = self._namespace_for(obj, namespace) if resource_type.namespaced else ""
-        request = WriteRequest(resource_type, target_namespace, name, manager=FIELD_MANAGER)
+        self._check_strict("patch", resource_type, obj)
+        request = WriteRequest(
+            resource_type, target_namespace, name, manager=FIELD_MANAGER, strict=self.cluster.options.strict
+        )
         await self._wait_until_idle()
         configuration = ApplyConfiguration(orjson.dumps(obj), resource_type, field_validation.STRICT)
         result = await self.cluster.registry.apply(request, configuration, force=True)
@@ -152,6 +168,7 @@ class ClusterOperations:
         """Apply a JSON merge patch to an object or to a subresource such as `status`, and return the result."""
         target = self._parse_reference(reference, namespace)
         await self._wait_until_idle()
+        self._check_strict("patch", target.resource_type, dict(patch), subresource)
         resource, target_namespace = target.resource, target.namespace
         return await self._client.patch(resource, target_namespace, target.name, dict(patch), subresource=subresource)
 
@@ -201,7 +218,8 @@ class ClusterOperations:
 
     async def _set_fault(self, node: str, fault: str | None) -> None:
         await self._wait_until_idle()
-        await self._client.patch(NODES, "", node.removeprefix("node/"), {"metadata": {"annotations": {FAULT: fault}}})
+        client = self.cluster.client.with_identity(FIELD_MANAGER)  # Not strict, so that a full store accepts faults.
+        await client.patch(NODES, "", node.removeprefix("node/"), {"metadata": {"annotations": {FAULT: fault}}})
 
     async def wait_for(
         self,

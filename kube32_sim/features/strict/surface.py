@@ -106,8 +106,8 @@ def check_head(request: web.BaseRequest, info: RequestInfo) -> ApiError | None:
     return None
 
 
-def check_route(request: web.BaseRequest, info: RequestInfo) -> ApiError | None:
-    """Return kube32's error for the path, verb or media type of a resource request, if any."""
+def check_resource(info: RequestInfo) -> ApiError | None:
+    """Return kube32's error for the path or verb of a resource request, if any."""
     served = SERVED.get((info.group, info.plural))
     if served is None:
         return ApiError(404, "NotFound", f"kube32 does not serve {errors.qualified_resource(info.group, info.plural)}")
@@ -117,7 +117,15 @@ def check_route(request: web.BaseRequest, info: RequestInfo) -> ApiError | None:
         return ApiError(404, "NotFound", "kube32 does not serve /watch/ paths; use ?watch=true")
     if not info.subresource and info.verb not in served.verbs:
         return ApiError(405, "MethodNotAllowed", f"kube32 does not support {info.verb} on {info.plural}")
+    return None
+
+
+def check_route(request: web.BaseRequest, info: RequestInfo) -> ApiError | None:
+    """Return kube32's error for the path, verb or media type of a resource request, if any."""
+    if error := check_resource(info):
+        return error
     if info.verb in BODY_VERBS:
+        served = SERVED[info.group, info.plural]
         content_type = request.headers.get("Content-Type", "").lower()
         if "apply-patch" in content_type:
             return errors.unsupported_media_type("kube32 does not support server-side apply")

@@ -296,3 +296,15 @@ def test_all_files_are_validated_before_any_runs(tmp_path: Path, capsys: pytest.
 def test_check_validates_without_running(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main.run(["scenario", "--check", str(write_scenario(tmp_path, {"delete": "pod/none"}))]) == 0
     assert capsys.readouterr().out == "1 scenario validated\n"
+
+
+@pytest.mark.parametrize(("profile", "node"), [("kube32", "esp32-node-01"), ("kubernetes", "linux-0")])
+async def test_scenario_selects_profile(tmp_path: Path, profile: str, node: str) -> None:
+    step = {"wait": {"object": f"node/{node}", "for": "condition=Ready"}}
+    assert not await last_failure(tmp_path, step, cluster={"profile": profile})
+
+
+async def test_only_strict_scenario_fails_on_kind_that_kube32_lacks(tmp_path: Path) -> None:
+    steps = {"apply": [POD]}, {"apply": [{"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "a"}}]}
+    assert not await last_failure(tmp_path, *steps, cluster={"strict": False})
+    assert "kube32 does not serve serviceaccounts" in await last_failure(tmp_path, *steps, cluster={"strict": True})

@@ -10,6 +10,8 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import EVENTS, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.operations import ClusterOperations
@@ -250,3 +252,59 @@ async def test_helpers_snapshots_and_clock_work_in_strict_mode() -> None:
         header, *objects = await save_all(cluster)
         await load_objects(other, objects, header["spec"])
         assert (await other_wire("GET", "/api/v1/namespaces/missing/configmaps/c")).status == 200
+
+
+async def test_helpers_reject_objects_that_kube32_rejects() -> None:
+    async with serving() as (cluster, _):
+        helpers = ClusterOperations(cluster)
+        await helpers.apply(with_kind("ConfigMap", config_map("c")))
+        await cluster.settle()
+        revision, text = cluster.store.revision, "x" * 65536
+        for write in (helpers.apply, helpers.create):
+            with pytest.raises(ApiError, match="does not serve replicasets"):
+                await write(with_kind("ReplicaSet", replica_set("r")))
+            with pytest.raises(ApiError, match="limits an object"):
+                await write(with_kind("ConfigMap", config_map("large", text=text)))
+        with pytest.raises(ApiError, match="generateName"):
+            await helpers.create(with_kind("ConfigMap", {"metadata": {"generateName": "a-"}}))
+        with pytest.raises(ApiError, match="limits an object"):
+            await helpers.apply(with_kind("ConfigMap", config_map("c", text=text)))
+        with pytest.raises(ApiError, match="limits an object"):
+            await helpers.patch("configmap/c", {"data": {"text": text}})
+        with pytest.raises(ApiError, match="does not serve namespaces/status"):
+            await helpers.patch("namespace/default", {}, subresource="status")
+        assert cluster.store.revision == revision
+
+
+async def test_full_store_rejects_apply_but_accepts_faults(monkeypatch: pytest.MonkeyPatch) -> None:
+    async with serving(nodes=1) as (cluster, _):
+        monkeypatch.setattr("kube32_sim.features.strict.surface.MAX_STORE_BYTES", 0)
+        helpers = ClusterOperations(cluster)
+        with pytest.raises(ApiError, match="object store is full"):
+            await helpers.apply(with_kind("ConfigMap", config_map("c")))
+        await helpers.fault("esp32-node-01")
+
+
+@pytest.mark.parametrize(("query", "seconds"), [("", 1800), ("&timeoutSeconds=5", 5)])
+async def test_watch_ends_after_30_minutes_by_default(
+    monkeypatch: pytest.MonkeyPatch, query: str, seconds: int
+) -> None:
+    clock = VirtualClock()
+    monkeypatch.setattr("kube32_sim.apiserver.endpoints.watch.RealClock", lambda: clock)
+    async with serving() as (cluster, wire), connected(cluster.port) as other:
+        events = await other.watch(f"{MAPS}?watch=1{query}")
+        for name, step in (("first", seconds - 1), ("last", 1), ("late", 3600)):
+            await wire("POST", MAPS, config_map(name))
+            await clock.advance(step)
+        assert [event["object"]["metadata"]["name"] async for event in events] == ["first", "last"]
+
+
+async def test_watch_gets_a_bookmark_every_30_seconds(monkeypatch: pytest.MonkeyPatch) -> None:
+    clock = VirtualClock()
+    monkeypatch.setattr("kube32_sim.apiserver.endpoints.watch.RealClock", lambda: clock)
+    async with serving() as (cluster, wire), connected(cluster.port) as other:
+        events = await other.watch(f"{MAPS}?watch=1&allowWatchBookmarks=true")
+        for number, step in enumerate((29, 1, 29, 1, 1800)):
+            await wire("POST", MAPS, config_map(f"c{number}"))
+            await clock.advance(step)
+        assert [event["type"] async for event in events][:6] == ["ADDED", "ADDED", "BOOKMARK"] * 2
