@@ -15,12 +15,18 @@ from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
 _NODES = ("", "nodes")
-_TRIGGERS = (_NODES, (GROUP, "checkpoints"), (GROUP, "devices"), (GROUP, "firmwarerollouts"))
+_TRIGGERS = (
+    ("networking.k8s.io", "ingresses"),
+    _NODES,
+    (GROUP, "checkpoints"),
+    (GROUP, "devices"),
+    (GROUP, "firmwarerollouts"),
+)
 _I2C_LABEL, _I2C_ANNOTATION = I2C_LABEL_PREFIX.encode(), I2C_DEVICES.encode()
 
 
 class OnDemandControllers:
-    """Controllers that start with the first `kube32.io` object, or the first node that reports an I2C chip."""
+    """Controllers that start with the first `kube32.io` object, Ingress, or node that reports an I2C chip."""
 
     def __init__(
         self,
@@ -62,8 +68,15 @@ class OnDemandControllers:
         from kube32_controllers.device.controller import DeviceController
         from kube32_controllers.device.discovery import DeviceDiscoveryController
         from kube32_controllers.firmware_rollout import FirmwareRolloutController
+        from kube32_controllers.ingress import IngressController
 
         checkpoints = CheckpointController(self._scheduler.framework if self._scheduler else None)
-        for controller in (checkpoints, DeviceController(), DeviceDiscoveryController(), FirmwareRolloutController()):
+        for controller in (
+            checkpoints,
+            DeviceController(),
+            DeviceDiscoveryController(),
+            FirmwareRolloutController(),
+            IngressController(),
+        ):
             self._runners.append(self._create_runner(controller))
             self._runners[-1].start()
