@@ -268,3 +268,18 @@ async def test_only_linux_kubelet_reverts_edited_condition(cluster: Cluster, rea
     await cluster.client.patch(PODS, "default", "p", patch, subresource="status")
     conditions = (await status_after(cluster, 20))["conditions"]
     assert [item["status"] for item in conditions if item["type"] == "Ready"] == [ready]
+
+
+async def test_rejected_pod_stays_failed_after_reboot_and_server_restart(tmp_path: Path) -> None:
+    store = f"sqlite:{tmp_path}/state.db"
+    async with Cluster(clock="virtual", store=store) as cluster:
+        await run(cluster, objects.pod("holder", requests=PIN), GENERIC)
+        rejected = await run(cluster, objects.pod("p", requests=PIN), GENERIC)
+        assert (rejected["phase"], rejected["reason"]) == ("Failed", "CapabilityAdmissionFailed")
+        await cluster.client.delete(PODS, "default", "holder")  # A second admission would now succeed.
+        for fault in (None, "stopped", None, "brownout:10s", None):
+            await set_fault(cluster, fault)
+            assert await status_after(cluster, 12) == rejected
+    async with Cluster(clock="virtual", store=store) as cluster:
+        assert await status_after(cluster, 30) == rejected
+        assert (await run(cluster, objects.pod("next", requests=PIN), GENERIC))["phase"] == "Running"

@@ -29,17 +29,17 @@ def test_boards_offer_the_documented_peripherals() -> None:
         "esp32": (24, 6, 2, 2),
         "esp32-s3": (34, 10, 2, 2),
         "esp32-s3-psram8": (31, 10, 2, 2),
-        "esp32-c3": (13, 5, 1, 1),
+        "esp32-c3": (8, 4, 1, 1),
         "esp32-c6": (21, 7, 1, 1),
     }
     assert chip("cardputer").adc == {0: 1, 1: 2, 9: 10}
 
 
-def test_flash_and_psram_pins_are_not_offered() -> None:
+def test_reserved_pins_are_not_offered() -> None:
     assert not chip("generic").pins & {*range(26, 33)}
     assert not chip("esp32").pins & {*range(6, 12)}
     assert not chip("esp32-s3-psram8").pins & {*range(26, 38)}
-    assert not chip("esp32-c3").pins & {*range(11, 18)}
+    assert not chip("esp32-c3").pins & {2, 8, 9, *range(11, 22)}
     assert not chip("esp32-c6").pins & {*range(24, 31)}
 
 
