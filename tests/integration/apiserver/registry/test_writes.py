@@ -107,7 +107,9 @@ async def test_dry_run_has_no_side_effects(scheduling: Cluster) -> None:
     cluster, client, registry = scheduling, scheduling.client, scheduling.registry
     await client.create(NODES, "", node("n1"))
     await client.create(PODS, "default", pod("there", labels={"app": "x"}))
-    await client.create(PODS, "default", pod("waits", spec={"nodeSelector": {"pool": "spare"}}))
+    await client.create(PODS, "default", pod("unbound", spec={"nodeSelector": {"pool": "spare"}}))
+    # A pending pod would get an event on every retry.
+    await client.patch(PODS, "default", "unbound", {"status": {"phase": "Failed"}}, subresource="status")
     await client.create(SERVICES, "default", service("there", {"app": "x"}))
     await client.create(NAMESPACES, "", {"metadata": {"name": "there"}})
     budget = {"metadata": {"name": "b"}, "spec": {"selector": {"matchLabels": {"app": "x"}}, "minAvailable": 0}}
@@ -148,8 +150,10 @@ async def test_dry_run_has_no_side_effects(scheduling: Cluster) -> None:
     await subresources.create(registry, dry(PODS, "there", "eviction"), {"metadata": {"name": "there"}})
     evicted = {"metadata": {"name": "there"}, "deleteOptions": {"dryRun": ["All"]}}
     await subresources.create(registry, write_request(cluster, PODS, "there", "eviction"), evicted)
-    binding = {"metadata": {"name": "waits"}, "target": {"name": "n1"}}
-    error = await expect_error(subresources.create(registry, dry(PODS, "waits", "binding"), binding))
+    binding = {"metadata": {"name": "unbound"}, "target": {"name": "n1"}}
+    await subresources.create(registry, dry(PODS, "unbound", "binding"), binding)
+    binding = binding | {"metadata": {"name": "there"}}
+    error = await expect_error(subresources.create(registry, dry(PODS, "there", "binding"), binding))
     assert error.code == 409
     assert capture_state(cluster) == before
     await scheduling.clock.advance(5)  # type: ignore[attr-defined]

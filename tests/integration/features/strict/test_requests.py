@@ -262,7 +262,7 @@ async def test_helpers_reject_objects_that_kube32_rejects() -> None:
         revision, text = cluster.store.revision, "x" * 65536
         for write in (helpers.apply, helpers.create):
             with pytest.raises(ApiError, match="does not serve replicasets"):
-                await write(with_kind("ReplicaSet", replica_set("r")))
+                await write(replica_set("r") | {"apiVersion": "apps/v1", "kind": "ReplicaSet"})
             with pytest.raises(ApiError, match="limits an object"):
                 await write(with_kind("ConfigMap", config_map("large", text=text)))
         with pytest.raises(ApiError, match="generateName"):
