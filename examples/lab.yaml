@@ -47,8 +47,8 @@ items:
       kube32.io/board: esp32-c3
       topology.kubernetes.io/zone: bench
   status:
-    allocatable: {cpu: "2", memory: 224Ki, esp32.io/gpio: "13"}
-    capacity: {cpu: "2", memory: 384Ki, esp32.io/gpio: "13"}
+    allocatable: {cpu: "2", memory: 224Ki, esp32.io/gpio: "8"}
+    capacity: {cpu: "2", memory: 384Ki, esp32.io/gpio: "8"}
     conditions: [{type: Ready, status: "True"}]
 - apiVersion: v1
   kind: Node
@@ -58,8 +58,8 @@ items:
       kube32.io/board: esp32-c3
       topology.kubernetes.io/zone: roof
   status:
-    allocatable: {cpu: "2", memory: 224Ki, esp32.io/gpio: "13"}
-    capacity: {cpu: "2", memory: 384Ki, esp32.io/gpio: "13"}
+    allocatable: {cpu: "2", memory: 224Ki, esp32.io/gpio: "8"}
+    capacity: {cpu: "2", memory: 384Ki, esp32.io/gpio: "8"}
     conditions: [{type: Ready, status: "True"}]
 - apiVersion: v1
   kind: Pod
