@@ -180,6 +180,19 @@ spec:
 """
 
 
+def test_preview_shows_plugin_scores_that_add_up(page: Browser) -> None:
+    page.run("document.querySelector('#manifest').value = arguments[0]", MANIFESTS)
+    page.run("document.querySelector('#profile').value = 'kubernetes'")
+    page.click("#preview-form button")
+    page.wait("document.querySelector('#preview-status').innerText.includes('can be scheduled')")
+    page.click("#placements [data-placed=true] summary")
+    opened = "#placements [data-placed=true][open]"
+    assert {"Node Resources Fit", "Pod Topology Spread"} <= set(page.texts(f"{opened} thead th"))
+    total, *plugins, _ = page.texts(f"{opened} tbody tr:first-child td")
+    assert int(total) == sum(map(int, plugins)) > 0
+    assert page.run("return document.documentElement.scrollWidth <= innerWidth")
+
+
 def test_preview_shows_placements_and_yaml_errors(page: Browser) -> None:
     page.run("document.querySelector('#manifest').value = arguments[0]", MANIFESTS)
     page.click("#preview-form button")
