@@ -11,7 +11,7 @@ spec:
       labels: {app: camera}
     spec:
       nodeSelector:
-        hardware.kube32.io/camera: "true"
+        kube32.io/board: esp32-s3
       containers:
         - name: grab
           image: camera

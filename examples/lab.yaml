@@ -8,7 +8,6 @@ items:
     name: s3-a
     labels:
       kube32.io/board: esp32-s3
-      hardware.kube32.io/camera: "true"
       topology.kubernetes.io/zone: bench
   status:
     allocatable: {cpu: "2", memory: 288Ki, esp32.io/gpio: "34"}
@@ -20,7 +19,6 @@ items:
     name: s3-b
     labels:
       kube32.io/board: esp32-s3
-      hardware.kube32.io/camera: "true"
       topology.kubernetes.io/zone: roof
   status:
     allocatable: {cpu: "2", memory: 160Ki, esp32.io/gpio: "30"}
@@ -32,7 +30,6 @@ items:
     name: s3-c
     labels:
       kube32.io/board: esp32-s3
-      hardware.kube32.io/camera: "true"
       topology.kubernetes.io/zone: roof
   spec: {unschedulable: true}
   status:
