@@ -199,7 +199,7 @@ def _validate_object(value: Any) -> Iterator[str]:
         return
     if value["apiVersion"].count("/") > 1:
         yield f"apiVersion: unexpected GroupVersion string: {value['apiVersion']}"
-    if value["kind"] == _KUSTOMIZATION:
+    if value["kind"] == _KUSTOMIZATION and value["apiVersion"].startswith("kustomize.config.k8s.io/"):
         yield "a Kustomization is not a manifest; try kubectl kustomize DIRECTORY | kube32-sim preview -f -"
     elif _is_list(value):
         if not isinstance(value.get("items"), list | None):

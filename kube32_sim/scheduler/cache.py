@@ -24,6 +24,7 @@ from kube32_sim.kestrel.selection import NodePicker
 from kube32_sim.storage.objects import Event, StoredObject
 
 NODES, PODS = ("", "nodes"), ("", "pods")
+UNCOUNTABLE_REASON = "node(s) had a pod that Kestrel cannot count ({})"
 HOSTNAME_LABEL, ZONE_LABEL = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 
 
@@ -333,7 +334,7 @@ class SchedulerCache:
         capacity = free if self.model.capacity_is_allocatable else node.capacity
         reason = node.unschedulable_reason
         if uncountable and not reason:
-            reason = f"node(s) had a pod that Kestrel cannot count ({min(uncountable)})"
+            reason = UNCOUNTABLE_REASON.format(min(uncountable))
         self.bindings.put_node(replace(node, capacity=capacity, free=free, unschedulable_reason=reason))
         self.position += self.table.position != before
 

@@ -21,9 +21,9 @@ from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import NAMESPACES, PODS
 from kube32_sim.features.preview.boards import nodes_without_pods, release_pods, revision_of
+from kube32_sim.features.preview.kinds import OTHER_KINDS
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES, resolve_priorities
-from kube32_sim.features.preview.state import OTHER_KINDS
 from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
 from kube32_sim.scheduler.kestrel import binding_order
 from kube32_sim.scheduler.translation.affinity import namespaced_name

@@ -1,4 +1,4 @@
-"""Run the API server's admission plugins on previewed pods, except for Pod Security and ServiceAccount."""
+"""Run the API server's admission plugins on previewed pods, except for ServiceAccount."""
 
 from __future__ import annotations
 
@@ -12,11 +12,13 @@ from kube32_sim.apis.core.quota_usage import PODS, group_resource_for, hard_limi
 from kube32_sim.apiserver.admission.plugins import (
     AdmissionConfig,
     limit_ranger,
+    pod_security,
     priority,
     quota,
     runtime_class,
     tolerations,
 )
+from kube32_sim.features.preview.kinds import OTHER_KINDS
 from kube32_sim.features.preview.objects import (
     POD,
     PRIORITY_CLASS,
@@ -25,7 +27,6 @@ from kube32_sim.features.preview.objects import (
     prepare_and_validate,
 )
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
-from kube32_sim.features.preview.state import OTHER_KINDS
 
 _CONFIG = AdmissionConfig()
 SYSTEM_PRIORITY_CLASSES = (("system-cluster-critical", 2_000_000_000), ("system-node-critical", 2_000_001_000))
@@ -50,21 +51,27 @@ class StateLookup:
 
 
 class QuotaLedger(StateLookup):
-    """Runs ResourceQuota admission and tracks the usage of created and deleted pods."""
+    """Runs Pod Security and ResourceQuota admission, and tracks the usage of created and deleted pods."""
 
     def __init__(self, state: ClusterState) -> None:
-        self._objects = {quota.QUOTAS: {}}
+        self._objects = {quota.QUOTAS: {}, OTHER_KINDS["Namespace"]: state.index("Namespace")}
+        self._restricted = restricted_namespaces(state)
         for key, obj in state.index("ResourceQuota").items():
             hard = {name: limit.text for name, limit in hard_limits(obj).items() if group_resource_for(name) == PODS}
             spec, pods = obj.get("spec") or {}, (pod for pod in state.pods if _namespace(pod) == key[0])
             used = {name: amount.text for name, amount in total_usage(spec, hard, PODS, pods).items()}
+            if state.namespaces is None and key[0] not in map(_namespace, (*state.pods, *state.replaced)):
+                reported = (obj.get("status") or {}).get("used") or {}  # A file may omit the pods.
+                used = {name: reported.get(name, amount) for name, amount in used.items()}
             self._objects[quota.QUOTAS][key] = {**obj, "spec": spec, "status": {"hard": hard, "used": used}}
 
     def charge(self, pod: JsonObject) -> str:
         """Count a new pod and return "", or return the error that denies it."""
-        if self._objects[quota.QUOTAS]:
+        if _namespace(pod) in self._restricted:
+            context = build_write_context(pod, POD, self)
             try:
-                quota.check(pod, None, build_write_context(pod, POD, self), by_status=True)
+                pod_security.validate(pod, context)
+                quota.check(pod, None, context, by_status=True)
             except ApiError as error:
                 return error.message
             self._adjust(pod, add)
@@ -78,6 +85,15 @@ class QuotaLedger(StateLookup):
             used = obj["status"]["used"]
             for name, amount in scoped_usage(obj["spec"], used, PODS, pod).items():
                 used[name] = combine(parse(used[name]), amount).text
+
+
+def restricted_namespaces(state: ClusterState) -> set[str]:
+    """Return the namespaces in which a ResourceQuota or Pod Security can deny a pod."""
+    return {namespace for namespace, _ in state.index("ResourceQuota")} | {
+        _name(obj)
+        for obj in state.objects.get("Namespace", ())
+        if "pod-security.kubernetes.io/enforce" in (obj["metadata"].get("labels") or ())
+    }
 
 
 def _name(obj: JsonObject) -> str:

@@ -17,11 +17,11 @@ from kube32_sim.features.preview.boards import (
     report_without_pods,
     reported_by_node,
 )
+from kube32_sim.features.preview.kinds import OTHER_KINDS
 from kube32_sim.features.preview.objects import POD, WORKLOADS, resource_type_for
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
 from kube32_sim.features.preview.profiles import kube32_warnings
 from kube32_sim.features.preview.simulation import SchedulingSimulation
-from kube32_sim.features.preview.state import OTHER_KINDS
 from kube32_sim.kestrel.models import Node
 from kube32_sim.scheduler.cache import pod_key
 from kube32_sim.scheduler.framework import Framework

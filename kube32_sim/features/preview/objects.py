@@ -29,8 +29,8 @@ from kube32_sim.apis.core.pod import strategy as pods
 from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
 from kube32_sim.apis.kube32_strategies import KUBE32_STRATEGIES
 from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.kinds import OTHER_KINDS
 from kube32_sim.features.preview.placements import PreviewError
-from kube32_sim.features.preview.state import OTHER_KINDS
 
 PLACEHOLDER_UID = "00000000-0000-0000-0000-000000000000"  # fixed, so that previews are reproducible
 

@@ -124,10 +124,24 @@ class Placer:
     def _bind(self, pod: CandidatePod, entry: Pod, node: str) -> str:
         """Assume the pod on the node, and return the kubelet's rejection or ""."""
         self._used_names.add(self._names[entry])
-        self._cache.assume(entry, node)
-        rejection = self.simulation.admission.admit(pod.obj, node)
+        rejection = self._check_preassigned(pod.obj, node)
+        if not rejection:
+            self._cache.assume(entry, node)
+            rejection = self.simulation.admission.admit(pod.obj, node)
         self.rejected += bool(rejection)
         return rejection
+
+    def _check_preassigned(self, pod: JsonObject, node: str) -> str:
+        """Run the filters that the Kubernetes kubelet repeats on a pod that bypasses the scheduler."""
+        spec = pod["spec"]
+        if not (self.simulation.is_upstream and spec.get("nodeName")):
+            return ""
+        affinity = {key: value for key, value in (spec.get("affinity") or {}).items() if key == "nodeAffinity"}
+        relaxed = {**spec, "affinity": affinity, "tolerations": [{"operator": "Exists"}]}
+        relaxed |= {"nodeName": "", "topologySpreadConstraints": [], "volumes": []}
+        probe = self.simulation.spec({"metadata": {**pod["metadata"], "labels": {}}, "spec": relaxed})
+        reason = self._framework.run_filters(probe, [self._cache.table.nodes[node]]).get(node)
+        return f"{node} rejects the pod: {reason}" if reason else ""
 
     def _warn(self, text: str) -> None:
         if text not in self.warnings:

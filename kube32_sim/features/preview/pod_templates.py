@@ -176,6 +176,8 @@ def _upstream_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -
 
     owner, revision = _reference_to(obj), template_hash(obj["spec"]["template"])
     tolerated = [*(obj["spec"]["template"]["spec"].get("tolerations") or ()), *DAEMON_TOLERATIONS]
+    if obj["spec"]["template"]["spec"].get("hostNetwork"):
+        tolerated.append({**DAEMON_TOLERATIONS[-1], "key": "node.kubernetes.io/network-unavailable"})
     affinity = obj["spec"]["template"]["spec"].get("affinity") or {}
     node_affinity = affinity.get("nodeAffinity") or {}
     terms = parse_node_selector(node_affinity.get(REQUIRED))

@@ -17,6 +17,7 @@ from kube32_sim.kestrel.models import NODE, ZONE, Node
 from kube32_sim.scheduler import kestrel, kube32, kubernetes
 from kube32_sim.scheduler.cache import (
     HOSTNAME_LABEL,
+    UNCOUNTABLE_REASON,
     ZONE_LABEL,
     NodeInfo,
     SchedulerCache,
@@ -140,6 +141,12 @@ def _load_kestrel(
         *_pod_warnings(new, bound, nodes),
         *pending_pod_warnings([namespaced_name(pod) for pod in state.pods if needs_scheduling(pod)]),
     ]
+    for pod in bound:
+        for problem in pod.translation.accounting_problems:
+            if host := nodes.get(pod.obj["spec"]["nodeName"]):
+                warnings.append(f"{_format_problem(pod, problem)}; the node is excluded")
+                reason = UNCOUNTABLE_REASON.format(f"{namespaced_name(pod.obj)}: {problem.field}")
+                nodes[host.name] = replace(host, unschedulable_reason=host.unschedulable_reason or reason)
     framework = Framework(kestrel.PLUGINS)
     for node in nodes.values():
         framework.cache.set_node(NodeInfo(node))
@@ -208,8 +215,7 @@ def _nodes_without_label(nodes: Iterable[JsonObject], label: str) -> list[str]:
 
 
 def _validate_bound_pod(pod: TranslatedPod, new: Collection[JsonObject]) -> Iterator[Problem]:
-    """Yield a bound pod's accounting problems, and its unsupported terms that may select a new pod."""
-    yield from pod.translation.accounting_problems
+    """Yield a bound pod's unsupported terms that may select a new pod."""
     for term in pod.translation.unsupported_terms:
         if any(term.may_select(obj) for obj in new):
             yield from term.problems

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.admission import QuotaLedger
+from kube32_sim.features.preview.admission import QuotaLedger, restricted_namespaces
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, WorkloadOutcome, object_key
 from kube32_sim.features.preview.placer import Placer, create_placer
 from kube32_sim.features.preview.profiles import PROFILES
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 def needs_plan(pods: Sequence[CandidatePod], state: ClusterState, profile: str) -> bool:
     """Return whether the result can differ from placing every pod once, in order."""
-    limited = {namespace for namespace, _ in state.index("ResourceQuota")}
+    limited = restricted_namespaces(state)
     retries = profile == kubernetes.PLUGINS.name and len(pods) > 1  # A pod may have an affinity to a later one.
     return bool(state.updates) or any(
         pod.namespace in limited or (retries and "podAffinity" in (pod.obj["spec"].get("affinity") or ()))
@@ -55,9 +55,28 @@ def plan_changes(
     existing = {id(pod): pod for rollout in rollouts for pod in rollout.kept + rollout.outdated + rollout.surplus}
     gone = [pod for pod in state.replaced if id(pod) not in existing]
     state = replace(state, pods=[*state.pods, *existing.values()], replaced=gone, updates=())
+    for rollout in rollouts:
+        state = _scale_old_revision(rollout, state, profile)
     placer = create_placer(profile, state, [pod for rollout in rollouts for pod in rollout.missing])
     sequence = _Planner(placer, QuotaLedger(state)).run(rollouts)
     return sequence, replace(state, outcomes=[_summarize(rollout) for rollout in rollouts if rollout.update])
+
+
+def _scale_old_revision(rollout: Rollout, state: ClusterState, profile: str) -> ClusterState:
+    """Add the pods that are created from the old template before a rollout starts, as if they already existed."""
+    pods = rollout.outdated_creations()
+    if not pods:
+        return state
+    placer, quotas = create_placer(profile, state), QuotaLedger(state)
+    added = []
+    for pod in pods:
+        if quotas.charge(pod):
+            break
+        bound = placer.simulation.schedule(pod)
+        added.append(pod if isinstance(bound, str) else {**pod, "spec": {**pod["spec"], "nodeName": bound.node}})
+    rollout.outdated += added
+    warning = f"Deployment/{object_key(rollout.obj)[1]} scales up with its old template before the rollout starts"
+    return replace(state, pods=[*state.pods, *added], warnings=[*state.warnings, warning])
 
 
 def _summarize(rollout: Rollout) -> WorkloadOutcome:

@@ -12,8 +12,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.sim import PROFILE_LABEL, SCHEDULER_LABEL
 from kube32_sim.client import CLOCKS, NODES, PODS, Resource, UnreachableError
+from kube32_sim.features.preview.kinds import OTHER_KINDS
 from kube32_sim.features.preview.placements import ClusterState, PreviewError, format_names
-from kube32_sim.scheduler.kubernetes.model import RELATED_KINDS
 
 if TYPE_CHECKING:
     from kube32_sim.client.http import HttpClient
@@ -23,15 +23,6 @@ if TYPE_CHECKING:
 
 PRIORITY_CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
 LIMIT_RANGES = Resource("", "v1", "limitranges")
-OTHER_KINDS = {
-    **{kind: group_resource for group_resource, kind in RELATED_KINDS.items()},
-    "DaemonSet": ("apps", "daemonsets"),
-    "Deployment": ("apps", "deployments"),
-    "Job": ("batch", "jobs"),
-    "ResourceQuota": ("", "resourcequotas"),
-    "RuntimeClass": ("node.k8s.io", "runtimeclasses"),
-}
-"""The kinds in `ClusterState.objects`, which the scheduler, controllers or admission read."""
 
 
 async def read_cluster(access: Access) -> ClusterState:
@@ -78,7 +69,8 @@ async def _read_if_allowed(client: HttpClient, resource: Resource) -> tuple[list
 def read_file(path: str) -> ClusterState:
     """Read the state from a file such as the output of `kubectl get nodes,pods -A -o yaml`.
 
-    Raises ManifestError or PreviewError with one line per problem. Unknown fields produce warnings.
+    Raises ManifestError or PreviewError with one line per problem. Unknown fields, and invalid objects other than
+    Nodes, produce warnings.
     """
     from kube32_sim.client.manifests import read_manifests
 
@@ -87,7 +79,10 @@ def read_file(path: str) -> ClusterState:
         try:
             collector.add(manifest)
         except PreviewError as error:
-            collector.problems.append(str(error))
+            if manifest.kind == "Node":
+                collector.problems.append(str(error))
+            else:
+                collector.warnings += [f"{line}; the object is ignored" for line in str(error).splitlines()]
     if collector.problems:
         raise PreviewError("\n".join(collector.problems))
     if not collector.by_kind["Node"]:
@@ -95,11 +90,25 @@ def read_file(path: str) -> ClusterState:
     return ClusterState(
         collector.by_kind["Node"],
         collector.by_kind["Pod"],
-        priority_classes=collector.by_kind["PriorityClass"],
+        priority_classes=collector.by_kind["PriorityClass"] or _infer_priority_classes(collector.by_kind["Pod"]),
         limit_ranges=collector.by_kind["LimitRange"],
         warnings=collector.warnings,
         objects={kind: collector.by_kind[kind] for kind in OTHER_KINDS},
     )
+
+
+def _infer_priority_classes(pods: list[JsonObject]) -> list[JsonObject]:
+    """Reconstruct the PriorityClasses that admission resolved for existing pods."""
+    specs = {pod["spec"].get("priorityClassName"): pod["spec"] for pod in pods if "priority" in pod["spec"]}
+    return [
+        {
+            "metadata": {"name": name},
+            "value": spec["priority"],
+            "preemptionPolicy": spec.get("preemptionPolicy", "PreemptLowerPriority"),
+        }
+        for name, spec in specs.items()
+        if name
+    ]
 
 
 def assume_pod_limits(state: ClusterState) -> ClusterState:
@@ -134,6 +143,9 @@ class _StateCollector:
         self.warnings += warnings
         key = (manifest.kind, manifest.namespace if resource_type.namespaced else "", manifest.name)
         if key in self._seen:
+            uid = obj["metadata"].get("uid")
+            if uid and any(other["metadata"].get("uid") == uid for other in self.by_kind[manifest.kind]):
+                return  # Overlapping queries, such as `kubectl get all,pods`, repeat objects.
             raise PreviewError(f"{manifest.title}: duplicate of the object in {self._seen[key]}")
         self._seen[key] = manifest.source
         self.by_kind[manifest.kind].append(obj)

@@ -44,6 +44,10 @@ class Rollout:
         """Compute `missing` and `surplus`. Applying a Pod or a Job again adds no pods."""
         del self.missing[len(update.current) - len(self.kept) :]
 
+    def outdated_creations(self) -> Sequence[JsonObject]:
+        """Return the pods that are created from the old template before the rollout starts."""
+        return ()
+
     def next_creations(self) -> Sequence[CandidatePod]:
         return self.missing
 
@@ -78,6 +82,24 @@ class ReplicaRollout(Rollout):
         if not self.outdated or is_recreate(self.obj):
             return self.outdated
         return self._rank(self.outdated)[: max(0, self._size - len(self.unready) - min_available(self.obj))]
+
+
+class DeploymentRollout(ReplicaRollout):
+    """A Deployment under kube-controller-manager, which handles a new replica count before a new template."""
+
+    def outdated_creations(self) -> Sequence[JsonObject]:
+        if not self.outdated or is_recreate(self.obj) or (self.update and self.update.current):
+            return ()
+        namespace, name = object_key(self.obj)
+        model = self.outdated[0]
+        metadata = {key: value for key, value in model["metadata"].items() if key in ("labels", "ownerReferences")}
+        spec = {key: value for key, value in model["spec"].items() if key != "nodeName"}
+        if any("ephemeral" in volume for volume in spec.get("volumes") or ()):
+            spec["volumes"] = []  # The claims of these pods are not predicted.
+        return [
+            {"metadata": {**metadata, "namespace": namespace, "name": f"{name}-old-{index}"}, "spec": spec}
+            for index in range(len(self.missing) - len(self.outdated))
+        ]
 
 
 class Kube32Rollout(ReplicaRollout):
@@ -173,7 +195,7 @@ def create_rollout(pods: Sequence[CandidatePod], update: WorkloadUpdate | None, 
         return Rollout(pods, update)
     surge = update.obj["spec"].get("updateStrategy", {}).get("rollingUpdate", {}).get("maxSurge", 0)
     by_kind: dict[str, type[Rollout]] = {
-        "Deployment": ReplicaRollout if upstream else Kube32Rollout,
+        "Deployment": DeploymentRollout if upstream else Kube32Rollout,
         "DaemonSet": SurgingDaemonRollout if upstream and surge not in (0, "0%") else DaemonRollout,
         "StatefulSet": StatefulRollout,
     }

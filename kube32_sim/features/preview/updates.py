@@ -16,10 +16,11 @@ from kube32_controllers.workloads.common import fit_hash, has_hash
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.placements import ClusterState, WorkloadUpdate, object_key
+from kube32_sim.features.preview.placements import ClusterState, PreviewError, WorkloadUpdate, object_key
 from kube32_sim.features.preview.pod_templates import REVISION_LABEL
 
 RESTARTED_AT = "kubectl.kubernetes.io/restartedAt"
+HOOK_ANNOTATIONS = frozenset(("helm.sh/hook", "argocd.argoproj.io/hook"))  # These Jobs are recreated for each run.
 ROLLED_OUT_KINDS = ("Deployment", "DaemonSet", "StatefulSet")
 
 
@@ -29,13 +30,16 @@ def find_update(
     """Classify the pods of a workload, or return None if it is new. Merge its live settings into `obj`."""
     kind, spec = obj["kind"], obj["spec"]
     live = state.index(kind).get(object_key(obj), {})
-    if not live and not pods:
+    is_hook = kind == "Job" and not HOOK_ANNOTATIONS.isdisjoint(obj["metadata"].get("annotations") or ())
+    if is_hook or (not live and not pods):
         return None
     active = [pod for pod in pods if not is_terminating(pod) and not (upstream and is_finished(pod))]
     if kind == "Pod":
         unchanged = active and not is_finished(active[0]) and _contains(active[0]["spec"], spec)
         return WorkloadUpdate(obj, manifest.title, active, ()) if unchanged else None
     live_spec = live.get("spec") or {}
+    if upstream and kind in ROLLED_OUT_KINDS and (live_spec.get("selector") or spec["selector"]) != spec["selector"]:
+        raise PreviewError(f"{manifest.title}: spec.selector: field is immutable; delete the existing {kind} first")
     _keep_live_fields(spec, manifest.obj.get("spec") or {}, live_spec)
     if upstream and active and spec.pop("paused", False):  # A paused Deployment still scales, with its old template.
         spec["template"] = deepcopy(live_spec.get("template") or spec["template"])

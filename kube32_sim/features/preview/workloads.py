@@ -42,7 +42,7 @@ from kube32_sim.features.preview.objects import (
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError, object_key
 from kube32_sim.features.preview.pod_templates import TEMPLATE_LABEL, PodFactory, create_pod_factory
 from kube32_sim.features.preview.updates import find_update
-from kube32_sim.features.preview.volumes import CLAIM, VOLUME, generate_claims, with_claims
+from kube32_sim.features.preview.volumes import CLAIM, STORAGE_CLASS, VOLUME, generate_claims, with_claims
 
 _POD_REPLACED_WARNING = "is already bound to a node; the preview replaces it"
 MAX_PODS = 50_000  # makes a huge replica count fail instead of hang
@@ -118,7 +118,10 @@ def expand_manifests(
             state = state.with_objects(owner["kind"], [owner])
         sources = {workload.manifest.title: workload.obj for workload in workloads}
         generated = (claim for pod in pods for claim in generate_claims(sources[pod.source], pod.obj))
-        state = with_claims(state, [*collected.claims, *generated])
+        claims = [*collected.claims, *generated]
+        if claims and state.namespaces is None and not state.objects.get(STORAGE_CLASS):
+            skipped.append("no StorageClass is known, so no volume can be provisioned; include `sc` in a --nodes file")
+        state = with_claims(state, claims)
     parse_warnings = [f"{manifest.source}: {text}" for manifest in manifests for text in manifest.warnings]
     missing = _namespace_warnings(manifests, workloads, state)
     order = _order_warnings(pods)
@@ -185,6 +188,8 @@ class _ManifestCollector:
         obj, warnings = decode_existing(manifest, resource_type)
         self.warnings += warnings
         existing = self.state.index(manifest.kind).get(object_key(obj), {})
+        if labels := existing.get("metadata", {}).get("labels"):  # Applying keeps the labels that others have set.
+            obj["metadata"]["labels"] = labels | (obj["metadata"].get("labels") or {})
         if manifest.kind == CLAIM:
             self.claims.append(obj)
         elif manifest.kind == VOLUME:
@@ -206,8 +211,8 @@ def _collect_manifests(
 ) -> _ManifestCollector:
     """Validate manifests, and return the updated state, the workloads and warnings."""
     collector, problems = _ManifestCollector(state, upstream, lenient), list[str]()
-    if upstream and lenient:  # Kestrel rejects amounts that it cannot count.
-        problems += [text for text in state.warnings if text.endswith(UNKNOWN_SUFFIX_MSG)]
+    if upstream and lenient:  # Kestrel rejects node amounts that it cannot count.
+        problems += [text for text in state.warnings if text.endswith(UNKNOWN_SUFFIX_MSG) and " (Node " in text]
     cluster = StateLookup(state)
     for manifest in manifests:
         try:

@@ -21,13 +21,13 @@ from kube32_sim.features.preview.printer import build_document
 from kube32_sim.features.preview.rollout import plan_changes
 from kube32_sim.features.preview.state import read_cluster
 from kube32_sim.features.preview.workloads import expand_manifests
+from tests.integration.features.preview.helpers import PREVIEWS, preview
 from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
 from tests.support import objects
 from tests.support.rbac import binding, rule
 from tests.support.seeds import seeds
 from tests.support.wire import RawResponse, connected
 
-PREVIEWS = Resource("sim.kube32.io", "v1alpha1", "schedulingpreviews")
 PATH = "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"
 ROLES = "rbac.authorization.k8s.io"
 
@@ -39,10 +39,6 @@ def pod(name: str = "web", memory: str = "20Ki", **spec: Any) -> JsonObject:
 def deployment(replicas: int, memory: str = "20Ki") -> JsonObject:
     template = {"metadata": {"labels": {"app": "web"}}, "spec": pod(memory=memory)["spec"]}
     return objects.with_kind("Deployment", objects.deployment("web", replicas, template=template))
-
-
-async def preview(cluster: Cluster, **spec: Any) -> JsonObject:
-    return (await cluster.client.create(PREVIEWS, "", {"spec": spec}))["status"]
 
 
 def nodes_by_pod(status: JsonObject) -> dict[str, str | None]:

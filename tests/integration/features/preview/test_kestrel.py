@@ -435,8 +435,7 @@ def test_priority_class_resolves_priority_of_existing_pod():
     candidate = unbound_pod("new", "3")
     candidate["spec"]["priority"] = 5
     state = ClusterState([simple_node("n1", 4000)], [existing])
-    with pytest.raises(PreviewError, match="unknown PriorityClass 'low'"):
-        create_placer("kestrel", state, [CandidatePod(candidate)])
+    assert "unknown PriorityClass 'low'; the node is excluded" in create_placer("kestrel", state).warnings[-1]
     placer = create_placer("kestrel", replace(state, priority_classes=[{"metadata": {"name": "low"}, "value": 4}]), [])
     assert placer.place(CandidatePod(candidate), details=False).victims == (Victim("default/old", 4),)
 

@@ -12,8 +12,7 @@ from kube32_sim.features.preview.placer import create_placer, place_all
 from kube32_sim.features.preview.rollout import plan_changes
 from kube32_sim.features.preview.state import read_cluster
 from kube32_sim.features.preview.workloads import expand_manifests
-from tests.integration.features.preview.test_api import preview
-from tests.integration.features.preview.test_upstream_profile import WEB, machine, nodes_of, web
+from tests.integration.features.preview.helpers import WEB, machine, nodes_of, preview, web
 from tests.support import objects
 from tests.support.objects import container, with_kind
 
@@ -150,3 +149,46 @@ def test_analyses_start_from_the_planned_change(preview_files):
     assert not preview_files(existing, [app(3)], "--survive", "node")[1]["survival"]["survives"]
     assert not preview_files(existing, [app(3, "2")], "--explain", "web-3")[1]["fits"]
     assert preview_files(existing, [app(3, "2", strategy={"type": "Recreate"})], "--explain", "web-3")[1]["fits"]
+
+
+async def test_scaling_up_with_new_template_fills_the_room_with_old_pods():
+    async with Cluster(profile="kubernetes", nodes=3, clock="virtual") as cluster:
+        await cluster.client.create(DEPLOYMENTS, "default", app(2))
+        await cluster.advance(10)
+        status = await preview(cluster, objects=[app(3, image="v2")])
+        await cluster.client.patch(DEPLOYMENTS, "default", "web", app(3, image="v2"))
+        await cluster.advance(60)
+        pods = (await cluster.client.list(PODS, "default")).items
+    assert [pod["spec"].get("nodeName") for pod in pods if pod["spec"]["containers"][0]["image"] == "v2"] == [None]
+    assert (nodes_of(status), status["workloads"][0]["stuck"]) == ([None], True)
+
+
+@pytest.mark.parametrize("profile", ["kubernetes", "kestrel"])
+def test_scaling_up_with_new_template_completes_if_there_is_room(preview_files, profile):
+    code, status, err = preview_files(running(app(3, "1")), [app(5, "1", "v2")], "--verify", "--profile", profile)
+    assert (code, len(nodes_of(status)), status["workloads"][0]["kept"]) == (0, 5, []), err
+
+
+def test_changed_selector_is_rejected(preview_files):
+    old = app(1, selector={"matchLabels": {"app": "old"}})
+    assert "spec.selector: field is immutable" in preview_files([*MACHINES, old], [app(1)])[2]
+
+
+def test_existing_hook_job_runs_again(preview_files):
+    job = with_kind("Job", objects.job("j", objects.pod_template("j", restartPolicy="Never")))
+    job["metadata"]["annotations"] = {"helm.sh/hook": "pre-upgrade"}
+    assert nodes_of(preview_files([*MACHINES, job], [job])[1]) == ["a"]
+
+
+def test_quota_status_counts_if_the_file_has_no_pods(preview_files):
+    used = quota(cpu="2") | {"status": {"used": {"cpu": "1"}}}
+    assert nodes_of(preview_files([*MACHINES, used], [app(2, "1")])[1]) == ["a", None]
+
+
+def test_pod_security_label_of_existing_namespace_denies_pods(preview_files):
+    plain = objects.manifest("Namespace", "default")
+    labeled = plain | {"metadata": {"name": "default", "labels": {"pod-security.kubernetes.io/enforce": "baseline"}}}
+    assert preview_files([*MACHINES, labeled], [web(1)])[0] == 0
+    code, status, _ = preview_files([*MACHINES, labeled], [plain, web(1, hostPID=True)])
+    assert (code, "violates PodSecurity" in status["placements"][0]["message"]) == (1, True)
+    assert preview_files([*MACHINES, labeled], [web(1, hostPID=True)], "--how-many")[1]["capacity"]["rounds"] == 0

@@ -236,8 +236,10 @@ def test_existing_pods_may_use_unsupported_fields(spec, field, reason):
     newcomer = CandidatePod(pod(namespace="elsewhere"))
     affects_accounting = field == "spec.resources"
     repelling = field.startswith(f"{ANTI}.{REQUIRED}") and "namespaceSelector" in field
-    if affects_accounting or repelling:
-        line = f"pod default/p on node n: {field}: Kestrel {reason}"
+    line = f"pod default/p on node n: {field}: Kestrel {reason}"
+    if affects_accounting:
+        assert exclusion_warning(existing) == f"{line}; the node is excluded"
+    elif repelling:
         assert line in preview_errors(state, newcomer)
     else:
         assert create_placer("kestrel", state, [newcomer]).place(newcomer, details=False).node == "n"
@@ -270,15 +272,25 @@ def test_unsupported_existing_term_is_rejected_only_if_it_could_match(extra, cou
         assert create_placer("kestrel", state, [newcomer]).place(newcomer, details=False).node == "n"
 
 
-def test_device_claims_that_count_as_cpu_are_rejected():
+def exclusion_warning(existing):
+    """Check that a pod excludes only its own node, and return the warning."""
+    placer = create_placer("kestrel", ClusterState([node_object(name, NODE_SPEC) for name in "no"], [existing]))
+    placement = placer.place(CandidatePod(pod(namespace="elsewhere")), details=True)
+    assert placement.node == "o"
+    assert "Kestrel cannot count (default/p: " in placement.node_results[0].reason
+    (warning,) = placer.warnings
+    return warning
+
+
+def test_device_claims_that_count_as_cpu_exclude_the_node():
     existing = bound_pod()
     existing["status"]["nodeAllocatableResourceClaimStatuses"] = [{}]
-    [line] = preview_errors(ClusterState([node_object("n", NODE_SPEC)], [existing]))
+    line = exclusion_warning(existing)
     assert line.startswith("pod default/p on node n: status.nodeAllocatableResourceClaimStatuses: Kestrel counts")
 
 
 def test_invalid_quantity_in_status_is_reported():
     existing = bound_pod()
     existing["status"]["containerStatuses"] = [{"name": "c", "allocatedResources": {"cpu": "?"}}]
-    [line] = preview_errors(ClusterState([node_object("n", NODE_SPEC)], [existing]))
+    line = exclusion_warning(existing)
     assert line.startswith("pod default/p on node n: status: quantities must match")

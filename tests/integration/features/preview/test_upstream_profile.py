@@ -8,33 +8,17 @@ from kube32_sim import Cluster
 from kube32_sim.client import DEPLOYMENTS, EXPLANATIONS, NODES, PODS
 from kube32_sim.features.preview.state import read_cluster
 from tests.conformance.scheduler.results import RECORDED_CASES, cluster_objects, load_case
-from tests.integration.features.preview.test_api import preview
+from tests.integration.features.preview.helpers import HOSTNAME, WEB, machine, nodes_of, preview, web
 from tests.support import objects
 from tests.support.objects import container, with_kind
 
-HOSTNAME = "kubernetes.io/hostname"
 HOST_PORT = {"containers": [container(ports=[{"containerPort": 8080, "hostPort": 8080}])]}
-WEB = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": "web"}}}
 PREFER_APART = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 50, "podAffinityTerm": WEB}]}
-
-
-def machine(name, **spec):
-    amounts = {"cpu": "4", "memory": "32Gi", "pods": "10"}
-    node = objects.node(name, metadata={"labels": {HOSTNAME: name}}, capacity=amounts, allocatable=amounts)
-    return with_kind("Node", {**node, "spec": spec})
-
-
-def web(replicas, **spec):
-    return with_kind("Deployment", objects.deployment("web", replicas, template=objects.pod_template("web", **spec)))
 
 
 def require_node(name):
     terms = [{"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": [name]}]}]
     return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}}
-
-
-def nodes_of(status):
-    return [placement["node"] for placement in status["placements"]]
 
 
 @pytest.mark.parametrize(
@@ -155,3 +139,33 @@ def test_capacity_respects_pod_limit_and_host_ports(preview_files, spec, fit, su
     _, status, _ = preview_files(map(machine, "abc"), [web(1, **spec)], "--how-many", "--survive", "node")
     assert (status["capacity"]["rounds"], status["survival"]["rounds"]) == (fit, survive)
     assert status["capacity"]["stop"]["lacking"] == lacking
+
+
+def test_repeated_invalid_and_custom_objects_do_not_prevent_an_answer(preview_files):
+    node = machine("a")
+    node["metadata"]["uid"] = "1"
+    flux = {"apiVersion": "kustomize.toolkit.fluxcd.io/v1", "kind": "Kustomization", "metadata": {"name": "f"}}
+    code, _, err = preview_files([node, node, flux, objects.pod_manifest(hostNetwork="yes")], [web(1)])
+    assert (code, err.count("the object is ignored")) == (0, 1)
+
+
+def test_priority_class_is_inferred_from_pods_in_the_file(preview_files):
+    existing = objects.pod_manifest(nodeName="a", priorityClassName="high", priority=9)
+    code, _, err = preview_files([machine("a"), existing], [web(1, priorityClassName="high")], "--verify")
+    assert code == 0, err
+
+
+def test_new_claim_warns_if_the_file_has_no_storage_class(preview_files):
+    assert "no StorageClass is known" in preview_files([machine("a")], [web(1), objects.claim_manifest("data")])[2]
+
+
+@pytest.mark.parametrize("spec", [HOST_PORT, {"containers": [container(resources={"requests": {"cpu": "3"}})]}])
+def test_kubelet_rejects_preassigned_pod_that_does_not_fit(preview_files, spec):
+    code, _, err = preview_files([machine("a", unschedulable=True)], [web(2, nodeName="a", **spec)])
+    assert (code, "1 of 2 pods would not pass kubelet admission" in err) == (1, True)
+
+
+def test_host_network_daemon_set_tolerates_unavailable_network(preview_files):
+    node = machine("a", taints=[{"key": "node.kubernetes.io/network-unavailable", "effect": "NoSchedule"}])
+    daemon = objects.workload("web", template=objects.pod_template("web", hostNetwork=True))
+    assert nodes_of(preview_files([node], [with_kind("DaemonSet", daemon)])[1]) == ["a"]
