@@ -163,6 +163,9 @@ def acquire(lock: int) -> None:
 
 def create_venv() -> list[str]:
     """Create an empty .venv and return the pip command that installs into it."""
+    if Path(sys.prefix).resolve() == Path(VENV).resolve():
+        # This interpreter is about to be deleted, as happens when .venv is activated. Start over with its base.
+        execute([sys._base_executable, *sys.argv])  # type: ignore[attr-defined]
     for entry in os.scandir(VENV):
         if entry.is_dir(follow_symlinks=False):
             shutil.rmtree(entry.path)
