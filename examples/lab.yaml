@@ -8,7 +8,6 @@ items:
     name: s3-a
     labels:
       kube32.io/board: esp32-s3
-      hardware.kube32.io/camera: "true"
       topology.kubernetes.io/zone: bench
   status:
     allocatable: {cpu: "2", memory: 288Ki, esp32.io/gpio: "34"}
@@ -20,7 +19,6 @@ items:
     name: s3-b
     labels:
       kube32.io/board: esp32-s3
-      hardware.kube32.io/camera: "true"
       topology.kubernetes.io/zone: roof
   status:
     allocatable: {cpu: "2", memory: 160Ki, esp32.io/gpio: "30"}
@@ -32,7 +30,6 @@ items:
     name: s3-c
     labels:
       kube32.io/board: esp32-s3
-      hardware.kube32.io/camera: "true"
       topology.kubernetes.io/zone: roof
   spec: {unschedulable: true}
   status:
@@ -47,8 +44,8 @@ items:
       kube32.io/board: esp32-c3
       topology.kubernetes.io/zone: bench
   status:
-    allocatable: {cpu: "2", memory: 224Ki, esp32.io/gpio: "13"}
-    capacity: {cpu: "2", memory: 384Ki, esp32.io/gpio: "13"}
+    allocatable: {cpu: "2", memory: 224Ki, esp32.io/gpio: "8"}
+    capacity: {cpu: "2", memory: 384Ki, esp32.io/gpio: "8"}
     conditions: [{type: Ready, status: "True"}]
 - apiVersion: v1
   kind: Node
@@ -58,8 +55,8 @@ items:
       kube32.io/board: esp32-c3
       topology.kubernetes.io/zone: roof
   status:
-    allocatable: {cpu: "2", memory: 224Ki, esp32.io/gpio: "13"}
-    capacity: {cpu: "2", memory: 384Ki, esp32.io/gpio: "13"}
+    allocatable: {cpu: "2", memory: 224Ki, esp32.io/gpio: "8"}
+    capacity: {cpu: "2", memory: 384Ki, esp32.io/gpio: "8"}
     conditions: [{type: Ready, status: "True"}]
 - apiVersion: v1
   kind: Pod

@@ -66,6 +66,7 @@ SELF_BINDING_DAEMONSETS = LazyController(
 AUTOSCALER_TRIGGERS: Triggers = {("autoscaling", "horizontalpodautoscalers"): ()}
 KUBE32_GROUP_TRIGGERS: Triggers = {
     ("", "nodes"): (I2C_LABEL_PREFIX.encode(), I2C_DEVICES.encode()),
+    ("networking.k8s.io", "ingresses"): (),
     **{(GROUP, plural): () for plural in ("checkpoints", "devices", "firmwarerollouts")},
 }
 
@@ -80,13 +81,20 @@ def load_autoscaler(table: ResourceTable, store: Store) -> Iterable[Controller]:
 
 
 def load_kube32_group(framework: Framework | None) -> Iterable[Controller]:
-    """Import and create the controllers of the `kube32.io` kinds."""
+    """Import and create the controllers of the `kube32.io` kinds and of kube32's Ingresses."""
     from kube32_controllers.checkpoint import CheckpointController
     from kube32_controllers.device.controller import DeviceController
     from kube32_controllers.device.discovery import DeviceDiscoveryController
     from kube32_controllers.firmware_rollout import FirmwareRolloutController
+    from kube32_controllers.ingress import IngressController
 
-    return CheckpointController(framework), DeviceController(), DeviceDiscoveryController(), FirmwareRolloutController()
+    return (
+        CheckpointController(framework),
+        DeviceController(),
+        DeviceDiscoveryController(),
+        FirmwareRolloutController(),
+        IngressController(),
+    )
 
 
 class OnDemandControllers:

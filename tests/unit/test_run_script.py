@@ -237,3 +237,13 @@ def test_script_parses_on_python_3_7() -> None:
 def test_ci_and_readme_use_same_test_command() -> None:
     assert "python3 run.py test" in (CLONE / "README.md").read_text()
     assert "python3 run.py test" in (CLONE / ".ci" / "run").read_text()
+
+
+def test_rebuild_from_active_venv_restarts_before_deleting_it(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (clone / ".venv" / "bin").mkdir(parents=True)
+    monkeypatch.setattr(sys, "prefix", run.VENV)
+    monkeypatch.setattr(run, "execute", sys.exit)
+    with pytest.raises(SystemExit) as restart:
+        run.create_venv()
+    assert restart.value.code == [sys._base_executable, *sys.argv]
+    assert (clone / ".venv" / "bin").is_dir()

@@ -64,7 +64,8 @@ COMMANDS = "serve, kubelet, preview, clock, snapshot, fork, diff"
         ),
         (
             "preview -f x --profile kestral",
-            'invalid value "kestral" for --profile: must be one of kube32, kestrel; did you mean "kestrel"?',
+            'invalid value "kestral" for --profile: must be one of kube32, kestrel, kubernetes; '
+            'did you mean "kestrel"?',
         ),
         ("--context dev top", f"--context must come after the subcommand ({COMMAND_LIST})"),
         ("clock --kubeconfig=file show", "--kubeconfig must come after the subcommand (show, advance)"),
@@ -215,6 +216,7 @@ def test_usage_shows_invoked_program_name(
     assert ("  python3 run.py serve --port 0" in text) == (command == ["serve"])
 
 
+@pytest.mark.slow
 def test_unusable_files_produce_short_errors(tmp_path: Path) -> None:
     missing, empty, foreign = tmp_path / "none", tmp_path / "empty", tmp_path / "foreign"
     empty.touch()
