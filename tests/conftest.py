@@ -45,6 +45,11 @@ def _initialize_hypothesis(_: None) -> None:
     """
 
 
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Start the stress tests first. Some take minutes, and would otherwise finish while the other workers are idle."""
+    items.sort(key=lambda item: not item.nodeid.startswith("tests/stress/"))
+
+
 def pytest_collection_finish() -> None:
     """Freeze the objects created during collection. Scanning them took an eighth of the CPU time."""
     _initialize_hypothesis()

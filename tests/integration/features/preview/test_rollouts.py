@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.cli.commands.verify import find_mismatches
-from kube32_sim.client import PODS, Resource
+from kube32_sim.client import DEPLOYMENTS, PODS, Resource
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.placer import create_placer, place_all
 from kube32_sim.features.preview.rollout import plan_changes
