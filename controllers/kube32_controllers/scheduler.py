@@ -174,7 +174,7 @@ class Scheduler(SweepingController):
         else:
             condition = build_scheduled_condition(now)
             pod["spec"]["nodeName"] = decision.node
-        record_placement(pod, decision.placement(self.framework.runner_up() if decision.node is not None else None))
+        record_placement(pod, self.framework.describe(decision))
         pod["status"] = with_condition(pod.get("status") or {}, condition)
         if decision.nominated:
             pod["status"]["nominatedNodeName"] = decision.nominated
@@ -265,7 +265,7 @@ class Scheduler(SweepingController):
         decision = self.framework.schedule(record)
         if decision.node is not None:
             bind = bind_actions(
-                pod, decision.node, decision.placement(self.framework.runner_up()), self.framework.plugins.reclaims_pods
+                pod, decision.node, self.framework.describe(decision), self.framework.plugins.reclaims_pods
             )
             return ReconcileResult((*self._reserve_volumes(namespace, decision), *bind))
         tries = self._attempt_counts[record.attempt] = self._attempt_counts.get(record.attempt, 0) + 1

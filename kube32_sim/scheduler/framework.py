@@ -84,6 +84,7 @@ class Decision:
 
     Attributes:
         node: The selected node, or None if the pod is unschedulable for the reason in `message`.
+        score: The selected node's score. None if no nodes were scored, as when a pod takes its nominated node.
         nominated: A node that will fit the pod after preemption.
         victims: Keys of the pods to evict, in order.
         displaced: Keys of the pending pods that lose their nomination.
@@ -92,14 +93,11 @@ class Decision:
 
     node: str | None
     message: str = ""
-    score: int = 0
+    score: int | None = None
     nominated: str = ""
     victims: tuple[str, ...] = ()
     displaced: tuple[str, ...] = ()
     volumes: tuple[tuple[str, str], ...] = ()
-
-    def placement(self, runner_up: tuple[int, str] | None) -> Placement:
-        return Placement(self.node or "", self.score if self.node else None, runner_up, self.message)
 
 
 class Framework:
@@ -211,5 +209,10 @@ class Framework:
         return sorted(name for name in scores if scores[name] == score)
 
     def runner_up(self) -> tuple[int, str] | None:
-        """Return the second-best score and node of the last selection. Unknown if nominations can bypass scoring."""
-        return None if self._post_filters else self.cache.picker.runner_up()
+        """Return the second-best score and node of the last selection, or None if only one node was feasible."""
+        return self.cache.picker.runner_up()
+
+    def describe(self, decision: Decision) -> Placement:
+        """Convert the most recent decision into the record that `why` reports."""
+        runner_up = None if decision.score is None else self.runner_up()
+        return Placement(decision.node or "", decision.score, runner_up, decision.message)

@@ -29,13 +29,14 @@ def add_heartbeat_options(group: argparse._ActionsContainer) -> None:
         type=duration_or_milliseconds,
         metavar="DURATION",
         help="Interval between a node's Lease renewals. If only the Lease duration is set, a third of it is used. "
-        "(default: 5s)",
+        "With --profile kubernetes, it is a quarter. (default: 5s, or 10s with --profile kubernetes)",
     )
     group.add_argument(
         "--node-lease-duration-seconds",
         type=int,
         metavar="N",
-        help="Duration of a node's Lease in seconds. (default: three renewal intervals, and at least 15)",
+        help="Duration of a node's Lease in seconds. "
+        "(default: three renewal intervals and at least 15, or 40 with --profile kubernetes)",
     )
     group.add_argument(
         "--node-status-update-frequency",

@@ -48,7 +48,7 @@ class Evaluator:
         if not diagnosis.feasible.any():
             return preempt(cycle, diagnosis, nominated)
         if nominated and diagnosis.feasible[rows[nominated]]:
-            score, node = 0, nominated
+            score, node = None, nominated
         else:
             score, node = self._select(cycle, diagnosis.feasible)
         return Decision(node, score=score, volumes=select_volumes(cycle, rows[node]))

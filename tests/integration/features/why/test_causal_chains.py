@@ -97,6 +97,21 @@ async def test_scheduled_link_reports_score_and_runner_up(cluster: Cluster) -> N
     assert second.startswith("bound to esp32-node-02 with score ")
 
 
+@pytest.mark.parametrize("scheduler", ["kestrel", "kubernetes"])
+async def test_preempting_scheduler_reports_runner_up_unless_node_was_nominated(scheduler: str) -> None:
+    async with Cluster(profile="kubernetes", scheduler_profile=scheduler, clock="virtual") as cluster:
+        containers = [{"name": "app", "image": "app", "resources": {"requests": {"cpu": "3"}}}]
+        messages = {}
+        for name, priority in (("a", ""), ("b", ""), ("c", "system-node-critical")):
+            spec = {"containers": containers, "priorityClassName": priority}
+            await cluster.client.create(PODS, "default", pod(name, spec=spec))
+            await cluster.advance(60)
+            messages[name] = last_link(cluster, (await pods(cluster.client))[-1]).message
+    assert "tied with linux-1" in messages["a"]
+    assert messages["b"].endswith("the only feasible node")
+    assert messages["c"] in ("bound to linux-0", "bound to linux-1")
+
+
 async def test_scheduled_link_reports_only_feasible_node(cluster: Cluster) -> None:
     spec = {"nodeSelector": {"kubernetes.io/hostname": "esp32-node-03"}}
     await cluster.client.create(PODS, "default", pod("a", spec=spec))
