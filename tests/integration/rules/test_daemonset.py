@@ -44,7 +44,7 @@ async def label(env: ClusterEnv, name: str, **labels: str | None) -> None:
 
 @pytest.mark.all_environments
 @pytest.mark.rule("DS1", "DS3")
-async def test_ds1_pods_track_nodes_that_match_selector(make_env: MakeEnv):
+async def test_pods_track_nodes_that_match_selector(make_env: MakeEnv):
     env = await make_env(nodes=3)
     first, second, third = env.nodes
     await label(env, first, role="sensor")
@@ -58,7 +58,7 @@ async def test_ds1_pods_track_nodes_that_match_selector(make_env: MakeEnv):
 
 
 @pytest.mark.rule("DS1")
-async def test_ds1_new_node_gets_pod_in_next_pass(env: ClusterEnv):
+async def test_new_node_gets_pod_in_next_pass(env: ClusterEnv):
     owner = await create(env)
     await running_on(env, owner, *env.nodes)
     await env.client.create(NODES, "", node("esp32-node-10", metadata={"labels": {HOSTNAME: "esp32-node-10"}}))
@@ -70,7 +70,7 @@ async def test_ds1_new_node_gets_pod_in_next_pass(env: ClusterEnv):
 
 
 @pytest.mark.rule("DS1")
-async def test_ds1_cordoned_and_unreachable_nodes_get_pending_pods(make_env: MakeEnv):
+async def test_cordoned_and_unreachable_nodes_get_pending_pods(make_env: MakeEnv):
     env = await make_env(nodes=3)
     cordoned, lost, good = env.nodes
     await env.unplug(lost)
@@ -99,7 +99,7 @@ async def test_ds1_cordoned_and_unreachable_nodes_get_pending_pods(make_env: Mak
 
 
 @pytest.mark.rule("DS1")
-async def test_ds1_pod_stays_when_node_is_cordoned(env: ClusterEnv):
+async def test_pod_stays_when_node_is_cordoned(env: ClusterEnv):
     owner = await create(env)
     before = await running_on(env, owner, *env.nodes)
     await env.client.patch(NODES, "", env.nodes[0], {"spec": {"unschedulable": True}})
@@ -117,7 +117,7 @@ async def test_template_with_node_name_creates_one_pod(env: ClusterEnv):
 
 
 @pytest.mark.rule("DS3")
-async def test_ds3_pod_is_deleted_and_recreated_with_its_node(env: ClusterEnv):
+async def test_pod_is_deleted_and_recreated_with_its_node(env: ClusterEnv):
     owner = await create(env)
     before = await running_on(env, owner, *env.nodes)
     await env.client.delete(NODES, "", env.nodes[0])
@@ -136,7 +136,7 @@ async def test_ds3_pod_is_deleted_and_recreated_with_its_node(env: ClusterEnv):
 
 
 @pytest.mark.rule("DS3")
-async def test_ds3_pod_of_deleted_unreachable_node_is_removed(env: ClusterEnv):
+async def test_pod_of_deleted_unreachable_node_is_removed(env: ClusterEnv):
     owner = await create(env)
     await running_on(env, owner, *env.nodes)
     await env.unplug(env.nodes[0])
@@ -146,7 +146,7 @@ async def test_ds3_pod_of_deleted_unreachable_node_is_removed(env: ClusterEnv):
 
 
 @pytest.mark.rule("DS3", "W2")
-async def test_ds3_extra_owned_pod_is_deleted(env: ClusterEnv):
+async def test_extra_owned_pod_is_deleted(env: ClusterEnv):
     owner = await create(env)
     before = await running_on(env, owner, *env.nodes)
     reference = before[env.nodes[0]]["metadata"]["ownerReferences"]
@@ -158,7 +158,7 @@ async def test_ds3_extra_owned_pod_is_deleted(env: ClusterEnv):
 
 
 @pytest.mark.rule("W2")
-async def test_w2_pod_matching_selector_is_not_adopted(env: ClusterEnv):
+async def test_pod_matching_selector_is_not_adopted(env: ClusterEnv):
     await env.client.create(PODS, env.namespace, {"metadata": {"name": "mine", "labels": {"app": "it"}}, **spec()})
     owner = await create(env)
     await running_on(env, owner, *env.nodes)
@@ -172,7 +172,7 @@ def spec() -> JsonObject:
 
 
 @pytest.mark.rule("DS2", "W2", "N18")
-async def test_ds2_pod_has_hostname_selector_owner_and_tolerations(env: ClusterEnv):
+async def test_pod_has_hostname_selector_owner_and_tolerations(env: ClusterEnv):
     for name in env.nodes:
         await label(env, name, role="sensor")
     owner = await create(env, daemonset(pod=SENSORS))
@@ -226,7 +226,7 @@ async def test_recreated_daemonset_adopts_orphaned_pods(env: ClusterEnv):
 
 @pytest.mark.all_environments
 @pytest.mark.rule("DS4", "N18", "N22", "N10")
-async def test_ds4_unreachable_node_keeps_daemon_pod_but_loses_deployment_pod(env: ClusterEnv):
+async def test_unreachable_node_keeps_daemon_pod_but_loses_deployment_pod(env: ClusterEnv):
     lost, other = env.nodes
     owner = await create(env)
     before = await running_on(env, owner, *env.nodes)
@@ -259,7 +259,7 @@ async def test_ds4_unreachable_node_keeps_daemon_pod_but_loses_deployment_pod(en
 
 
 @pytest.mark.rule("DS4")
-async def test_ds4_pod_survives_an_hour_on_unreachable_node(env: ClusterEnv):
+async def test_pod_survives_an_hour_on_unreachable_node(env: ClusterEnv):
     lost = env.nodes[0]
     owner = await create(env)
     before = (await running_on(env, owner, *env.nodes))[lost]
@@ -273,7 +273,7 @@ async def test_ds4_pod_survives_an_hour_on_unreachable_node(env: ClusterEnv):
 
 
 @pytest.mark.rule("DS4", "DS7")
-async def test_ds4_pod_deleted_on_unreachable_node_is_replaced_after_recovery(env: ClusterEnv):
+async def test_pod_deleted_on_unreachable_node_is_replaced_after_recovery(env: ClusterEnv):
     lost = env.nodes[0]
     owner = await create(env)
     before = (await running_on(env, owner, *env.nodes))[lost]

@@ -54,7 +54,7 @@ async def ready_nodes(env: ClusterEnv, owner: JsonObject) -> set[str]:
 
 
 @pytest.mark.rule("W1")
-async def test_w1_daemonset_is_reconciled_every_second(env: ClusterEnv):
+async def test_daemonset_is_reconciled_every_second(env: ClusterEnv):
     await env.wait(0.25)
     await env.client.create(DAEMONSETS, env.namespace, daemonset())
     await env.wait(0.7)
@@ -65,7 +65,7 @@ async def test_w1_daemonset_is_reconciled_every_second(env: ClusterEnv):
 
 @pytest.mark.all_environments
 @pytest.mark.rule("DS5", "DS7")
-async def test_ds5_update_replaces_one_node_at_a_time(make_env: MakeEnv):
+async def test_update_replaces_one_node_at_a_time(make_env: MakeEnv):
     env = await make_env(nodes=3)
     owner = await start(env, pod={"annotations": {READY_AFTER: "1"}})
     history = await record(env, PODS)
@@ -80,7 +80,7 @@ async def test_ds5_update_replaces_one_node_at_a_time(make_env: MakeEnv):
 
 
 @pytest.mark.rule("DS5", "DS7", "W1")
-async def test_ds5_update_waits_for_each_replacement_to_be_ready(make_env: MakeEnv):
+async def test_update_waits_for_each_replacement_to_be_ready(make_env: MakeEnv):
     """Each node takes 5 s: one pass to delete, one to create, and 3 s to become ready."""
     env = await make_env(nodes=3)
     owner = await start(env, pod={"annotations": {READY_AFTER: "3"}})
@@ -103,7 +103,7 @@ async def test_ds5_update_waits_for_each_replacement_to_be_ready(make_env: MakeE
         ({"maxUnavailable": 0, "maxSurge": 2}, 1),  # maxSurge is ignored
     ],
 )
-async def test_ds5_max_unavailable_limits_concurrent_replacements(make_env: MakeEnv, rolling, concurrent):
+async def test_max_unavailable_limits_concurrent_replacements(make_env: MakeEnv, rolling, concurrent):
     env = await make_env(nodes=5)
     strategy = {"type": "RollingUpdate", "rollingUpdate": rolling}
     owner = await start(env, updateStrategy=strategy, pod={"annotations": {READY_AFTER: "2"}})
@@ -122,7 +122,7 @@ async def test_ds5_max_unavailable_limits_concurrent_replacements(make_env: Make
 
 
 @pytest.mark.rule("DS5")
-async def test_ds5_status_tracks_update_progress(make_env: MakeEnv):
+async def test_status_tracks_update_progress(make_env: MakeEnv):
     env = await make_env(nodes=3)
     await start(env, pod={"annotations": {READY_AFTER: "3"}})
     await env.wait(2)
@@ -157,7 +157,7 @@ async def test_update_honors_min_ready_seconds(env: ClusterEnv):
 
 
 @pytest.mark.rule("DS5")
-async def test_ds5_rollback_reuses_pods_of_original_revision(make_env: MakeEnv):
+async def test_rollback_reuses_pods_of_original_revision(make_env: MakeEnv):
     env = await make_env(nodes=3)
     owner = await start(env, pod={"annotations": {READY_AFTER: "3"}})
     before = await by_node(env, owner)
@@ -171,7 +171,7 @@ async def test_ds5_rollback_reuses_pods_of_original_revision(make_env: MakeEnv):
 
 
 @pytest.mark.rule("DS5", "DS4")
-async def test_ds5_update_stalls_until_unreachable_node_recovers(make_env: MakeEnv):
+async def test_update_stalls_until_unreachable_node_recovers(make_env: MakeEnv):
     env = await make_env(nodes=3)
     owner = await start(env)
     await env.unplug(env.nodes[0])
@@ -186,7 +186,7 @@ async def test_ds5_update_stalls_until_unreachable_node_recovers(make_env: MakeE
 
 
 @pytest.mark.rule("DS6")
-async def test_ds6_unready_pods_are_replaced_first_regardless_of_budget(make_env: MakeEnv):
+async def test_unready_pods_are_replaced_first_regardless_of_budget(make_env: MakeEnv):
     env = await make_env(nodes=4)
     owner = await start(env)
     pods = await by_node(env, owner)
@@ -202,7 +202,7 @@ async def test_ds6_unready_pods_are_replaced_first_regardless_of_budget(make_env
 
 
 @pytest.mark.rule("DS6")
-async def test_ds6_update_stops_if_first_replacement_never_becomes_ready(make_env: MakeEnv):
+async def test_update_stops_if_first_replacement_never_becomes_ready(make_env: MakeEnv):
     env = await make_env(nodes=3)
     owner = await start(env)
     template = {"metadata": {"annotations": {READY_AFTER: "100000"}}}
@@ -216,7 +216,7 @@ async def test_ds6_update_stops_if_first_replacement_never_becomes_ready(make_en
 
 
 @pytest.mark.rule("DS7")
-async def test_ds7_replacement_waits_for_grace_period(make_env: MakeEnv):
+async def test_replacement_waits_for_grace_period(make_env: MakeEnv):
     env = await make_env(board="linux")  # Boards do not run preStop hooks.
     spec = {"lifecycle": {"preStop": {"sleep": {"seconds": 20}}}}
     owner = await start(env, pod={"containers": [{"name": "c", "image": "i:1", **spec}]})
@@ -233,7 +233,7 @@ async def test_ds7_replacement_waits_for_grace_period(make_env: MakeEnv):
 
 
 @pytest.mark.rule("DS7")
-async def test_ds7_replacement_waits_for_finalizer(env: ClusterEnv):
+async def test_replacement_waits_for_finalizer(env: ClusterEnv):
     owner = await start(env)
     pod = (await by_node(env, owner))[env.nodes[0]]
     await patch_metadata(env, pod, finalizers=[FINALIZER])
@@ -249,7 +249,7 @@ async def test_ds7_replacement_waits_for_finalizer(env: ClusterEnv):
 
 
 @pytest.mark.rule("DS8")
-async def test_ds8_on_delete_replaces_only_deleted_pods(env: ClusterEnv):
+async def test_on_delete_replaces_only_deleted_pods(env: ClusterEnv):
     owner = await start(env, updateStrategy={"type": "OnDelete"})
     before = await by_node(env, owner)
     await update(env)

@@ -26,7 +26,7 @@ from tests.support.objects import REPLICASETS
 
 @pytest.mark.rule("D1", "D2")
 @pytest.mark.all_environments
-async def test_d1_deleted_pod_is_replaced_within_one_interval(env: ClusterEnv) -> None:
+async def test_deleted_pod_is_replaced_within_one_interval(env: ClusterEnv) -> None:
     await create(env, deployment(2))
     await rolled_out(env)
     first, second = await names(env)
@@ -43,7 +43,7 @@ async def test_d1_deleted_pod_is_replaced_within_one_interval(env: ClusterEnv) -
 
 
 @pytest.mark.rule("D1")
-async def test_d1_deployment_is_reconciled_every_second(env: ClusterEnv) -> None:
+async def test_deployment_is_reconciled_every_second(env: ClusterEnv) -> None:
     await env.wait(0.25)
     await create(env, deployment(1))
     await env.wait(0.5)
@@ -58,7 +58,7 @@ async def test_d1_deployment_is_reconciled_every_second(env: ClusterEnv) -> None
 
 
 @pytest.mark.rule("D1")
-async def test_d1_reconcile_interval_is_configurable(make_env) -> None:
+async def test_reconcile_interval_is_configurable(make_env) -> None:
     env = await make_env(reconcile_interval=5)
     await env.wait(1)
     await create(env, deployment(1))
@@ -69,7 +69,7 @@ async def test_d1_reconcile_interval_is_configurable(make_env) -> None:
 
 
 @pytest.mark.rule("D2", "N13")
-async def test_d2_pods_get_template_metadata_hash_label_and_owner(env: ClusterEnv) -> None:
+async def test_pods_get_template_metadata_hash_label_and_owner(env: ClusterEnv) -> None:
     created = await create(env, deployment(3, annotations={"team": "blue"}))
     await rolled_out(env)
     pods = await live(env)
@@ -97,7 +97,7 @@ async def test_d2_pods_get_template_metadata_hash_label_and_owner(env: ClusterEn
 
 
 @pytest.mark.rule("N13", "N14")
-async def test_n13_pods_get_default_tolerations_missing_from_template(env) -> None:
+async def test_pods_get_default_tolerations_missing_from_template(env) -> None:
     own = {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 7}
     obj = deployment(1)
     obj["spec"]["template"]["spec"]["tolerations"] = [own]
@@ -110,7 +110,7 @@ async def test_n13_pods_get_default_tolerations_missing_from_template(env) -> No
 
 
 @pytest.mark.rule("D2")
-async def test_d2_hash_depends_only_on_template(env: ClusterEnv) -> None:
+async def test_hash_depends_only_on_template(env: ClusterEnv) -> None:
     async def hashes() -> set[str]:
         await env.wait(20)
         return {pod["metadata"]["labels"][HASH] for pod in await live(env)}
@@ -130,7 +130,7 @@ async def test_d2_hash_depends_only_on_template(env: ClusterEnv) -> None:
 
 
 @pytest.mark.rule("D2")
-async def test_d2_long_name_is_truncated_in_pod_names(env: ClusterEnv) -> None:
+async def test_long_name_is_truncated_in_pod_names(env: ClusterEnv) -> None:
     name = "w" * 63
     await create(env, deployment(2, name=name))
     await rolled_out(env, name)
@@ -141,7 +141,7 @@ async def test_d2_long_name_is_truncated_in_pod_names(env: ClusterEnv) -> None:
 
 
 @pytest.mark.rule("D2")
-async def test_d2_terminating_deployment_creates_no_pods(env: ClusterEnv) -> None:
+async def test_terminating_deployment_creates_no_pods(env: ClusterEnv) -> None:
     obj = deployment(2)
     obj["metadata"]["finalizers"] = ["example.com/wait"]
     await create(env, obj)
@@ -176,7 +176,7 @@ async def test_terminating_and_finished_pods_are_replaced_but_not_scaled_down(en
 
 
 @pytest.mark.rule("D3", "N20")
-async def test_d3_evicted_pods_are_not_replaced(env: ClusterEnv) -> None:
+async def test_evicted_pods_are_not_replaced(env: ClusterEnv) -> None:
     await create(env, deployment(4))
     await rolled_out(env)
     before = {pod["metadata"]["name"]: pod["metadata"]["uid"] for pod in await live(env)}
@@ -196,7 +196,7 @@ async def test_d3_evicted_pods_are_not_replaced(env: ClusterEnv) -> None:
 
 
 @pytest.mark.rule("D9")
-async def test_d9_rollout_creates_no_replica_sets(env: ClusterEnv) -> None:
+async def test_rollout_creates_no_replica_sets(env: ClusterEnv) -> None:
     await create(env, deployment(1))
     await rolled_out(env)
     await patch(env, new_image("i:2"))
@@ -208,7 +208,7 @@ async def test_d9_rollout_creates_no_replica_sets(env: ClusterEnv) -> None:
 
 @pytest.mark.rule("D1")
 @pytest.mark.slow
-async def test_d1_huge_replica_count_is_created_in_bursts_and_scales_down(env: ClusterEnv) -> None:
+async def test_huge_replica_count_is_created_in_bursts_and_scales_down(env: ClusterEnv) -> None:
     await create(env, deployment(2_147_483_647, resources=TOO_LARGE))
     await env.wait(1)
     assert len(await live(env)) == 500

@@ -26,7 +26,7 @@ async def is_deleted(env: ClusterEnv) -> bool:
 
 @pytest.mark.rule("D4")
 @pytest.mark.all_environments
-async def test_d4_deleting_deployment_deletes_its_pods(env: ClusterEnv) -> None:
+async def test_deleting_deployment_deletes_its_pods(env: ClusterEnv) -> None:
     await create(env, deployment(2))
     await rolled_out(env)
     await delete(env)
@@ -40,7 +40,7 @@ async def test_d4_deleting_deployment_deletes_its_pods(env: ClusterEnv) -> None:
 
 @pytest.mark.rule("D4")
 @pytest.mark.parametrize("disabled", ["garbage-collector", "deployment"])
-async def test_d4_either_controller_alone_deletes_orphaned_pods(make_env, disabled) -> None:
+async def test_either_controller_alone_deletes_orphaned_pods(make_env, disabled) -> None:
     env = await make_env(controllers="*")
     await create(env, deployment(2))
     await rolled_out(env)
@@ -59,7 +59,7 @@ async def test_d4_either_controller_alone_deletes_orphaned_pods(make_env, disabl
 
 
 @pytest.mark.rule("D4")
-async def test_d4_foreground_deletion_waits_for_pods(env: ClusterEnv) -> None:
+async def test_foreground_deletion_waits_for_pods(env: ClusterEnv) -> None:
     await create(env, deployment(2))
     await rolled_out(env)
     held, _ = await names(env)
@@ -77,7 +77,7 @@ async def test_d4_foreground_deletion_waits_for_pods(env: ClusterEnv) -> None:
 
 
 @pytest.mark.rule("D4", "D1")
-async def test_d4_orphaned_pods_survive_and_are_not_adopted(env: ClusterEnv) -> None:
+async def test_orphaned_pods_survive_and_are_not_adopted(env: ClusterEnv) -> None:
     await create(env, deployment(2))
     await rolled_out(env)
     orphans = await names(env)
@@ -95,7 +95,7 @@ async def test_d4_orphaned_pods_survive_and_are_not_adopted(env: ClusterEnv) -> 
 
 
 @pytest.mark.rule("D4", "D1")
-async def test_d4_recreated_deployment_ignores_old_terminating_pods(env) -> None:
+async def test_recreated_deployment_ignores_old_terminating_pods(env) -> None:
     await create(env, deployment(2))
     await rolled_out(env)
     held, old = await names(env)
@@ -119,7 +119,7 @@ def pod_with_owner(pod_name: str, **owner: Any) -> JsonObject:
 
 
 @pytest.mark.rule("D1")
-async def test_d1_pods_with_matching_labels_are_not_adopted(env: ClusterEnv) -> None:
+async def test_pods_with_matching_labels_are_not_adopted(env: ClusterEnv) -> None:
     await create(env, deployment(1))
     await env.client.create(PODS, "default", pod("alone", labels={"app": "web"}))
     config = {"apiVersion": "v1", "kind": "ServiceAccount", "name": "default", "uid": await service_account_uid(env)}
@@ -144,7 +144,7 @@ async def service_account_uid(env: ClusterEnv) -> str:
 @pytest.mark.parametrize(
     "wrong", [{"uid": "gone"}, {"name": "wbe"}, {"kind": "DaemonSet"}], ids=["uid", "name", "kind"]
 )
-async def test_d4_pod_with_dangling_owner_is_deleted_without_affecting_others(env, wrong) -> None:
+async def test_pod_with_dangling_owner_is_deleted_without_affecting_others(env, wrong) -> None:
     created = await create(env, deployment(2))
     await rolled_out(env)
     before = await names(env)
@@ -154,7 +154,7 @@ async def test_d4_pod_with_dangling_owner_is_deleted_without_affecting_others(en
 
 
 @pytest.mark.rule("D1", "D4")
-async def test_d4_cross_namespace_owner_reference_is_treated_as_dangling(env: ClusterEnv) -> None:
+async def test_cross_namespace_owner_reference_is_treated_as_dangling(env: ClusterEnv) -> None:
     created = await create(env, deployment(2))
     await rolled_out(env)
     before = await names(env)
@@ -166,7 +166,7 @@ async def test_d4_cross_namespace_owner_reference_is_treated_as_dangling(env: Cl
 
 
 @pytest.mark.rule("D1")
-async def test_d1_ownership_uses_references_not_labels(env: ClusterEnv) -> None:
+async def test_ownership_uses_references_not_labels(env: ClusterEnv) -> None:
     await create(env, deployment(2))
     await rolled_out(env)
     first, _ = before = await names(env)
@@ -181,7 +181,7 @@ async def test_d1_ownership_uses_references_not_labels(env: ClusterEnv) -> None:
 
 
 @pytest.mark.rule("D4")
-async def test_d4_deleting_namespace_deletes_deployment_pods(env: ClusterEnv) -> None:
+async def test_deleting_namespace_deletes_deployment_pods(env: ClusterEnv) -> None:
     await env.client.create(NAMESPACES, "", {"metadata": {"name": "short"}})
     await env.client.create(DEPLOYMENTS, "short", deployment(3))
     await env.wait(20)

@@ -97,7 +97,7 @@ async def test_rollback_reuses_pods_of_original_template(env: ClusterEnv) -> Non
 
 
 @pytest.mark.rule("D5")
-async def test_d5_pod_without_hash_label_is_replaced(env: ClusterEnv) -> None:
+async def test_pod_without_hash_label_is_replaced(env: ClusterEnv) -> None:
     await create(env, deployment(2))
     await rolled_out(env)
     first, second = await names(env)

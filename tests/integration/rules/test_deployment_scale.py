@@ -23,7 +23,7 @@ async def scale(env: ClusterEnv, change: JsonObject) -> JsonObject:
 
 @pytest.mark.rule("D8")
 @pytest.mark.all_environments
-async def test_d8_scale_gets_and_sets_replicas(env: ClusterEnv) -> None:
+async def test_scale_gets_and_sets_replicas(env: ClusterEnv) -> None:
     await create(env, deployment(2))
     created = await rolled_out(env)
     result = await scale(env, {})
@@ -41,7 +41,7 @@ async def test_d8_scale_gets_and_sets_replicas(env: ClusterEnv) -> None:
 
 
 @pytest.mark.rule("D8")
-async def test_d8_scale_rejects_stale_version_and_invalid_replicas(env: ClusterEnv) -> None:
+async def test_scale_rejects_stale_version_and_invalid_replicas(env: ClusterEnv) -> None:
     await create(env, deployment(2))
     await rolled_out(env)
     old = await scale(env, {})
@@ -65,7 +65,7 @@ async def test_d8_scale_rejects_stale_version_and_invalid_replicas(env: ClusterE
 
 
 @pytest.mark.rule("D8")
-async def test_d8_scaling_does_not_start_rollout(env: ClusterEnv) -> None:
+async def test_scaling_does_not_start_rollout(env: ClusterEnv) -> None:
     await create(env, deployment(2))
     await rolled_out(env)
     before = await names(env)

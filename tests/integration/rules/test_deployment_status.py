@@ -40,7 +40,7 @@ def condition_state(obj: JsonObject, kind: str) -> tuple[str, str, str]:
 
 
 @pytest.mark.rule("D6")
-async def test_d6_generation_increments_only_on_spec_or_annotation_change(env: ClusterEnv) -> None:
+async def test_generation_increments_only_on_spec_or_annotation_change(env: ClusterEnv) -> None:
     async def generation() -> tuple[int, int]:
         await env.wait(20)
         current = await get(env)
@@ -71,7 +71,7 @@ async def test_d6_generation_increments_only_on_spec_or_annotation_change(env: C
 
 
 @pytest.mark.rule("D6")
-async def test_d6_observed_generation_updates_in_next_pass(env: ClusterEnv) -> None:
+async def test_observed_generation_updates_in_next_pass(env: ClusterEnv) -> None:
     await create(env, deployment(1))
     await rolled_out(env)
     changed = await patch(env, {"spec": {"replicas": 2}})
@@ -214,7 +214,7 @@ async def test_pause_suspends_progress_deadline(env: ClusterEnv) -> None:
         (4, {"type": "Recreate"}, 4),
     ],
 )
-async def test_d7_available_requires_replicas_minus_max_unavailable(env, replicas, strategy, needed) -> None:
+async def test_available_requires_replicas_minus_max_unavailable(env, replicas, strategy, needed) -> None:
     """A ResourceQuota controls how many pods exist."""
     quota = {"metadata": {"name": "q"}, "spec": {"hard": {"pods": str(needed - 1)}}}
     await env.client.create(QUOTAS, "default", quota)
@@ -281,7 +281,7 @@ async def test_deployment_is_unavailable_while_only_node_is_down(make_env) -> No
 
 
 @pytest.mark.rule("D7")
-async def test_d7_idle_deployment_is_not_written(env: ClusterEnv) -> None:
+async def test_idle_deployment_is_not_written(env: ClusterEnv) -> None:
     await create(env, deployment(2))
     await rolled_out(env)
     await env.wait(5)

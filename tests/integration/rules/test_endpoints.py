@@ -102,7 +102,7 @@ async def next_event(events: AsyncIterator[WatchEvent]) -> WatchEvent:
 
 
 @pytest.mark.rule("E1")
-async def test_e1_endpoints_are_created_and_deleted_with_service(bare: ClusterEnv) -> None:
+async def test_endpoints_are_created_and_deleted_with_service(bare: ClusterEnv) -> None:
     obj = await create_service(bare)
     endpoints = await bare.client.get(ENDPOINTS, "default", "web")
     assert "subsets" not in endpoints
@@ -123,7 +123,7 @@ async def test_e1_endpoints_are_created_and_deleted_with_service(bare: ClusterEn
 @pytest.mark.rule("E1")
 @pytest.mark.parametrize("path", ["/api/v1", "/apis/discovery.k8s.io/v1"])
 @pytest.mark.parametrize("name", ["existing", "another"])
-async def test_e1_writes_return_405(bare: VirtualEnv, path: str, name: str) -> None:
+async def test_writes_to_computed_endpoints_return_405(bare: VirtualEnv, path: str, name: str) -> None:
     await create_service(bare)
     await start_pod(bare, "p", "10.0.0.1")
     (only,) = await slices(bare)
@@ -149,7 +149,7 @@ async def test_e1_writes_return_405(bare: VirtualEnv, path: str, name: str) -> N
 
 
 @pytest.mark.rule("E1")
-async def test_e1_endpoints_are_writable_when_controller_is_disabled(make_env: MakeEnv) -> None:
+async def test_endpoints_are_writable_when_controller_is_disabled(make_env: MakeEnv) -> None:
     env = await make_env(nodes=0, controllers="*,-endpoints", profile="kubernetes")
     await create_service(env)
     await start_pod(env, "p", "10.0.0.1")
@@ -164,7 +164,7 @@ async def test_e1_endpoints_are_writable_when_controller_is_disabled(make_env: M
 
 @pytest.mark.all_environments
 @pytest.mark.rule("E1", "E5")
-async def test_e1_watch_matches_get(env: ClusterEnv) -> None:
+async def test_endpoints_watch_matches_get(env: ClusterEnv) -> None:
     await create_service(env)
     async with env.client.watch(ENDPOINTS, env.namespace, field_selector="metadata.name=web") as events:
         assert (await next_event(events)).type == "ADDED"
@@ -184,7 +184,7 @@ async def test_e1_watch_matches_get(env: ClusterEnv) -> None:
 
 
 @pytest.mark.rule("E1")
-async def test_e1_irrelevant_pod_changes_emit_no_watch_events(bare: ClusterEnv) -> None:
+async def test_irrelevant_pod_changes_emit_no_watch_events(bare: ClusterEnv) -> None:
     await create_service(bare)
     async with bare.client.watch(SLICES, "default", label_selector=WEB_SELECTOR) as events:
         assert (await next_event(events)).type == "ADDED"
@@ -201,7 +201,7 @@ async def test_e1_irrelevant_pod_changes_emit_no_watch_events(bare: ClusterEnv) 
 
 
 @pytest.mark.rule("E2")
-async def test_e2_only_matching_pods_with_ip_in_same_namespace_are_included(bare: ClusterEnv) -> None:
+async def test_only_matching_pods_with_ip_in_same_namespace_are_included(bare: ClusterEnv) -> None:
     await bare.client.create(NAMESPACES, "", {"metadata": {"name": "other"}})
     await create_service(bare)
     await bare.client.create(SERVICES, "other", service("web", LABELS))
@@ -217,7 +217,7 @@ async def test_e2_only_matching_pods_with_ip_in_same_namespace_are_included(bare
 
 @pytest.mark.rule("E2")
 @pytest.mark.parametrize("spec", [{}, {"type": "ExternalName", "externalName": "a.example", "selector": LABELS}])
-async def test_e2_selectorless_and_external_name_services_have_no_endpoints(
+async def test_selectorless_and_external_name_services_have_no_endpoints(
     bare: ClusterEnv, spec: Mapping[str, Any]
 ) -> None:
     manifest = {"metadata": {"name": "web"}, "spec": {"ports": [{"port": 80}], **spec}}
@@ -228,7 +228,7 @@ async def test_e2_selectorless_and_external_name_services_have_no_endpoints(
 
 
 @pytest.mark.rule("E2")
-async def test_e2_terminating_pod_is_removed_immediately(bare: ClusterEnv) -> None:
+async def test_terminating_pod_is_removed_immediately(bare: ClusterEnv) -> None:
     await create_service(bare)
     for number in (1, 2):
         await start_pod(bare, f"p{number}", f"10.0.0.{number}")
@@ -239,7 +239,7 @@ async def test_e2_terminating_pod_is_removed_immediately(bare: ClusterEnv) -> No
 
 @pytest.mark.all_environments
 @pytest.mark.rule("E2", "E6")
-async def test_e2_endpoints_follow_pod_lifecycle(env: ClusterEnv) -> None:
+async def test_endpoints_follow_pod_lifecycle(env: ClusterEnv) -> None:
     await create_service(env)
     never = {"sim.kube32.io/ready-after-seconds": "36000"}
     await env.client.create(PODS, env.namespace, pod("soon", labels=LABELS))
@@ -261,7 +261,7 @@ async def test_e2_endpoints_follow_pod_lifecycle(env: ClusterEnv) -> None:
 
 
 @pytest.mark.rule("E3", "E4")
-async def test_e4_named_port_with_different_numbers_splits_subsets_and_slices(bare: ClusterEnv) -> None:
+async def test_named_port_with_different_numbers_splits_subsets_and_slices(bare: ClusterEnv) -> None:
     await create_service(bare, ports=[{"name": "http", "port": 80, "targetPort": "web"}])
     for number, port in ((1, 8080), (2, 9090), (3, 8080)):
         await start_pod(bare, f"p{number}", f"10.0.0.{number}", containers=[with_ports(("web", port))])
@@ -271,7 +271,7 @@ async def test_e4_named_port_with_different_numbers_splits_subsets_and_slices(ba
 
 
 @pytest.mark.rule("E3")
-async def test_e3_named_port_resolves_by_protocol_across_containers(bare: ClusterEnv) -> None:
+async def test_named_port_resolves_by_protocol_across_containers(bare: ClusterEnv) -> None:
     ports = [
         {"name": "a", "port": 1, "targetPort": "dns", "protocol": "TCP"},
         {"name": "b", "port": 2, "targetPort": "dns", "protocol": "UDP"},
@@ -293,7 +293,7 @@ async def test_e3_named_port_resolves_by_protocol_across_containers(bare: Cluste
 
 
 @pytest.mark.rule("E3")
-async def test_e3_unresolved_named_port_is_omitted(bare: ClusterEnv) -> None:
+async def test_unresolved_named_port_is_omitted(bare: ClusterEnv) -> None:
     await create_service(bare, ports=[{"name": "http", "port": 80, "targetPort": "web"}, {"name": "b", "port": 81}])
     await create_service(bare, "only", ports=[{"port": 80, "targetPort": "web"}])
     await start_pod(bare, "p", "10.0.0.1", containers=[with_ports(("web", 80, "UDP"))])
@@ -304,7 +304,7 @@ async def test_e3_unresolved_named_port_is_omitted(bare: ClusterEnv) -> None:
 
 
 @pytest.mark.rule("E4")
-async def test_e4_service_port_change_updates_slice_in_place(bare: ClusterEnv) -> None:
+async def test_service_port_change_updates_slice_in_place(bare: ClusterEnv) -> None:
     await create_service(bare)
     for number in range(3):
         await start_pod(bare, f"p{number}", f"10.0.0.{number}")
@@ -317,7 +317,7 @@ async def test_e4_service_port_change_updates_slice_in_place(bare: ClusterEnv) -
 
 
 @pytest.mark.rule("E4")
-async def test_e4_headless_service_without_ports_has_addresses_and_label(bare: ClusterEnv) -> None:
+async def test_headless_service_without_ports_has_addresses_and_label(bare: ClusterEnv) -> None:
     obj = {"metadata": {"name": "web"}, "spec": {"clusterIP": "None", "selector": LABELS}}
     await bare.client.create(SERVICES, "default", obj)
     await start_pod(bare, "p", "10.0.0.1", hostname="db-0", subdomain="web")
@@ -334,7 +334,7 @@ async def test_e4_headless_service_without_ports_has_addresses_and_label(bare: C
 @pytest.mark.parametrize("ready", ["True", "False", "Unknown"])
 @pytest.mark.parametrize("phase", ["Pending", "Running", "Succeeded", "Failed"])
 @pytest.mark.parametrize("publish", [False, True])
-async def test_e5_only_running_ready_pods_are_ready_addresses(
+async def test_only_running_ready_pods_are_ready_addresses(
     bare: ClusterEnv, phase: str, ready: str, publish: bool
 ) -> None:
     await create_service(bare, publishNotReadyAddresses=publish)
@@ -344,7 +344,7 @@ async def test_e5_only_running_ready_pods_are_ready_addresses(
 
 
 @pytest.mark.rule("E5")
-async def test_e5_address_references_pod_and_node(bare: ClusterEnv) -> None:
+async def test_address_references_pod_and_node(bare: ClusterEnv) -> None:
     await create_service(bare)
     await start_pod(bare, "p", "10.0.0.1")
     uid = (await bare.client.get(PODS, "default", "p"))["metadata"]["uid"]

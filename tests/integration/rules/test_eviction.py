@@ -61,14 +61,14 @@ async def disconnect_until_tainted(env: ClusterEnv, node: str = LOST_NODE) -> fl
 
 
 @pytest.mark.rule("N13")
-async def test_n13_pods_get_two_default_tolerations(env: ClusterEnv) -> None:
+async def test_pods_get_two_default_tolerations(env: ClusterEnv) -> None:
     created = await env.client.create(PODS, "default", pod("p"))
     assert created["spec"]["tolerations"] == [no_execute_toleration(NOT_READY), no_execute_toleration(UNREACHABLE)]
 
 
 @pytest.mark.rule("N13")
 @pytest.mark.parametrize("seconds", [0, 7])
-async def test_n13_default_toleration_seconds_is_configurable(make_env: MakeEnv, seconds: int) -> None:
+async def test_default_toleration_seconds_is_configurable(make_env: MakeEnv, seconds: int) -> None:
     env = await make_env(default_toleration_seconds=seconds)
     created = await create_bound_pod(env, "p")
     assert created["spec"]["tolerations"] == [
@@ -85,7 +85,7 @@ async def test_n13_default_toleration_seconds_is_configurable(make_env: MakeEnv,
 
 
 @pytest.mark.rule("N13")
-async def test_n13_controller_pods_get_default_tolerations(env: ClusterEnv) -> None:
+async def test_controller_pods_get_default_tolerations(env: ClusterEnv) -> None:
     custom = {"key": "mine", "operator": "Exists"}
     template = {"metadata": {"labels": {"app": "w"}}, "spec": pod_spec(tolerations=[custom])}
     deployment = {"selector": {"matchLabels": {"app": "w"}}, "template": template}
@@ -114,7 +114,7 @@ async def test_n13_controller_pods_get_default_tolerations(env: ClusterEnv) -> N
         ({"key": "other", "operator": "Exists", "effect": "NoExecute"}, [NOT_READY, UNREACHABLE]),
     ],
 )
-async def test_n14_default_is_skipped_if_pod_has_toleration_for_taint(
+async def test_default_is_skipped_if_pod_has_toleration_for_taint(
     env: ClusterEnv, toleration: JsonObject, keys: list[str]
 ) -> None:
     created = await env.client.create(PODS, "default", pod("p", spec={"tolerations": [toleration]}))
@@ -122,7 +122,7 @@ async def test_n14_default_is_skipped_if_pod_has_toleration_for_taint(
 
 
 @pytest.mark.rule("N14")
-async def test_n14_update_preserves_tolerations(env: ClusterEnv) -> None:
+async def test_update_preserves_tolerations(env: ClusterEnv) -> None:
     created = await create_bound_pod(env, "p", tolerations=[no_execute_toleration(UNREACHABLE, 5)])
     patch = {"metadata": {"labels": {"a": "b"}}}
     changed = await env.client.patch(PODS, "default", "p", patch)
@@ -166,7 +166,7 @@ FOREVER = no_execute_toleration(UNREACHABLE, None)
         ([no_execute_toleration(UNREACHABLE, 2**63 - 1)], None),
     ],
 )
-async def test_n16_first_matching_toleration_sets_eviction_time(
+async def test_first_matching_toleration_sets_eviction_time(
     env: ClusterEnv, tolerations: list[JsonObject], seconds: int | None
 ) -> None:
     """`seconds` counts from the taint's `timeAdded`. None means that the pod is never evicted."""
@@ -185,7 +185,7 @@ async def test_n16_first_matching_toleration_sets_eviction_time(
 
 
 @pytest.mark.rule("N15")
-async def test_n15_pod_bound_to_already_tainted_node_is_evicted(env: ClusterEnv) -> None:
+async def test_pod_bound_to_already_tainted_node_is_evicted(env: ClusterEnv) -> None:
     added = await disconnect_until_tainted(env)
     await create_bound_pod(env, "intolerant", tolerations=[OTHER_VALUE])
     await create_bound_pod(env, "tolerant")
@@ -202,7 +202,7 @@ async def test_n15_pod_bound_to_already_tainted_node_is_evicted(env: ClusterEnv)
 
 @pytest.mark.rule("N16")
 @pytest.mark.parametrize(("seconds", "evicted_after"), [(10, 50), (60, 60), (3600, 3600), (None, None)])
-async def test_n16_updating_toleration_changes_eviction_time(
+async def test_updating_toleration_changes_eviction_time(
     env: ClusterEnv, seconds: int | None, evicted_after: int | None
 ) -> None:
     created = await create_bound_pod(env, "p")
@@ -224,7 +224,7 @@ async def test_n16_updating_toleration_changes_eviction_time(
 
 
 @pytest.mark.rule("N18", "N22")
-async def test_n18_daemonset_pods_are_never_evicted(env: ClusterEnv) -> None:
+async def test_daemonset_pods_are_never_evicted(env: ClusterEnv) -> None:
     template = {
         "metadata": {"labels": {"app": "d"}},
         "spec": pod_spec(tolerations=[no_execute_toleration(UNREACHABLE, 5), {"key": "mine", "operator": "Exists"}]),
@@ -254,7 +254,7 @@ async def test_n18_daemonset_pods_are_never_evicted(env: ClusterEnv) -> None:
 
 @pytest.mark.rule("N22")
 @pytest.mark.parametrize(("code", "phase"), [("0", "Succeeded"), ("1", "Failed")])
-async def test_n22_finished_pods_are_not_evicted(env: ClusterEnv, code: str, phase: str) -> None:
+async def test_finished_pods_are_not_evicted(env: ClusterEnv, code: str, phase: str) -> None:
     annotations = {"sim.kube32.io/run-seconds": "1", "sim.kube32.io/exit-code": code}
     manifest = pod("p", spec={"nodeName": LOST_NODE, "restartPolicy": "Never"}, annotations=annotations)
     await env.client.create(PODS, "default", manifest)
@@ -267,7 +267,7 @@ async def test_n22_finished_pods_are_not_evicted(env: ClusterEnv, code: str, pha
 
 
 @pytest.mark.rule("N15")
-async def test_n15_manual_taints_do_not_evict(env: ClusterEnv) -> None:
+async def test_manual_taints_do_not_evict(env: ClusterEnv) -> None:
     await create_bound_pod(env, "p", tolerations=[OTHER_VALUE])
     await env.wait(5)
     manual_taints = [{"key": key, "effect": "NoExecute"} for key in ("mine", NOT_READY, UNREACHABLE)]
@@ -280,7 +280,7 @@ async def test_n15_manual_taints_do_not_evict(env: ClusterEnv) -> None:
 
 @pytest.mark.rule("N16", "N20")
 @pytest.mark.slow
-async def test_n16_pods_with_same_deadline_are_evicted_in_name_order(make_env: MakeEnv) -> None:
+async def test_pods_with_same_deadline_are_evicted_in_name_order(make_env: MakeEnv) -> None:
     env = await make_env(nodes=3, board="esp32-s3-psram8")
     assert isinstance(env, VirtualEnv)
     names = [f"p{number:03}" for number in range(200)]
@@ -306,7 +306,7 @@ async def test_n16_pods_with_same_deadline_are_evicted_in_name_order(make_env: M
 
 
 @pytest.mark.rule("N19", "N20")
-async def test_n19_evicted_pod_keeps_uid_and_becomes_unbound_and_pending(make_env: MakeEnv) -> None:
+async def test_evicted_pod_keeps_uid_and_becomes_unbound_and_pending(make_env: MakeEnv) -> None:
     env = await make_env(nodes=1)
     await create_bound_pod(env, "p")
     await env.wait(10)
@@ -345,7 +345,7 @@ async def test_n19_evicted_pod_keeps_uid_and_becomes_unbound_and_pending(make_en
 
 
 @pytest.mark.rule("N20")
-async def test_n20_evicted_standalone_pod_runs_on_another_node(env: ClusterEnv) -> None:
+async def test_evicted_standalone_pod_runs_on_another_node(env: ClusterEnv) -> None:
     created = await create_bound_pod(env, "p", node=env.nodes[0])
 
     async def ready_elsewhere(lost: str) -> JsonObject | None:
@@ -372,7 +372,7 @@ async def test_n20_evicted_standalone_pod_runs_on_another_node(env: ClusterEnv) 
 
 
 @pytest.mark.rule("S27")
-async def test_s27_binding_removes_disruption_target_after_each_eviction(make_env: MakeEnv) -> None:
+async def test_binding_removes_disruption_target_after_each_eviction(make_env: MakeEnv) -> None:
     env = await make_env(nodes=3)
     await create_bound_pod(env, "p")
     lost = LOST_NODE
@@ -387,7 +387,7 @@ async def test_s27_binding_removes_disruption_target_after_each_eviction(make_en
 
 
 @pytest.mark.rule("N21")
-async def test_n21_terminating_pod_is_removed_when_toleration_expires(env: ClusterEnv) -> None:
+async def test_terminating_pod_is_removed_when_toleration_expires(env: ClusterEnv) -> None:
     await create_bound_pod(env, "p")
     await create_bound_pod(env, "intolerant", tolerations=[OTHER_VALUE])
     _, renewed = await unplug_node(env)
@@ -406,7 +406,7 @@ async def test_n21_terminating_pod_is_removed_when_toleration_expires(env: Clust
 
 
 @pytest.mark.rule("N21")
-async def test_n21_finalizer_delays_removal_of_terminating_pod(env: ClusterEnv) -> None:
+async def test_finalizer_delays_removal_of_terminating_pod(env: ClusterEnv) -> None:
     manifest = pod("p", spec={"nodeName": LOST_NODE, "tolerations": [OTHER_VALUE]}, finalizers=["example.com/hold"])
     await env.client.create(PODS, "default", manifest)
     await unplug_node(env)
@@ -422,7 +422,7 @@ async def test_n21_finalizer_delays_removal_of_terminating_pod(env: ClusterEnv) 
 
 
 @pytest.mark.rule("N21", "N22")
-async def test_n21_finished_terminating_pod_is_removed(env: ClusterEnv) -> None:
+async def test_finished_terminating_pod_is_removed(env: ClusterEnv) -> None:
     await create_bound_pod(env, "p", tolerations=[OTHER_VALUE])
     await unplug_node(env)
     await env.client.delete(PODS, "default", "p")
@@ -432,7 +432,7 @@ async def test_n21_finished_terminating_pod_is_removed(env: ClusterEnv) -> None:
 
 
 @pytest.mark.rule("N21")
-async def test_n21_terminating_pod_with_unlimited_toleration_waits_for_node(env: ClusterEnv) -> None:
+async def test_terminating_pod_with_unlimited_toleration_waits_for_node(env: ClusterEnv) -> None:
     await create_bound_pod(env, "p", tolerations=[FOREVER])
     await unplug_node(env)
     await env.client.delete(PODS, "default", "p")
@@ -444,7 +444,7 @@ async def test_n21_terminating_pod_with_unlimited_toleration_waits_for_node(env:
 
 
 @pytest.mark.rule("N20")
-async def test_n20_pod_recreated_on_healthy_node_is_not_evicted(env: ClusterEnv) -> None:
+async def test_pod_recreated_on_healthy_node_is_not_evicted(env: ClusterEnv) -> None:
     await create_bound_pod(env, "p")
     added = await disconnect_until_tainted(env)
     await env.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})

@@ -19,7 +19,7 @@ async def phases(env: ClusterEnv, owner: JsonObject) -> list[str]:
 
 @pytest.mark.all_environments
 @pytest.mark.rule("J1", "J2", "J3")
-async def test_j1_job_runs_pods_until_completions_are_reached(env: ClusterEnv):
+async def test_job_runs_pods_until_completions_are_reached(env: ClusterEnv):
     history = await record(env, PODS)
     owner = await create(env, seconds=1, completions=5, parallelism=2)
 
@@ -108,7 +108,7 @@ async def test_pod_has_job_labels_owner_and_finalizer(env: ClusterEnv):
     ("completions", "parallelism", "waves"),
     [(3, 5, [3]), (5, 2, [2, 2, 1]), (4, 1, [1, 1, 1, 1]), (0, 3, [1]), (None, 3, [1])],
 )
-async def test_j2_active_pods_are_limited_by_parallelism_and_remaining_completions(
+async def test_active_pods_are_limited_by_parallelism_and_remaining_completions(
     make_env: MakeEnv, completions, parallelism, waves
 ):
     env = await make_env(nodes=3)
@@ -138,7 +138,7 @@ async def test_changing_parallelism_scales_active_pods(make_env: MakeEnv):
 
 
 @pytest.mark.rule("J1", "J2", "J3")
-async def test_j1_job_without_completions_runs_one_pod(env: ClusterEnv):
+async def test_job_without_completions_runs_one_pod(env: ClusterEnv):
     owner = await create(env, seconds=5, completions=None, parallelism=3)
     await env.wait(2)
     assert len(await owned_pods(env, owner)) == 1
@@ -150,7 +150,7 @@ async def test_j1_job_without_completions_runs_one_pod(env: ClusterEnv):
 
 @pytest.mark.rule("J4", "J5")
 @pytest.mark.parametrize(("limit", "failures"), [(None, 7), (0, 1), (1, 2), (3, 4)])
-async def test_j4_job_fails_when_backoff_limit_is_exceeded(env: ClusterEnv, limit, failures):
+async def test_job_fails_when_backoff_limit_is_exceeded(env: ClusterEnv, limit, failures):
     owner = await create(env, seconds=1, code=1, **({} if limit is None else {"backoffLimit": limit}))
     current = await wait_until_finished(env, 60)
     assert await phases(env, owner) == ["Failed"] * failures
@@ -164,7 +164,7 @@ async def test_j4_job_fails_when_backoff_limit_is_exceeded(env: ClusterEnv, limi
 
 
 @pytest.mark.rule("J4")
-async def test_j4_failures_within_default_limit_are_retried_without_delay(env: ClusterEnv):
+async def test_failures_within_default_limit_are_retried_without_delay(env: ClusterEnv):
     started = await env.now()
     await create(env, seconds=1, code=1)
     current = await wait_until_finished(env, 60)
@@ -204,7 +204,7 @@ async def test_active_pods_are_deleted_before_job_is_marked_failed(make_env: Mak
 
 @pytest.mark.all_environments
 @pytest.mark.rule("J4", "J5")
-async def test_j5_a_job_fails_when_its_pods_fail(env: ClusterEnv):
+async def test_a_job_fails_when_its_pods_fail(env: ClusterEnv):
     owner = await create(env, seconds=0, code=3, backoffLimit=2)
     current = await wait_until_finished(env, 20)
     assert conditions(current) == [("Failed", "True", *BACKOFF)]
@@ -212,7 +212,7 @@ async def test_j5_a_job_fails_when_its_pods_fail(env: ClusterEnv):
 
 
 @pytest.mark.rule("J4", "S18")
-async def test_j4_kubelet_rejections_count_as_failures(make_env: MakeEnv):
+async def test_kubelet_rejections_count_as_failures(make_env: MakeEnv):
     env = await make_env(nodes=1, board="esp32-c3")
     missing_pin = {"resources": {"limits": {"esp32.io/gpio-99": "1"}}}
     owner = await create(env, pod={"containers": [{"name": "c", "image": "i", **missing_pin}]})
@@ -241,7 +241,7 @@ async def test_restart_policy_always_is_rejected(env: ClusterEnv, policy):
 
 @pytest.mark.rule("W2")
 @pytest.mark.parametrize("policy", [None, "Background", "Foreground"])
-async def test_w2_deleting_job_deletes_its_pods(env: ClusterEnv, policy):
+async def test_deleting_job_deletes_its_pods(env: ClusterEnv, policy):
     await create(env, seconds=10, completions=4, parallelism=2)
     await env.wait(13)  # two pods have finished and two are running
     assert len(await pods_of(env)) == 4
@@ -253,7 +253,7 @@ async def test_w2_deleting_job_deletes_its_pods(env: ClusterEnv, policy):
 
 
 @pytest.mark.rule("W2")
-async def test_w2_orphaned_pods_lose_owner_and_finalizer(env: ClusterEnv):
+async def test_orphaned_pods_lose_owner_and_finalizer(env: ClusterEnv):
     owner = await create(env, seconds=100, parallelism=2, completions=2)
     await env.wait(3)
     before = names(await pods_of(env))
@@ -272,7 +272,7 @@ async def test_w2_orphaned_pods_lose_owner_and_finalizer(env: ClusterEnv):
 
 
 @pytest.mark.rule("W2", "J1")
-async def test_w2_recreated_job_ignores_old_pods(make_env: MakeEnv):
+async def test_recreated_job_ignores_old_pods(make_env: MakeEnv):
     env = await make_env(board="linux")  # Boards do not run preStop hooks.
     slow = {"containers": [{"name": "c", "image": "i", "lifecycle": {"preStop": {"sleep": {"seconds": 25}}}}]}
     old = await create(env, seconds=1000, pod=slow)

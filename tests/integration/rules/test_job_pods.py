@@ -27,7 +27,7 @@ def restarts(pod: JsonObject) -> int:
 
 
 @pytest.mark.rule("J7", "J4")
-async def test_j7_container_restarts_back_off_and_do_not_count_as_failures(env: ClusterEnv):
+async def test_container_restarts_back_off_and_do_not_count_as_failures(env: ClusterEnv):
     """Each run takes 2 s. The restart delay is 10, 20, 40 s and so on, up to 5 minutes."""
     owner = await create(env, seconds=2, code=1, backoffLimit=0, pod={"restartPolicy": "OnFailure"})
     await env.wait(1)
@@ -46,7 +46,7 @@ async def test_j7_container_restarts_back_off_and_do_not_count_as_failures(env: 
 
 
 @pytest.mark.rule("J7", "J3")
-async def test_j7_a_pod_that_succeeds_after_restarts_completes_its_job(env: ClusterEnv):
+async def test_a_pod_that_succeeds_after_restarts_completes_its_job(env: ClusterEnv):
     owner = await create(env, seconds=2, code=1, pod={"restartPolicy": "OnFailure"})
     await env.wait(8)
     pod = await only_pod(env, owner)
@@ -59,7 +59,7 @@ async def test_j7_a_pod_that_succeeds_after_restarts_completes_its_job(env: Clus
 
 
 @pytest.mark.rule("J7", "J4")
-async def test_j7_restart_policy_never_does_not_restart_containers(env: ClusterEnv):
+async def test_restart_policy_never_does_not_restart_containers(env: ClusterEnv):
     owner = await create(env, seconds=2, code=1, backoffLimit=2)
     await wait_until_finished(env, 30)
     assert [restarts(pod) for pod in await owned_pods(env, owner)] == [0, 0, 0]
@@ -74,7 +74,7 @@ async def wait_for_ready_pod(env: ClusterEnv, owner: JsonObject) -> JsonObject:
 
 
 @pytest.mark.rule("J1", "J4", "N19", "N20")
-async def test_j1_evicted_pod_is_rescheduled_without_counting_as_failure(env: ClusterEnv):
+async def test_evicted_pod_is_rescheduled_without_counting_as_failure(env: ClusterEnv):
     timings = env.timings
     owner = await create(env, seconds=100_000, backoffLimit=0)
     before = await wait_for_ready_pod(env, owner)
@@ -114,7 +114,7 @@ async def test_failing_job_waits_for_terminating_pod_on_lost_node(env: ClusterEn
 
 
 @pytest.mark.rule("J4", "N22")
-async def test_j4_finished_pods_on_lost_node_stay_bound_and_counted(env: ClusterEnv):
+async def test_finished_pods_on_lost_node_stay_bound_and_counted(env: ClusterEnv):
     owner = await create(env, seconds=2, completions=2)
     await env.wait(6)
     done = next(pod for pod in await owned_pods(env, owner) if pod["status"]["phase"] == "Succeeded")
@@ -127,7 +127,7 @@ async def test_j4_finished_pods_on_lost_node_stay_bound_and_counted(env: Cluster
 
 
 @pytest.mark.rule("J4")
-async def test_j4_pod_on_deleted_node_is_rescheduled(env: ClusterEnv):
+async def test_pod_on_deleted_node_is_rescheduled(env: ClusterEnv):
     owner = await create(env, seconds=100_000)
     before = await wait_for_ready_pod(env, owner)
     await env.unplug(before["spec"]["nodeName"])
@@ -201,7 +201,7 @@ async def test_replacement_policy_failed_waits_for_pod_termination(env: ClusterE
 
 
 @pytest.mark.rule("J1", "S22")
-async def test_j1_unschedulable_pod_does_not_count_as_failure(env: ClusterEnv):
+async def test_unschedulable_pod_does_not_count_as_failure(env: ClusterEnv):
     large = {"containers": [{"name": "c", "image": "i", "resources": {"limits": {"memory": "1Gi"}}}]}
     owner = await create(env, seconds=1, pod=large)
     await env.wait(900)
@@ -212,7 +212,7 @@ async def test_j1_unschedulable_pod_does_not_count_as_failure(env: ClusterEnv):
 
 
 @pytest.mark.rule("J1")
-async def test_j1_rejected_pod_creation_emits_event_and_is_retried(env: ClusterEnv):
+async def test_rejected_pod_creation_emits_event_and_is_retried(env: ClusterEnv):
     quota: JsonObject = {"metadata": {"name": "none"}, "spec": {"hard": {"pods": "0"}}}
     await env.client.create(QUOTAS, env.namespace, quota)
     owner = await create(env, seconds=1)
@@ -226,7 +226,7 @@ async def test_j1_rejected_pod_creation_emits_event_and_is_retried(env: ClusterE
 
 
 @pytest.mark.rule("W2", "J2")
-async def test_w2_job_does_not_adopt_pod_with_matching_labels(env: ClusterEnv):
+async def test_job_does_not_adopt_pod_with_matching_labels(env: ClusterEnv):
     owner = await create(env, seconds=100_000)
     await env.wait(2)
     owned = await only_pod(env, owner)

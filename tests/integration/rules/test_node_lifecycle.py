@@ -32,7 +32,7 @@ from tests.support.objects import ENDPOINTS, pod, pod_spec, service
 
 
 @pytest.mark.rule("N1")
-async def test_n1_kubelet_renews_lease_every_5_seconds(env: ClusterEnv) -> None:
+async def test_kubelet_renews_lease_every_5_seconds(env: ClusterEnv) -> None:
     lease = await env.client.get(LEASES, "kube-node-lease", "esp32-node-01")
     assert (lease["spec"]["leaseDurationSeconds"], lease["spec"]["holderIdentity"]) == (15, "esp32-node-01")
     renewals = []
@@ -47,7 +47,7 @@ async def test_n1_kubelet_renews_lease_every_5_seconds(env: ClusterEnv) -> None:
 
 @pytest.mark.rule("N2")
 @pytest.mark.parametrize("interval", [0.5, 0.7, 4.0])
-async def test_n2_leases_are_checked_at_configured_interval(make_env: MakeEnv, interval: float) -> None:
+async def test_leases_are_checked_at_configured_interval(make_env: MakeEnv, interval: float) -> None:
     """Each taint is added at the first check at or after its deadline."""
     env = await make_env(lease_check_interval=interval)
     node, renewed = await unplug_node(env)
@@ -96,7 +96,7 @@ async def test_node_is_unknown_50_seconds_after_last_renewal(env: ClusterEnv) ->
 
 
 @pytest.mark.rule("N6")
-async def test_n6_no_execute_taint_is_added_after_30_seconds(env: ClusterEnv) -> None:
+async def test_no_execute_taint_is_added_after_30_seconds(env: ClusterEnv) -> None:
     node, renewed = await unplug_node(env)
     await wait_until(env, renewed + 29.9)
     assert (await node_of(env, node))["spec"]["taints"] == [NO_SCHEDULE]
@@ -109,7 +109,7 @@ async def test_n6_no_execute_taint_is_added_after_30_seconds(env: ClusterEnv) ->
 
 
 @pytest.mark.rule("N7")
-async def test_n7_pods_are_evicted_330_seconds_after_last_renewal(env: ClusterEnv) -> None:
+async def test_pods_are_evicted_330_seconds_after_last_renewal(env: ClusterEnv) -> None:
     await env.client.create(PODS, "default", pod("p"))
     node, renewed = await unplug_node(env)
     await wait_until(env, renewed + 329.9)
@@ -120,7 +120,7 @@ async def test_n7_pods_are_evicted_330_seconds_after_last_renewal(env: ClusterEn
 
 
 @pytest.mark.rule("N7")
-async def test_n7_outcome_does_not_depend_on_clock_step_size(make_env: MakeEnv) -> None:
+async def test_outcome_does_not_depend_on_clock_step_size(make_env: MakeEnv) -> None:
     outcomes = []
     for steps in (1, 500):
         env = await make_env(nodes=3)
@@ -144,7 +144,7 @@ async def test_n7_outcome_does_not_depend_on_clock_step_size(make_env: MakeEnv) 
         ({"lease_interval": 1}, 15, 30),
     ],
 )
-async def test_n8_timeouts_are_configurable(make_env: MakeEnv, options, unknown: int, no_execute: int) -> None:
+async def test_timeouts_are_configurable(make_env: MakeEnv, options, unknown: int, no_execute: int) -> None:
     env = await make_env(**options)
     node, renewed = await unplug_node(env)
     assert await env.now() - renewed <= options.get("lease_interval", 5)
@@ -159,7 +159,7 @@ async def test_n8_timeouts_are_configurable(make_env: MakeEnv, options, unknown:
 
 
 @pytest.mark.rule("N3", "N5", "N23")
-async def test_n23_expired_lease_changes_only_ready_condition_of_node(env: ClusterEnv) -> None:
+async def test_expired_lease_changes_only_ready_condition_of_node(env: ClusterEnv) -> None:
     await env.client.create(PODS, "default", pod("p"))
     node, renewed = await unplug_node(env)
     await wait_until(env, renewed + 20)
@@ -170,7 +170,7 @@ async def test_n23_expired_lease_changes_only_ready_condition_of_node(env: Clust
 
 
 @pytest.mark.rule("N8")
-async def test_n8_zero_timeouts_evict_as_soon_as_node_is_unknown(make_env: MakeEnv) -> None:
+async def test_zero_timeouts_evict_as_soon_as_node_is_unknown(make_env: MakeEnv) -> None:
     env = await make_env(eviction_timeout=0.0, default_toleration_seconds=0)
     await env.client.create(PODS, "default", pod("p"))
     node, renewed = await unplug_node(env)
@@ -183,7 +183,7 @@ async def test_n8_zero_timeouts_evict_as_soon_as_node_is_unknown(make_env: MakeE
 
 @pytest.mark.rule("N9", "N10")
 @pytest.mark.parametrize("outage", [16.0, 31.0, 329.0])
-async def test_n9_node_that_recovers_before_eviction_keeps_its_pods(env: ClusterEnv, outage: float) -> None:
+async def test_node_that_recovers_before_eviction_keeps_its_pods(env: ClusterEnv, outage: float) -> None:
     await env.client.create(PODS, "default", pod("p"))
     await env.wait(20)
     before, pod_before = await node_of(env, "esp32-node-01"), await env.client.get(PODS, "default", "p")
@@ -215,7 +215,7 @@ async def test_n9_node_that_recovers_before_eviction_keeps_its_pods(env: Cluster
 
 
 @pytest.mark.rule("N9")
-async def test_n9_recovery_cancels_pending_evictions_only(env: ClusterEnv) -> None:
+async def test_recovery_cancels_pending_evictions_only(env: ClusterEnv) -> None:
     for name, seconds in (("short", 10), ("long", 300)):
         toleration = {"key": UNREACHABLE, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds}
         spec = {"tolerations": [toleration], "nodeName": "esp32-node-01"}
@@ -230,7 +230,7 @@ async def test_n9_recovery_cancels_pending_evictions_only(env: ClusterEnv) -> No
 
 
 @pytest.mark.rule("N9")
-async def test_n9_second_failure_repeats_all_stages(env: ClusterEnv) -> None:
+async def test_second_failure_repeats_all_stages(env: ClusterEnv) -> None:
     for times in (1, 2):
         node, renewed = await unplug_node(env)
         await wait_until(env, renewed + 14.9)
@@ -302,7 +302,7 @@ async def test_available_replicas_track_node_failure_and_recovery(env: ClusterEn
 
 @pytest.mark.all_environments
 @pytest.mark.rule("N3", "N4", "N6", "N7", "N9", "N20")
-async def test_n3_to_n9_node_failure_eviction_and_recovery(env: ClusterEnv) -> None:
+async def test_node_failure_eviction_and_recovery(env: ClusterEnv) -> None:
     node, timings = env.nodes[0], env.timings
     await env.client.create(PODS, env.namespace, pod("p", spec={"nodeName": node}))
 

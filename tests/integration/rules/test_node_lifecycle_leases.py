@@ -62,14 +62,14 @@ async def assert_lost_after(env: ClusterEnv, seconds: float, name: str = "n") ->
 
 @pytest.mark.rule("N3")
 @pytest.mark.parametrize("seconds", [1, 40, 3600])
-async def test_n3_lease_duration_sets_timeout(empty_env: ClusterEnv, seconds: int) -> None:
+async def test_lease_duration_sets_timeout(empty_env: ClusterEnv, seconds: int) -> None:
     await add_node(empty_env)
     await add_lease(empty_env, leaseDurationSeconds=seconds)
     await assert_lost_after(empty_env, seconds)
 
 
 @pytest.mark.rule("N3")
-async def test_n3_updated_duration_counts_from_last_renewal(empty_env: ClusterEnv) -> None:
+async def test_updated_duration_counts_from_last_renewal(empty_env: ClusterEnv) -> None:
     await add_node(empty_env)
     await add_lease(empty_env, leaseDurationSeconds=3600)
     await empty_env.wait(100)
@@ -79,14 +79,14 @@ async def test_n3_updated_duration_counts_from_last_renewal(empty_env: ClusterEn
 
 
 @pytest.mark.rule("N3")
-async def test_n3_timeout_counts_from_node_creation_without_lease(empty_env: ClusterEnv) -> None:
+async def test_timeout_counts_from_node_creation_without_lease(empty_env: ClusterEnv) -> None:
     await empty_env.wait(7)
     await add_node(empty_env)
     await assert_lost_after(empty_env, 15)
 
 
 @pytest.mark.rule("N3")
-async def test_n3_lease_without_renew_time_is_ignored(empty_env: ClusterEnv) -> None:
+async def test_lease_without_renew_time_is_ignored(empty_env: ClusterEnv) -> None:
     await add_node(empty_env)
     await empty_env.wait(5)
     await add_lease(empty_env, renewTime=None)
@@ -94,7 +94,7 @@ async def test_n3_lease_without_renew_time_is_ignored(empty_env: ClusterEnv) -> 
 
 
 @pytest.mark.rule("N3")
-async def test_n3_clearing_renew_time_keeps_last_renewal(empty_env: ClusterEnv) -> None:
+async def test_clearing_renew_time_keeps_last_renewal(empty_env: ClusterEnv) -> None:
     await add_node(empty_env)
     await empty_env.wait(10)
     await add_lease(empty_env)
@@ -104,7 +104,7 @@ async def test_n3_clearing_renew_time_keeps_last_renewal(empty_env: ClusterEnv) 
 
 
 @pytest.mark.rule("N3")
-async def test_n3_lease_duration_defaults_to_15_seconds(empty_env: ClusterEnv) -> None:
+async def test_lease_duration_defaults_to_15_seconds(empty_env: ClusterEnv) -> None:
     await add_node(empty_env)
     await empty_env.wait(5)
     await add_lease(empty_env, leaseDurationSeconds=None)
@@ -112,7 +112,7 @@ async def test_n3_lease_duration_defaults_to_15_seconds(empty_env: ClusterEnv) -
 
 
 @pytest.mark.rule("N3")
-async def test_n3_node_that_never_posted_status_becomes_unknown(empty_env: ClusterEnv) -> None:
+async def test_node_that_never_posted_status_becomes_unknown(empty_env: ClusterEnv) -> None:
     await empty_env.client.create(NODES, "", {"metadata": {"name": "n"}})
     await empty_env.wait(15)
     lost = await node_of(empty_env, "n")
@@ -124,7 +124,7 @@ async def test_n3_node_that_never_posted_status_becomes_unknown(empty_env: Clust
 
 @pytest.mark.rule("N3")
 @pytest.mark.parametrize("offset", [-86400.0, 86400.0])
-async def test_n3_kubelet_clock_skew_does_not_affect_timeout(empty_env: ClusterEnv, offset: float) -> None:
+async def test_kubelet_clock_skew_does_not_affect_timeout(empty_env: ClusterEnv, offset: float) -> None:
     await add_node(empty_env)
     await add_lease(empty_env, renew_time=await empty_env.now() + offset)
     for _ in range(12):
@@ -137,7 +137,7 @@ async def test_n3_kubelet_clock_skew_does_not_affect_timeout(empty_env: ClusterE
 
 
 @pytest.mark.rule("N3")
-async def test_n3_renewals_count_despite_kubelet_clock_jumps(empty_env: ClusterEnv) -> None:
+async def test_renewals_count_despite_kubelet_clock_jumps(empty_env: ClusterEnv) -> None:
     await add_node(empty_env)
     await add_lease(empty_env)
     for offset in (0.0, 0.0, 86400.0, 86400.0, -86400.0, -86400.0, 0.0):
@@ -148,7 +148,7 @@ async def test_n3_renewals_count_despite_kubelet_clock_jumps(empty_env: ClusterE
 
 
 @pytest.mark.rule("N3")
-async def test_n3_label_update_does_not_renew_lease(empty_env: ClusterEnv) -> None:
+async def test_label_update_does_not_renew_lease(empty_env: ClusterEnv) -> None:
     await add_node(empty_env)
     await add_lease(empty_env)
     for number in range(2):
@@ -159,7 +159,7 @@ async def test_n3_label_update_does_not_renew_lease(empty_env: ClusterEnv) -> No
 
 
 @pytest.mark.rule("N3")
-async def test_n3_deleting_lease_keeps_last_renewal(env: ClusterEnv) -> None:
+async def test_deleting_lease_keeps_last_renewal(env: ClusterEnv) -> None:
     await env.wait(60)
     for _ in range(10):
         await env.client.delete(LEASES, LEASE_NAMESPACE, "esp32-node-01")
@@ -171,7 +171,7 @@ async def test_n3_deleting_lease_keeps_last_renewal(env: ClusterEnv) -> None:
 
 
 @pytest.mark.rule("N3")
-async def test_n3_leases_without_node_or_in_other_namespace_are_ignored(empty_env: ClusterEnv) -> None:
+async def test_leases_without_node_or_in_other_namespace_are_ignored(empty_env: ClusterEnv) -> None:
     await add_lease(empty_env, "ghost")
     await add_node(empty_env)
     await empty_env.wait(10)
@@ -182,7 +182,7 @@ async def test_n3_leases_without_node_or_in_other_namespace_are_ignored(empty_en
 
 
 @pytest.mark.rule("N3")
-async def test_n3_lease_created_before_node_sets_timeout(empty_env: ClusterEnv) -> None:
+async def test_lease_created_before_node_sets_timeout(empty_env: ClusterEnv) -> None:
     await add_lease(empty_env, leaseDurationSeconds=60)
     await empty_env.wait(20)
     await add_node(empty_env)
@@ -191,7 +191,7 @@ async def test_n3_lease_created_before_node_sets_timeout(empty_env: ClusterEnv) 
 
 @pytest.mark.rule("N3")
 @pytest.mark.parametrize("lost", [False, True])
-async def test_n3_recreated_node_gets_fresh_timeout(empty_env: ClusterEnv, lost: bool) -> None:
+async def test_recreated_node_gets_fresh_timeout(empty_env: ClusterEnv, lost: bool) -> None:
     await add_node(empty_env)
     await add_lease(empty_env)
     await empty_env.wait(40 if lost else 10)
@@ -203,7 +203,7 @@ async def test_n3_recreated_node_gets_fresh_timeout(empty_env: ClusterEnv, lost:
 
 
 @pytest.mark.rule("N3")
-async def test_n3_kubelet_adopts_recreated_node(env: ClusterEnv) -> None:
+async def test_kubelet_adopts_recreated_node(env: ClusterEnv) -> None:
     await env.client.delete(NODES, "", "esp32-node-01")
     await env.wait(30)
     await env.client.create(NODES, "", {"metadata": {"name": "esp32-node-01"}})
@@ -213,7 +213,7 @@ async def test_n3_kubelet_adopts_recreated_node(env: ClusterEnv) -> None:
 
 
 @pytest.mark.rule("N6")
-async def test_n6_manual_ready_status_is_reverted_and_does_not_delay_taints(empty_env: ClusterEnv) -> None:
+async def test_manual_ready_status_is_reverted_and_does_not_delay_taints(empty_env: ClusterEnv) -> None:
     await add_node(empty_env)
     await empty_env.wait(25)
     await empty_env.client.patch(NODES, "", "n", {"status": node_object("n")["status"]}, subresource="status")
@@ -226,7 +226,7 @@ async def test_n6_manual_ready_status_is_reverted_and_does_not_delay_taints(empt
 
 
 @pytest.mark.rule("N6")
-async def test_n6_removed_taints_are_restored_on_lost_node(empty_env: ClusterEnv) -> None:
+async def test_removed_taints_are_restored_on_lost_node(empty_env: ClusterEnv) -> None:
     await add_node(empty_env)
     await empty_env.wait(40)
     await empty_env.client.patch(NODES, "", "n", {"spec": {"taints": [{"key": "mine", "effect": "NoSchedule"}]}})
@@ -273,7 +273,7 @@ async def restarted_controllers(env: ClusterEnv, downtime: float) -> AsyncIterat
 
 @pytest.mark.rule("N11")
 @pytest.mark.parametrize("downtime", [3.0, 1000.0])
-async def test_n11_ready_node_gets_full_lease_duration_after_restart(env: ClusterEnv, downtime: float) -> None:
+async def test_ready_node_gets_full_lease_duration_after_restart(env: ClusterEnv, downtime: float) -> None:
     node, renewed = await unplug_node(env)
     await wait_until(env, renewed + 14)
     async with restarted_controllers(env, downtime):
@@ -285,7 +285,7 @@ async def test_n11_ready_node_gets_full_lease_duration_after_restart(env: Cluste
 
 
 @pytest.mark.rule("N11")
-async def test_n11_lost_node_stays_lost_after_restart(env: ClusterEnv) -> None:
+async def test_lost_node_stays_lost_after_restart(env: ClusterEnv) -> None:
     node, renewed = await unplug_node(env)
     await wait_until(env, renewed + 20)
     before = await node_of(env, node)
@@ -301,7 +301,7 @@ async def test_n11_lost_node_stays_lost_after_restart(env: ClusterEnv) -> None:
 
 
 @pytest.mark.rule("N11")
-async def test_n11_node_that_recovered_during_downtime_is_untainted_on_restart(env: ClusterEnv) -> None:
+async def test_node_that_recovered_during_downtime_is_untainted_on_restart(env: ClusterEnv) -> None:
     node, renewed = await unplug_node(env)
     await wait_until(env, renewed + 40)
     async with restarted_controllers(env, 0):
@@ -316,7 +316,7 @@ async def test_n11_node_that_recovered_during_downtime_is_untainted_on_restart(e
 
 @pytest.mark.rule("N12")
 @pytest.mark.parametrize("downtime", [100.0, 1000.0])
-async def test_n12_tolerations_count_from_time_added_after_restart(env: ClusterEnv, downtime: float) -> None:
+async def test_tolerations_count_from_time_added_after_restart(env: ClusterEnv, downtime: float) -> None:
     await env.client.create(PODS, "default", pod("p", spec={"nodeName": "esp32-node-01"}))
     node, renewed = await unplug_node(env)
     await wait_until(env, renewed + 40)
@@ -348,14 +348,14 @@ async def test_enabled_controller_leaves_new_nodes_untainted(env: ClusterEnv) ->
 
 
 @pytest.mark.rule("N8")
-async def test_n8_not_ready_timeout_applies_to_node_without_lease(make_env: MakeEnv) -> None:
+async def test_not_ready_timeout_applies_to_node_without_lease(make_env: MakeEnv) -> None:
     env = await make_env(nodes=0, not_ready_timeout=4)
     await add_node(env)
     await assert_lost_after(env, 4)
 
 
 @pytest.mark.rule("N24")
-async def test_n24_renewal_removes_taints_but_leaves_node_unknown(empty_env: ClusterEnv) -> None:
+async def test_renewal_removes_taints_but_leaves_node_unknown(empty_env: ClusterEnv) -> None:
     await add_node(empty_env)
     await add_lease(empty_env)
     await empty_env.wait(40)

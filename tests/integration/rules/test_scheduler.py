@@ -37,7 +37,7 @@ def timestamp_at(seconds: float) -> str:
 
 @pytest.mark.all_environments
 @pytest.mark.rule("S1")
-async def test_s1_create_response_includes_node(env: ClusterEnv) -> None:
+async def test_create_response_includes_node(env: ClusterEnv) -> None:
     created = await env.client.create(PODS, env.namespace, pod_requesting("p", {"memory": "16Ki"}))
     assert created["spec"]["nodeName"]
     scheduled = condition(created, "PodScheduled")
@@ -54,7 +54,7 @@ async def test_s1_create_response_includes_node(env: ClusterEnv) -> None:
 
 
 @pytest.mark.rule("S1")
-async def test_s1_pods_of_a_deployment_are_bound_when_they_first_appear(env: ClusterEnv) -> None:
+async def test_pods_of_a_deployment_are_bound_when_they_first_appear(env: ClusterEnv) -> None:
     template = {"metadata": {"labels": {"app": "x"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
     spec = {"replicas": 4, "selector": {"matchLabels": {"app": "x"}}, "template": template}
     async with env.client.watch(PODS, env.namespace) as events:
@@ -67,7 +67,7 @@ async def test_s1_pods_of_a_deployment_are_bound_when_they_first_appear(env: Clu
 
 
 @pytest.mark.rule("S1")
-async def test_s1_a_pod_is_stored_once_already_bound(make_env: MakeEnv) -> None:
+async def test_a_pod_is_stored_once_already_bound(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "n")
     created = await env.client.create(PODS, "default", pod("p"))
@@ -76,7 +76,7 @@ async def test_s1_a_pod_is_stored_once_already_bound(make_env: MakeEnv) -> None:
 
 
 @pytest.mark.rule("S1")
-async def test_s1_dry_run_returns_node_without_reserving_resources(make_env: MakeEnv) -> None:
+async def test_dry_run_returns_node_without_reserving_resources(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "n")
     async with connected(env.cluster.port) as wire:
@@ -91,7 +91,7 @@ async def test_s1_dry_run_returns_node_without_reserving_resources(make_env: Mak
 
 
 @pytest.mark.rule("S1")
-async def test_s1_rejected_create_reserves_no_resources(make_env: MakeEnv) -> None:
+async def test_rejected_create_reserves_no_resources(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "n")
     async with connected(env.cluster.port) as wire:
@@ -102,7 +102,7 @@ async def test_s1_rejected_create_reserves_no_resources(make_env: MakeEnv) -> No
 
 
 @pytest.mark.rule("S1")
-async def test_s1_consecutive_creates_do_not_overcommit_memory(make_env: MakeEnv) -> None:
+async def test_consecutive_creates_do_not_overcommit_memory(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "n")
     placements = [await place(env, pod_requesting(f"p{number}", {"memory": "30Ki"})) for number in range(5)]
@@ -114,7 +114,7 @@ async def test_s1_consecutive_creates_do_not_overcommit_memory(make_env: MakeEnv
 
 @pytest.mark.rule("S3")
 @pytest.mark.parametrize("target", ["cordoned", "unready", "full"])
-async def test_s3_pod_with_node_name_bypasses_scheduler(make_env: MakeEnv, target: str) -> None:
+async def test_pod_with_node_name_bypasses_scheduler(make_env: MakeEnv, target: str) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "free")
     await add_node(env, "cordoned", spec={"unschedulable": True})
@@ -131,7 +131,7 @@ async def test_s3_pod_with_node_name_bypasses_scheduler(make_env: MakeEnv, targe
 
 
 @pytest.mark.rule("S25")
-async def test_s25_scheduler_name_is_ignored(make_env: MakeEnv) -> None:
+async def test_scheduler_name_is_ignored(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     assert await place(env, pod_requesting("p", schedulerName="other")) == NO_NODES
     await add_node(env, "n")
@@ -142,7 +142,7 @@ async def test_s25_scheduler_name_is_ignored(make_env: MakeEnv) -> None:
 
 @pytest.mark.rule("S26")
 @pytest.mark.parametrize("phase", ["Running", "Succeeded"])
-async def test_s26_pod_of_deleted_node_is_unbound_and_then_bound(make_env: MakeEnv, phase: str) -> None:
+async def test_pod_of_deleted_node_is_unbound_and_then_bound(make_env: MakeEnv, phase: str) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "a")
     await place(env, pod("p"))
@@ -159,7 +159,7 @@ async def test_s26_pod_of_deleted_node_is_unbound_and_then_bound(make_env: MakeE
 
 
 @pytest.mark.rule("S26")
-async def test_s26_daemon_and_terminating_pods_stay_on_missing_node(make_env: MakeEnv) -> None:
+async def test_daemon_and_terminating_pods_stay_on_missing_node(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "n")
     owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "d", "uid": "u", "controller": True}
@@ -177,7 +177,7 @@ async def test_s26_daemon_and_terminating_pods_stay_on_missing_node(make_env: Ma
 
 
 @pytest.mark.rule("S2")
-async def test_s2_first_retry_comes_one_interval_after_start(make_env: MakeEnv, tmp_path) -> None:
+async def test_first_retry_comes_one_interval_after_start(make_env: MakeEnv, tmp_path) -> None:
     store = f"sqlite:{tmp_path}/state"
     async with Cluster(clock="virtual", nodes=1, controllers="none", store=store) as cluster:
         await cluster.client.create(PODS, "default", pod("p"))
@@ -189,7 +189,7 @@ async def test_s2_first_retry_comes_one_interval_after_start(make_env: MakeEnv, 
 
 
 @pytest.mark.rule("S28")
-async def test_s28_gates_are_ignored_on_creation_and_on_retry(make_env: MakeEnv) -> None:
+async def test_gates_are_ignored_on_creation_and_on_retry(make_env: MakeEnv) -> None:
     env, gates = await scheduler_only(make_env), [{"name": "a"}]
     early = await env.client.create(PODS, "default", pod_requesting("early", schedulingGates=gates))
     assert condition(early, "PodScheduled")["reason"] == "Unschedulable"
@@ -206,7 +206,7 @@ async def test_s28_gates_are_ignored_on_creation_and_on_retry(make_env: MakeEnv)
 
 
 @pytest.mark.rule("S2", "S28")
-async def test_s2_kestrel_binds_gated_pod_after_gates_are_removed(make_env: MakeEnv) -> None:
+async def test_kestrel_binds_gated_pod_after_gates_are_removed(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env, scheduler_profile="kestrel")
     await add_node(env, "n")
     await env.client.create(PODS, "default", pod_requesting("p", schedulingGates=[{"name": "a"}]))
@@ -226,7 +226,7 @@ async def test_s2_kestrel_binds_gated_pod_after_gates_are_removed(make_env: Make
 
 
 @pytest.mark.rule("S2")
-async def test_s2_manual_binding_is_not_overridden(make_env: MakeEnv) -> None:
+async def test_manual_binding_is_not_overridden(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "n", {"memory": "0"})
     assert await place(env, pod_requesting("p")) == NO_MEMORY
@@ -238,7 +238,7 @@ async def test_s2_manual_binding_is_not_overridden(make_env: MakeEnv) -> None:
 
 
 @pytest.mark.rule("S4")
-async def test_s4_bound_pod_stays_when_node_is_cordoned(make_env: MakeEnv) -> None:
+async def test_bound_pod_stays_when_node_is_cordoned(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "a")
     assert await place(env, pod_requesting("p")) == "a"
@@ -254,7 +254,7 @@ async def test_s4_bound_pod_stays_when_node_is_cordoned(make_env: MakeEnv) -> No
 
 @pytest.mark.all_environments
 @pytest.mark.rule("S2", "S6")
-async def test_s2_pending_pod_is_bound_once_a_node_fits(env: ClusterEnv) -> None:
+async def test_pending_pod_is_bound_once_a_node_fits(env: ClusterEnv) -> None:
     label = env.namespace
     await env.client.create(PODS, env.namespace, pod_requesting("p", nodeSelector={"wanted": label}))
     await env.wait(2 * env.timings.reconcile)
@@ -269,7 +269,7 @@ async def test_s2_pending_pod_is_bound_once_a_node_fits(env: ClusterEnv) -> None
 
 @pytest.mark.rule("S2")
 @pytest.mark.parametrize(("interval", "bound_after"), [(1.0, 5.0), (3.0, 6.0)])
-async def test_s2_pending_pods_are_retried_every_reconcile_interval(
+async def test_pending_pods_are_retried_every_reconcile_interval(
     make_env: MakeEnv, interval: float, bound_after: float
 ) -> None:
     env = await scheduler_only(make_env, reconcile_interval=interval)
@@ -285,7 +285,7 @@ async def test_s2_pending_pods_are_retried_every_reconcile_interval(
 
 
 @pytest.mark.rule("S2", "S23")
-async def test_s2_each_retry_increments_event_count(make_env: MakeEnv) -> None:
+async def test_each_retry_increments_event_count(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await env.client.create(PODS, "default", pod("p"))
     for seconds in range(1, 20):
@@ -297,7 +297,7 @@ async def test_s2_each_retry_increments_event_count(make_env: MakeEnv) -> None:
 
 
 @pytest.mark.rule("S2")
-async def test_s2_oldest_pending_pod_is_scheduled_first(make_env: MakeEnv) -> None:
+async def test_oldest_pending_pod_is_scheduled_first(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     for name in ("z", "y", "x"):
         await env.client.create(PODS, "default", pod_requesting(name, {"memory": "60Ki"}))
@@ -311,7 +311,7 @@ async def test_s2_oldest_pending_pod_is_scheduled_first(make_env: MakeEnv) -> No
 
 
 @pytest.mark.rule("S2")
-async def test_s2_recreated_pod_gets_new_condition_and_event(make_env: MakeEnv) -> None:
+async def test_recreated_pod_gets_new_condition_and_event(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "n")
     assert await place(env, pod_requesting("p", {"memory": "200Ki"})) == NO_MEMORY
@@ -326,7 +326,7 @@ async def test_s2_recreated_pod_gets_new_condition_and_event(make_env: MakeEnv) 
 
 
 @pytest.mark.rule("S2")
-async def test_s2_bound_pods_cause_no_further_writes(make_env: MakeEnv) -> None:
+async def test_bound_pods_cause_no_further_writes(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "n")
     await place(env, pod_requesting("p"))
@@ -340,7 +340,7 @@ async def test_s2_bound_pods_cause_no_further_writes(make_env: MakeEnv) -> None:
 
 
 @pytest.mark.rule("S22")
-async def test_s22_a_pod_that_fits_nowhere_stays_pending_and_unschedulable(make_env: MakeEnv) -> None:
+async def test_a_pod_that_fits_nowhere_stays_pending_and_unschedulable(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "n")
     created = await env.client.create(PODS, "default", pod_requesting("p", {"memory": "200Ki"}))
@@ -364,7 +364,7 @@ async def test_s22_a_pod_that_fits_nowhere_stays_pending_and_unschedulable(make_
 
 
 @pytest.mark.rule("S22")
-async def test_s22_transition_time_changes_only_with_status(make_env: MakeEnv) -> None:
+async def test_transition_time_changes_only_with_status(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await place(env, pod("p"))
     await env.wait(3)
@@ -383,7 +383,7 @@ async def test_s22_transition_time_changes_only_with_status(make_env: MakeEnv) -
 
 
 @pytest.mark.rule("S23")
-async def test_s23_failed_scheduling_event_matches_kube_scheduler(make_env: MakeEnv) -> None:
+async def test_failed_scheduling_event_matches_kube_scheduler(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     psram = {"memory": "300Ki", "esp32.io/psram": "2Mi"}
     await add_node(env, "small", psram, labels={"board": "s3"})
@@ -411,7 +411,7 @@ async def test_s23_failed_scheduling_event_matches_kube_scheduler(make_env: Make
 
 
 @pytest.mark.rule("S23")
-async def test_s23_events_are_aggregated_by_message(make_env: MakeEnv) -> None:
+async def test_events_are_aggregated_by_message(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await place(env, pod("p"))
     await env.wait(5)
@@ -430,7 +430,7 @@ async def test_s23_events_are_aggregated_by_message(make_env: MakeEnv) -> None:
 
 
 @pytest.mark.rule("S23")
-async def test_s23_reasons_are_sorted_with_their_counts(make_env: MakeEnv) -> None:
+async def test_reasons_are_sorted_with_their_counts(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     for number in range(10):
         await add_node(env, f"full-{number}", {"memory": "0"}, labels={"kind": "mine"})

@@ -60,7 +60,7 @@ async def empty_env(make_env: MakeEnv) -> ClusterEnv:
         ("7Ei", 7 << 60),
     ],
 )
-async def test_s13_quantities_use_kubernetes_suffixes(empty_env: ClusterEnv, text: str, value: int) -> None:
+async def test_quantities_use_kubernetes_suffixes(empty_env: ClusterEnv, text: str, value: int) -> None:
     await add_node(empty_env, "n", {"memory": str(value)})
     assert await try_schedule(empty_env, pod_requesting("p", {"memory": text})) == "n"
     await report(empty_env, "n", allocatable={"memory": str(value - 1)})
@@ -70,7 +70,7 @@ async def test_s13_quantities_use_kubernetes_suffixes(empty_env: ClusterEnv, tex
 
 
 @pytest.mark.rule("S14")
-async def test_s14_unknown_suffix_counts_as_zero() -> None:
+async def test_unknown_suffix_counts_as_zero() -> None:
     amounts = {"memory": "100Foo", "esp32.io/gpio": "10", "esp32.io/i2c": "2xyz"}
     resources = node_resources(node("n", allocatable=amounts, capacity=amounts))
     assert dict(zip(KUBE32.fitted, resources.free, strict=True))["memory"] == 0
@@ -83,14 +83,14 @@ async def test_s14_unknown_suffix_counts_as_zero() -> None:
 
 @pytest.mark.rule("S14")
 @pytest.mark.parametrize("text", ["12Foo", "12ki", "64KB"])
-async def test_s14_memory_with_unknown_suffix_is_scheduled_as_16ki(empty_env: ClusterEnv, text: str) -> None:
+async def test_memory_with_unknown_suffix_is_scheduled_as_16ki(empty_env: ClusterEnv, text: str) -> None:
     await add_node(empty_env, "n", None, capacity={"memory": "100Ki"})
     await empty_env.client.create(PODS, "default", pod_requesting("p", {"memory": text}))
     await assert_free(empty_env, "memory", 84, "Ki")
 
 
 @pytest.mark.rule("S14")
-async def test_s14_api_rejects_quantity_without_a_number(empty_env: ClusterEnv) -> None:
+async def test_api_rejects_quantity_without_a_number(empty_env: ClusterEnv) -> None:
     with pytest.raises(ApiError) as caught:
         await empty_env.client.create(PODS, "default", pod_requesting("p", {"memory": "many"}))
     assert caught.value.code == 400
@@ -98,7 +98,7 @@ async def test_s14_api_rejects_quantity_without_a_number(empty_env: ClusterEnv) 
 
 
 @pytest.mark.rule("S15")
-async def test_s15_allocatable_defaults_to_capacity(empty_env: ClusterEnv) -> None:
+async def test_allocatable_defaults_to_capacity(empty_env: ClusterEnv) -> None:
     await add_node(empty_env, "n", None, capacity={"memory": "100Ki", "esp32.io/gpio": "4"})
     await assert_free(empty_env, "memory", 100, "Ki")
     await assert_free(empty_env, "esp32.io/gpio", 4)
@@ -110,7 +110,7 @@ async def test_s15_allocatable_defaults_to_capacity(empty_env: ClusterEnv) -> No
 
 
 @pytest.mark.rule("S16")
-async def test_s16_only_unreported_pods_are_subtracted(empty_env: ClusterEnv) -> None:
+async def test_only_unreported_pods_are_subtracted(empty_env: ClusterEnv) -> None:
     await add_node(empty_env, "n")
     assert await place(empty_env, pod_requesting("p", {"memory": "60Ki", "esp32.io/gpio": "6"})) == "n"
     await report(empty_env, "n", allocatable={"memory": "90Ki"})
@@ -130,7 +130,7 @@ async def test_s16_only_unreported_pods_are_subtracted(empty_env: ClusterEnv) ->
 
 
 @pytest.mark.rule("S16")
-async def test_s16_unchanged_node_report_still_counts_as_newer(empty_env: ClusterEnv) -> None:
+async def test_unchanged_node_report_still_counts_as_newer(empty_env: ClusterEnv) -> None:
     await add_node(empty_env, "n")
     assert await place(empty_env, pod_requesting("p", {"memory": "60Ki"})) == "n"
     await patch_pod_status(empty_env, "p", phase="Running")
@@ -145,7 +145,7 @@ async def test_s16_unchanged_node_report_still_counts_as_newer(empty_env: Cluste
 
 @pytest.mark.rule("S16")
 @pytest.mark.parametrize("kind", ["containerStatuses", "initContainerStatuses"])
-async def test_s16_crash_looping_pod_is_always_subtracted(empty_env: ClusterEnv, kind: str) -> None:
+async def test_crash_looping_pod_is_always_subtracted(empty_env: ClusterEnv, kind: str) -> None:
     await add_node(empty_env, "n")
     assert await place(empty_env, pod_requesting("p", {"memory": "60Ki"})) == "n"
     waiting = {"name": "c", "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "restartCount": 1}
@@ -161,7 +161,7 @@ async def test_s16_crash_looping_pod_is_always_subtracted(empty_env: ClusterEnv,
 
 @pytest.mark.rule("S16")
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
-async def test_s16_finished_pods_use_no_resources(empty_env: ClusterEnv, phase: str) -> None:
+async def test_finished_pods_use_no_resources(empty_env: ClusterEnv, phase: str) -> None:
     await add_node(empty_env, "n")
     assert await place(empty_env, pod_requesting("p", {"memory": "60Ki"})) == "n"
     await patch_pod_status(empty_env, "p", phase=phase)
@@ -169,7 +169,7 @@ async def test_s16_finished_pods_use_no_resources(empty_env: ClusterEnv, phase: 
 
 
 @pytest.mark.rule("S16")
-async def test_s16_prebound_pod_counts_once_its_node_exists(empty_env: ClusterEnv) -> None:
+async def test_prebound_pod_counts_once_its_node_exists(empty_env: ClusterEnv) -> None:
     await place(empty_env, pod_requesting("p", {"memory": "60Ki"}, nodeName="n"))
     await add_node(empty_env, "n")
     await assert_free(empty_env, "memory", 40, "Ki")
@@ -181,7 +181,7 @@ async def test_s16_prebound_pod_counts_once_its_node_exists(empty_env: ClusterEn
 
 
 @pytest.mark.rule("S16")
-async def test_s16_kubelet_and_scheduler_do_not_double_count_pod(env: ClusterEnv) -> None:
+async def test_kubelet_and_scheduler_do_not_double_count_pod(env: ClusterEnv) -> None:
     selector = {"kubernetes.io/hostname": env.nodes[0]}
     manifest = pod_requesting("p", {"memory": "60Ki"}, nodeSelector=selector)
     before = (await env.client.get(NODES, "", env.nodes[0]))["status"]["allocatable"]["memory"]
@@ -201,7 +201,7 @@ async def test_s16_kubelet_and_scheduler_do_not_double_count_pod(env: ClusterEnv
 @pytest.mark.parametrize(
     "change", [{"metadata": {"labels": {"a": "b"}}}, {"spec": {"taints": [{"key": "a", "effect": "NoSchedule"}]}}]
 )
-async def test_s24_node_label_or_taint_hides_started_pod_until_next_report(
+async def test_node_label_or_taint_hides_started_pod_until_next_report(
     empty_env: ClusterEnv, change: Mapping[str, Any]
 ) -> None:
     await add_node(empty_env, "n")
@@ -225,7 +225,7 @@ async def test_s24_node_label_or_taint_hides_started_pod_until_next_report(
         ({"memory": "100Ki", "esp32.io/gpio": "10"}, {"memory": "200Ki"}, [92, 96]),
     ],
 )
-async def test_s19_score_divides_by_allocatable_and_counts_no_gpio_as_100(
+async def test_score_divides_by_allocatable_and_counts_no_gpio_as_100(
     empty_env: ClusterEnv, first, second, scores
 ) -> None:
     nodes = [
@@ -237,7 +237,7 @@ async def test_s19_score_divides_by_allocatable_and_counts_no_gpio_as_100(
 
 
 @pytest.mark.rule("S19")
-async def test_s19_overcommitted_gpio_counts_as_zero(empty_env: ClusterEnv) -> None:
+async def test_overcommitted_gpio_counts_as_zero(empty_env: ClusterEnv) -> None:
     for name, pins in (("a", "20"), ("b", "10")):
         await add_node(empty_env, name)
         await place(empty_env, pod_requesting(name, {"esp32.io/gpio": pins}, nodeName=name))
@@ -246,7 +246,7 @@ async def test_s19_overcommitted_gpio_counts_as_zero(empty_env: ClusterEnv) -> N
 
 @pytest.mark.rule("S29")
 @pytest.mark.parametrize("relabeled", [False, True])
-async def test_s29_board_reports_usage_after_delay_or_node_write(make_env: MakeEnv, relabeled: bool) -> None:
+async def test_board_reports_usage_after_delay_or_node_write(make_env: MakeEnv, relabeled: bool) -> None:
     env = await make_env(nodes=1)
 
     async def memory_after(seconds: float) -> str:
@@ -276,7 +276,7 @@ async def test_s29_board_reports_usage_after_delay_or_node_write(make_env: MakeE
         ({"allocatable": NODE_RESOURCES, "capacity": {"memory": "333Ki", "esp32.io/gpio": "33"}}, 50),
     ],
 )
-async def test_s19_score_uses_integer_percentages_and_ignores_capacity(status: JsonObject, score: int | None) -> None:
+async def test_score_uses_integer_percentages_and_ignores_capacity(status: JsonObject, score: int | None) -> None:
     node_obj = {"metadata": {"name": "n"}, "status": {"conditions": [{"type": "Ready", "status": "True"}], **status}}
     request = pod_request({"containers": [container({"memory": "50Ki", "esp32.io/gpio": "5"})]})
     expected = "Insufficient esp32.io/gpio" if score is None else score
@@ -287,7 +287,7 @@ async def test_s19_score_uses_integer_percentages_and_ignores_capacity(status: J
 
 
 @pytest.mark.rule("S19")
-async def test_s19_score_includes_unreported_pods(empty_env: ClusterEnv) -> None:
+async def test_score_includes_unreported_pods(empty_env: ClusterEnv) -> None:
     for name in ("a", "b"):
         await add_node(empty_env, name)
     placements = [await place(empty_env, pod_requesting(f"p{number}", {"memory": "10Ki"})) for number in range(6)]
@@ -295,7 +295,7 @@ async def test_s19_score_includes_unreported_pods(empty_env: ClusterEnv) -> None
 
 
 @pytest.mark.rule("S21")
-async def test_s21_ties_are_broken_by_node_name(empty_env: ClusterEnv) -> None:
+async def test_ties_are_broken_by_node_name(empty_env: ClusterEnv) -> None:
     for name in ("n9", "n10", "b", "a.b", "c"):
         await add_node(empty_env, name)
     placements = [await place(empty_env, pod_requesting(f"p{number}")) for number in range(5)]

@@ -39,7 +39,7 @@ async def empty_env(make_env: MakeEnv) -> ClusterEnv:
 @pytest.mark.rule("S4")
 @pytest.mark.parametrize("status", ["True", "False", "Unknown"])
 @pytest.mark.parametrize("cordoned", [None, False, True])
-async def test_s4_only_ready_uncordoned_nodes_are_feasible(
+async def test_only_ready_uncordoned_nodes_are_feasible(
     empty_env: ClusterEnv, status: str, cordoned: bool | None
 ) -> None:
     await add_node(empty_env, "n", ready=status, spec={} if cordoned is None else {"unschedulable": cordoned})
@@ -51,14 +51,14 @@ async def test_s4_only_ready_uncordoned_nodes_are_feasible(
 @pytest.mark.parametrize(
     "status", [None, {}, {"conditions": []}, {"conditions": [{"type": "Other", "status": "True"}]}]
 )
-async def test_s4_a_node_without_status_or_ready_condition_is_not_ready(empty_env: ClusterEnv, status: Any) -> None:
+async def test_a_node_without_status_or_ready_condition_is_not_ready(empty_env: ClusterEnv, status: Any) -> None:
     node_obj: JsonObject = {"metadata": {"name": "n"}, **({} if status is None else {"status": status})}
     await empty_env.client.create(NODES, "", node_obj)
     assert await try_schedule(empty_env, pod_requesting("p")) == UNREADY
 
 
 @pytest.mark.rule("S4")
-async def test_s4_cordoned_node_gets_no_pods(env: ClusterEnv) -> None:
+async def test_cordoned_node_gets_no_pods(env: ClusterEnv) -> None:
     first, second = env.nodes
     for name in env.nodes:
         await env.client.patch(NODES, "", name, {"metadata": {"labels": {"mine": env.namespace}}})
@@ -70,7 +70,7 @@ async def test_s4_cordoned_node_gets_no_pods(env: ClusterEnv) -> None:
 
 
 @pytest.mark.rule("S5")
-async def test_s5_node_name_filter_rejects_other_nodes() -> None:
+async def test_node_name_filter_rejects_other_nodes() -> None:
     resources = node_resources(node("n"))
     reason = "node(s) didn't match the requested node name"
     assert evaluate(KUBE32, pod_request({}, node_name="other"), resources) == reason
@@ -80,7 +80,7 @@ async def test_s5_node_name_filter_rejects_other_nodes() -> None:
 
 
 @pytest.mark.rule("S5")
-async def test_s5_pod_is_placed_on_requested_node(empty_env: ClusterEnv) -> None:
+async def test_pod_is_placed_on_requested_node(empty_env: ClusterEnv) -> None:
     for name in ("a", "b"):
         await add_node(empty_env, name)
     assert await place(empty_env, pod_requesting("p", nodeName="b")) == "b"
@@ -100,7 +100,7 @@ async def test_s5_pod_is_placed_on_requested_node(empty_env: ClusterEnv) -> None
         ({}, True),
     ],
 )
-async def test_s6_node_must_match_all_selector_labels(
+async def test_node_must_match_all_selector_labels(
     empty_env: ClusterEnv, selector: dict[str, str], matches: bool
 ) -> None:
     await add_node(empty_env, "n", labels={"board": "s3", "zone": "a", "empty": ""})
@@ -108,7 +108,7 @@ async def test_s6_node_must_match_all_selector_labels(
 
 
 @pytest.mark.rule("S7")
-async def test_s7_memory_fits_to_the_byte(empty_env: ClusterEnv) -> None:
+async def test_memory_fits_to_the_byte(empty_env: ClusterEnv) -> None:
     await add_node(empty_env, "n", {"memory": "100Ki"})
     await assert_free(empty_env, "memory", 102_400)
 
@@ -123,9 +123,7 @@ async def test_s7_memory_fits_to_the_byte(empty_env: ClusterEnv) -> None:
         ([container({"memory": "20Ki"}), container()], 20),
     ],
 )
-async def test_s7_memory_request_defaults_to_limit(
-    empty_env: ClusterEnv, containers: list[JsonObject], kib: int
-) -> None:
+async def test_memory_request_defaults_to_limit(empty_env: ClusterEnv, containers: list[JsonObject], kib: int) -> None:
     named = [{**item, "name": f"c{number}"} for number, item in enumerate(containers)]
     await add_node(empty_env, "n", {"memory": f"{kib}Ki"})
     assert await try_schedule(empty_env, pod("p", spec={"containers": named})) == "n"
@@ -141,7 +139,7 @@ async def test_s7_memory_request_defaults_to_limit(
         {"containers": [container({"cpu": "100m"}, {"memory": "200Ki", "esp32.io/gpio": "99"})]},
     ],
 )
-async def test_s7_init_containers_and_limits_beside_requests_are_ignored(empty_env: ClusterEnv, spec) -> None:
+async def test_init_containers_and_limits_beside_requests_are_ignored(empty_env: ClusterEnv, spec) -> None:
     await add_node(empty_env, "n", {"memory": "100Ki"})
     assert await place(empty_env, pod("p", spec=spec)) == "n"
     await assert_free(empty_env, "memory", 84, "Ki")
@@ -149,13 +147,13 @@ async def test_s7_init_containers_and_limits_beside_requests_are_ignored(empty_e
 
 @pytest.mark.rule("S10", "S13")
 @pytest.mark.parametrize("requests", [{"esp.io/gpio": "5"}, {"esp32.io/gpio": 5}])
-async def test_s10_aliases_and_unquoted_numbers_count(empty_env: ClusterEnv, requests) -> None:
+async def test_aliases_and_unquoted_numbers_count(empty_env: ClusterEnv, requests) -> None:
     await add_node(empty_env, "n", {"memory": "100Ki", "esp32.io/gpio": "4"})
     assert await try_schedule(empty_env, pod_requesting("p", requests)) == "Insufficient esp32.io/gpio"
 
 
 @pytest.mark.rule("S8")
-async def test_s8_missing_memory_request_defaults_to_16_kib_per_pod(empty_env: ClusterEnv) -> None:
+async def test_missing_memory_request_defaults_to_16_kib_per_pod(empty_env: ClusterEnv) -> None:
     two = [{**container(), "name": name} for name in ("a", "b")]
     await add_node(empty_env, "n", {"memory": "16Ki"})
     assert await try_schedule(empty_env, pod("p", spec={"containers": two})) == "n"
@@ -166,7 +164,7 @@ async def test_s8_missing_memory_request_defaults_to_16_kib_per_pod(empty_env: C
 
 
 @pytest.mark.rule("S9")
-async def test_s9_both_psram_resource_names_are_equivalent(empty_env: ClusterEnv) -> None:
+async def test_both_psram_resource_names_are_equivalent(empty_env: ClusterEnv) -> None:
     await add_node(empty_env, "n", AMPLE_RESOURCES)
     await assert_free(empty_env, "esp32.io/psram", 8 << 20)
     await assert_free(empty_env, "esp.io/psram", 8 << 20)
@@ -177,7 +175,7 @@ async def test_s9_both_psram_resource_names_are_equivalent(empty_env: ClusterEnv
 
 @pytest.mark.rule("S10")
 @pytest.mark.parametrize("resource", [name for name in AMPLE_RESOURCES if name not in ("memory", "esp32.io/psram")])
-async def test_s10_counted_resources_must_fit_allocatable(empty_env: ClusterEnv, resource: str) -> None:
+async def test_counted_resources_must_fit_allocatable(empty_env: ClusterEnv, resource: str) -> None:
     await add_node(empty_env, "n", AMPLE_RESOURCES)
     await assert_free(empty_env, resource, int(AMPLE_RESOURCES[resource]))
     await report(empty_env, "n", allocatable={resource: None}, capacity=None)
@@ -185,7 +183,7 @@ async def test_s10_counted_resources_must_fit_allocatable(empty_env: ClusterEnv,
 
 
 @pytest.mark.rule("S11")
-async def test_s11_named_bus_consumes_one_unit_of_its_kind(empty_env: ClusterEnv) -> None:
+async def test_named_bus_consumes_one_unit_of_its_kind(empty_env: ClusterEnv) -> None:
     await add_node(empty_env, "n", AMPLE_RESOURCES)
     buses = ("esp32.io/i2c-bus-0", "esp32.io/i2c-bus-1", "esp32.io/i2c-bus-2")
     assert await try_schedule(empty_env, pod_requesting("p", dict.fromkeys(buses[:2], "1"))) == "n"
@@ -205,7 +203,7 @@ async def test_s11_named_bus_consumes_one_unit_of_its_kind(empty_env: ClusterEnv
 
 
 @pytest.mark.rule("S12")
-async def test_s12_first_failing_filter_gives_the_reason(empty_env: ClusterEnv) -> None:
+async def test_first_failing_filter_gives_the_reason(empty_env: ClusterEnv) -> None:
     await add_node(empty_env, "n", dict.fromkeys(AMPLE_RESOURCES, "0"), ready="False", spec={"unschedulable": True})
     manifest = pod_requesting("p", dict.fromkeys(AMPLE_RESOURCES, "1"), nodeSelector={"board": "s3"})
     assert await try_schedule(empty_env, manifest) == CORDONED
@@ -221,7 +219,7 @@ async def test_s12_first_failing_filter_gives_the_reason(empty_env: ClusterEnv) 
 
 
 @pytest.mark.rule("S17")
-async def test_s17_taints_affinity_topology_and_other_resources_are_ignored(empty_env: ClusterEnv) -> None:
+async def test_taints_affinity_topology_and_other_resources_are_ignored(empty_env: ClusterEnv) -> None:
     await add_node(empty_env, "n", spec={"taints": [{"key": "a", "effect": "NoSchedule"}]})
     await place(empty_env, pod_requesting("other", labels={"app": "x"}))
     never = {"matchExpressions": [{"key": "no-such", "operator": "Exists"}]}
@@ -238,7 +236,7 @@ async def test_s17_taints_affinity_topology_and_other_resources_are_ignored(empt
 
 
 @pytest.mark.rule("S18")
-async def test_s18_kubelet_rejects_missing_hardware_and_pins(env: ClusterEnv) -> None:
+async def test_kubelet_rejects_missing_hardware_and_pins(env: ClusterEnv) -> None:
     for name, resource in (("p", "hardware.kube32.io/sd"), ("q", "esp32.io/gpio-99")):
         assert await place(env, pod_requesting(name, {resource: "1"})) in env.nodes
         await env.wait(1)
