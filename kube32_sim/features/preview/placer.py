@@ -73,7 +73,7 @@ class Placer:
         node = decision.node or decision.nominated
         if not node:
             return Placement(pod, "", None, decision.message, node_results=results)
-        tied = self._framework.nodes_with_score(spec, decision.score) if decision.node else []
+        tied = self._framework.nodes_with_score(spec, decision.score) if decision.score is not None else []
         evicted = [self._cache.bindings.pods_on(node)[key] for key in decision.victims]
         for victim in evicted:
             self._cache.forget(victim)
@@ -90,7 +90,7 @@ class Placer:
             message = decision.message
         elif victims:
             message += f" after evicting {len(victims)} pod{'s' if len(victims) > 1 else ''}"
-        score = decision.score if decision.node else None
+        score = decision.score
         return Placement(pod, node, score, message, tuple(tied) if len(tied) > 1 else (), victims, results, note)
 
     def _is_recreated(self, victim: Pod) -> bool:
