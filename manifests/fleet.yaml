@@ -22,9 +22,9 @@ spec:
   unschedulable: true
 status:
   capacity:
-    { cpu: "1", memory: 320Ki, esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "5" }
+    { cpu: "1", memory: 320Ki, esp32.io/gpio: "8", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "4" }
   allocatable:
-    { cpu: "1", memory: 224Ki, esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "5" }
+    { cpu: "1", memory: 224Ki, esp32.io/gpio: "8", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "4" }
   conditions:
     - { type: Ready, status: "True", reason: KubeletReady, message: kubelet is posting ready status }
 ---
@@ -42,9 +42,9 @@ spec:
   unschedulable: true
 status:
   capacity:
-    { cpu: "1", memory: 320Ki, esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "5" }
+    { cpu: "1", memory: 320Ki, esp32.io/gpio: "8", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "4" }
   allocatable:
-    { cpu: "1", memory: 224Ki, esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "5" }
+    { cpu: "1", memory: 224Ki, esp32.io/gpio: "8", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "4" }
   conditions:
     - { type: Ready, status: "True", reason: KubeletReady, message: kubelet is posting ready status }
 ---
@@ -62,8 +62,8 @@ spec:
   unschedulable: true
 status:
   capacity:
-    { cpu: "1", memory: 320Ki, esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "5" }
+    { cpu: "1", memory: 320Ki, esp32.io/gpio: "8", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "4" }
   allocatable:
-    { cpu: "1", memory: 224Ki, esp32.io/gpio: "13", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "5" }
+    { cpu: "1", memory: 224Ki, esp32.io/gpio: "8", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "4" }
   conditions:
     - { type: Ready, status: "True", reason: KubeletReady, message: kubelet is posting ready status }

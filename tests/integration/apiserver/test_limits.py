@@ -55,6 +55,6 @@ async def test_watch_history_respects_count_and_age_limits() -> None:
 @pytest.mark.parametrize("name", NAMES)
 def test_documented_default_matches_limit(name: str) -> None:
     rows = (CLONE / "docs/reference/limits.md").read_text(encoding="utf-8").splitlines()
-    (row,) = (row for row in rows if f"`{flag_name(name)}`" in row)
+    (row,) = (row for row in rows if row.startswith("|") and f"`{flag_name(name)}`" in row)
     number, unit = re.fullmatch(r"([\d.,]+)(?: to \d+)?(?: (\w+))?", row.split("|")[2].strip()).groups()  # type: ignore[union-attr]
     assert float(number.replace(",", "")) * UNITS.get(unit or "", 1) == getattr(DEFAULT_LIMITS, name)
