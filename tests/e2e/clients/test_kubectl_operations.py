@@ -51,7 +51,8 @@ def test_scale_and_autoscale_deployment(kubectl):
     assert "xpected replicas to be 1, was 3" in error
     kubectl.run_without_warnings("scale", "deploy", "--all", "--replicas=1", f"--timeout={WAIT_TIMEOUT}s")
     warnings = kubectl.stderr_of("autoscale", "deploy/web", "--max=3", "--min=2")
-    assert warnings.splitlines()[-1].startswith("Warning: kube32-sim stores HorizontalPodAutoscalers")
+    assert "kube32-sim" not in warnings
+    kubectl.run_without_warnings("wait", "--for=jsonpath={.spec.replicas}=2", "deploy/web")
     assert get_field(kubectl, "hpa/web", ".spec.maxReplicas") == "3"
 
 

@@ -268,8 +268,12 @@ def test_unsupported_commands_fail_with_a_reason(kubectl, tmp_path):
     }.items():  # fmt: skip
         assert f"{verb} {reason}" in kubectl.fails(*command)
     assert f"exec {reason}" in kubectl.fails("cp", str(tmp_path / "file"), "blinky:/file")
-    for resource in ("pods", "nodes"):
-        assert kubectl.fails("top", resource) == "error: Metrics API not available\n"
+
+
+def test_top_lists_pods_and_nodes(kubectl):
+    start_pod(kubectl)
+    assert [row["NAME"] for row in rows(kubectl.run_without_warnings("top", "pods"))] == ["blinky"]
+    assert rows(kubectl.run_without_warnings("top", "nodes"))[0]["CPU(cores)"].endswith("m")
 
 
 @pytest.mark.parametrize("resource", ["nodes", "namespaces"])

@@ -26,6 +26,7 @@ def test_create_generators_produce_valid_objects(kubectl, namespace):
         "role reader --verb=get,list --resource=pods,deployments.apps",
         "rolebinding readers --role=reader --user=ann",
         "serviceaccount keeper",
+        "cronjob often --image=a:1 --schedule=@hourly",
         "poddisruptionbudget one --selector=app=web --min-available=1",
     ):
         kind, *_ = command.split()
@@ -34,8 +35,8 @@ def test_create_generators_produce_valid_objects(kubectl, namespace):
             kind != "deployment"
             or kubectl.run_without_warnings("get", "deploy/web", "-o", "jsonpath={.spec.replicas}") == "2"
         )
-    for command in ("cronjob often --image=a:1 --schedule=@hourly", "ingress door --rule=web.example/*=inside:80"):
-        assert kubectl.stderr_of("create", *command.split()).startswith("Warning: kube32-sim stores ")
+    warning = kubectl.stderr_of("create", "ingress", "door", "--rule=web.example/*=inside:80")
+    assert warning.startswith("Warning: kube32-sim stores ")
     kubectl.run_without_warnings("create", "job", "once", "--image=once:1", "--", "sleep", "1")
     kubectl.run_without_warnings("create", "job", "--from=cronjob/often", "now")
     assert kubectl.run_without_warnings("create", "token", "keeper").count(".") == 2
