@@ -18,6 +18,7 @@ from collections import Counter, deque
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from kube32_sim.kestrel.ranking import Ranking
 from kube32_sim.storage.objects import DecodeCache
 
 PROJECT_PACKAGES = ("kube32_sim", "kube32_controllers")
@@ -84,6 +85,9 @@ def _clear_bounded_caches() -> None:
             while obj._entries:
                 obj._entries.popleft().decoded = None
             obj._bytes = 0
+        elif type(obj) is Ranking:
+            assert len(obj._heap) <= 2 * len(obj._results) + 64, "too many stale heap entries"
+            obj._rebuild_heap()
 
 
 def _attributes(obj: Any) -> Iterator[tuple[str, Any]]:

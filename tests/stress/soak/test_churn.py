@@ -16,9 +16,11 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.cli.process import _loop_factory
+from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.churn import ChurnRound
 from tests.support.memory_usage import Census, census, changed_counts, in_use, resident_bytes
+from tests.support.objects import pod
 from tests.support.servers import CLONE, command_environment
 from tests.support.waiting import WORKLOAD_TIMEOUT
 
@@ -50,8 +52,18 @@ async def churn(cluster: Cluster, numbers: range, pause: str) -> None:
         await cluster.advance(pause)
 
 
+async def replace_last_seen_pods(cluster: Cluster) -> None:
+    """Run and delete the same pod on each node, because an idle kubelet's loop variables refer to its last pod."""
+    for node in (await cluster.client.list(NODES)).items:
+        await cluster.client.create(PODS, "default", pod("last", spec={"nodeName": node["metadata"]["name"]}))
+        await cluster.advance("10s")
+        await cluster.client.delete(PODS, "default", "last")
+        await cluster.advance("1m")
+
+
 async def take_idle_census(cluster: Cluster) -> Census:
     """Take a census after expiring events, clearing the history and journal, and flushing the store."""
+    await replace_last_seen_pods(cluster)
     await cluster.advance("2h")
     cluster.store.compact(cluster.store.revision)
     cluster.journal.clear()
