@@ -7,6 +7,10 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Awaitable
+from typing import TypeVar
+
+T = TypeVar("T")
 
 STEP = 0.005
 """Maximum number of seconds that one event loop iteration counts for."""
@@ -23,6 +27,10 @@ class PacedClock:
     def __call__(self) -> float:
         return self.base + min(time.monotonic() - self._ticked_at, STEP)
 
+    def finish_step(self) -> None:
+        """Skip the rest of the current step."""
+        self._ticked_at -= STEP
+
     def _tick(self) -> None:
         self.base += STEP
         self._ticked_at = time.monotonic()
@@ -36,6 +44,15 @@ def pace_event_loop() -> PacedClock:
     if not isinstance(loop.time, PacedClock):
         loop.time = PacedClock(loop)
     return loop.time
+
+
+async def fast_forward(awaitable: Awaitable[T]) -> T:
+    """Await a result without idling, by making every event loop iteration count for the maximum time."""
+    clock, future = pace_event_loop(), asyncio.ensure_future(awaitable)
+    while not future.done():
+        clock.finish_step()
+        await asyncio.sleep(0)
+    return future.result()
 
 
 async def skip_time(seconds: float) -> None:

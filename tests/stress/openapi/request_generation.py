@@ -21,8 +21,8 @@ from typing import Any
 import requests
 import schemathesis
 from hypothesis import HealthCheck, Phase, given, settings
-from hypothesis import strategies as st
 from hypothesis.errors import Unsatisfiable
+from schemathesis.core import NOT_SET
 from schemathesis.core.failures import Failure, FailureGroup
 from schemathesis.generation import GenerationMode
 
@@ -95,6 +95,8 @@ class OpenAPIFuzzer:
         self._seeds = Seeds()
         self._session = requests.Session()
         self._number = itertools.count()
+        self._shared_inputs: dict[str, list[JsonObject]] = {}
+        self._document_inputs: dict[str, list[JsonObject]] = {}  # inputs that depend on the pruned schemas
 
     def documents(self) -> list[str]:
         """Return the URLs of the OpenAPI v3 documents."""
@@ -104,6 +106,7 @@ class OpenAPIFuzzer:
     def fuzz_document(self, path: str, round_number: int = 0) -> None:
         """Fuzz every operation of a document. `round_number` selects which fields of large types to generate."""
         document = allow_null_times(self._session.get(self._url + path, timeout=WAIT_TIMEOUT).json())
+        self._document_inputs.clear()
         full = {(op.path, op.method): op for op in operations(document, self._url)}
         reduced = {(op.path, op.method): op for op in operations(prune_schemas(document, round_number), self._url)}
         for (path, method), operation in reduced.items():
@@ -114,20 +117,20 @@ class OpenAPIFuzzer:
     def _fuzz_operation(self, operation: Any, body_source: Any, full: Any) -> None:
         name = f"{operation.method.upper()} {operation.path}"
         for mode in GenerationMode:
-            strategy = operation.as_strategy(generation_mode=mode)
-            bodies = body_source.as_strategy(generation_mode=mode) if body_source is not None else st.none()
-
-            @settings(
-                max_examples=BODY_EXAMPLES if operation.body else EXAMPLES,
-                phases=[Phase.generate],
-                suppress_health_check=list(HealthCheck),
-            )
-            @given(case=strategy, other=bodies)
-            def send(case: Any, other: Any) -> None:
+            cases = self._cases(operation, mode)
+            others = self._cases(body_source, mode) if body_source is not None else [None]
+            for case, other in zip(cases, itertools.cycle(others)):
                 self._send(name, case, other, full)
 
-            with suppress(Unsatisfiable):  # some operations have no invalid input
-                send()
+    def _cases(self, operation: Any, mode: GenerationMode) -> list[Any]:
+        """Return new cases. Generation is slow and deterministic, so operations with the same inputs share it."""
+        parameters = [(p.location, p.name, p.is_required, p.definition["schema"]) for p in operation.iter_parameters()]
+        body = operation.definition.raw.get("requestBody")
+        key = repr((mode, parameters, body))
+        cache = self._document_inputs if body and operation.method != "patch" else self._shared_inputs
+        if key not in cache:
+            cache[key] = generate_inputs(operation, mode)
+        return [operation.Case(**copy.deepcopy(inputs, {id(NOT_SET): NOT_SET})) for inputs in cache[key]]
 
     def _send(self, name: str, case: Any, other: Any, full: Any) -> None:
         number = next(self._number)
@@ -164,6 +167,24 @@ class OpenAPIFuzzer:
             parameters["namespace"] = NAMESPACE
         if "name" in parameters and seed is not None and number % 4:
             parameters["name"] = seed["metadata"]["name"]
+
+
+def generate_inputs(operation: Any, mode: GenerationMode) -> list[JsonObject]:
+    """Generate the parameters and bodies of an operation's requests."""
+    inputs: list[JsonObject] = []
+
+    @settings(
+        max_examples=BODY_EXAMPLES if operation.body else EXAMPLES,
+        phases=[Phase.generate],
+        suppress_health_check=list(HealthCheck),
+    )
+    @given(case=operation.as_strategy(generation_mode=mode))
+    def collect(case: Any) -> None:
+        inputs.append({part: getattr(case, part) for part in ("path_parameters", "query", "body", "media_type")})
+
+    with suppress(Unsatisfiable):  # some operations have no invalid input
+        collect()
+    return inputs
 
 
 def allow_null_times(document: JsonObject) -> JsonObject:

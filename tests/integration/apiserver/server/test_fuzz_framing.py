@@ -14,7 +14,7 @@ import pytest
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
 from tests.integration.apiserver.server.helpers import connections_of, handler_of
-from tests.support.loop_time import pace_event_loop
+from tests.support.loop_time import fast_forward, pace_event_loop
 from tests.support.waiting import eventually
 from tests.support.wire import connected, encode_head
 
@@ -137,7 +137,7 @@ async def fuzz(seeds: range, caplog: Any) -> None:
         tasks, seen = len(asyncio.all_tasks()), set()
         for start in range(seeds.start, seeds.stop, 200):
             batch = [fuzz_connection(cluster.port, seed) for seed in range(start, min(start + 200, seeds.stop))]
-            for codes in await asyncio.gather(*batch):
+            for codes in await fast_forward(asyncio.gather(*batch)):
                 seen |= set(codes)
                 assert not [code for code in codes if code >= 500 and code not in EXPECTED_5XX], codes
         handler = handler_of(cluster)
