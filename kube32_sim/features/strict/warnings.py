@@ -67,7 +67,8 @@ def _find_differences(context: RequestContext, data: bytes, result: bytes) -> li
 
 def _find_wasm_mistakes(blobs: BlobStore, result: bytes, dry_run: bool) -> Iterator[str]:
     """Describe the invalid probes and module annotations of a stored pod or workload, which kube32 accepts."""
-    if not result.startswith(b"{") or (b'Probe"' not in result and b'"kube32.io/wasm-s' not in result):
+    has_wasm_probe = b'"wasm://' in result and b'Probe"' in result
+    if not result.startswith(b"{") or not (has_wasm_probe or b'"kube32.io/wasm-s' in result):
         return
     obj = orjson.loads(result)
     pod = surface.lookup(obj, "spec", "template") or obj
