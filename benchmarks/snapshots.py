@@ -91,7 +91,8 @@ async def snapshots(bench: Bench) -> list[Measurement]:
         )
         size = file.stat().st_size / 1e6
         for _ in range(min(3, bench.runs)):
-            async with bench.server("--nodes", "0") as server:
+            # The generated pods are bound to nodes that do not exist, so the scheduler would keep rescheduling them.
+            async with bench.server("--nodes", "0", "--controllers", "*,-scheduler") as server:
                 loads.append(await _time_command(server, "load", str(file)))
                 await bench.settle(3)
                 saves.append(await _time_command(server, "save", str(Path(folder) / "saved.jsonl")))
