@@ -274,7 +274,7 @@ class ResourceHandler:
             result = await board_requests.create(self._registry, request, obj)
         else:
             result = await self._registry.create(request, self._codec.to_storage_version(context.resource_type, obj))
-        return self._respond_with_result(context, replace(result, warnings=[*warnings, *result.warnings]))
+        return self._respond_with_result(context, _prepend_warnings(result, warnings))
 
     async def _update(self, context: RequestContext) -> web.StreamResponse:
         opts = options.parse_update_options(context.query)
@@ -286,7 +286,7 @@ class ResourceHandler:
             result = await board_requests.update(self._registry, request, obj)
         else:
             result = await self._registry.update(request, self._codec.to_storage_version(context.resource_type, obj))
-        return self._respond_with_result(context, replace(result, warnings=[*warnings, *result.warnings]))
+        return self._respond_with_result(context, _prepend_warnings(result, warnings))
 
     async def _patch(self, context: RequestContext) -> web.StreamResponse:
         patcher, opts = await self._read_patch(context, context.resource_type)
@@ -294,7 +294,7 @@ class ResourceHandler:
             return await self._patch_virtual(context, patcher, opts)
         if isinstance(patcher, ApplyConfiguration):
             result = await self._registry.apply(context.to_write_request(opts), patcher, force=opts.force)
-            return self._respond_with_result(context, replace(result, warnings=[*patcher.warnings, *result.warnings]))
+            return self._respond_with_result(context, _prepend_warnings(result, patcher.warnings))
         warnings, request = context.warnings, context.to_write_request(opts)
         if context.resource_type.lenient:
             request = board_requests.route_patch(self._registry, request, patcher.data)
@@ -423,3 +423,7 @@ class ResourceHandler:
                 self._registry, context.to_write_request(opts), patcher, opts, context.warnings
             )
         return self._respond_with_object(context, obj, 200, list(dict.fromkeys(context.warnings)))
+
+
+def _prepend_warnings(result: WriteResult, warnings: Sequence[str]) -> WriteResult:
+    return replace(result, warnings=[*warnings, *result.warnings]) if warnings else result
