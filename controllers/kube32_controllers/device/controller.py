@@ -160,7 +160,9 @@ def _select_node(device: JsonObject, lister: Lister) -> JsonObject | None:
         return current
     ready = (node for node in lister.list(NODES) if condition_status(conditions_of(node), "Ready") == "True")
     return min(
-        filter(matches, ready), key=lambda node: "kube32.io/simulator" in node["metadata"]["labels"], default=None
+        filter(matches, ready),
+        key=lambda node: "kube32.io/simulator" in node["metadata"].get("labels", ()),
+        default=None,
     )
 
 
