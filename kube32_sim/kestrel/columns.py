@@ -43,9 +43,12 @@ def in_safe_range(amounts: Iterable[int]) -> bool:
     return all(-MAX_SAFE_AMOUNT <= amount <= MAX_SAFE_AMOUNT for amount in amounts)
 
 
-def _percent_of_allocatable(free: IntArray, allocatable: IntArray) -> IntArray:
-    """Apply `score.percent_of_allocatable` to each row."""
-    return np.where(allocatable > 0, percent_of(np.maximum(free, 0), np.maximum(allocatable, 1)), 100)
+def _percent_of_allocatable(free: IntArray, divisors: IntArray, minimums: IntArray) -> IntArray:
+    """Apply `score.percent_of_allocatable` to each row.
+
+    A row with nothing allocatable has a huge divisor and a minimum of 100, which is faster than masking it.
+    """
+    return np.maximum(percent_of(free, divisors), minimums)
 
 
 class NodeColumns:
@@ -54,6 +57,7 @@ class NodeColumns:
     _zone_ids: NDArray[np.intp]
     _capacity: list[IntArray]
     _allocatable: list[IntArray]
+    _min_percent: list[IntArray]
     _unschedulable: Mask
     _taint_ids: NDArray[np.intp]
     _label_masks: dict[tuple[str, str], Mask]
@@ -98,7 +102,8 @@ class NodeColumns:
         self._zone_ids = np.insert(self._zone_ids, positions, zones)
         self.free = [np.insert(column, positions, 0) for column in self.free]
         self._capacity = [np.insert(column, positions, 1) for column in self._capacity]
-        self._allocatable = [np.insert(column, positions, 0) for column in self._allocatable]
+        self._allocatable = [np.insert(column, positions, 1) for column in self._allocatable]
+        self._min_percent = [np.insert(column, positions, 0) for column in self._min_percent]
         self._unschedulable = np.insert(self._unschedulable, positions, False)
         self._taint_ids = np.insert(self._taint_ids, positions, 0)
         self._label_masks = {item: np.insert(mask, positions, False) for item, mask in self._label_masks.items()}
@@ -120,7 +125,8 @@ class NodeColumns:
         self._zone_ids = np.array([self._zones[node.zone] for node in nodes], np.intp)
         self.free = [np.zeros(len(nodes), np.int64) for _ in self._policy.fitted]
         self._capacity = [np.ones(len(nodes), np.int64) for _ in self._policy.scored]
-        self._allocatable = [np.zeros(len(nodes), np.int64) for _ in self._policy.scored]
+        self._allocatable = [np.ones(len(nodes), np.int64) for _ in self._policy.scored]
+        self._min_percent = [np.zeros(len(nodes), np.int64) for _ in self._policy.scored]
         self._zero_capacity: dict[str, Node] = {}
         self._unschedulable = np.zeros(len(nodes), np.bool_)
         self._taints: dict[tuple[Taint, ...], int] = {}
@@ -138,12 +144,13 @@ class NodeColumns:
         self._overflowing.discard(node.name)
         for column, amount in zip(self.free, node.free, strict=True):
             column[row] = amount
-        if node.allocatable:
-            for column, index in zip(self._allocatable, self._policy.scored_indexes, strict=True):
-                column[row] = node.allocatable[index]
-        attributes = (node.unschedulable_reason, node.labels, node.taints, node.capacity)
+        attributes = (node.unschedulable_reason, node.labels, node.taints, node.capacity, node.allocatable)
         if attributes != self._attributes[row]:
             self._attributes[row] = attributes
+            for position, index in enumerate(self._policy.scored_indexes if node.allocatable else ()):
+                amount = node.allocatable[index]
+                self._allocatable[position][row] = amount if amount > 0 else 2**63 - 1
+                self._min_percent[position][row] = 0 if amount > 0 else 100
             self._write_attributes(row, node)
 
     def _write_attributes(self, row: int, node: Node) -> None:
@@ -196,7 +203,7 @@ class NodeColumns:
         remaining = self.free[first] - amounts[first], self.free[second] - amounts[second]
         scores: IntArray
         if self._policy.scores_by_allocatable:
-            scores = mean(*map(_percent_of_allocatable, remaining, self._allocatable))
+            scores = mean(*map(_percent_of_allocatable, remaining, self._allocatable, self._min_percent))
             return scores
         scores = mean(percent_of(remaining[0], self._capacity[0]), percent_of(remaining[1], self._capacity[1]))
         for name, node in self._zero_capacity.items():
