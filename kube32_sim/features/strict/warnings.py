@@ -31,7 +31,8 @@ def with_warnings(blobs: BlobStore, handler: HandlerFunc) -> HandlerFunc:
         if isinstance(response, web.Response) and isinstance(response.body, bytes):
             data = await context.request.read() if surface.has_object_body(context) else b""
             messages = _find_differences(context, data, response.body)
-            if data and not context.info.subresource and context.resource_type.group_resource in IGNORED_FIELDS:
+            has_pod_spec = not context.info.subresource and context.resource_type.group_resource in IGNORED_FIELDS
+            if data and has_pod_spec and b"wasm" in response.body:
                 messages += _find_wasm_mistakes(blobs, response.body, "dryRun" in context.query)
             if messages:
                 _add_warning(response, messages)
