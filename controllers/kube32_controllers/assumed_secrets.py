@@ -1,6 +1,7 @@
-"""Mark the namespaces in which a container would have created Secrets, so that kubelets do not wait for them.
+"""Annotate namespaces whose pods may create Secrets, so that kubelets do not wait for missing Secrets.
 
-The mark is stored, because Helm deletes a hook's Job and Role before it creates the pods that need the Secret.
+Simulated containers never run, so they cannot create the Secrets. The annotation stays on the namespace, because Helm
+deletes a hook's Job and Role before it creates the pods that need the Secret.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Carry out Checkpoints. Simulated pods have no memory, so a save records only its time and node."""
+"""Save and move pods as requested by Checkpoint objects.
+
+Simulated pods have no memory contents, so a save records only the time, the node and the image digest.
+"""
 
 from __future__ import annotations
 
@@ -93,7 +96,7 @@ class CheckpointController(Controller):
         )
 
     def _select_target(self, target: JsonObject, pod: JsonObject) -> tuple[str, str]:
-        """Return the best node other than the pod's own, or "" and the reason why there is none."""
+        """Choose the node to move a pod to. Return (node name, ""), or ("", reason) if no other node fits."""
         if self._framework is None:
             return "", "the scheduler is disabled"
         cache, spec, wanted = self._framework.cache, dict(pod["spec"]), target.get("nodeName")
@@ -112,7 +115,7 @@ class CheckpointController(Controller):
 
 
 def _check_source(spec: JsonObject, pod: JsonObject, lister: Lister) -> str:
-    """Return the reason why the pod's kubelet could not save it, or ""."""
+    """Return the reason why the pod cannot be checkpointed on its current node, or "" if it can."""
     if not is_running(pod):
         return f"pod {name_of(pod)} is not running"
     names = [container["name"] for container in pod["spec"]["containers"]]
@@ -127,7 +130,11 @@ def _is_node_ready(name: str, lister: Lister) -> bool:
 
 
 def _track_move(checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: float) -> ReconcileResult:
-    """Complete a move once the replacement runs. If it fails or times out, return the pod to its original node."""
+    """Return the next step of a move in progress, which completes once the replacement pod is running.
+
+    If the replacement terminates or does not start in time, the move fails. The pod is then recreated on its original
+    node, or left to the scheduler if that node is not ready.
+    """
     if annotations_of(pod).get(RESTORE_FROM) != name_of(checkpoint) or is_terminating(pod):
         return ReconcileResult(_reject(checkpoint, pod, "the pod was changed or deleted while moving", now))
     source, target = checkpoint["status"].get("nodeName", ""), checkpoint["status"].get("targetNode", "")
@@ -170,7 +177,10 @@ def _build_recreate_action(checkpoint: JsonObject, pod: JsonObject, node: str, n
 def _reject(
     checkpoint: JsonObject, pod: JsonObject, message: str, now: float, blockers: Sequence[str] = ()
 ) -> tuple[Action, ...]:
-    """Fail a Checkpoint. If an eviction requested it, delete the pod instead of moving it."""
+    """Return the actions that mark a Checkpoint as failed and emit a warning event.
+
+    If the Checkpoint was created for an eviction of the pod, the actions also delete the pod.
+    """
     reason = "MoveFailed" if checkpoint["spec"]["action"] == "Move" else "CheckpointFailed"
     event = _build_event(checkpoint, pod, reason, "; ".join((message, *blockers)))
     actions = _finish(checkpoint, "Failed", message, now, blockers), event
@@ -183,7 +193,10 @@ def _reject(
 
 
 def _was_evicted(pod: JsonObject) -> bool:
-    """Check the pod's own condition, so that permission to create Checkpoints is not enough to delete pods."""
+    """Return whether the pod's DisruptionTarget condition is true and the pod is not yet terminating.
+
+    This check prevents users who may only create Checkpoints from using them to delete pods.
+    """
     return not is_terminating(pod) and condition_status(conditions_of(pod), "DisruptionTarget") == "True"
 
 

@@ -86,7 +86,11 @@ def reconcile_budget(budget: JsonObject, pods: Sequence[JsonObject], scales: Sca
 def build_disrupted_pod_map(
     pods: Iterable[JsonObject], recorded: Mapping[str, str], now: float
 ) -> tuple[dict[str, str], float | None]:
-    """Return the evicted pods that have not terminated or moved yet, and the time when the first entry expires."""
+    """Return the `disruptedPods` entries that still apply, and the time at which the first one expires.
+
+    An entry is dropped after `DELETION_TIMEOUT`, or once its pod is deleted, terminating or being moved by a
+    Checkpoint. The time is None if no entries remain.
+    """
     disrupted, due = {}, []
     for pod in pods:
         name = pod["metadata"]["name"]
@@ -100,7 +104,11 @@ def build_disrupted_pod_map(
 
 
 def expected_pod_count(spec: JsonObject, pods: Sequence[JsonObject], scales: ScaleByUid) -> ExpectedCounts:
-    """Compute the expected counts from the controllers' scales, unless minAvailable is an integer."""
+    """Return how many pods the budget expects in total, and how many of them must be healthy.
+
+    The total is the number of selected pods if minAvailable is an integer. For a percentage or maxUnavailable, it is
+    the sum of the replicas of the pods' controllers. Both counts are 0 if neither field is set.
+    """
     max_unavailable, min_available = spec.get("maxUnavailable"), spec.get("minAvailable")
     if max_unavailable is not None:
         count, unmanaged = expected_scale(pods, scales)
@@ -177,7 +185,7 @@ def _update_conditions(
 
 
 class DisruptionController(Controller):
-    """Reconciles PodDisruptionBudgets. It runs whenever any other controller is enabled."""
+    """Keeps the status of each PodDisruptionBudget up to date with the pods that it selects."""
 
     name = "disruption"
     watches = (BUDGETS, PODS, *_SCALABLE_RESOURCES)

@@ -26,7 +26,10 @@ _UNMIRRORED_ANNOTATIONS = (
 
 @dataclass(slots=True)
 class _Selection:
-    """A Service, its endpoints by pod name, and the names of the pods that have changed since they were computed."""
+    """A cache of one Service's endpoints, by pod name.
+
+    `changed` holds the names of the pods whose endpoints must be recomputed.
+    """
 
     service: JsonObject
     changed: set[str] = field(default_factory=set)
@@ -144,7 +147,10 @@ def _build_endpoints(service: JsonObject, entries: Iterable[PodEndpoint], old: J
 
 
 def _mirror(endpoints: JsonObject) -> Iterator[JsonObject]:
-    """Yield an EndpointSlice for each combination of IP family and ports in an Endpoints object."""
+    """Yield an EndpointSlice for each combination of IP family and ports in an Endpoints object.
+
+    Yield nothing if the object has the skip-mirror label or is used for leader election.
+    """
     meta, labels, annotations = endpoints["metadata"], _labels(endpoints), annotations_of(endpoints)
     if (
         labels.get("endpointslice.kubernetes.io/skip-mirror") == "true"

@@ -12,7 +12,7 @@ from kube32_sim.client.runtime.recorder import TTL
 
 
 def last_observed_time(event: JsonObject) -> float:
-    """Return the latest valid timestamp of an event as Unix time."""
+    """Return the latest valid timestamp of an event as Unix time, or 0 if it has none."""
     times = (
         event.get("lastTimestamp"),
         event.get("eventTime"),

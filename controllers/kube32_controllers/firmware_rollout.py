@@ -25,7 +25,10 @@ COMPONENT = "firmware-controller"
 
 
 class FirmwareRolloutController(Controller):
-    """Runs one FirmwareRollout at a time, so all of them share one key."""
+    """Updates the firmware of nodes as requested by FirmwareRollouts.
+
+    Only one rollout can be active at a time, so all rollouts share one reconcile key.
+    """
 
     name = "firmware-rollout"
     watches = (FIRMWARE_ROLLOUTS, NODES)
@@ -111,7 +114,7 @@ def _set_target(node: JsonObject, digest: str | None) -> Patch:
 
 
 def _describe_update(node: JsonObject) -> str:
-    """Return the message of the node's update condition as a suffix, unless the node is idle."""
+    """Return ": <message>" for the node's firmware condition, or "" if it is absent or UpToDate."""
     conditions = (item for item in conditions_of(node) if item["type"] == kube32.FIRMWARE_CONDITION)
     return "".join(f": {item.get('message', '')}" for item in conditions if item.get("reason") != "UpToDate")
 

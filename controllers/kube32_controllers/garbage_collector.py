@@ -157,7 +157,10 @@ class GarbageCollector(SweepingController):
             return None  # its CustomResourceDefinition was just deleted
 
     def _orphan_dependents(self, stored: ObjectRevision, resource_type: ResourceType) -> Iterator[Action]:
-        """Remove the owner reference from all dependents, or the orphan finalizer once none remain."""
+        """Yield patches that remove the object from its dependents' owner references.
+
+        If the object has no dependents left, yield a patch that removes its orphan finalizer instead.
+        """
         dependents = list(self._store.by_owner(stored.uid))
         for dependent in dependents:
             dependent_type = self._find_resource_type(dependent)
@@ -229,7 +232,10 @@ class GarbageCollector(SweepingController):
     def _classify_reference(
         self, stored: ObjectRevision, resource_type: ResourceType, owner: JsonObject, classified: ClassifiedOwners
     ) -> None:
-        """Add a reference to `classified`. The owner's UID, kind, name and namespace must match."""
+        """Classify an owner reference by the state of the owner, and append it to `classified`.
+
+        A stored object counts as the owner only if its UID, kind, name and namespace all match.
+        """
         group, _, version = owner["apiVersion"].rpartition("/")
         kind = self._table.by_kind(group, version, owner["kind"])
         if kind is None or not kind.stored:
@@ -260,7 +266,7 @@ def _delete_cause(stored: ObjectRevision, owner: JsonObject, *, foreground: bool
 
 
 def _limit_batch(actions: Iterator[Action], now: float) -> ReconcileResult:
-    """Take up to `BURST` actions, and requeue if there may be more."""
+    """Return a result with the first `BURST` actions, which requeues the key if there may be more."""
     batch = tuple(islice(actions, BURST))
     return ReconcileResult(batch, now + BATCH_DELAY if len(batch) == BURST else None)
 

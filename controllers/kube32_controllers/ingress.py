@@ -14,7 +14,7 @@ INGRESSES = Resource("networking.k8s.io", "v1", "ingresses")
 
 
 class IngressController(Controller):
-    """Sets the address of each Ingress that has the class `kube32` or none."""
+    """Sets the address of each Ingress whose `ingressClassName` is `kube32` or unset."""
 
     name = "ingress"
     watches = (INGRESSES, NODES)

@@ -24,7 +24,10 @@ def _needs_address(service: JsonObject) -> bool:
 
 
 class LoadBalancerController(Controller):
-    """Assigns the requested or the lowest free address. It never changes an address that a client wrote."""
+    """Assigns an IP address to each LoadBalancer Service that has no address or `loadBalancerClass`.
+
+    The address is `spec.loadBalancerIP` if that is valid, and otherwise the lowest free address in `NETWORK`.
+    """
 
     name = "service-lb"
     watches = (SERVICES,)

@@ -177,7 +177,7 @@ class NamespaceController(SweepingController):
         return [kind for kind in kinds if kind.objects]
 
     def _list_remaining_of_type(self, resource_type: ResourceType, namespace: str) -> RemainingObjects:
-        """Decode only the next batch of objects to delete."""
+        """Return the next batch of the namespace's objects of one type, and count the omitted objects."""
         objects = self._store.list(resource_type.group_resource, namespace)
         if len(objects) > DELETE_BATCH_SIZE:
             batch = [stored for stored in objects if not stored.deleting][:DELETE_BATCH_SIZE] or objects

@@ -25,7 +25,10 @@ REASON, MESSAGE = "DeletionByPodGC", "PodGC: node no longer exists"
 
 
 def gc_orphaned(pods: Iterable[JsonObject], missing_since: float, now: float) -> ReconcileResult:
-    """Fail and delete the pods of a missing node once its quarantine has passed."""
+    """Return the actions that fail and delete the pods of a node that no longer exists.
+
+    Until the node has been missing for `QUARANTINE_SECONDS`, the result only requests a requeue.
+    """
     due = missing_since + QUARANTINE_SECONDS
     bound = list(pods)
     if not bound:
@@ -45,7 +48,7 @@ def gc_orphaned(pods: Iterable[JsonObject], missing_since: float, now: float) ->
 
 
 def _is_force_deleted(pod: JsonObject) -> bool:
-    """Return whether only finalizers delay the pod's removal."""
+    """Return whether the pod is terminating with a grace period of zero."""
     return is_terminating(pod) and pod["metadata"].get("deletionGracePeriodSeconds") == 0
 
 

@@ -139,9 +139,10 @@ class ReplicationManager(ReplicaSetController):
 
 
 def rank_for_deletion(pods: Iterable[JsonObject], related: Iterable[JsonObject], now: float) -> list[JsonObject]:
-    """Sort pods in scale-down order. Nodes with more `related` pods lose theirs first.
+    """Return the pods in the order in which a scale-down should delete them.
 
-    Upstream breaks ties by UID. Names are used here, so that a replay frees the same nodes.
+    Among pods with the same state and deletion cost, those on nodes with more `related` pods come first. Kubernetes
+    breaks ties by UID; names are used here so that a replay frees the same nodes.
     """
     per_node = Counter(pod["spec"].get("nodeName", "") for pod in related)
 
@@ -183,9 +184,10 @@ def _filter_active(pods: Iterable[JsonObject]) -> list[JsonObject]:
 
 
 def _delay_replacements(pods: Iterable[JsonObject], now: float) -> tuple[int, float | None]:
-    """Return how many finished pods are too new to be replaced, and the time at which they can be.
+    """Return the number of finished pods whose replacement is backing off, and when the backoff ends.
 
-    Upstream relies on its client's rate limit. Here, a kubelet that rejects every pod would stall a virtual clock.
+    Return (0, None) if there is no backoff. Kubernetes relies on its client's rate limit instead, but without a
+    backoff, a kubelet that rejects every pod would stall a virtual clock.
     """
     attempts = Counter(creation_time(pod) for pod in pods if is_finished(pod) and not is_terminating(pod))
     if not attempts:

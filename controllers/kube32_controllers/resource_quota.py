@@ -45,9 +45,9 @@ def reconcile_quota(quota: JsonObject, objects: Mapping[GroupResource, Sequence[
 
 
 class ResourceQuotaController(SweepingController):
-    """Reconciles ResourceQuotas whenever any other controller is enabled.
+    """Keeps `status.hard` and `status.used` of each ResourceQuota up to date.
 
-    Run it with `source` as its lister and without an interval.
+    Run this controller with `source` as its lister and without an interval.
     """
 
     name = "resourcequota"

@@ -131,7 +131,10 @@ def retry_period(tries: int, waiting: int, interval: float) -> float:
 
 
 class Scheduler(SweepingController):
-    """Binds pods to nodes. `interval` is the retry period in seconds, and must equal that of the runner."""
+    """The controller that binds pending pods to nodes.
+
+    `interval` is the time between passes in seconds, and must equal the interval of the controller's runner.
+    """
 
     name = "scheduler"
     watches: tuple[Resource, ...] = (PODS, NODES)
@@ -192,11 +195,14 @@ class Scheduler(SweepingController):
         return dict(sorted(self.framework.explain(info, self.cache.table.nodes.values()).items()))
 
     def handle_heartbeat(self, event: Any) -> bool:
-        """Request a pass if pods are pending and the cache has changed since the last one."""
+        """Return whether a scheduling pass is needed: pods are pending and the cache has changed."""
         return bool(self.cache.waiting) and self.cache.position != self._last_sweep_position
 
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
-        """Yield the pending pods that can now be placed, in queue order, and then those with a new failure.
+        """Yield the keys of the pods to reconcile in this scheduling pass.
+
+        Pods that can be bound or nominated come first, in queue order, followed by pods with a new scheduling failure.
+        If the plugin set reclaims pods, the pods of missing nodes come last.
 
         Evaluation is lazy, so each pod sees the earlier bindings. None tells the runner to yield to the event loop.
         """
@@ -223,13 +229,19 @@ class Scheduler(SweepingController):
             yield from self._pods_of_missing_nodes(lister)
 
     def _pods_of_missing_nodes(self, lister: Lister) -> list[str]:
-        """Return their keys. The previous pass's nodes are checked too, because the cache omits finished pods."""
+        """Return the keys of the pods that are bound to nodes that do not exist.
+
+        The previous pass's nodes are checked too, because the cache omits finished pods.
+        """
         previous, self._known_nodes = self._known_nodes, self.cache.referenced_nodes()
         missing = sorted((previous | self._known_nodes).difference(self.cache.table.nodes))
         return [pod_key(pod) for node in missing for pod in lister.by_field(PODS, "spec.nodeName", node)]
 
     def _unbind_if_node_is_missing(self, pod: JsonObject, now: str) -> tuple[Action, ...]:
-        """Unbind a pod after one last attempt that only its missing node could satisfy."""
+        """Return the actions that unbind a pod from a missing node and mark the pod as unschedulable.
+
+        Return no actions if the node exists, or if the pod is terminating or belongs to a DaemonSet.
+        """
         node = pod["spec"]["nodeName"]
         if node in self.cache.table.nodes or is_terminating(pod) or is_daemon_pod(pod):
             return ()
@@ -242,9 +254,9 @@ class Scheduler(SweepingController):
         return Update(PODS, pod["metadata"]["namespace"], unbound, UNBIND, cause), failed_event(pod, message)
 
     def _limit_failures(self, rejected: list[PodInfo]) -> list[str]:
-        """Select up to `MAX_FAILURES_PER_PASS` rejected pods, continuing where the last pass stopped.
+        """Return the keys of up to `MAX_FAILURES_PER_PASS` rejected pods, resuming after the last pass.
 
-        `reconcile` requeues the last of them, because no object change may trigger another pass.
+        If pods are left over, `reconcile` requeues the last returned pod to guarantee another pass.
         """
         self._has_backlog = len(rejected) > MAX_FAILURES_PER_PASS
         if len(rejected) > MAX_FAILURES_PER_PASS:
@@ -287,7 +299,10 @@ class Scheduler(SweepingController):
                 yield Patch(CLAIMS, namespace, name, {"metadata": {"annotations": {SELECTED_NODE: decision.node}}})
 
     def _handle_failure(self, pod: JsonObject, decision: Decision, lister: Lister, now: str) -> tuple[Action, ...]:
-        """Mark a pod as unschedulable, update its nomination and evict its victims."""
+        """Return the actions that mark a pod as unschedulable.
+
+        If preemption is enabled, the actions also update the pod's nominated node and evict its victims.
+        """
         if not self.cache.model.policy.preemption:
             return unschedulable_actions(pod, decision.message, now)
         actions = list(_nominate(pod, decision, now))

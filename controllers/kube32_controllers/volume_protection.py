@@ -48,7 +48,7 @@ def pod_claim_names(pod: JsonObject) -> Iterable[str]:
 
 
 def reconcile_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> ReconcileResult:
-    """Release a terminating claim unless a scheduled pod uses it."""
+    """Remove a terminating claim's protection finalizer, unless a scheduled pod uses the claim."""
     if claim is None or not _is_deletion_candidate(CLAIMS, claim):
         return ReconcileResult()
     name = claim["metadata"]["name"]
@@ -57,7 +57,7 @@ def reconcile_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> Rec
 
 
 def reconcile_volume(volume: JsonObject | None) -> ReconcileResult:
-    """Release a terminating PersistentVolume unless it is Bound."""
+    """Remove a terminating PersistentVolume's protection finalizer, unless the volume is Bound."""
     if volume is None or not _is_deletion_candidate(VOLUMES, volume):
         return ReconcileResult()
     used = (volume.get("status") or {}).get("phase") == "Bound"
@@ -71,7 +71,10 @@ def attributes_class_name(obj: JsonObject) -> str:
 
 
 def reconcile_attributes_class(volume_class: JsonObject | None, users: Iterable[JsonObject]) -> ReconcileResult:
-    """Release a terminating VolumeAttributesClass unless a claim or volume in `users` refers to it."""
+    """Remove a terminating VolumeAttributesClass's protection finalizer, unless the class is in use.
+
+    `users` holds the claims and volumes that may refer to the class.
+    """
     if volume_class is None or not _is_deletion_candidate(CLASSES, volume_class):
         return ReconcileResult()
     name = volume_class["metadata"]["name"]

@@ -90,7 +90,10 @@ def validate_signing_request(csr: JsonObject) -> list[FieldError]:
 
 
 def _is_pem(encoded: str, kind: str) -> bool:
-    """Return whether base64 data contains a PEM block of a type. Unlike upstream, the block is not parsed."""
+    """Return whether base64 data contains a PEM block of type `kind`.
+
+    Unlike upstream, this function does not parse the block's contents.
+    """
     try:
         text = base64.b64decode(encoded).decode("ascii")
     except (binascii.Error, UnicodeDecodeError):
@@ -99,7 +102,11 @@ def _is_pem(encoded: str, kind: str) -> bool:
 
 
 def _validate_request_conditions(conditions: list[JsonObject], path: str) -> list[FieldError]:
-    """Validate CSR conditions: Approved and Denied are exclusive, and final conditions must be True."""
+    """Validate the conditions of a CertificateSigningRequest.
+
+    Types must be unique, and Approved and Denied are mutually exclusive. Approved, Denied and Failed must have the
+    status True.
+    """
     errors: list[FieldError] = []
     seen: list[str] = []
     for index, condition in enumerate(conditions):
@@ -118,7 +125,11 @@ def _validate_request_conditions(conditions: list[JsonObject], path: str) -> lis
 
 
 def validate_signing_request_update(new: JsonObject, old: JsonObject, subresource: str) -> list[FieldError]:
-    """Validate that decisions are set only via `/approval`, and a certificate only once via `/status`."""
+    """Validate changes to the conditions and certificate of a CertificateSigningRequest.
+
+    Approved, Denied and Failed conditions cannot be removed. Only `/approval` can add or modify Approved and Denied.
+    The certificate can be set only once, through `/status`.
+    """
     path, errors = "status.conditions", []
     status, old_status = new.get("status") or {}, old.get("status") or {}
     for kind in _FINAL_CONDITIONS:
@@ -204,7 +215,11 @@ class CertificateSigningRequestStrategy(SpecStrategy):
 
 
 def _populate_timestamps(conditions: list[JsonObject], old_conditions: list[JsonObject], now: str) -> list[JsonObject]:
-    """Set missing condition timestamps to `now`, keeping the transition time if the status is unchanged."""
+    """Return copies of the conditions with missing timestamps set to `now`.
+
+    A missing `lastTransitionTime` is instead taken from an old condition with the same type and status, if there is
+    one.
+    """
     transition_times = {
         (condition.get("type"), condition.get("status")): condition.get("lastTransitionTime")
         for condition in old_conditions

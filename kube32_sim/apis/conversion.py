@@ -81,7 +81,7 @@ class ConversionFailedError(ApiError):
 
 
 class _ConversionPendingError(Exception):
-    """A synchronous step needs a webhook call. The argument is a `_CallKey`."""
+    """Signal to `run_with_conversions` that a webhook call is needed. The argument is a `_CallKey`."""
 
 
 T = TypeVar("T")
@@ -92,7 +92,11 @@ MAX_CONVERSIONS = 1000  # per step
 
 
 def convert_by_webhook(obj: JsonObject, source: ResourceType | None, target: ResourceType) -> JsonObject:
-    """Convert an object within a step of `run_with_conversions`. `source` is None for a stored object."""
+    """Return `obj` converted to the `target` version by its conversion webhook.
+
+    Must be called under `run_with_conversions`, which makes the webhook call. `source` is None for a stored object. The
+    object is returned unchanged if `source` is `target` or there is no webhook.
+    """
     if source is target or target.converter is None:
         return obj
     key = target.converter, source.api_version if source else "", orjson.dumps(obj, option=orjson.OPT_SORT_KEYS)
@@ -106,7 +110,10 @@ def convert_by_webhook(obj: JsonObject, source: ResourceType | None, target: Res
 
 
 async def run_with_conversions(step: Callable[..., T], *args: Any) -> T:
-    """Run a synchronous, repeatable step, restarting it after each webhook call that `convert_by_webhook` needs."""
+    """Return `step(*args)`, making any conversion webhook calls that the step needs.
+
+    The step is restarted each time `convert_by_webhook` needs a new call, so it must be safe to repeat.
+    """
     results: _Results = {}
     while len(results) < MAX_CONVERSIONS:
         token = _RESULTS.set(results)

@@ -34,7 +34,10 @@ def is_default(obj: JsonObject, keys: Iterable[str]) -> bool:
 
 
 def find_default_class(classes: Iterable[JsonObject], keys: tuple[str, ...]) -> str | None:
-    """Return the name of the newest class annotated as the default, breaking ties by name."""
+    """Return the name of the newest class annotated as the default, or None if there is none.
+
+    If several are equally new, the alphabetically first name is returned.
+    """
     defaults = [obj["metadata"] for obj in classes if is_default(obj, keys)]
     newest = max((metadata.get("creationTimestamp", "") for metadata in defaults), default=None)
     names = [metadata["name"] for metadata in defaults if metadata.get("creationTimestamp", "") == newest]

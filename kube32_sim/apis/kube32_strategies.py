@@ -14,7 +14,11 @@ _JOB_CONTROLLER = "system:serviceaccount:kube-system:job-controller"
 
 
 class Kube32PodStrategy(PodStrategy):
-    """Strategy for Pods. The scheduler ignores the limits of a container that has requests, so they are not copied."""
+    """Write strategy for Pods that follows kube32's defaulting, naming and deletion rules.
+
+    Memory and ESP32 limits are not copied to requests if a container already has requests, because kube32's scheduler
+    ignores such a container's limits.
+    """
 
     explicit_requests = ("memory", "esp32.io/", "esp.io/")
     waits_for_grace_period = False
@@ -26,13 +30,17 @@ class Kube32PodStrategy(PodStrategy):
 
 
 class Kube32DaemonSetStrategy(DaemonSetStrategy):
-    """Strategy for DaemonSets."""
+    """Write strategy for DaemonSets that omits the error's `details` if only `restartPolicy` is invalid."""
 
     message_only_field = _RESTART_POLICY
 
 
 class Kube32JobStrategy(JobStrategy):
-    """Strategy for Jobs, whose controller sets no interim conditions and lowers its counts when pods are deleted."""
+    """Write strategy for Jobs that skips validation of status updates from the Job controller.
+
+    Upstream's rules would reject them: kube32's controller sets no interim conditions and lowers its pod counts when
+    pods are deleted.
+    """
 
     message_only_field = _RESTART_POLICY
 

@@ -12,7 +12,7 @@ _MAX_USER_PRIORITY = 1_000_000_000
 
 
 def _validate_priority(name: str, value: int) -> list[FieldError]:
-    """Reserve the `system-` prefix and the highest priorities for the two built-in classes."""
+    """Reject the `system-` prefix and reserved priority values, except for the two built-in classes."""
     if not name.startswith("system-"):
         reason = f"maximum allowed value of a user defined priority is {_MAX_USER_PRIORITY}"
         return [forbidden_field("value", reason)] if value > _MAX_USER_PRIORITY else []
@@ -26,7 +26,10 @@ def _validate_priority(name: str, value: int) -> list[FieldError]:
 
 
 class PriorityClassStrategy(Strategy):
-    """Write strategy for PriorityClasses. The generation stays at 1 because all relevant fields are immutable."""
+    """Write strategy for PriorityClasses, whose `value` and `preemptionPolicy` are immutable.
+
+    Updates never increment the generation.
+    """
 
     def default(self, obj: JsonObject) -> None:
         obj.setdefault("value", 0)

@@ -109,7 +109,7 @@ def _validate_attachment_source(source: JsonObject, path: str) -> list[FieldErro
 
 
 def validate_new_attachment(spec: JsonObject) -> list[FieldError]:
-    """Apply the additional checks that v1 requires when a VolumeAttachment is created."""
+    """Validate the attacher and PersistentVolume names of a new VolumeAttachment."""
     errors = validate_driver_name(spec.get("attacher", ""), "spec.attacher")
     volume, path = (spec.get("source") or {}).get("persistentVolumeName"), "spec.source.persistentVolumeName"
     if volume is None:

@@ -41,13 +41,17 @@ _CONTROLLERS = {
     ("", "persistentvolumeclaims"): "persistentvolume-binder",
     ("", "persistentvolumes"): "persistentvolume-binder",
 }
-"""Controllers that only some profiles run."""
+"""Maps a group-resource to the controller that reconciles it. Only some profiles run these controllers."""
 
 OWNER_MANAGED_KINDS = frozenset({("apps", "replicasets")})  # no warning if a controller owns the object
 
 
 def creation_warnings(group_resource: tuple[str, str], obj: JsonObject, controllers: Collection[str]) -> Sequence[str]:
-    """Return a warning if none of the running `controllers` will act on the new object."""
+    """Return a warning if a new object is of a kind in `UNRECONCILED_KINDS`.
+
+    The result is empty if the kind's controller is among the running `controllers`, or if the object is a ReplicaSet
+    with a controller owner.
+    """
     if group_resource not in UNRECONCILED_KINDS or _CONTROLLERS.get(group_resource, "") in controllers:
         return ()
     owners = obj["metadata"].get("ownerReferences") or ()

@@ -179,4 +179,7 @@ class HeartbeatClient(ABC):
     def heartbeat_writer(
         self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat
     ) -> HeartbeatWriter | None:
-        """Return a heartbeat writer for the object at this resourceVersion, or None if it needs a normal write."""
+        """Return a writer that updates only the heartbeat timestamp of the object at resourceVersion `version`.
+
+        Return None if the fast path is unavailable and the caller must send a normal update.
+        """

@@ -94,7 +94,10 @@ def _split_yaml_stream(data: bytes) -> Iterator[tuple[int, bytes]]:
 
 
 def _strip_directives(lines: Sequence[bytes]) -> bytes:
-    """Join the lines, or return b"" if they are only directives, which cannot be parsed without a document."""
+    """Join the lines of a YAML document, or return b"" if they hold only directives, comments and blanks.
+
+    Directives such as `%YAML` cannot be parsed without a document.
+    """
     content = [line for line in lines if line.strip() and not line.startswith(b"#")]
     return b"" if all(line.startswith(b"%") for line in content) else b"".join(lines)
 

@@ -187,7 +187,10 @@ class HttpClient:
         body: Any = None,
         media: str | None = None,
     ) -> JsonObject:
-        """Send an arbitrary request, such as discovery or a dry run. `media` is the body's type if not JSON."""
+        """Send a request to any API path and return the JSON object in the response.
+
+        `media` is the Content-Type of the body and defaults to `application/json`.
+        """
         response = await self._send(method, path, query, body=body, media=media or JSON)
         try:
             content = await _read(response)
@@ -244,9 +247,9 @@ class HttpClient:
         return response
 
     def _select_tls(self, credential: Credential | None) -> ssl.SSLContext | bool:
-        """Return the context for a plugin's client certificate, or True for the session's default.
+        """Return the TLS context for a plugin's client certificate, or True to use the session's default.
 
-        Connections are pooled by context, so those that presented a previous certificate are not reused.
+        aiohttp pools connections by context, so connections made with an earlier certificate are not reused.
         """
         if credential is None or not credential.certificate:
             return True

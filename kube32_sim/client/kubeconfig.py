@@ -29,7 +29,7 @@ log = logging.getLogger(__name__)
 
 
 class KubeconfigError(CommandError):
-    """A kubeconfig that cannot be used or must not be overwritten; the message names the file."""
+    """A kubeconfig is missing, invalid or unsupported, or cannot be written safely."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +93,7 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
     """Write a simulator's kubeconfig with mode 0600 and return its absolute path.
 
     Raises:
-        KubeconfigError: The path contains other clusters, is not a regular file, or cannot be written.
+        KubeconfigError: The existing file defines other clusters, is not a regular file, or cannot be written.
     """
     import yaml
 
@@ -124,7 +124,11 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
 
 
 def read_server_url(path: Path) -> str:
-    """Return the simulator's URL from a kubeconfig, or "". Raises KubeconfigError if it has other clusters."""
+    """Return the simulator's URL from a kubeconfig, or "" if the file or its cluster entry is missing.
+
+    Raises:
+        KubeconfigError: The file is invalid or defines other clusters.
+    """
     path = path.expanduser()
     if not path.exists():
         return ""
@@ -141,9 +145,10 @@ def read_server_url(path: Path) -> str:
 def find_access(
     server: str = "", kubeconfig: str = "", environ: Mapping[str, str] = os.environ, *, context: str = ""
 ) -> Access:
-    """Find the server in `--server`, `--kubeconfig`, `$KUBECONFIG`, then the file that `serve` writes.
+    """Return the connection settings for the server that a command should use.
 
-    With `context`, the last step also searches `~/.kube/config`, and `server` overrides only the context's address.
+    The order of precedence is `server`, `kubeconfig`, `$KUBECONFIG`, and the default kubeconfig that `serve` writes. If
+    `context` is set, the last step also searches `~/.kube/config`, and `server` overrides the context's address.
     """
     if server and not context:
         return _access_from_url(server if "://" in server else f"http://{server}")
@@ -190,10 +195,12 @@ def _access_from_url(url: str) -> Access:
 
 
 def read_access(paths: list[Path], context_name: str = "", server: str = "") -> Access:
-    """Read a context from the merged files, and run its credential plugin if it has one.
+    """Return the connection settings of a kubeconfig context.
+
+    If the context's user has a credential plugin and no static credentials, the plugin is run first.
 
     Args:
-        paths: Kubeconfig files, in order of precedence.
+        paths: Kubeconfig files to merge, in order of precedence.
         context_name: Overrides `current-context`.
         server: Overrides the address of the context's cluster.
 
@@ -345,7 +352,10 @@ def _find_entry(
 
 
 def _read_data_or_file(entry: JsonObject, field: str, base_dir: Path) -> bytes | None:
-    """Return the decoded `FIELD-data` value, or else the content of the file that `FIELD` names."""
+    """Return the base64-decoded value of `<field>-data`, or else the content of the file at `<field>`.
+
+    Return None if the kubeconfig entry sets neither key.
+    """
     inline = entry.get(f"{field}-data")
     if inline:
         try:

@@ -235,7 +235,11 @@ Manifests = Mapping[str, Any] | str | Path | Sequence[Mapping[str, Any] | str | 
 
 
 def load_objects(source: Manifests) -> Iterator[JsonObject]:
-    """Yield the objects in order, flattening Lists. Raises ValueError with the location of invalid input."""
+    """Yield API objects from dictionaries, files or manifest text, expanding Lists into their items.
+
+    Raises:
+        ValueError: The input is unreadable or invalid.
+    """
     if isinstance(source, Mapping):
         yield from _flatten(dict(source))
     elif isinstance(source, str | Path):

@@ -35,9 +35,10 @@ class Reference(NamedTuple):
 
 
 def find_type(table: ResourceTable, text: str) -> ResourceType:
-    """Resolve a plural, singular, kind or short name, with an optional `.GROUP` or `.VERSION.GROUP` suffix.
+    """Return the resource type with the given plural, singular, kind or short name.
 
-    If several groups match, the first in discovery order wins. Raises ValueError if none does.
+    The name may have a `.GROUP`, `.VERSION` or `.VERSION.GROUP` suffix. If several types match, the first in discovery
+    order is returned. Raises ValueError if no type matches.
     """
     query = text.lower()
     resource_types = [resource_type for resource_type in table if resource_type.stored or resource_type.verbs]

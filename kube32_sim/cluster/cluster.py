@@ -394,7 +394,7 @@ class Cluster:
         await kubelets.start()
 
     async def _run_exclusive(self, work: Callable[[], Awaitable[T]]) -> T:
-        """Run `work`, pausing the controllers of all replicas if the store is shared."""
+        """Run `work` and return its result, pausing the leader's controllers if leader election is enabled."""
         return await (work() if self.candidate is None else self.candidate.run_exclusive(work))
 
     def _is_leader(self) -> bool | None:
@@ -406,7 +406,10 @@ class Cluster:
         await self._repair()
 
     async def _repair(self) -> None:
-        """Complete work that an earlier process left unfinished, and publish the API server's endpoints."""
+        """Complete work that an earlier process left unfinished.
+
+        Unless the API is in strict mode, also publish the API server's endpoints.
+        """
         if self.profile.controllers:
             await self._aggregation.start()
             await sync_all(self.registry)  # custom resource types are registered by now

@@ -159,7 +159,7 @@ class SchedulerControllerMetrics(ControllerMetrics):
 
 
 class ControllerManager:
-    """The runners of all enabled controllers."""
+    """Manager that creates, starts and stops the runners of all enabled controllers."""
 
     def __init__(
         self,

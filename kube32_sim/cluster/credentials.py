@@ -51,5 +51,5 @@ async def ensure_admin_token(store: Store) -> str:
 
 
 def last_revision(store: Store) -> int:
-    """Return the revision that earlier runs reached, or 0 if the store is empty."""
+    """Return the store's current revision, or 0 if the store contains no objects."""
     return store.revision if any(map(store.count, store.group_resources())) else 0

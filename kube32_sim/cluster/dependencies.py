@@ -68,9 +68,9 @@ class _StoreCloser:
 
 
 async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
-    """Open the store and create the other dependencies from the options.
+    """Open the store and create the clock, ID generator and credentials from the options.
 
-    Raises StoreError, StoreUnavailableError, OptionError or OSError, and then leaves nothing open.
+    Raises StoreError, StoreUnavailableError, OptionError or OSError. The store is closed if any step fails.
     """
     virtual = options.clock == "virtual"
     clock: Clock = VirtualClock() if virtual else RealClock()

@@ -60,7 +60,10 @@ class LocalKubelets:
         *,
         resume: bool = False,
     ) -> None:
-        """Set `resume` to take over all running nodes from their previous kubelets, as a fork does."""
+        """Prepare the kubelets without starting them.
+
+        With `resume`, `start` also takes over the nodes that are already running in the store, as a fork requires.
+        """
         self._resuming = resume
         self._profile = profile
         self._options, self._store, self._client, self._clock, self._ids = options, store, client, clock, ids
@@ -250,7 +253,10 @@ class LeaderCandidate:
         self._unsubscribe()
 
     async def run_exclusive(self, work: Callable[[], Awaitable[T]]) -> T:
-        """Borrow the Lease to run `work` while no replica runs controllers or kubelets."""
+        """Run `work` while holding the leader election Lease, and return its result.
+
+        No replica runs controllers or in-process kubelets in the meantime.
+        """
         identity = f"{self.elector.identity}_{self._ids.suffix()}{BORROWER_SUFFIX}"
         client, clock, ids = self._client.with_identity(COMPONENT), self._clock, self._ids
         return await LeaderElector(client, clock, ids, self._config, identity, self._create_term).borrow(work)

@@ -1,4 +1,4 @@
-"""Start rarely used controllers on demand, so that they cost nothing in other clusters."""
+"""Import and start a controller only when the cluster contains an object that needs it."""
 
 from __future__ import annotations
 
@@ -18,11 +18,14 @@ from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
 Triggers = Mapping[GroupResource, tuple[bytes, ...]]
-"""Resources whose first object starts a controller. If markers are listed, its JSON must contain one of them."""
+"""The resources whose objects cause a controller to start, each mapped to marker byte strings.
+
+If a resource has markers, only an object whose JSON contains one of them starts the controller.
+"""
 
 
 class LazyController(NamedTuple):
-    """An event-driven controller, identified as `module:class`, and the objects that require it."""
+    """The import path (`module:class`) of an on-demand controller, and the triggers that start it."""
 
     path: str
     triggers: Triggers
@@ -98,7 +101,7 @@ def load_kube32_group(framework: Framework | None) -> Iterable[Controller]:
 
 
 class OnDemandControllers:
-    """Controllers that start with the first object that matches their triggers."""
+    """A group of controllers that are loaded and started once a stored object matches one of the triggers."""
 
     def __init__(
         self,

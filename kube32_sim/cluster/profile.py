@@ -1,6 +1,6 @@
-"""Profiles select the system that a cluster simulates.
+"""Define the `kube32` and `kubernetes` profiles, which select the system that a cluster simulates.
 
-Only the composition root reads a profile. Each component receives its own settings and never sees the profile's name.
+The `cluster` package resolves the profile and passes the relevant settings to each component.
 """
 
 from __future__ import annotations
@@ -109,7 +109,7 @@ class Profile:
 
     @property
     def scheduler_plugins(self) -> PluginSet:
-        """The plugin set, which is imported on first use."""
+        """The scheduler's plugin set, which is imported on first use."""
         return load_plugin_set(self.scheduler)
 
 

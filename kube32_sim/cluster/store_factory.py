@@ -23,7 +23,9 @@ async def open_store(
 ) -> Store:
     """Open a store and load its data. A virtual clock resumes from the persisted time.
 
-    Opening a SQLite file modifies it, so `check` can reject the file by its private values first.
+    Args:
+        check: For SQLite only. Receives the store's private key-value entries before the file is modified, and can
+            raise to reject the file.
 
     Raises:
         StoreError: The store cannot be opened.
@@ -50,7 +52,11 @@ async def open_store(
 
 
 def check_profile(options: ServeOptions, private: Mapping[str, bytes]) -> str:
-    """Return the profile in an existing store's private values. Raise StoreError if the options require another."""
+    """Return the profile name recorded in a store's private entries, or the default if none is recorded.
+
+    Raises:
+        StoreError: `--profile` or `--strict` conflicts with the store's profile.
+    """
     profile = private.get(_PROFILE_KEY, b"").decode() or DEFAULT_PROFILE
     if options.profile not in (None, profile) or (options.strict and profile != DEFAULT_PROFILE):
         option = f"--profile {options.profile}" if options.profile else "--strict"

@@ -112,7 +112,10 @@ class Buckets(dict[GroupResource, Bucket]):
             self.discard_if_unused(bucket)
 
     def discard_if_unused(self, bucket: Bucket) -> None:
-        """Drop an empty bucket whose type is no longer served, so that deleted CRDs do not leak memory."""
+        """Drop a bucket that has no objects or events if its resource type is no longer served.
+
+        This prevents deleted CRDs from leaking memory.
+        """
         if bucket.objects or bucket.events or self._table.serves(bucket.group_resource):
             return
         self.oldest = max(self.oldest, bucket.oldest)

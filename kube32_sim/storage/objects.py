@@ -30,7 +30,13 @@ EventType = Literal["ADDED", "MODIFIED", "DELETED"]
 
 
 class Heartbeat(NamedTuple):
-    """A heartbeat timestamp outside the metadata: its field name, its value and how often it occurs."""
+    """A periodically renewed timestamp in an object's spec or status.
+
+    Attributes:
+        field: Name of the JSON field, such as `renewTime`.
+        text: The current timestamp.
+        occurrences: Number of times that the field appears in the object with this timestamp.
+    """
 
     field: str
     text: str
@@ -277,7 +283,10 @@ class StoredObject:
             cache.add(self, self.decoded)
 
     def has_heartbeat(self, heartbeat: Heartbeat) -> bool:
-        """Return whether the heartbeat occurs as often as expected and matches the last managedFields time."""
+        """Return whether the object contains the heartbeat's timestamp the expected number of times.
+
+        If managedFields contains timestamps, the last one must also match the heartbeat to the second.
+        """
         text = f'"{heartbeat.field}":"{heartbeat.text}"'
         if self.raw.count(text.encode(), self._meta_end) != heartbeat.occurrences:
             return False
@@ -285,7 +294,10 @@ class StoredObject:
         return not offset or self.raw.startswith(_truncate_to_seconds(heartbeat.text), offset)
 
     def with_heartbeat(self, revision: int, heartbeat: Heartbeat, text: str) -> HeartbeatRevision:
-        """Return a new revision whose heartbeat timestamp is `text`, which must have the same length."""
+        """Return a new revision in which `text` replaces the heartbeat timestamp.
+
+        `text` must have the same length as `heartbeat.text`.
+        """
         other = object.__new__(HeartbeatRevision)
         other.base, other.base_heartbeat, other.text = self, heartbeat, text
         self._copy_attributes(other, revision)
@@ -309,7 +321,7 @@ class StoredObject:
 
     @property
     def size(self) -> int:
-        """The number of bytes that this revision retains."""
+        """The size of the encoded object in bytes."""
         return len(self.raw)
 
 
@@ -343,7 +355,11 @@ class HeartbeatRevision(StoredObject):
         return self.base._meta_end + len(str(self.revision)) - len(str(self.base.revision))
 
     def with_heartbeat(self, revision: int, heartbeat: Heartbeat, text: str) -> HeartbeatRevision:
-        """Reuse the same base, because chaining heartbeats would make `raw` recurse ever deeper."""
+        """Return a new revision in which `text` replaces the heartbeat timestamp.
+
+        If the heartbeat field is unchanged, the result shares this revision's base, so that `raw` does not recurse
+        through a growing chain of revisions.
+        """
         if heartbeat.field != self.base_heartbeat.field:
             return super().with_heartbeat(revision, heartbeat, text)
         return self.base.with_heartbeat(revision, self.base_heartbeat, text)
@@ -382,6 +398,6 @@ class Event:
 
     @property
     def retained_bytes(self) -> int:
-        """The number of bytes that only the log retains."""
+        """The size in bytes of the superseded or deleted revisions that this event keeps in memory."""
         last = self.stored.size if self.type == "DELETED" else 0
         return last + (self.previous.size if self.previous is not None else 0)

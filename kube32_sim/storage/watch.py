@@ -86,7 +86,10 @@ class Selection:
         return self.fields is None or self.fields.matches(stored.fields)
 
     def transition(self, event: Event) -> tuple[str, StoredObject] | None:
-        """Filter an event. Objects that enter the selection appear as ADDED, and those that leave as DELETED."""
+        """Return the event type and object to send to watchers, or None if the event is not selected.
+
+        An object that enters the selection is reported as ADDED, and an object that leaves it as DELETED.
+        """
         before = event.previous is not None and self.matches(event.previous)
         if event.type == "DELETED":
             return ("DELETED", event.stored) if before else None
@@ -184,7 +187,10 @@ Scope = tuple[str, ...]
 
 
 class WatchBroadcaster:
-    """Delivers a store's events to its watchers. With `durable_only`, it waits until they are durable."""
+    """Delivers a store's events to watchers.
+
+    With `durable_only`, an event is delivered only after it has been persisted.
+    """
 
     def __init__(self, store: Store, counter: ActiveTaskCounter, *, durable_only: bool = False) -> None:
         self._store = store

@@ -20,7 +20,13 @@ DEFAULTS: Mapping[str, Any] = {"clock": "virtual", "port": 0}
 
 
 def build_options(settings: Mapping[str, str], markers: Iterable[Mapping[str, Any]], kubeconfig: Path) -> ServeOptions:
-    """Merge the defaults, settings and markers. The first marker wins. Raise `OptionError` if invalid."""
+    """Build `ServeOptions` from the defaults, the pytest settings and the markers.
+
+    Markers override settings, and earlier markers override later ones.
+
+    Raises:
+        OptionError: An option is unknown, reserved or has an invalid value.
+    """
     options = dict(DEFAULTS) | {name: _parse_setting(name, text) for name, text in settings.items() if text}
     for marker in reversed(list(markers)):
         validate_option_names(marker)

@@ -18,7 +18,11 @@ class ScalingHistory:
         self.changes: list[tuple[float, int]] = []
 
     def stabilize(self, spec: JsonObject, current: int, desired: int, now: float) -> int:
-        """Record a recommendation, and return the most cautious one within the stabilization windows."""
+        """Record the recommendation `desired` and return the stabilized replica count.
+
+        Scaling up is limited by the lowest recommendation in the scale-up window, and scaling down by the highest in
+        the scale-down window. Without `spec.behavior`, the result is the highest recent recommendation.
+        """
         behavior = spec.get("behavior", {})
         up = behavior.get("scaleUp", {}).get("stabilizationWindowSeconds", 0)
         down = behavior.get("scaleDown", {}).get("stabilizationWindowSeconds", DOWNSCALE_STABILIZATION)

@@ -184,7 +184,11 @@ class AutoscalerController(Controller):
         return pods
 
     def _propose(self, run: Evaluation, pods: Sequence[JsonObject], current: int) -> Proposal:
-        """Return the highest proposal. A metric that cannot be computed prevents scaling down, but not up."""
+        """Evaluate the autoscaler's metrics and return the proposal with the most replicas.
+
+        Raises:
+            ScalingError: All metrics failed, or some failed and the others propose scaling down.
+        """
         spec = run.autoscaler["spec"]
         calculator = ReplicaCalculator(pods, self._read_usage, current, spec.get("behavior", {}), run.now)
         proposals, failures, statuses = [], [], []
@@ -206,7 +210,10 @@ class AutoscalerController(Controller):
 
 
 def _normalize(run: Evaluation, current: int, proposed: int) -> int:
-    """Stabilize and limit a proposed replica count, and report both steps in conditions."""
+    """Return the proposed replica count after applying the stabilization windows and scaling limits.
+
+    Also set the AbleToScale and ScalingLimited conditions.
+    """
     stable = run.history.stabilize(run.autoscaler["spec"], current, proposed, run.now)
     reason = "ScaleDownStabilized" if stable > proposed else "ScaleUpStabilized"
     run.set_condition("AbleToScale", True, "ReadyForNewScale" if stable == proposed else reason)

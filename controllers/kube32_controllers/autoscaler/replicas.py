@@ -35,7 +35,10 @@ class Proposal(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ReplicaCalculator:
-    """Evaluates metrics for the pods of one target. Amounts are in thousandths, by pod name."""
+    """Computes the replica count that a metric requires from the resource usage of the target's pods.
+
+    Usage and requests are compared in milli-units, such as millicores.
+    """
 
     pods: Sequence[JsonObject]
     read_usage: PodUsage
@@ -78,7 +81,7 @@ class ReplicaCalculator:
         value = quantity.from_nanos(sum(usage.values()) // len(usage) * _NANOS_PER_MILLI).text
         status: JsonObject = {"averageValue": value, **({"averageUtilization": average()} if relative else {})}
         ratio, measured = average() / target, len(usage)
-        # Pods without a usable sample are assumed to oppose the change.
+        # For pods without a usable sample, assume a usage that dampens the scaling.
         if ratio > 1:
             usage |= dict.fromkeys(missing + unready, 0)
         elif ratio < 1:
@@ -95,7 +98,11 @@ class ReplicaCalculator:
     def _group_pods(
         self, pods: Sequence[JsonObject], source: JsonObject
     ) -> tuple[dict[str, int], list[str], list[str]]:
-        """Return the usable samples, the unready pods and the pods without a sample."""
+        """Return the usage by pod name, the names of unready pods, and the names of pods without metrics.
+
+        Raises:
+            MetricError: No pod has a usable sample.
+        """
         resource, sampled = source["name"], False
         usage, unready, missing = {}, [], []
         for pod in pods:

@@ -20,7 +20,10 @@ _SEARCH_SECONDS = 6 * 365 * 86400
 
 @lru_cache(maxsize=256)
 def parse_schedule(text: str, zone: str = "") -> Schedule:
-    """Parse a schedule. The default time zone is UTC, whatever the host uses."""
+    """Parse a cron schedule into a function that returns the next scheduled time.
+
+    The default time zone is UTC, regardless of the host's time zone.
+    """
     if text.startswith(("TZ=", "CRON_TZ=")):
         zone, _, text = text.partition("=")[2].partition(" ")
         text = text.strip()
@@ -39,7 +42,11 @@ def load_time_zone(zone: str) -> ZoneInfo:
 
 
 def _find_next_time(fields: Sequence[CronField], zone: ZoneInfo, after: float) -> float:
-    """Step through absolute time, so that a skipped local time never matches and a repeated one matches twice."""
+    """Return the first Unix time after `after` that matches the cron fields.
+
+    Return infinity if there is no match within six years. At daylight saving transitions, a skipped local time never
+    matches, and a repeated local time matches twice.
+    """
     minutes, hours, days, months, weekdays = fields
     if not all(field.values for field in (minutes, hours, months)):
         return inf
@@ -62,7 +69,8 @@ def _find_next_time(fields: Sequence[CronField], zone: ZoneInfo, after: float) -
 def find_most_recent_time(schedule: Schedule, earliest: float, now: float) -> tuple[float | None, int]:
     """Return the last scheduled time in (earliest, now], and an estimate of the number of such times.
 
-    As in Kubernetes, the search extrapolates from the first interval instead of visiting every missed time.
+    The time is None if none is found. As in Kubernetes, the search extrapolates from the first interval instead of
+    visiting every missed time.
     """
     first = schedule(earliest)
     if now < first:

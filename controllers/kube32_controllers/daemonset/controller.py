@@ -39,16 +39,19 @@ from kube32_sim.client.runtime.controller import Action, Create, Emit, Lister, P
 
 MAX_BACKOFF = 900.0
 MAX_CREATIONS = 10
-"""Pods per node and second. Without a limit, a pod that is always evicted at once would stall a virtual clock."""
+"""Maximum number of pods that a DaemonSet creates on one node per second.
+
+Without a limit, a pod that is always evicted immediately would stall a virtual clock.
+"""
 
 
 @dataclass(slots=True)
 class NodeBackoff:
-    """The delays of one DaemonSet, by node.
+    """Per-node state that limits how quickly one DaemonSet deletes and recreates pods.
 
     Attributes:
         failures: The time at which a finished pod was last deleted, and the delay before the next deletion.
-        creations: The number of pods that were created during `second`.
+        creations: The number of attempts to create a pod during the Unix second `second`.
     """
 
     failures: dict[str, tuple[float, float]] = field(default_factory=dict)
@@ -253,7 +256,7 @@ class DaemonSetController(AdoptingController):
 
 
 class SelfBindingDaemonSetController(DaemonSetController):
-    """Sets each pod's nodeName, for schedulers that do not support node affinity."""
+    """A DaemonSet controller that binds its pods itself, for schedulers that do not support node affinity."""
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         result = super().reconcile(key, lister, now)

@@ -23,9 +23,10 @@ _TOLERATED = {
 
 
 def match_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> dict[str, bool]:
-    """Map each node that may keep a pod, in name order, to whether it should also get a new one.
+    """Return the nodes on which the DaemonSet's pods may run, as a dict ordered by node name.
 
-    A node with an untolerated NoSchedule taint only keeps its pod.
+    A value is true if a new pod may be scheduled on the node. It is false if the node has an untolerated NoSchedule
+    taint, which only allows an existing pod to keep running.
     """
     spec = daemonset["spec"]["template"]["spec"]
     selector, terms = spec.get("nodeSelector", {}).items(), parse_node_selector(_required_affinity(spec))
@@ -46,13 +47,16 @@ def match_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> dict[str,
 
 
 def revision_labels(daemonset: JsonObject, revision_hash: str) -> dict[str, str]:
-    """Return the labels of new pods. A pod that has either one is up to date."""
+    """Return the revision hash label and, if the DaemonSet has one, the template generation label.
+
+    A pod that matches either label is up to date.
+    """
     generation = annotations_of(daemonset).get("deprecated.daemonset.template.generation")
     return {HASH_LABEL: revision_hash} | ({"pod-template-generation": generation} if generation else {})
 
 
 def build_daemon_pod(daemonset: JsonObject, node: str, revision_hash: str) -> JsonObject:
-    """Build a pod whose required node affinity is replaced by the node's name."""
+    """Build a DaemonSet pod that is pinned to `node` by replacing the template's required node affinity."""
     reference, labels = object_reference("apps/v1", "DaemonSet", daemonset), revision_labels(daemonset, revision_hash)
     pod = pod_from_template(daemonset["spec"]["template"], reference, f"{name_of(daemonset)}-"[:253], labels)
     spec, term = pod["spec"], {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
@@ -74,7 +78,10 @@ def _required_affinity(spec: JsonObject) -> JsonObject | None:
 
 
 def _build_tolerations(spec: JsonObject) -> list[JsonObject]:
-    """Add the daemon tolerations to the template's, replacing those that differ only by a time limit."""
+    """Return the pod spec's tolerations plus the default tolerations of DaemonSet pods.
+
+    A default replaces an existing toleration that has the same key, operator and effect.
+    """
     effects = _TOLERATED | ({"network-unavailable": "NoSchedule"} if spec.get("hostNetwork") else {})
     added = [{"key": f"node.kubernetes.io/{key}", "operator": "Exists", "effect": effects[key]} for key in effects]
     existing = [next((new for new in added if new.items() <= old.items()), old) for old in spec.get("tolerations", ())]

@@ -66,7 +66,7 @@ class DeploymentController(AdoptingController):
 
 
 class _Reconciliation:
-    """One step for one Deployment."""
+    """A single reconciliation of a Deployment, which computes the next scaling or rollout step."""
 
     def __init__(self, deployment: JsonObject, replica_sets: Iterable[JsonObject], now: float) -> None:
         self._deployment, self._now = deployment, now
@@ -105,7 +105,10 @@ class _Reconciliation:
         return ReconcileResult((*actions, patch) if patch.patch else tuple(actions), requeue_at)
 
     def _patch_status(self, status: StatusBuilder, new: JsonObject | None) -> Patch:
-        """Return the status patch. It also sets the revision, because a status write leaves the generation alone."""
+        """Return the patch that updates the Deployment's status and revision annotation.
+
+        Writing the annotation through the status subresource avoids incrementing the generation.
+        """
         deployment = self._deployment
         patch = create_merge_patch({"status": deployment.get("status", {})}, {"status": status.build()})
         if new and revision_of(new) != revision_of(deployment):

@@ -28,12 +28,12 @@ def name_of(obj: JsonObject) -> str:
 
 
 def desired(*objects: JsonObject) -> int:
-    """Sum `spec.replicas`."""
+    """Return the sum of `spec.replicas` over the objects."""
     return sum(obj["spec"]["replicas"] for obj in objects)
 
 
 def reported(counter: str, *objects: JsonObject) -> int:
-    """Sum a status counter."""
+    """Return the sum of the status field `counter` over the objects, counting a missing field as 0."""
     return sum(obj.get("status", {}).get(counter, 0) for obj in objects)
 
 
@@ -60,12 +60,15 @@ def is_recreate(deployment: JsonObject) -> bool:
 
 
 def max_size(deployment: JsonObject) -> int:
-    """Return the replicas plus maxSurge, which rounds up."""
+    """Return the maximum number of pods during a rollout: `spec.replicas` plus maxSurge."""
     return desired(deployment) + _resolve_limit(deployment, "maxSurge", up=True)
 
 
 def min_available(deployment: JsonObject) -> int:
-    """Return the replicas minus maxUnavailable, which rounds down but is at least 1 if there is no surge."""
+    """Return the number of pods that must stay available: `spec.replicas` minus maxUnavailable.
+
+    A percentage for maxUnavailable is rounded down. In a rolling update without surge, maxUnavailable is at least 1.
+    """
     unavailable = _resolve_limit(deployment, "maxUnavailable", up=False)
     if not is_recreate(deployment) and max_size(deployment) == desired(deployment):
         unavailable = max(1, unavailable)
@@ -96,7 +99,11 @@ def size_annotations(deployment: JsonObject) -> dict[str, str]:
 
 
 def revision_annotations(deployment: JsonObject, new: JsonObject, old: Iterable[JsonObject]) -> dict[str, str]:
-    """Return the annotations of the new ReplicaSet: its own, the Deployment's, and the highest revision."""
+    """Return the new ReplicaSet's annotations merged with those that it inherits from the Deployment.
+
+    The revision is raised above that of every old ReplicaSet. After a rollback, the previous revision is appended to
+    the revision history.
+    """
     copied = {key: value for key, value in annotations_of(deployment).items() if key not in _NOT_COPIED}
     annotations = {**annotations_of(new), **copied}
     previous, revision = revision_of(new), max(map(revision_of, old), default=0) + 1

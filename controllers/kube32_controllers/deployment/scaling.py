@@ -42,7 +42,7 @@ def next_new_size(deployment: JsonObject, size: int, old: Sequence[JsonObject]) 
 
 
 def roll_out(deployment: JsonObject, new: JsonObject | None, old: Sequence[JsonObject]) -> Sizes:
-    """Return the next step of a rollout."""
+    """Return the new replica counts of the ReplicaSets that the next rollout step resizes, by name."""
     if new is None or waits_for_old_pods(deployment, old):
         return {name_of(item): 0 for item in old if desired(item)}
     if (size := next_new_size(deployment, desired(new), old)) != desired(new):
@@ -63,7 +63,10 @@ def _available(replica_set: JsonObject) -> int:
 
 
 def scale(deployment: JsonObject, new: JsonObject | None, replica_sets: Sequence[JsonObject]) -> Sizes:
-    """Distribute the Deployment's replicas over all of its ReplicaSets, without advancing the rollout."""
+    """Return the ReplicaSet sizes, by name, that apply `spec.replicas` without advancing the rollout.
+
+    During a rolling update, the active ReplicaSets are scaled proportionally.
+    """
     replicas, active = desired(deployment), [item for item in replica_sets if desired(item)]
     if len(active) <= 1:
         return {name_of(item): replicas for item in active or ([new] if new else replica_sets[-1:])}

@@ -15,7 +15,7 @@ COMPLETE, TIMED_OUT, PAUSED = "NewReplicaSetAvailable", "ProgressDeadlineExceede
 
 
 class StatusBuilder:
-    """The next status of a Deployment. The Deployment itself is not modified."""
+    """Builds the next status of a Deployment without modifying the Deployment."""
 
     def __init__(self, deployment: JsonObject, now: float) -> None:
         self._deployment, self._now = deployment, now
@@ -27,7 +27,7 @@ class StatusBuilder:
 
     @property
     def reason(self) -> str | None:
-        """The reason of the Progressing condition."""
+        """The reason of the Progressing condition, or None if the condition is absent."""
         return self._conditions.get(PROGRESSING, {}).get("reason")
 
     @property
@@ -38,22 +38,28 @@ class StatusBuilder:
 
     @property
     def times_out_at(self) -> float | None:
-        """The first whole second after the progress deadline, if the deadline is running."""
+        """The Unix time at which the rollout times out, one second after its progress deadline.
+
+        None if there is no Progressing condition, or if the rollout has already completed or timed out.
+        """
         since = self._conditions.get(PROGRESSING, {}).get("lastUpdateTime")
         return parse_time(since) + self._deadline + 1 if since and self.reason not in (COMPLETE, TIMED_OUT) else None
 
     def build(self) -> JsonObject:
-        """Return the status, omitting zero counts as the API does."""
+        """Return the status, omitting empty fields and zero counts other than `terminatingReplicas`."""
         status = {**self._status, "conditions": list(self._conditions.values())}
         return {key: value for key, value in status.items() if value or key == "terminatingReplicas"}
 
     def set_progressing(self, value: str, reason: str, message: str, *, refresh: bool = False) -> None:
-        """Set the Progressing condition, if there is a deadline. `refresh` updates it even if the reason is equal."""
+        """Set the Progressing condition, unless the Deployment has no progress deadline.
+
+        A condition that already has this status and reason is updated only if `refresh` is true.
+        """
         if self._deadline != NO_DEADLINE:
             self._set(PROGRESSING, value, reason, message, refresh=refresh)
 
     def observe_pause(self) -> None:
-        """Stop the deadline if the Deployment is paused, and restart it once it is resumed."""
+        """Record in the Progressing condition that the Deployment has been paused or resumed."""
         paused = self._deployment["spec"].get("paused")
         if paused and self.reason != TIMED_OUT:
             self.set_progressing("Unknown", PAUSED, "Deployment is paused")
@@ -77,7 +83,7 @@ class StatusBuilder:
             self._set("Available", "False", "MinimumReplicasUnavailable", message)
 
     def observe_rollout(self, new: JsonObject | None, old: Sequence[JsonObject]) -> None:
-        """Mark the rollout as complete, progressing or timed out, and copy a ReplicaSet's failure."""
+        """Update the Progressing condition, and copy the ReplicaFailure condition from the ReplicaSets."""
         subject = f'ReplicaSet "{name_of(new)}"' if new else f'Deployment "{name_of(self._deployment)}"'
         if self.reason != COMPLETE or _count_old(self._status):
             if self.complete:

@@ -148,7 +148,11 @@ def _is_discovered(device: JsonObject) -> bool:
 
 
 def _select_node(device: JsonObject, lister: Lister) -> JsonObject | None:
-    """Return the named node, the current one while it matches, or the first ready match, preferring real boards."""
+    """Return the node that should run the Device's driver, or None if there is none.
+
+    `spec.nodeName` takes precedence. Otherwise, the Device stays on its current node while that node matches
+    `spec.nodeSelector`, or gets the first ready node that matches. Real boards are preferred to simulated nodes.
+    """
     if "nodeName" in device["spec"]:
         return lister.get(NODES, "", device["spec"]["nodeName"])
 

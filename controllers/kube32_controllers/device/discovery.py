@@ -30,7 +30,11 @@ class DetectedChip(NamedTuple):
 
 
 def list_chips(node: JsonObject) -> Iterator[DetectedChip]:
-    """Yield the chips in a node's annotation or, if it has none, in its labels. Skip malformed entries."""
+    """Yield the I2C chips that a node reports, skipping malformed entries.
+
+    The chips are read from the `I2C_DEVICES` annotation, or from the labels if that annotation is missing or cannot be
+    parsed.
+    """
     try:
         entries = list(orjson.loads(annotations_of(node)[I2C_DEVICES]))
     except (KeyError, TypeError, ValueError):
@@ -68,7 +72,10 @@ def _node_of(device: JsonObject) -> str:
 
 
 class DeviceDiscoveryController(Controller):
-    """Creates Devices in the default namespace for chips that have none. Keys are node names."""
+    """Creates a Device in the default namespace for each detected chip that has no Device yet.
+
+    The reconcile keys are node names.
+    """
 
     name = "device-discovery"
     watches = (NODES, DEVICES)

@@ -32,7 +32,10 @@ def build_service(device: JsonObject) -> JsonObject:
 
 
 def build_pod(device: JsonObject, node: JsonObject) -> JsonObject:
-    """Build a driver pod. Its hash annotation covers everything but the labels, which are updated in place."""
+    """Build the driver pod that runs on `node` for a Device.
+
+    A hash of the pod's spec and annotations is stored in an annotation, so that outdated pods can be detected.
+    """
     spec = device["spec"]
     driver = DRIVERS[spec["driver"]]
     interval = spec.get("intervalMs", driver.interval_ms)

@@ -59,7 +59,7 @@ class JobCounts:
 
 
 def count_finished_pods(job: JsonObject, observed: JobPods, pods: Sequence[JsonObject]) -> JobCounts:
-    """Add the uncounted and newly finished pods to the counters in the Job's status."""
+    """Return a Job's succeeded and failed totals, including pods that its status does not count yet."""
     status = job.get("status", {})
     recorded = status.get("uncountedTerminatedPods", {})
     not_ignored = [pod for pod in observed.failed if match_pod_failure_policy(job, pod)[0] != "Ignore"]

@@ -117,7 +117,11 @@ def reconcile_job(
 def _track_status_and_remove_finalizers(
     job: JsonObject, reference: JsonObject, observed: JobPods, counts: JobCounts, status: JsonObject
 ) -> list[Action]:
-    """Record finished pods, remove their finalizers, then count them, so each is counted exactly once."""
+    """Return the patches that update the Job's status and remove the finalizers of its finished pods.
+
+    To count each pod exactly once, the patches first record the pods as uncounted, then remove their finalizers, and
+    finally update the counters.
+    """
     old = job.get("status", {})
     actions: list[Action] = []
     if observed.finished:
@@ -134,7 +138,7 @@ def _status_patch(reference: JsonObject, old: JsonObject, new: JsonObject) -> li
 
 
 def finished_condition(job: JsonObject) -> JsonObject | None:
-    """Return the Complete or Failed condition if its status is True."""
+    """Return the Job's Complete or Failed condition with status True, or None if the Job is unfinished."""
     status = job.get("status", {})
     return find_true_condition(status, "Complete") or find_true_condition(status, "Failed")
 
@@ -221,7 +225,10 @@ def _build_pods(
 
 
 def _desired_active(job: JsonObject, counts: JobCounts, active: int) -> int:
-    """Return the parallelism, capped at the number of remaining completions."""
+    """Return how many pods should be active: the parallelism, capped at the remaining completions.
+
+    A Job without `spec.completions` keeps its current number of active pods once any pod has succeeded.
+    """
     parallelism: int = job["spec"].get("parallelism", 1)
     if "completions" not in job["spec"]:  # A work queue starts no more pods after its first success.
         return active if counts.succeeded else parallelism
@@ -272,7 +279,10 @@ def _calculate_status(
 def ensure_condition(
     conditions: list[JsonObject], kind: str, value: str, reason: str, message: str, now: float
 ) -> list[JsonObject]:
-    """Set a condition, unless it already has the same status."""
+    """Return the conditions with the condition of type `kind` added or replaced.
+
+    If that condition already has the status `value`, return the list unchanged.
+    """
     current = next((condition for condition in conditions if condition["type"] == kind), None)
     if current is not None and current["status"] == value:
         return conditions

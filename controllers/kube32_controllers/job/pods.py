@@ -82,7 +82,7 @@ def has_tracking_finalizer(pod: JsonObject) -> bool:
 
 
 def remove_finalizer_patch(pod: JsonObject) -> Patch:
-    """Build a patch that removes the tracking finalizer if the pod has not changed."""
+    """Build a patch that removes the pod's tracking finalizer, with a resourceVersion precondition."""
     metadata = pod["metadata"]
     remaining = [finalizer for finalizer in metadata["finalizers"] if finalizer != TRACKING_FINALIZER]
     patch = {"metadata": {"resourceVersion": metadata["resourceVersion"], "finalizers": remaining or None}}
@@ -90,7 +90,7 @@ def remove_finalizer_patch(pod: JsonObject) -> Patch:
 
 
 def clean_up_orphans(pods: Iterable[JsonObject], cause: Cause | None = None) -> Iterator[Action]:
-    """Untrack and delete up to `BURST` pods of a deleted Job."""
+    """Yield the actions that delete up to `BURST` pods of a deleted Job and remove their tracking finalizers."""
     for pod in islice((pod for pod in pods if has_tracking_finalizer(pod) or not is_terminating(pod)), BURST):
         if has_tracking_finalizer(pod):
             yield remove_finalizer_patch(pod)

@@ -1,4 +1,8 @@
-"""Run Jobs as kube-controller-manager does: on events, with adoption, and with a memory of failed pods."""
+"""Run Jobs as kube-controller-manager does.
+
+The controller is event-driven, adopts matching pods, and remembers failed pods so that the backoff still applies after
+they are deleted.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ from kube32_sim.client.runtime.controller import Lister, Patch, ReconcileResult
 
 
 class UpstreamJobController(JobController, AdoptingController):
-    """Reconciles running Jobs, and leaves the cleanup after finished and deleted ones to `JobController`."""
+    """Reconciles running Jobs, and delegates the cleanup of finished and deleted Jobs to `JobController`."""
 
     resource, dependents = JOBS, PODS
     api_version, kind, component = "batch/v1", "Job", COMPONENT

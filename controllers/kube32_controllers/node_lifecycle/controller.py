@@ -47,10 +47,13 @@ STALL_THRESHOLD = 5.0
 
 @dataclass(frozen=True, slots=True)
 class NodeTimeouts:
-    """Timing settings, in seconds.
+    """Timing settings of the node lifecycle controller, in seconds.
 
-    `not_ready` replaces a missing lease duration, `eviction` is the delay from Unknown to the NoExecute taint, and
-    `interval` is the time between controller passes.
+    Attributes:
+        not_ready: Time without a heartbeat after which a node becomes Unknown. In the kube32 profile, the Lease's own
+            duration takes precedence.
+        eviction: Delay before an Unknown node gets the NoExecute taint.
+        interval: Time between controller passes.
     """
 
     not_ready: float = 15.0
@@ -59,7 +62,14 @@ class NodeTimeouts:
 
 
 class LeaseRenewal(NamedTuple):
-    """A Lease's renewTime and when (`at`) it changed. `fresh` is false if it predates the controller's start."""
+    """The last observed renewal of a node's Lease.
+
+    Attributes:
+        time: The Lease's renewTime.
+        duration: The Lease's duration in seconds, or None if it is unset.
+        at: The Unix time at which the renewal was observed.
+        fresh: Whether the renewal was observed after the controller's first reconciliation.
+    """
 
     time: str
     duration: float | None
@@ -121,7 +131,10 @@ def node_cause(node: JsonObject, reason: str, message: str) -> Cause:
 
 
 def _build_taint_patch(node: JsonObject, effects: dict[str, JsonObject], cause: Cause) -> tuple[Patch, ...]:
-    """Return a patch that sets the node's unreachable taints to exactly these, unless they already match."""
+    """Return a tuple with the patch that replaces the node's unreachable taints with those in `effects`.
+
+    The tuple is empty if the taints already match.
+    """
     old = (node.get("spec") or {}).get("taints") or []
     others = [taint for taint in old if taint.get("key") != UNREACHABLE]
     new = [*others, *effects.values()]
@@ -147,7 +160,10 @@ def mark_unknown(
     affected: Sequence[str] = ("Ready",),
     missing_reason: str = REASON_STATUS_UNKNOWN,
 ) -> Action:
-    """Set the `affected` conditions to Unknown. If the node has never reported, add them with `missing_reason`."""
+    """Return the status update that sets the node's conditions of the `affected` types to Unknown.
+
+    If the node has no Ready condition, the missing conditions are added with the reason `missing_reason`.
+    """
     node, expired = observed.node, observed.expires
     unknown = {"status": "Unknown", "reason": REASON_STATUS_UNKNOWN, "message": "Kubelet stopped posting node status."}
     unknown["lastTransitionTime"] = rfc3339(now)
@@ -162,7 +178,11 @@ def mark_unknown(
 
 
 def _desired_taints(node: JsonObject, execute: bool, now: float) -> dict[str, JsonObject]:
-    """Return the unreachable taints by effect. Reset a timeAdded that is in the future after a clock change."""
+    """Return the taints that an unreachable node should have, by effect.
+
+    NoExecute is included if `execute` is true or the node already has that taint with a timeAdded. A timeAdded in the
+    future, caused by a clock change, is reset to `now`.
+    """
     taints = {NO_SCHEDULE: unreachable_taint(node, NO_SCHEDULE) or {"key": UNREACHABLE, "effect": NO_SCHEDULE}}
     added = taint_time_added(node)
     if added is not None and added <= now:
@@ -285,7 +305,10 @@ class NodeLifecycleController(Controller):
         return reported if reported is not None and now - self._timeouts.interval - 1.0 <= reported <= now else now
 
     def _needs_reconcile(self, name: str) -> bool:
-        """Return false if the Lease change only extends the deadline of a healthy node."""
+        """Return whether a change to the node's Lease requires reconciling the node.
+
+        A change that only extends the deadline of a healthy node does not.
+        """
         health, renewal = self._nodes.get(name), self._renewals.get(name)
         if health is None or health.watched or renewal is None:
             return True
@@ -309,7 +332,10 @@ class NodeLifecycleController(Controller):
         return health is None or health.watched
 
     def postpone_until(self, key: str, now: float) -> float | None:
-        """Return the new expiry time of a healthy node, so that its reconcile can be skipped until then."""
+        """Return the Lease expiry time until which a healthy node's reconciliation can be postponed.
+
+        Return None if the node must be reconciled now.
+        """
         health, renewal = self._nodes.get(key), self._renewals.get(key)
         if health is None or health.watched or renewal is None or not renewal.time:
             return None

@@ -62,7 +62,7 @@ def is_eviction_exempt(pod: JsonObject) -> bool:
 
 
 def is_daemon_pod(pod: JsonObject) -> bool:
-    """Return whether the pod belongs to a DaemonSet, or has the label with which kube32 treats it as if it did."""
+    """Return whether the pod is controlled by a DaemonSet or has the label `kube32.io/daemonset=true`."""
     labeled = (pod["metadata"].get("labels") or {}).get("kube32.io/daemonset") == "true"
     return labeled or any(map(_is_daemonset, pod["metadata"].get("ownerReferences") or ()))
 

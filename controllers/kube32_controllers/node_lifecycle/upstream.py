@@ -118,7 +118,10 @@ class NodeMonitor(NodeLifecycleController):
 
 
 def _mark_pods_not_ready(pods: Iterable[JsonObject], lost_at: float, now: float) -> Iterator[Action]:
-    """Set Ready to False, except on pods that became ready after `lost_at` and so still have a kubelet."""
+    """Yield the status updates and events that mark ready pods as not ready.
+
+    Pods that became ready after `lost_at` are skipped, because their kubelet is evidently still running.
+    """
     for pod in pods:
         old = pod_state.ready_condition(pod)
         if old is not None and (parse_optional_time(old.get("lastTransitionTime")) or 0) <= lost_at:
@@ -127,9 +130,10 @@ def _mark_pods_not_ready(pods: Iterable[JsonObject], lost_at: float, now: float)
 
 
 class NodeTaintController(Controller):
-    """Keeps taints in line with conditions and cordoning. NoExecute taints are added after `delay` seconds.
+    """Adds and removes node taints to match each node's conditions and `spec.unschedulable`.
 
-    If no node is ready, the control plane is probably the one that is cut off, so no node is tainted NoExecute.
+    NoExecute taints are added after `delay` seconds. If no node is ready, the control plane has probably lost
+    connectivity, so no node is tainted NoExecute.
     """
 
     name = "node-lifecycle"
@@ -233,7 +237,10 @@ class TaintEvictionController(Controller):
 
 
 def _trusted_time_added(taint: JsonObject) -> float | None:
-    """Return the timeAdded of a node failure taint, so that forks and restarts keep their eviction times."""
+    """Return the timeAdded of a not-ready or unreachable taint, or None for any other taint.
+
+    Using the stored time preserves eviction deadlines across forks and restarts.
+    """
     return parse_optional_time(taint.get("timeAdded")) if (taint["key"], NO_EXECUTE) in _MANAGED_TAINTS else None
 
 

@@ -144,7 +144,10 @@ class _StatefulSetSync:
         yield from self._roll()
 
     def _roll(self) -> Iterable[Action]:
-        """Delete the highest outdated pod in the partition, once all pods above it are available."""
+        """Return the next rolling update action, if any: deleting the outdated pod with the highest ordinal.
+
+        All pods with higher ordinals must be available first. Pods below the partition are not updated.
+        """
         for ordinal in reversed(self._ordinals[self._partition :]) if self._rolling else ():
             if ordinal in self._pods and revision_of(self._pods[ordinal]) != self._update:
                 return self._delete(ordinal, "OldTemplate", "has a new pod template")
@@ -175,7 +178,10 @@ class _StatefulSetSync:
             yield replace(delete_pod(pod, self._explain(reason, message)), succeeded=succeeded, failed=failed)
 
     def _create(self, ordinal: int) -> list[Action]:
-        """Create a pod's missing claims, or else the pod, unless objects of its predecessor still exist."""
+        """Return the actions that create an ordinal's missing claims or, if all claims exist, its pod.
+
+        The pod is not created while another pod has its name or one of its claims is awaiting deletion.
+        """
         name = pod_name(self._owner, ordinal)
         if claims := list(self._create_claims(name)):
             return claims
@@ -202,7 +208,10 @@ class _StatefulSetSync:
         return [claim for name in names if (claim := self._lister.get(CLAIMS, self._namespace, name))]
 
     def _repair(self, ordinal: int, pod: JsonObject) -> Iterator[Action]:
-        """Restore a pod's identity labels, the owners of its claims and, if it is pending, the claims themselves."""
+        """Yield the actions that correct a pod's identity labels and the owner references of its claims.
+
+        If the pod is pending and still desired, also recreate its missing claims.
+        """
         name, labels = pod["metadata"]["name"], identity_labels(self._owner, ordinal)
         if not labels.items() <= pod["metadata"].get("labels", {}).items():
             yield Patch(PODS, self._namespace, name, {"metadata": {"labels": labels}})

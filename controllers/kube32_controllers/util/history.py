@@ -19,7 +19,7 @@ _MAX_PREFIX = 223
 
 
 def revision_template(revision: JsonObject) -> JsonObject:
-    """Return the pod template of a revision, or {} if its data, which the API does not validate, has none."""
+    """Return the pod template stored in a ControllerRevision, or {} if it is missing or malformed."""
     value = revision
     for key in ("data", "spec", "template"):
         value = value[key] if isinstance(value.get(key), dict) else {}
@@ -48,7 +48,10 @@ class History:
         self.latest = equal[-1] if equal else self._build_revision(hash_label)
 
     def sync(self) -> list[Action]:
-        """Return the next writes that make `latest` the newest stored revision. They precede any pod changes."""
+        """Return the next actions needed to store `latest` as the newest revision, or [] if none are needed.
+
+        The caller must apply these actions before changing any pods.
+        """
         if "deletionTimestamp" in self._owner["metadata"]:
             return []
         if orphans := [item for item in self.revisions if get_controller_of(item) is None]:
@@ -64,7 +67,7 @@ class History:
         return [Create(CONTROLLER_REVISIONS, self._namespace, revision)]
 
     def truncate(self, is_live: Callable[[JsonObject], bool]) -> list[Action]:
-        """Delete the oldest unused revisions beyond `revisionHistoryLimit`."""
+        """Return the actions that delete the oldest unused revisions beyond `revisionHistoryLimit`."""
         unused = [item["metadata"] for item in self.revisions if item is not self.latest and not is_live(item)]
         limit = self._owner["spec"].get("revisionHistoryLimit", 10)
         excess = unused[: len(unused) - limit] if 0 <= limit < len(unused) else []

@@ -11,9 +11,9 @@ from kube32_sim.client import REPLICATION_CONTROLLERS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch
 
 MIN_AGE = 1.0
-"""Seconds before an owner gives up on a new dependent.
+"""Minimum age in seconds at which a dependent may be released or replaced.
 
-If admission alters every dependent so that it no longer matches, replacing them at once would stall a virtual clock.
+If admission alters every dependent so that it no longer matches, immediate replacement would stall a virtual clock.
 """
 
 
@@ -29,9 +29,9 @@ def controller_reference(api_version: str, kind: str, owner: JsonObject) -> Json
 
 
 class AdoptingController(Controller):
-    """A controller whose objects own the dependents that match their selector.
+    """Base class for controllers that adopt and release dependents according to the owner's selector.
 
-    `keys` indexes the dependents without a controller, so that adoption does not decode a whole namespace.
+    `keys` maintains an index of orphaned dependents, so that adoption does not decode a whole namespace.
     """
 
     event_driven = True

@@ -1,4 +1,4 @@
-"""Provide the pod helpers that the Deployment, DaemonSet and Job controllers share."""
+"""Provide the helpers that workload controllers use to build, find, create and delete pods."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def pod_from_template(
 
 
 def get_controller_ref(pod: JsonObject) -> JsonObject | None:
-    """Return the controlling owner reference, falling back to the first one."""
+    """Return the controlling owner reference, or else the first reference, or None if there are no owners."""
     owners: list[JsonObject] = pod["metadata"].get("ownerReferences", [])
     return next((owner for owner in owners if owner.get("controller")), owners[0] if owners else None)
 
@@ -66,7 +66,10 @@ def filter_owned_pods(pods: Iterable[JsonObject], kind: str, owner: JsonObject) 
 
 
 def _is_owned_by(pod: JsonObject, kind: str, namespace: str, name: str, uid: str) -> bool:
-    """Match the owner by kind, namespace and name too, because a client can put any UID in a reference."""
+    """Return whether the pod belongs to the owner with the given kind, namespace, name and UID.
+
+    The UID alone is not sufficient, because a client can put any UID in an owner reference.
+    """
     owner = get_controller_ref(pod)
     if owner is None or owner["uid"] != uid or pod["metadata"]["namespace"] != namespace:
         return False
@@ -99,7 +102,10 @@ def _key(lister: Lister, resource: Resource, namespace: str, name: str, uid: str
 
 
 def owned_pods_query(resource: Resource, key: str, lister: Lister) -> tuple[Resource, str] | None:
-    """Implement `Controller.owned_by` for keys from `object_key`."""
+    """Return (PODS, owner UID), which selects the pods of the owner that a reconcile key identifies.
+
+    Return None if the key contains no UID and the owner does not exist. Used to implement `Controller.owned_by`.
+    """
     namespace, name, *deleted_uid = key.split("/")
     if deleted_uid:
         return PODS, deleted_uid[0]
@@ -119,14 +125,14 @@ def orphaned_pods(lister: Lister, kind: str, key: str) -> Iterator[JsonObject]:
 
 
 def delete_orphaned_pods(lister: Lister, kind: str, key: str) -> ReconcileResult:
-    """Delete up to `BURST` pods of a deleted owner."""
+    """Return a result that deletes up to `BURST` pods of a deleted owner."""
     remaining = (pod for pod in orphaned_pods(lister, kind, key) if not is_terminating(pod))
     cause = owner_deleted_cause(kind, key)
     return ReconcileResult(tuple(delete_pod(pod, cause) for pod in islice(remaining, BURST)))
 
 
 def owner_deleted_cause(kind: str, key: str) -> Cause:
-    """Explain the deletion of pods whose owner (`namespace/name/uid`) was deleted."""
+    """Build the `Cause` for deleting the pods of a deleted owner. `key` is `namespace/name/uid`."""
     namespace, name, uid = key.split("/")
     owner = ObjectRef(kind, namespace, name, uid)
     return Cause(f"{kind.lower()}-controller", "OwnerGone", f"its owner, {kind} {name}, was deleted", owner)

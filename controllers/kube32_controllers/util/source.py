@@ -13,9 +13,10 @@ YIELD_EVERY = 16  # keys between yields to the event loop
 
 
 class AllResourcesSource(StoreLister):
-    """Lister that maps every store event to keys, and wakes the runner only if there are any.
+    """Lister that maps store events of every resource type to reconcile keys.
 
-    `keys_for_event` runs during each write and must be cheap. `initial` holds the keys for the first pass.
+    The controller's runner is woken only by events that produce a key. `keys_for_event` runs during each write and must
+    be cheap. `initial` holds the keys for the first pass.
     """
 
     def __init__(self, store: Store, keys_for_event: Callable[[Any], Iterable[str]], initial: Iterable[str]) -> None:

@@ -10,7 +10,10 @@ from kube32_sim.client.runtime.controller import Patch
 
 
 def patch_status(resource: Resource, obj: JsonObject, **fields: Any) -> Patch:
-    """Return a patch for the status fields that differ. None or "" removes a field."""
+    """Return a patch that sets the given status fields, omitting those that are unchanged.
+
+    A value of None or "" removes the field.
+    """
     metadata, status = obj["metadata"], obj.get("status") or {}
     desired = {name: None if value == "" else value for name, value in fields.items()}
     changes = {name: value for name, value in desired.items() if status.get(name) != value}

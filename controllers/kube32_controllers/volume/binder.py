@@ -154,7 +154,10 @@ def _sync_bound_claim(claim: JsonObject, lister: Lister) -> Iterator[Action]:
 
 
 def _bind(volume: JsonObject, claim: JsonObject) -> Iterator[Action]:
-    """Yield the remaining writes of a binding. The volume comes first, so that an interrupted binding resumes."""
+    """Yield the writes that are still needed to bind a volume to a claim.
+
+    The volume is updated first, so that an interrupted binding can be resumed.
+    """
     spec, chosen = volume["spec"], {BOUND_BY_CONTROLLER: "yes"}
     if not spec.get("claimRef", {}).get("uid"):
         reference = object_reference("v1", "PersistentVolumeClaim", claim)
@@ -210,7 +213,10 @@ def _reclaim(volume: JsonObject) -> Iterator[Action]:
 
 
 def _unbind(volume: JsonObject) -> Patch:
-    """Make a volume available again. One that a user reserved stays reserved for a claim of the same name."""
+    """Return the patch that unbinds a volume from its claim.
+
+    A volume that a user pre-bound stays reserved for a claim of the same name.
+    """
     reference = None if BOUND_BY_CONTROLLER in annotations_of(volume) else {"uid": None}
     return _patch(VOLUMES, volume, {BOUND_BY_CONTROLLER: None}, claimRef=reference)
 

@@ -18,7 +18,11 @@ _HOSTNAME = "kubernetes.io/hostname"
 
 
 def provision(claim: JsonObject, storage_class: JsonObject, lister: Lister) -> Iterator[Action]:
-    """Create a volume that is reserved for the claim, on the node that the scheduler selected, if any."""
+    """Yield the action that creates a volume for the claim, or a warning event if the claim is unsupported.
+
+    The volume is pinned to the node that the scheduler selected, if any. No volume is created if it already exists or
+    the claim is terminating.
+    """
     reference, wanted = object_reference("v1", "PersistentVolumeClaim", claim), claim["spec"]
     name, class_name = f"pvc-{reference['uid']}", storage_class["metadata"]["name"]
 

@@ -17,7 +17,11 @@ def fit_hash(value: str, length: int) -> str:
 
 
 def has_hash(pod: JsonObject, label: str, value: str) -> bool:
-    """Compare a pod's hash label with a fitted hash. Imported pods and those of older stores have the full hash."""
+    """Return whether the pod's label `label` matches the template hash `value`.
+
+    The label is first padded or truncated to the length of `value`, because pods from imports and older stores carry
+    the full hash.
+    """
     return fit_hash(pod["metadata"].get("labels", {}).get(label, ""), len(value)) == value
 
 
@@ -37,7 +41,11 @@ def nonzero(**counts: int) -> JsonObject:
 def patch_status(
     resource: Resource, owner: JsonObject, status: JsonObject, counter: str = "", created: int = 0
 ) -> list[Patch]:
-    """Return the patch that sets a status. It adds `created` to `counter` unless the API rejects a new pod."""
+    """Return a list with the patch that sets the owner's status, or [] if nothing changes.
+
+    The patch adds `created`, the number of pods being created, to the status field `counter`. If the API rejects a new
+    pod, the status is written without that addition.
+    """
 
     def diff(new: JsonObject) -> JsonObject:
         changes = create_merge_patch(owner.get("status", {}), new)

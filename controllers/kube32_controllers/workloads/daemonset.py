@@ -69,7 +69,7 @@ def build_pod(daemonset: JsonObject, reference: JsonObject, node: str) -> JsonOb
 
 
 def _build_tolerations(existing: Sequence[JsonObject]) -> list[JsonObject]:
-    """Return the template's tolerations, overriding those for `TOLERATED_TAINTS` to have no time limit."""
+    """Return the given tolerations with unlimited NoExecute tolerations set for `TOLERATED_TAINTS`."""
     added = [{"key": key, "operator": "Exists", "effect": "NoExecute"} for key in TOLERATED_TAINTS]
     return [toleration for toleration in existing if not _is_node_failure_toleration(toleration)] + added
 
@@ -125,7 +125,10 @@ def reconcile_daemonset(
 def _select_pods_to_replace(
     spec: JsonObject, stale: Sequence[JsonObject], desired: int, ready: int
 ) -> list[JsonObject]:
-    """Return all unready outdated pods, plus as many ready ones as maxUnavailable allows."""
+    """Return all unready outdated pods, plus as many ready outdated pods as maxUnavailable allows.
+
+    Return [] if the update strategy is OnDelete.
+    """
     if spec.get("updateStrategy", {}).get("type") == "OnDelete":
         return []
     budget = max(0, max_unavailable(spec, desired) - (desired - ready))

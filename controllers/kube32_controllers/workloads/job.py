@@ -74,7 +74,11 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
 
 
 def _update_outcome(job: JsonObject, status: JsonObject, succeeded: int, failed: int, now: float) -> list[Emit]:
-    """Set the times and the final condition in an unfinished Job's `status`, and return the events to record."""
+    """Update an unfinished Job's `status` in place, and return the events to record.
+
+    Set the start time if it is missing. Add the Complete condition if enough pods have succeeded, or the Failed
+    condition if the failures exceed `backoffLimit`.
+    """
     reference, conditions = object_reference("batch/v1", "Job", job), status.get("conditions", [])
     status.setdefault("startTime", rfc3339(now))
     if succeeded >= _completions(job):

@@ -1,6 +1,6 @@
-"""Limit the size and cardinality of a schema's values, and enforce the cost budget of its CEL rules.
+"""Estimate the maximum size and cardinality of a schema's values, and enforce its CEL cost budget.
 
-Without maxLength, maxItems or maxProperties, a value is limited only by the 3 MiB request size. The rules follow
+Without maxLength, maxItems or maxProperties, a value is limited only by the 3 MiB request size. The estimates follow
 apiserver's `pkg/cel/limits.go` and `pkg/cel/common/schemas.go`.
 """
 
@@ -115,7 +115,7 @@ class SizedType:
 
     @property
     def cardinality(self) -> int:
-        """The number of such values that fit in a request, which limits unbounded lists and maps."""
+        """The maximum number of values of this type that fit in one API request."""
         return MAX_REQUEST_SIZE // (self.min_bytes + 1)
 
 
@@ -187,7 +187,11 @@ def _object_type(schema: JsonObject, resource_root: bool) -> SizedType:
 
 
 def _with_object_meta(properties: Mapping[str, JsonObject]) -> Mapping[str, JsonObject]:
-    """Add the implicit apiVersion, kind and metadata properties, unless the schema declares all of them."""
+    """Return `properties` with the implicit apiVersion, kind and metadata schemas of a resource.
+
+    The input is returned unchanged if it already declares apiVersion, kind, metadata.name and metadata.generateName as
+    strings.
+    """
     metadata = properties.get("metadata", {})
     names = metadata.get("properties") or {}
     strings = (properties.get("kind"), properties.get("apiVersion"), names.get("name"), names.get("generateName"))

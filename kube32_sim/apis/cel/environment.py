@@ -97,7 +97,10 @@ class Environment:
         return self._type_of(compiled), tree
 
     def _compile(self, expression: str) -> tuple[library.Expression, Tree | None]:
-        """Compile an expression. Also return its syntax tree if its literals need to be checked."""
+        """Compile an expression and return `(compiled expression, syntax tree)`, or raise `CompileError`.
+
+        The tree is None unless the expression's literals need to be checked.
+        """
         if len(expression) > _MAX_CODE_POINTS:
             raise CompileError(
                 "ERROR: <input>:-1:0: expression code point size exceeds limit: "
@@ -116,7 +119,7 @@ class Environment:
         return compiled, tree
 
     def compile_for_runtime(self, expression: str) -> tuple[library.Expression, bool]:
-        """Compile an expression for evaluation, and return it with whether its result is optional.
+        """Compile an expression for evaluation and return `(compiled expression, result is optional)`.
 
         Literals are not checked, so maps may have values of mixed types.
         """
@@ -132,7 +135,7 @@ class Environment:
 
 
 class Program:
-    """A type-checked CEL expression whose result has the type `type`."""
+    """A type-checked CEL expression that can be evaluated. The `type` attribute is its result type."""
 
     __slots__ = ("_environment", "_expression", "_optional", "source", "type")
 

@@ -63,7 +63,10 @@ _MESSAGE_LITERAL = re.compile(r"[\w.]+\s*\{")
 
 
 def _rewrite_undeclared(match: re.Match[str]) -> str:
-    """Point an undeclared reference error at the `a` of `a.b.c` or a message literal's brace, like cel-go."""
+    """Rewrite an "undeclared reference" error to report the same name and column as cel-go.
+
+    cel-go points at the `a` of `a.b.c`, and at the opening brace of a message literal.
+    """
     line, name, source = match[1], match[3], match[4]
     column = int(match[2]) - 1
     literal, qualified = _MESSAGE_LITERAL.match(source, column), _REVERSED_QUALIFIED_NAME.match(source[:column][::-1])

@@ -110,7 +110,10 @@ class RuleNode:
 
 
 def build_rule_node(validations: JsonObject, schema: JsonObject) -> RuleNode | None:
-    """Build the rule tree of `validations` (`schema` or one of its `allOf` entries), or None if it has no rules."""
+    """Build the tree of CEL rules declared in `validations`, or return None if there are none.
+
+    `validations` is either `schema` itself or one of its `allOf` entries.
+    """
     if not has_rules(validations):
         return None
     return RuleNode(validations, schema) or None
@@ -222,7 +225,12 @@ class _CostBudgetExceededError(Exception):
 
 
 class _Correlation(NamedTuple):
-    """The old and new values of the current node (None if uncorrelatable) and of its nearest correlated ancestor."""
+    """The old/new value pairs that determine whether a rule violation is ignored (ratcheted).
+
+    Attributes:
+        current: The pair for the current node, or None if the node cannot be matched to an old value.
+        nearest: The pair for the nearest ancestor that could be matched, if any.
+    """
 
     current: CorrelatedObject | None
     nearest: CorrelatedObject | None
@@ -341,7 +349,7 @@ class _RuleVariables:
 
 
 def _index_old_items(schema: JsonObject, old: Any) -> dict[str, Any]:
-    """Index the items of an old map list by key. Other lists cannot be correlated."""
+    """Index the old items of an `x-kubernetes-list-type: map` list by key. Return {} for other lists."""
     if not isinstance(old, list) or schema.get("x-kubernetes-list-type") != "map":
         return {}
     return {_item_key(schema, item): item for item in reversed(old)}
@@ -353,7 +361,10 @@ def _item_key(schema: JsonObject, item: Any) -> str:
 
 
 def _failure_message(rule: CompiledRule, activation: Activation) -> str:
-    """Return the result of a failed rule's messageExpression, falling back to its message and then its source."""
+    """Return the error message for a failed rule.
+
+    The result of `messageExpression` is preferred, then the rule's `message`, then `failed rule: <source>`.
+    """
     if rule.message is not None:
         try:
             text = str(rule.message.evaluate(activation)).strip()

@@ -65,7 +65,10 @@ class LimitRangeStrategy(CreateOnUpdateStrategy):
 
 
 def _default_limit(limit: JsonObject) -> None:
-    """Default `default` to `max`, and `defaultRequest` to `default` or else `min`."""
+    """Fill in the missing default limits and requests of a LimitRange item.
+
+    For each resource, `default` falls back to `max`, and `defaultRequest` falls back to `default` and then to `min`.
+    """
     default = (limit.get("max") or {}) | (limit.get("default") or {})
     request = (limit.get("min") or {}) | default | (limit.get("defaultRequest") or {})
     if default:

@@ -72,7 +72,10 @@ def _is_strict(context: WriteContext) -> bool:
 
 
 def _validate_legacy(event: JsonObject, context: WriteContext) -> list[FieldError]:
-    """Apply the rules that both API groups share. Events with an `eventTime` must also identify their reporter."""
+    """Validate the Event rules that core/v1 and events.k8s.io share.
+
+    Events with an `eventTime` must also identify their reporter.
+    """
     namespace = event["metadata"].get("namespace", "")
     object_namespace = (event.get("involvedObject") or {}).get("namespace", "")
     if event.get("eventTime"):

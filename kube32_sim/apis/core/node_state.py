@@ -1,4 +1,4 @@
-"""Distinguish kube32 boards, whose allocatable is net of running pods, from ordinary nodes."""
+"""Identify node types, and detect kube32 boards, which subtract running pods from their allocatable."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ def simulated_node_type(node: JsonObject) -> str:
 
 
 def node_type_name(node: JsonObject) -> str:
-    """Return the type of a board or a simulated Linux node, or "".
+    """Return the node type name of a board or a simulated node, or "" if it is unknown.
 
-    Labels take precedence, because the immutable `providerID` names the type that first registered the Node.
+    Labels take precedence over `providerID`, which is immutable and names the type that first registered the Node.
     """
     labels = node["metadata"].get("labels") or {}
     if board := labels.get(BOARD_LABEL) or labels.get(_BOARD_LABELS[1]):

@@ -55,7 +55,7 @@ def total_usage(
 def scoped_usage(
     spec: JsonObject, names: Iterable[str], group_resource: GroupResource, obj: JsonObject
 ) -> ResourceList:
-    """Return an object's usage of the resources `names`, or nothing if it is outside the quota's scopes."""
+    """Return an object's usage of the named quota resources, or {} if it is outside the quota's scopes."""
     if not matches_scopes(spec, group_resource, obj):
         return {}
     amounts = object_usage(group_resource, obj)
@@ -99,9 +99,9 @@ _REQUIRED_RESOURCES = frozenset(f"{kind}{name}" for kind in ("", "requests.", "l
 
 
 def find_missing_resources(names: Iterable[str], spec: JsonObject) -> dict[str, list[str]]:
-    """Return the containers that omit a CPU or memory value that the quota limits, by quota resource name.
+    """Map each CPU or memory quota resource in `names` to the containers that do not specify it.
 
-    Pods with pod-level resources are exempt.
+    Resources that every container specifies are omitted. The result is empty if the pod has pod-level resources.
     """
     resources = spec.get("resources") or {}
     if resources.get("requests") or resources.get("limits"):

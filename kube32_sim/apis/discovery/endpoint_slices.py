@@ -1,7 +1,7 @@
 """Distribute the endpoints of a Service across EndpointSlices.
 
-As in kube-controller-manager, pods stay in their current slice, new pods fill slices with free capacity, and slices are
-never compacted.
+`build_slices` follows kube-controller-manager: pods stay in their current slice, new pods fill slices with free
+capacity, and slices are never compacted. `build_numbered_slices` follows kube32, whose slices have no size limit.
 """
 
 from __future__ import annotations
@@ -69,9 +69,10 @@ def build_slices(
 def build_numbered_slices(
     service: JsonObject, entries: Sequence[PodEndpoint], is_service: Callable[[str], bool]
 ) -> list[JsonObject]:
-    """Build kube32's EndpointSlices: one of any size for each set of ports, named `NAME`, `NAME-1` and so on.
+    """Build a Service's EndpointSlices as kube32 does: one slice per IP family and set of ports.
 
-    Names for which `is_service` is true are skipped, because they belong to the first slice of another Service.
+    The slices have no size limit and are named `<service>`, `<service>-1` and so on. Numbered names for which
+    `is_service` is true are skipped, because they belong to the first slice of another Service.
     """
     base = service["metadata"]["name"]
     names = chain([base], (name for number in count(1) if not is_service(name := f"{base}-{number}")))
@@ -129,7 +130,11 @@ def _assign_slices(
 def _match_existing_slices(
     groups: dict[Ports, list[PodEndpoint]], existing: Sequence[_Slice]
 ) -> tuple[dict[Ports, list[_Slice]], list[_Slice]]:
-    """Group existing slices by the ports that most of their pods now have, and also return the empty slices."""
+    """Match existing slices to port sets and return `(slices by ports, spare slices)`.
+
+    A slice belongs to the port set that most of its pods now have. It is spare if none of its pods is still an
+    endpoint.
+    """
     ports_by_uid = {entry.uid: ports for ports, entries in groups.items() for entry in entries}
     slices_by_ports: dict[Ports, list[_Slice]] = {}
     spare = []
@@ -151,7 +156,11 @@ def _fill_slices(
     spare: list[_Slice],
     names: Iterator[str],
 ) -> list[_Slice]:
-    """Assign endpoints with the same ports: to their current slice, else the fullest with room, else a new one."""
+    """Distribute endpoints that have the same ports across slices, and return those slices.
+
+    An endpoint stays in its current slice. New endpoints go to the fullest slices with free capacity, and then to spare
+    or new slices.
+    """
     slice_by_uid = {uid: slice_ for slice_ in slices for uid in slice_.uids}
     unassigned = []
     for entry in entries:

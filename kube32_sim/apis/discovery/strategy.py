@@ -38,7 +38,7 @@ class EndpointSliceStrategy(Strategy):
             endpoint.setdefault("conditions", {})
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
-        """Also increment the generation when labels change, because consumers act on them."""
+        """Prepare an EndpointSlice update, incrementing the generation even if only its labels changed."""
         super().prepare_update(obj, old, context)
         metadata, old_metadata = obj["metadata"], old["metadata"]
         if metadata.get("generation") == old_metadata.get("generation"):

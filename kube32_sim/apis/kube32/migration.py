@@ -27,7 +27,10 @@ def is_running(pod: JsonObject) -> bool:
 
 
 def find_blockers(pod: JsonObject, blob: JsonObject | None) -> list[str]:
-    """Return the entries of a Checkpoint's `status.blockers`. `blob` holds the pod's inline module, if any."""
+    """Return the reasons why a pod cannot be saved or moved, for a Checkpoint's `status.blockers`.
+
+    `blob` is the Blob that holds the pod's inline Wasm module, if any.
+    """
     annotations = annotations_of(pod)
     blockers = [f"grant {name}" for container in pod["spec"]["containers"] for name in _list_grants(container)]
     if annotations.get("kube32.io/i2c-device"):

@@ -58,7 +58,11 @@ def _init_reason(status: JsonObject, index: int, total: int) -> str:
 
 
 def _summarize_init(summary: _PodSummary, sidecars: _PodSummary, pod: JsonObject) -> bool:
-    """Add init containers to the summary up to the first unfinished one, and return whether there is one."""
+    """Add init container statuses to `summary`, and return whether the pod is still initializing.
+
+    Processing stops at the first init container that has neither succeeded nor started as a sidecar. Restarts of
+    sidecars are also added to `sidecars`.
+    """
     containers = nested_map(pod, "spec").get("initContainers") or ()
     by_name = {container.get("name"): container for container in containers}
     for index, status in enumerate(nested_map(pod, "status").get("initContainerStatuses") or ()):

@@ -18,7 +18,11 @@ MAX_RULE_EXPANSION = 4096  # rules with more verb, group and resource combinatio
 
 
 class _IndexEntry:
-    """The first grants that allow a verb, group and resource: one for any object, and one per object name."""
+    """The positions of the earliest grants that allow one combination of verb, API group and resource.
+
+    `any_name` is the earliest grant that applies to all objects. `by_name` holds the earliest grant for each name
+    listed in `resourceNames`.
+    """
 
     __slots__ = ("any_name", "by_name")
 

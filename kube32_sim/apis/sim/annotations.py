@@ -29,7 +29,10 @@ FOREVER = "forever"  # value of `run-seconds`
 
 
 def is_task(metadata: Mapping[str, Any]) -> bool:
-    """Return whether a pod exits without `run-seconds`, because it belongs to a Job or is a Helm hook."""
+    """Return whether a pod belongs to a Job or is a Helm hook.
+
+    Such pods exit on their own, even without the `run-seconds` annotation.
+    """
     if "helm.sh/hook" in (metadata.get("annotations") or ()):
         return True
     return any(owner.get("kind") == "Job" for owner in metadata.get("ownerReferences") or ())
@@ -90,7 +93,7 @@ def parse_exit_code(text: str) -> int | None:
 
 
 def is_usage(text: str) -> bool:
-    """Return whether a text is a non-negative quantity."""
+    """Return whether `text` is a valid non-negative quantity."""
     return quantity.is_quantity(text) and quantity.parse(text).nanos >= 0
 
 

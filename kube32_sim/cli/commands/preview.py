@@ -184,7 +184,11 @@ def run_preview(parsed: argparse.Namespace) -> int:
 
 
 def read_state(parsed: argparse.Namespace) -> tuple[ClusterState, str]:
-    """Return the cluster state and the default namespace for manifests. Set `parsed.profile` if it is missing."""
+    """Read the cluster state, and return it with the default namespace for manifests.
+
+    If `--profile` was not given, set `parsed.profile` to the server's scheduler profile, or else detect it from the
+    nodes.
+    """
     from kube32_sim.features.preview.profiles import detect_profile
     from kube32_sim.features.preview.state import assume_pod_limits
 
@@ -322,7 +326,10 @@ def _parse_pod_name(text: str, namespace: str) -> tuple[str, str]:
 def _find_manifest_pod(
     parsed: argparse.Namespace, state: ClusterState, namespace: str
 ) -> tuple[ClusterState, CandidatePod]:
-    """Find the manifest pod to explain. Return the state after placing all earlier pods, and the pod."""
+    """Find the pod named by `--explain` in the manifests, and return (cluster state, pod).
+
+    In the returned state, the pods that precede it in the manifests have already been scheduled.
+    """
     from kube32_sim.features.preview.explain import state_after_placing
 
     profile = parsed.profile

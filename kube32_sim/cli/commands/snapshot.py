@@ -28,7 +28,7 @@ from kube32_sim.options import CommandError
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """Save or load a snapshot and return the exit code. Skipped objects only produce warnings."""
+    """Save or load a snapshot and return 0, or raise CommandError if the operation fails."""
     access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     try:
         if parsed.action == "save":
@@ -93,6 +93,6 @@ def _report_loaded(loaded: LoadResult, options: LoadOptions) -> None:
 
 
 def _require_loaded_objects(loaded: LoadResult, objects: SnapshotContents, options: LoadOptions) -> None:
-    """Fail if no object was loaded, unless existing objects were meant to be skipped."""
+    """Raise CommandError if a non-empty snapshot loaded no objects, unless the conflict policy is Skip."""
     if objects.lines and not loaded.loaded and options.on_conflict != "Skip":
         raise CommandError(f"none of the {len(objects.lines)} objects can be loaded")

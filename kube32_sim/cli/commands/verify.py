@@ -48,7 +48,10 @@ SCHEDULING_INTERVAL = "1s"  # long enough for one full scheduling pass
 async def find_mismatches(
     placements: Sequence[Placement], state: ClusterState, profile: str = DEFAULT_PROFILE
 ) -> list[str]:
-    """Return a message for each pod whose node or scheduling error differs from the preview."""
+    """Create the previewed pods in a private simulator, and describe each difference from the preview.
+
+    A pod differs if it is rejected, or if its node, scheduling error or preemption victims do not match.
+    """
     from kube32_sim.cluster.cluster import Cluster
     from kube32_sim.options import ServeOptions
 
@@ -82,10 +85,10 @@ def _order_by_revision(state: ClusterState) -> list[StoreItem]:
 
 
 def _order_by_age(state: ClusterState) -> list[StoreItem]:
-    """Return the scheduled pods in binding order, followed by the other objects.
+    """Return the pods that need no scheduling, in binding order, followed by the non-pod objects.
 
-    Nodes come last, so that their statuses count as including all pods. Kestrel treats terminating pods like any
-    others.
+    Nodes come last, so that the scheduler assumes that their reported free resources account for all pods. Deletion
+    timestamps are removed, because Kestrel treats terminating pods like running pods.
     """
     from kube32_sim.scheduler.cache import needs_scheduling
     from kube32_sim.scheduler.kestrel import binding_order
@@ -148,7 +151,10 @@ def _release_pod(pod: JsonObject, node: StoredObject) -> JsonObject:
 
 
 async def create_pod(cluster: Cluster, pod: CandidatePod) -> JsonObject:
-    """Create a previewed pod through the API under a generated name."""
+    """Create a previewed pod through the API and return the created object.
+
+    The pod gets a generated name unless it has ephemeral volumes.
+    """
     metadata = {key: value for key, value in pod.obj["metadata"].items() if key != "name"}
     obj = {"metadata": {**metadata, "generateName": "preview-"}, "spec": deepcopy(pod.obj["spec"])}
     if any(volume.get("ephemeral") for volume in obj["spec"].get("volumes") or ()):
@@ -180,7 +186,10 @@ def message_mismatch(placement: Placement, pending_pod: JsonObject) -> str:
 
 
 class PreemptionVerifier:
-    """Verifier for profiles that preempt. The cluster must use a virtual clock and run only the scheduler."""
+    """Verifier that compares previewed placements and preemption victims with the scheduler's decisions.
+
+    The cluster must use a virtual clock and run only the scheduler.
+    """
 
     def __init__(self, cluster: Cluster, state: ClusterState, plugins: PluginSet) -> None:
         self._cluster, self._upstream = cluster, plugins.event_driven
@@ -275,7 +284,10 @@ def _gate_victim(pod: JsonObject) -> JsonObject:
 
 
 def _ungate_victim(pod: JsonObject) -> JsonObject:
-    """Release a victim for scheduling. In Kestrel, a victim never preempts other pods."""
+    """Return a copy of a preemption victim with no scheduling gates and with preemption disabled.
+
+    In Kestrel, a rescheduled victim never preempts other pods.
+    """
     spec = {key: value for key, value in pod["spec"].items() if key != "schedulingGates"}
     metadata = {**pod["metadata"], "generation": pod["metadata"].get("generation", 0) + 1}
     return {**pod, "metadata": metadata, "spec": {**spec, "preemptionPolicy": "Never"}}

@@ -83,7 +83,10 @@ def visible_rows(view: Viewport, pending: int) -> int:
 
 
 def _pending_height(view: Viewport, pending: int) -> int:
-    """Return the height of the pending section: at most half of the space, or 0 if only its title would fit."""
+    """Return the number of lines for the pending pods section, or 0 if it is empty or does not fit.
+
+    The section takes at most half of the lines between the header and the footer.
+    """
     needed = min(pending, MAX_PENDING) + (pending > 0) + (pending > MAX_PENDING)
     lines = min(needed, (view.height - 4) // 2)
     return lines if lines > 1 else 0

@@ -28,7 +28,7 @@ _KEY_BINDINGS = {
 
 
 class Screen:
-    """The sort order and scroll position of the live view."""
+    """State and keyboard handling of the live view, including its sort order and scroll position."""
 
     def __init__(self, cache: ClusterCache, watcher: ClusterWatcher, console: Console, sort: str) -> None:
         self._cache = cache

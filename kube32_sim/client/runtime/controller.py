@@ -127,7 +127,10 @@ class ReconcileResult:
 
 
 class Lister(Protocol):
-    """Indexed read access to current objects. They omit apiVersion and kind, and must not be modified."""
+    """Indexed read access to the cluster's current objects.
+
+    The returned objects omit apiVersion and kind, and must not be modified.
+    """
 
     def get(self, resource: Resource, namespace: str, name: str) -> JsonObject | None: ...
 
@@ -166,7 +169,10 @@ class Controller(Protocol):
         """Return the actions that reconcile one key, without applying them."""
 
     def owned_by(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
-        """Return the arguments that `reconcile` will pass to `Lister.owned`, so that the runner can prefetch."""
+        """Return the resource and owner UID of the objects that the runner should prefetch for `key`.
+
+        These are the arguments that `reconcile` will pass to `Lister.owned`. The default, None, disables prefetching.
+        """
         return None
 
     def handle_heartbeat(self, event: Event) -> bool:
@@ -174,7 +180,7 @@ class Controller(Protocol):
         return False
 
     def postpone_until(self, key: str, now: float) -> float | None:
-        """Return a later time for a due key if a cheap check shows that it can wait, and None otherwise."""
+        """Return the Unix time until which reconciling `key` can be postponed, or None to reconcile it now."""
         return None
 
 

@@ -156,7 +156,7 @@ class LeaderElector:
             await self._release()
 
     def handle_lease_update(self, lease: JsonObject) -> None:
-        """Record another holder's renewal, and wake up immediately if the Lease was released or taken over."""
+        """Handle a change to the Lease, waking the election loop if the Lease was released or taken over."""
         record = LeaderElectionRecord.from_lease(lease)
         if record.holder != self.identity and record != self._observed_record:
             self._observe(record)
@@ -196,7 +196,9 @@ class LeaderElector:
             cancel()
 
     async def borrow(self, work: Callable[[], Awaitable[T]]) -> T:
-        """Take the Lease from the current leader, run `work` while that leader is fenced off, and release it.
+        """Acquire the Lease temporarily, run `work`, release the Lease and return the result of `work`.
+
+        The store rejects the previous leader's writes while `work` runs.
 
         Raises:
             StoreUnavailableError: The Lease could not be acquired, or was lost before `work` finished.
@@ -342,7 +344,10 @@ class LeaderElector:
         return True
 
     def _is_held(self, record: LeaderElectionRecord) -> bool:
-        """Return whether another holder's Lease is still valid. A borrower can preempt a regular leader."""
+        """Return whether an unexpired Lease prevents this candidate from acquiring it.
+
+        A temporary holder (see `borrow`) is not blocked by a regular leader's Lease.
+        """
         if not record.holder or (self._borrower and not self.is_leader and not record.holder.endswith(BORROWER_SUFFIX)):
             return False
         return self._clock.monotonic() < self._observed_time + record.duration

@@ -71,9 +71,10 @@ class StoreLister:
         return [stored.object() for stored in self._store.by_owner(uid) if stored.group_resource == group_resource]
 
     async def read(self, resource: Resource, uid: str) -> StoreLister:
-        """Decode an owner's objects in batches, yielding to the event loop, and return a lister that caches them.
+        """Return a lister in which the objects owned by `uid` are already decoded.
 
-        The returned lister stays current: it decodes objects that have since changed on demand.
+        Decoding yields to the event loop between batches. If the objects fit into one batch, this lister is returned
+        without prefetching. Objects that change later are decoded on demand, so results are never stale.
         """
         group_resource = to_group_resource(resource)
         owned = [stored for stored in self._store.by_owner(uid) if stored.group_resource == group_resource]

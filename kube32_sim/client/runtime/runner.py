@@ -135,7 +135,7 @@ class ControllerRunner:
         self._last_pass = 0
 
     def start(self) -> None:
-        """Start watching, and schedule an immediate first pass over all existing objects."""
+        """Start watching, and schedule the first reconciliation pass over all existing objects."""
         self._unsubscribe = self._informer.subscribe(
             self._controller.watches, self._observe, self._controller.heartbeats
         )
@@ -310,7 +310,10 @@ class ControllerRunner:
         return self._informer if owned is None else await self._informer.read(*owned)
 
     def _is_new_error(self, key: str, message: str) -> bool:
-        """Record an error for a key, and return whether it differs from the previous one."""
+        """Record a key's latest error, and return whether it differs from the key's previous error.
+
+        The first quoted name in each message is ignored, because generated names change with every attempt.
+        """
         previous, self._logged_errors[key] = self._logged_errors.get(key), QUOTED_NAME.sub('""', message, count=1)
         return previous != self._logged_errors[key]
 

@@ -61,7 +61,10 @@ class ClusterOperations:
         return self.cluster.client.with_identity(FIELD_MANAGER, strict=self.cluster.options.strict)
 
     def _check_strict(self, verb: str, resource_type: ResourceType, body: JsonObject, subresource: str = "") -> None:
-        """In strict mode, raise the `ApiError` that kube32 would return for a write. The registry checks sizes."""
+        """In strict mode, raise `ApiError` if real kube32 would reject this write.
+
+        Size limits are checked separately, by the registry.
+        """
         group, plural = resource_type.group, resource_type.plural
         if not self.cluster.options.strict or group == sim.GROUP:
             return
@@ -180,7 +183,7 @@ class ClusterOperations:
     ) -> None:
         """Request deletion of an object. Use `wait_for(reference, "delete")` to wait for its removal.
 
-        `grace_period` is in seconds, and 0 deletes the object immediately.
+        `grace_period` is in seconds. With 0, graceful termination is skipped, but finalizers still apply.
         """
         target = self._parse_reference(reference, namespace)
         await self._wait_until_idle()

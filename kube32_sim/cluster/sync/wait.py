@@ -60,7 +60,10 @@ class _CreateCondition:
 
 
 class _StatusCondition:
-    """A match on an entry in `status.conditions`. Entries with a stale `observedGeneration` do not match."""
+    """A wait condition that requires an entry in `status.conditions` to have a given status.
+
+    An entry with a stale `observedGeneration` does not satisfy it.
+    """
 
     def __init__(self, text: str, kind: str, value: str) -> None:
         self.text, self._kind, self._value = text, kind.lower(), value.lower()
@@ -88,7 +91,7 @@ class _StatusCondition:
 
 
 class _JsonPathCondition:
-    """A match on a JSONPath result. If `value` is None, any non-empty result matches."""
+    """A wait condition that requires a JSONPath result to equal `value`, or to be non-empty if it is None."""
 
     def __init__(self, text: str, path: str, value: str | None) -> None:
         self.text, self._path, self._value = text, JSONPath(path), value
@@ -266,7 +269,7 @@ class ClockDriver:
         self._throttle_start: tuple[float, float] | None = None  # virtual and real time at which throttling started
 
     async def step(self, until: float) -> bool:
-        """Run the next work that is due by `until`. Return False once the clock has reached that time."""
+        """Step the clock toward the Unix time `until`, and return False when there is nothing left to wait for."""
         if self._clock.mode != VirtualClock.mode or not self._cluster.watchers():
             self._throttle_start = None
             return await self._clock.step(until)

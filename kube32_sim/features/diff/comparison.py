@@ -45,7 +45,10 @@ class PlacementDiff:
 
 
 def pair_pods(first: ClusterSnapshot, second: ClusterSnapshot) -> Iterator[tuple[ObjectKey | None, ObjectKey | None]]:
-    """Pair the pods of two states by name, and then the remaining pods by owner in creation order."""
+    """Yield the keys of corresponding pods in two states, with None for a missing counterpart.
+
+    Pods are matched by name first. The remaining pods of each owner are matched in creation order.
+    """
     old_pods, new_pods = first.of_kind("Pod"), second.of_kind("Pod")
     for key in old_pods:
         if key in new_pods:
@@ -87,7 +90,7 @@ def find_root_owner(state: ClusterSnapshot, key: ObjectKey) -> str:
 
 
 def _replica_identity(state: ClusterSnapshot, key: ObjectKey) -> str:
-    """Return a pod's stable identity within its owner: the node for a DaemonSet, or the index for a Job."""
+    """Return the node name of a DaemonSet pod, the completion index of an indexed Job's pod, or else ""."""
     owners = state.objects[key]["metadata"].get("ownerReferences") or ()
     if any(owner.get("kind") == "DaemonSet" for owner in owners):
         return _node_name(state.objects[key])
@@ -143,7 +146,11 @@ def _classify_change(before: JsonObject | None, after: JsonObject | None, restar
 
 
 def _change_time(before: JsonObject | None, after: JsonObject | None) -> str:
-    """Return the time when the pod was scheduled or, if its node is unchanged, when it last started."""
+    """Return the RFC 3339 time of a pod's change, or "" if the pod was deleted or the time is unknown.
+
+    For a new or moved pod, this is the scheduling time. Otherwise, it is the latest start of a running container, or
+    else the last transition of the Ready condition.
+    """
     if after is None:
         return ""
     status = after.get("status") or {}
@@ -287,7 +294,10 @@ def _strip_ignored_fields(obj: JsonObject) -> JsonObject:
 
 
 def diff_fields(first: Any, second: Any, path: str = "") -> list[str]:
-    """Return the paths of the fields that differ. Values are omitted because they may be secret."""
+    """Return the paths of up to `MAX_FIELDS` differing fields, followed by "…" if there are more.
+
+    Volatile fields such as heartbeat times are ignored. Values are omitted because they may be secret.
+    """
     paths: list[str] = []
     for field_path in _walk(first, second, path):
         paths.append(field_path)
@@ -309,7 +319,7 @@ def _walk(first: Any, second: Any, path: str) -> Iterator[str]:
 
 
 def diff_events(first: ClusterSnapshot, second: ClusterSnapshot) -> tuple[Counter[str], Counter[str]]:
-    """Count by reason the events that occurred only in the first state and only in the second."""
+    """Return two counters by reason: events found only in the first state, and only in the second."""
     old_counts, new_counts = _count_events(first), _count_events(second)
     return _subtract_counts(old_counts, new_counts), _subtract_counts(new_counts, old_counts)
 
@@ -354,7 +364,10 @@ class Comparison:
 
     @property
     def diverged_at(self) -> float | None:
-        """The time of the latest fork, or else the time of the first state, if known."""
+        """The Unix time at which the two states diverged, or None if it is unknown.
+
+        This is the most recent fork time if either state is a fork, and the time of the first state otherwise.
+        """
         fork_times = [state.forked_at for state in (self.left, self.right) if state.forked_at is not None]
         return max(fork_times) if fork_times else self.left.time
 

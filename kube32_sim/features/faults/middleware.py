@@ -207,7 +207,10 @@ def _build_error(effect: Effect, context: RequestContext) -> ApiError:
 
 
 def _expired_error(context: RequestContext) -> ApiError:
-    """Build the error for a compacted list revision. A paginated list gets an inconsistent continue token."""
+    """Build the 410 error for a list whose revision has been compacted.
+
+    If the request has a continue token, the error includes a new token that resumes at the latest revision.
+    """
     token = _query_param(context, "continue")
     if not token:
         return errors.expired(LIST_TOO_OLD)

@@ -191,7 +191,11 @@ class FaultScenarioResource:
         return self.set(decode_scenario(orjson.dumps(obj)))
 
     def set(self, obj: JsonObject, *, dry_run: bool = False) -> JsonObject:
-        """Replace the active scenario with a decoded object and return it. Raise ApiError (422) if it is invalid."""
+        """Validate a decoded FaultScenario, activate it unless `dry_run` is set, and return it with its status.
+
+        Raises:
+            ApiError: The scenario is invalid (422).
+        """
         from kube32_sim.features.faults.scenario import parse_spec
 
         scenario, field_errors = parse_spec(obj.get("spec") or {})

@@ -343,7 +343,7 @@ _MATCH_FIELDS = {
     "userAgents": "user_agent",
     "users": "user",
 }
-"""Maps the keys of a rule's `match` to `RequestAttributes` fields."""
+"""The `RequestAttributes` field for each key of a rule's `match`."""
 
 
 def decode_scenario(data: bytes) -> JsonObject:

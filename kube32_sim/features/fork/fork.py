@@ -101,7 +101,10 @@ class Fork(Generic[C]):
         return self._cluster
 
     async def stop(self) -> None:
-        """Stop the cluster before the server, so that the server does not wait for a long-running clock advance."""
+        """Stop the fork's cluster and then its HTTP server.
+
+        In this order, the server does not have to wait for a long-running clock advance.
+        """
         self._stopping = True
         if self._start_task is not None:
             self._start_task.cancel()

@@ -18,7 +18,10 @@ log = logging.getLogger(__name__)
 
 
 class LazyHandler:
-    """A proxy for an `ApiHandler`. Each request awaits `ensure_started`, which must call `set_handler`."""
+    """A request handler that starts a fork on the first request and then delegates to its `ApiHandler`.
+
+    The `ensure_started` callback must supply that handler by calling `set_handler`.
+    """
 
     ensure_started: Callable[[], Awaitable[object]]
 

@@ -1,4 +1,4 @@
-"""Run the API server's admission plugins on previewed pods, except for ServiceAccount."""
+"""Run the admission plugins that affect whether and where a previewed pod can run."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class StateLookup:
 
 
 class QuotaLedger(StateLookup):
-    """Runs Pod Security and ResourceQuota admission, and tracks the usage of created and deleted pods."""
+    """A tracker of ResourceQuota usage that checks new pods against quotas and Pod Security."""
 
     def __init__(self, state: ClusterState) -> None:
         self._objects = {quota.QUOTAS: {}, OTHER_KINDS["Namespace"]: state.index("Namespace")}
@@ -66,7 +66,10 @@ class QuotaLedger(StateLookup):
             self._objects[quota.QUOTAS][key] = {**obj, "spec": spec, "status": {"hard": hard, "used": used}}
 
     def charge(self, pod: JsonObject) -> str:
-        """Count a new pod and return "", or return the error that denies it."""
+        """Admit a new pod and add its usage to the quotas of its namespace.
+
+        Return "" on success, or the error message if Pod Security or a ResourceQuota denies the pod.
+        """
         if _namespace(pod) in self._restricted:
             context = build_write_context(pod, POD, self)
             try:

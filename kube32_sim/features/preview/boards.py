@@ -26,9 +26,9 @@ def revision_of(obj: JsonObject) -> int:
 
 
 def release_pods(state: ClusterState, pods: Iterable[JsonObject]) -> ClusterState:
-    """Return the state with the resources of `pods` added back to their boards' reports.
+    """Return a copy of the state in which boards report the resources of `pods` as free.
 
-    Pods that have not started yet are not part of any report, so they free nothing.
+    Pods that have not started or have already finished use nothing on a board, so they free nothing.
     """
     latest = max(map(revision_of, (*state.nodes, *state.pods)), default=0)
     return replace(state, nodes=nodes_without_pods(state.nodes, pods, latest))
@@ -46,7 +46,10 @@ def nodes_without_pods(nodes: Iterable[JsonObject], pods: Iterable[JsonObject], 
 
 
 def reported_by_node(pods: Iterable[JsonObject]) -> dict[str, list[JsonObject]]:
-    """Group by node the pods whose usage a board's report may already include."""
+    """Group pods by node name, keeping only those whose usage a board's status may already reflect.
+
+    Unscheduled, finished and not yet started pods are omitted.
+    """
     by_node: dict[str, list[JsonObject]] = {}
     for pod in pods:
         node = pod["spec"].get("nodeName", "")
@@ -138,7 +141,10 @@ class KubeletAdmission:
         return self.admit(pod, node, dry_run=True)
 
     def admit(self, pod: JsonObject, node: str, *, dry_run: bool = False) -> str:
-        """Add the pod to the node if the kubelet admits it. Return the rejection message, or ""."""
+        """Return the kubelet's rejection message for a pod, or "" if the node admits it.
+
+        An admitted pod's resources are reserved on the node unless `dry_run` is set.
+        """
         if (ledger := self._get_ledger(node)) is None:
             return ""
         result = ledger.check(pod, self._get_node(node))
@@ -154,7 +160,10 @@ def _is_running(pod: JsonObject) -> bool:
 
 
 def _node_type(node: JsonObject) -> NodeType | None:
-    """Return a node's type. A real board's label determines its pins, but its memory and card are as reported."""
+    """Return a node's type, or None if it is unknown.
+
+    For a real board, the memory, PSRAM and SD card sizes come from the node's status instead of the type's defaults.
+    """
     if not node_type_name(node):
         return None
     from kube32_sim.kubelet.firewall import parse_amount

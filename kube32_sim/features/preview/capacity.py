@@ -154,7 +154,11 @@ def estimate_capacity(
 
 
 class CapacityPlanner:
-    """A simulation that is filled with rounds of pods. After `fill`, `rounds` holds each complete round."""
+    """Estimator that measures spare capacity by scheduling pods in a simulation until one does not fit.
+
+    Pods are placed in rounds. A round is the smallest set of pods that has the templates' requested ratio. After
+    `fill`, `rounds` holds the pods of each complete round.
+    """
 
     def __init__(
         self,
@@ -219,7 +223,10 @@ class CapacityPlanner:
         return bound_pods, tuple(fits)
 
     def fill(self) -> None:
-        """Place rounds until a pod does not fit, and roll back the incomplete round."""
+        """Schedule rounds of pods until a pod does not fit, and roll back that incomplete round.
+
+        If `MAX_PODS` is reached or the pods consume no capacity, stop and set `bounded` to False.
+        """
         size = sum(self.per_round)
         if not size:
             return
@@ -277,7 +284,10 @@ class CapacityPlanner:
         return tuple(Usage(*row) for row in rows)
 
     def _pod_limit_warnings(self, nodes: Mapping[str, tuple[int, ...]]) -> list[str]:
-        """Warn about nodes that exceed their pod limit, which only the kubernetes profile enforces."""
+        """Return a warning if any node would exceed its pod limit, and an empty list otherwise.
+
+        Only the kubernetes profile enforces that limit during scheduling.
+        """
         limits = {_name(node): _pod_limit(node) for node in self.state.nodes}
         existing = {name: len(bound_pods) for name, bound_pods in self.simulation.existing_pods.items()}
         exceeded = [

@@ -15,7 +15,10 @@ from kube32_sim.features.preview.printer import NONE, Row, dump_yaml
 
 
 def render(profile: str, capacity: Capacity | None, analysis: FailureAnalysis | None, output: str) -> str:
-    """Render either or both results as `table`, `wide`, `json` or `yaml`, with a trailing newline."""
+    """Render a capacity estimate, a node failure analysis or both as text with a trailing newline.
+
+    `output` is `table`, `wide`, `json` or `yaml`.
+    """
     if output == "json":
         return json.dumps(build_document(profile, capacity, analysis), indent=4) + "\n"
     if output == "yaml":

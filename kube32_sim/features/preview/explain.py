@@ -159,7 +159,7 @@ def _compute_headroom(simulation: SchedulingSimulation, pod: JsonObject) -> Iter
 
 
 class ChangeVerifier:
-    """Checks candidate changes by running the placer on the modified state and pod."""
+    """Verifier that tests whether proposed changes let a pod run, by applying them and scheduling the pod."""
 
     def __init__(
         self,
@@ -209,7 +209,11 @@ class ChangeVerifier:
         return next((result for result in results if result is not None), ())
 
     def _candidate_pairs(self) -> Iterator[tuple[Change, Change]]:
-        """Yield candidate pairs: two reductions, or a relaxed constraint or node fix plus another change."""
+        """Yield unverified pairs of changes that together might let the pod run.
+
+        A pair either reduces two resource requests, or combines a relaxed constraint or a node fix with a second
+        change.
+        """
         simulation, pod = self._simulation, self._candidate.obj
         resources = {change.field: change for change in self._zero_requests()}
         for zeroed in resources.values():

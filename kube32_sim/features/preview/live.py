@@ -61,7 +61,10 @@ def read_full_state(store: Store) -> ClusterState:
 
 
 def read_related_state(store: Store, manifests: Iterable[Manifest]) -> ClusterState:
-    """Read a state with only the pods that the manifests may replace or whose names may collide."""
+    """Return the cluster state with only those pods that are relevant to the manifests.
+
+    A pod is relevant if the manifests may replace it or if its name may collide with a new pod's name.
+    """
     pods = [stored.object() for stored in _find_related_pods(store, manifests).values()]
     return build_state(store, StoredObjects(store, NODES), pods)
 
@@ -112,7 +115,10 @@ def _find_owned_pods(store: Store, uid: str) -> Iterator[StoredObject]:
 
 @contextmanager
 def simulate_live(framework: Framework, store: Store, state: ClusterState) -> Iterator[SchedulingSimulation]:
-    """Apply a state's added nodes and replaced pods to the live cache, in a transaction that is rolled back."""
+    """Yield a simulation that runs on the live scheduler cache, and roll back all changes on exit.
+
+    The simulation includes the nodes that `state` adds, and excludes the pods that it replaces.
+    """
     added = {} if isinstance(state.nodes, StoredObjects) else _find_added_nodes(state.nodes, store)
     replaced = {pod_key(pod) for pod in state.replaced}
 

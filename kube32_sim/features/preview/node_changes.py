@@ -154,7 +154,10 @@ def add_board_types(state: ClusterState, board_file: Path) -> ClusterState:
 
 
 def propose_node_additions(state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
-    """Yield additions of a node that the pod fits on, smallest first. kube32 considers only boards."""
+    """Yield changes that each add one node on which the pod fits, starting with the smallest node type.
+
+    The kube32 profile considers only boards.
+    """
     from kube32_sim.kubelet.node_object import build_node
     from kube32_sim.kubelet.node_types import load_board_types, load_machine_types, node_type_of
 

@@ -92,7 +92,11 @@ def failure_domains(state: ClusterState, domain_type: str) -> tuple[dict[str, tu
 def estimate_resilient_capacity(
     planner: CapacityPlanner, domain_type: str, progress: Callable[[int], object] = int
 ) -> FailureAnalysis:
-    """Find the most rounds of pods that survive every failure. The planner must already be filled."""
+    """Return an analysis of how many new pods the cluster can hold and still survive any single failure.
+
+    `domain_type` selects node or zone failures. Call `planner.fill` first. Rounds of pods are then removed from the
+    planner until the pods of any failed domain can be rescheduled, or no rounds remain.
+    """
     domains, warnings = failure_domains(planner.state, domain_type)
     analyzer = NodeFailureAnalyzer(
         planner.simulation, domains, [bound_pod for bound_pods in planner.rounds for bound_pod in bound_pods]
@@ -145,7 +149,10 @@ def _worst_failure(failures: Sequence[DomainFailure]) -> DomainFailure | None:
 
 
 class NodeFailureAnalyzer:
-    """Simulates the failure of each domain. `bound_pods` are the new pods, in placement order."""
+    """Analyzer that simulates the failure of each node or zone and reschedules the displaced pods.
+
+    `bound_pods` are the new pods, in placement order.
+    """
 
     def __init__(
         self, simulation: SchedulingSimulation, domains: Mapping[str, tuple[str, ...]], bound_pods: Sequence[BoundPod]
@@ -171,7 +178,7 @@ class NodeFailureAnalyzer:
             self._capacity_check.adjust_count(bound_pod, 1)
 
     def strands_pods(self) -> bool:
-        """Return whether any failure strands a pod. The domain that last did so is checked first."""
+        """Return whether the failure of any one node or zone would leave a pod without a node."""
         if any(self._capacity_check.lacks_capacity(nodes) for nodes in self._domains.values()):
             return True
         for index, domain in enumerate(self._check_order):
@@ -184,7 +191,10 @@ class NodeFailureAnalyzer:
         return tuple(self._simulate_failure(domain) for domain in self._domains)
 
     def _simulate_failure(self, domain: str, max_stranded: int = 0) -> DomainFailure:
-        """Simulate one failure and roll it back. Stop after `max_stranded` stranded pods unless that is 0."""
+        """Simulate the failure of one node or zone, roll it back, and return the outcome.
+
+        If `max_stranded` is nonzero, stop as soon as that many pods have failed to find a new node.
+        """
         simulation, nodes = self._simulation, self._domains[domain]
         displaced = sorted(
             self._movable_pods(nodes), key=lambda bound_pod: -(bound_pod.obj["spec"].get("priority") or 0)

@@ -165,7 +165,7 @@ def accept_manifest(
 
 
 def pod_strategy(lenient: bool) -> Strategy:
-    """Return the strategy that defaults pods, with or without kube32's API rules."""
+    """Return the Pod strategy: kube32's if `lenient` is set, and the upstream strategy otherwise."""
     return KUBE32_STRATEGIES[POD.group_resource] if lenient else POD.strategy
 
 

@@ -50,7 +50,7 @@ class CandidatePod:
 
 @dataclass(frozen=True, slots=True)
 class WorkloadUpdate:
-    """A manifest for an existing workload, with the pods that have its template and those that do not."""
+    """An update to an existing workload, with the workload's pods split into current and outdated pods."""
 
     obj: JsonObject
     source: str
@@ -60,7 +60,10 @@ class WorkloadUpdate:
 
 @dataclass(frozen=True, slots=True)
 class WorkloadOutcome:
-    """The effect of an update on existing pods. `stuck` means that outdated pods wait for new ones that cannot run."""
+    """The pods that a workload update keeps, deletes and places.
+
+    `stuck` is true if outdated pods remain because their replacements cannot run.
+    """
 
     name: str
     namespace: str

@@ -35,7 +35,7 @@ KINDS_WITHOUT_CONTROLLER = frozenset(("StatefulSet", "ReplicaSet", "ReplicationC
 
 
 class Placer:
-    """Places pods in a simulation. Each placed pod counts for the following ones."""
+    """Scheduler for previewed pods. Each placed pod uses up resources in the simulation for later pods."""
 
     def __init__(self, simulation: SchedulingSimulation) -> None:
         self.profile = simulation.framework.plugins.name
@@ -122,7 +122,7 @@ class Placer:
         return name
 
     def _bind(self, pod: CandidatePod, entry: Pod, node: str) -> str:
-        """Assume the pod on the node, and return the kubelet's rejection or ""."""
+        """Bind a pod to a node in the simulation. Return the kubelet's rejection message, or "" if admitted."""
         self._used_names.add(self._names[entry])
         rejection = self._check_preassigned(pod.obj, node)
         if not rejection:
@@ -132,7 +132,11 @@ class Placer:
         return rejection
 
     def _check_preassigned(self, pod: JsonObject, node: str) -> str:
-        """Run the filters that the Kubernetes kubelet repeats on a pod that bypasses the scheduler."""
+        """Return the kubelet's rejection message for a pod that sets `spec.nodeName`, or "" if it is admitted.
+
+        Such a pod bypasses the scheduler, but the kubelet repeats some of the filters. Only the kubernetes profile runs
+        this check.
+        """
         spec = pod["spec"]
         if not (self.simulation.is_upstream and spec.get("nodeName")):
             return ""
@@ -175,7 +179,10 @@ class Placer:
 
 
 class NodeEvaluator:
-    """Builds per-node results, reusing them across equal nodes and consecutive equal pods."""
+    """Evaluator that computes each node's filter result and score for a pod.
+
+    Results are reused for identical nodes and for consecutive pods with identical requests.
+    """
 
     def __init__(self, framework: Framework) -> None:
         self._framework, self._model = framework, framework.plugins.model
@@ -236,7 +243,7 @@ class NodeEvaluator:
 
 
 class PluginEvaluator(NodeEvaluator):
-    """Builds per-node results with the score of each of kube-scheduler's plugins."""
+    """A `NodeEvaluator` for the kubernetes profile that also reports each scheduler plugin's score."""
 
     def evaluate(self, spec: PodSpec) -> tuple[NodeResult, ...]:
         nodes = self._framework.cache.table.nodes
@@ -308,7 +315,7 @@ def place_all(
 
 
 def missing_controller_warnings(candidates: Sequence[CandidatePod], profile: str) -> Iterator[str]:
-    """Yield a warning for each previewed workload whose kind has no controller in kube32."""
+    """Yield a warning for each workload whose kind has no controller, if the profile is kube32."""
     if not PROFILES[profile].models_boards:
         return
     owners = {pod.owner: pod.source for pod in candidates if pod.owner.partition("/")[0] in KINDS_WITHOUT_CONTROLLER}

@@ -1,4 +1,4 @@
-"""Propose pod changes that may make it fit: lower requests, fewer constraints or a higher priority."""
+"""Propose changes that may make a pod fit: lower requests, fewer constraints or a higher priority."""
 
 from __future__ import annotations
 
@@ -177,7 +177,10 @@ def propose_reductions(simulation: SchedulingSimulation, pod: JsonObject, only: 
 
 
 def _largest_fitting(simulation: SchedulingSimulation, request: ContainerRequest, pod: JsonObject) -> int | None:
-    """Bisect for the largest amount that fits. This is exact, since a lower request never excludes a node."""
+    """Return the largest reduced amount of a request with which the pod can run, or None if there is none.
+
+    A binary search is exact here, because lowering a request never excludes a node.
+    """
     low, high = int(request.resource in simulation.policy.defaults), request.amount  # 0 would mean the default.
     if not simulation.can_run(request.with_amount(pod, low)):
         return None
@@ -206,7 +209,10 @@ def _build_reduction(pod: JsonObject, request: ContainerRequest, amount: int) ->
 
 
 def request_headroom(simulation: SchedulingSimulation, pod: JsonObject) -> list[tuple[ContainerRequest, int]]:
-    """Return the largest amount that fits for each request, tightest first. Unlimited ones are omitted."""
+    """Return each resource request with the largest amount at which the pod still fits.
+
+    The requests with the least relative headroom come first. Requests that can grow without limit are omitted.
+    """
     headroom = []
     for request in container_requests(pod, defaults=bool(simulation.policy.defaults)):
         low, high = request.amount, 2 * request.amount
@@ -313,7 +319,7 @@ def _propose_tolerations(simulation: SchedulingSimulation, target: str, pod: Jso
 
 
 def _unblock_scheduling(target: str, pod: JsonObject) -> Iterator[Change]:
-    """Yield changes to the fields that make the scheduler skip the pod."""
+    """Yield changes that remove `schedulingGates` or `nodeName`, which make the scheduler skip a pod."""
     spec = pod["spec"]
     if spec.get("schedulingGates"):
         gates = spec["schedulingGates"]
@@ -325,7 +331,7 @@ def _unblock_scheduling(target: str, pod: JsonObject) -> Iterator[Change]:
 
 
 def _propose_priority(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
-    """Yield a change to the lowest priority that lets the pod run through preemption."""
+    """Yield a change that raises the pod's priority just enough to run by preemption, if that is possible."""
     spec = simulation.spec(pod)
     if not spec.preempts:
         return

@@ -1,7 +1,7 @@
 """Build the pods that a controller would create for a new workload.
 
-The simulator's controllers are reused if they exist. ReplicaSets, StatefulSets and ReplicationControllers follow
-kube-controller-manager. `workloads` assigns names and runs admission.
+Pods are built with the same functions that the simulator's controllers use. Deployments, DaemonSets and Jobs have both
+a kube32 and an upstream variant. The `workloads` module then names the pods and runs admission.
 """
 
 from __future__ import annotations
@@ -25,14 +25,14 @@ REVISION_LABEL = "controller-revision-hash"
 
 @dataclass(frozen=True, slots=True)
 class PodFactory:
-    """The recipe for the pods of one workload.
+    """The number of pods that a workload needs, and the functions that build and name them.
 
     Attributes:
-        build_pod: Builds the unnamed pod with the given index.
+        build_pod: Builds the pod with the given index. The caller sets its name.
         empty_reason: The explanation to show if `count` is 0.
         prefix: The prefix of generated names.
         name: Returns the fixed name for an index. None if names are generated.
-        identical: The pods differ only in their names.
+        identical: Whether the pods differ only in their names.
         controller: The object whose selector the default topology spread constraints use.
     """
 
@@ -140,7 +140,7 @@ def _daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFact
 
 
 def _upstream_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    """Follow upstream: pin pods by node name, add default tolerations and skip untolerated nodes."""
+    """Return a factory that builds one DaemonSet pod per eligible node, as kube-controller-manager does."""
     revision = template_hash(obj["spec"]["template"])
     targets = [name for name, eligible in match_nodes(obj, nodes).items() if eligible]
 
@@ -162,7 +162,10 @@ def _job_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
 
 
 def _upstream_job_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    """Follow upstream: a Job without `completions` is a work queue with `parallelism` pods."""
+    """Return a factory for the initial pods of a Job, as kube-controller-manager would create them.
+
+    The count is `parallelism`, capped at `completions` if that is set. A suspended Job has no pods.
+    """
     spec, owner, has_indexes = obj["spec"], _reference_to(obj), is_indexed(obj)
     annotations = {FAILURE_COUNT_ANNOTATION: "0"} if has_backoff_limit_per_index(obj) else {}
     count = min(spec["parallelism"], spec.get("completions", spec["parallelism"]))

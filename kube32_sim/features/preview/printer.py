@@ -95,7 +95,7 @@ def _format_message(placement: Placement) -> str:
 
 
 def abbreviate_names(names: Sequence[str]) -> str:
-    """Join names, abbreviating a long list with "and N more" if that hides at least two."""
+    """Join names with commas. If there are more than four, list the first three and add "and N more"."""
     if len(names) <= MAX_NAMES + 1:
         return ", ".join(names)
     return f"{', '.join(names[:MAX_NAMES])} and {len(names) - MAX_NAMES} more"

@@ -165,7 +165,7 @@ DEFAULT_PROFILE = kube32.PLUGINS.name
 
 
 def detect_profile(nodes: Sequence[JsonObject]) -> tuple[str, str]:
-    """Return the profile for a file or a cluster other than a simulator, and the reason for choosing it."""
+    """Return a scheduler profile and the reason for it: kube32 if any node is a board, or else kubernetes."""
     if any(map(reports_free_resources, nodes)):
         return kube32.PLUGINS.name, "the cluster has kube32 boards"
     return kubernetes.PLUGINS.name, "no node is a board"
@@ -215,7 +215,7 @@ def _nodes_without_label(nodes: Iterable[JsonObject], label: str) -> list[str]:
 
 
 def _validate_bound_pod(pod: TranslatedPod, new: Collection[JsonObject]) -> Iterator[Problem]:
-    """Yield a bound pod's unsupported terms that may select a new pod."""
+    """Yield the problems in a bound pod's unsupported anti-affinity terms that may match a new pod."""
     for term in pod.translation.unsupported_terms:
         if any(term.may_select(obj) for obj in new):
             yield from term.problems
@@ -234,7 +234,7 @@ def _topology_users(new: Iterable[TranslatedPod], bound: Iterable[TranslatedPod]
 
 
 def _validate_topology(nodes: Sequence[JsonObject], users: Mapping[str, str]) -> Iterator[str]:
-    """Check Kestrel's assumptions for the topologies in use: every node has a zone and a unique hostname."""
+    """Yield an error if affinity terms rely on zone labels that are missing or hostnames that are duplicated."""
     zoneless = _nodes_without_label(nodes, ZONE_LABEL)
     if ZONE in users and zoneless:
         yield f"no label {ZONE_LABEL} on node {format_names(zoneless)}, but {users[ZONE]} has zone affinity terms"
@@ -305,7 +305,7 @@ def _node_warnings(objects: Sequence[JsonObject], nodes: Collection[Node], uses_
 
 
 def _is_ready_or_tainted(node: JsonObject) -> bool:
-    """Return whether a node is Ready, has no Ready condition, or has a taint that reflects its condition."""
+    """Return whether a node is Ready, has no Ready condition, or has a `node.kubernetes.io/` taint."""
     conditions = (node.get("status") or {}).get("conditions") or ()
     ready = [condition.get("status") for condition in conditions if condition.get("type") == "Ready"]
     taints = (node.get("spec") or {}).get("taints") or ()

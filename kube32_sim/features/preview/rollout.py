@@ -22,7 +22,11 @@ if TYPE_CHECKING:
 
 
 def needs_plan(pods: Sequence[CandidatePod], state: ClusterState, profile: str) -> bool:
-    """Return whether the result can differ from placing every pod once, in order."""
+    """Return whether the preview must simulate rollouts instead of placing each pod once, in order.
+
+    This is necessary if an existing workload is updated, if a ResourceQuota or Pod Security may deny a pod, or if,
+    under the kubernetes profile, a pod may have an affinity to a later pod.
+    """
     limited = restricted_namespaces(state)
     retries = profile == kubernetes.PLUGINS.name and len(pods) > 1  # A pod may have an affinity to a later one.
     return bool(state.updates) or any(
@@ -34,9 +38,10 @@ def needs_plan(pods: Sequence[CandidatePod], state: ClusterState, profile: str) 
 def plan_changes(
     pods: Sequence[CandidatePod], state: ClusterState, profile: str
 ) -> tuple[Sequence[CandidatePod], ClusterState]:
-    """Convert the result of `expand_manifests` to the pods that are created, and the state before the first one.
+    """Return the pods that applying the manifests would create, in order, and the state to place them on.
 
-    Pods that stay pending or exceed a quota come last.
+    `pods` and `state` are the result of `expand_manifests`, and are returned unchanged unless `needs_plan` is true. In
+    a planned sequence, pods that stay pending or are denied by admission come last.
     """
     if not needs_plan(pods, state, profile):
         return pods, state
@@ -63,7 +68,10 @@ def plan_changes(
 
 
 def _scale_old_revision(rollout: Rollout, state: ClusterState, profile: str) -> ClusterState:
-    """Add the pods that are created from the old template before a rollout starts, as if they already existed."""
+    """Return the state with the pods that a Deployment creates from its old template before rolling out.
+
+    The pods are also added to `rollout.outdated`.
+    """
     pods = rollout.outdated_creations()
     if not pods:
         return state
@@ -88,7 +96,10 @@ def _summarize(rollout: Rollout) -> WorkloadOutcome:
 
 
 class _Planner:
-    """Advances all rollouts in turn until none makes progress, so that each can use the room that another frees."""
+    """Planner that determines the order in which rollouts create and delete pods.
+
+    It advances the rollouts in turn until none makes progress, so that each can use resources freed by the others.
+    """
 
     def __init__(self, placer: Placer, quotas: QuotaLedger) -> None:
         self._placer, self._quotas = placer, quotas

@@ -79,7 +79,7 @@ class SchedulingSimulation:
         return by_node
 
     def spec(self, obj: JsonObject) -> PodSpec:
-        """Convert a pod. Results are cached by identity, because replicas share one object."""
+        """Return the scheduler's `PodSpec` for a Pod object, cached by object identity."""
         key = id(obj)
         if key not in self._specs:
             if len(self._specs) > 4096:
@@ -91,7 +91,10 @@ class SchedulingSimulation:
         return self.spec(obj).request
 
     def schedule(self, obj: JsonObject) -> BoundPod | str:
-        """Place a pod without preemption. On failure, return the kubelet's rejection, or "" if no node fits."""
+        """Schedule a pod without preemption and return the resulting `BoundPod`.
+
+        On failure, return a string instead: the kubelet's rejection message, or "" if no node fits.
+        """
         spec = self.spec(obj)
         best = self.framework.select_node(spec)
         if best is None:
@@ -113,7 +116,7 @@ class SchedulingSimulation:
         self.cache.on_rollback(self.admission.add, pod.obj, pod.node)
 
     def delete_existing(self, pods: Iterable[JsonObject]) -> None:
-        """Remove initially bound pods for good. Pods that are pending or already removed are ignored."""
+        """Permanently remove existing pods from the simulation, ignoring pending or already removed pods."""
         for obj in pods:
             neighbors = self.existing_pods.get(obj["spec"].get("nodeName", ""), [])
             if pod := next((other for other in neighbors if object_key(other.obj) == object_key(obj)), None):
@@ -178,7 +181,10 @@ def count_shortages(simulation: SchedulingSimulation, obj: JsonObject) -> dict[s
 
 
 def resource_totals(simulation: SchedulingSimulation, names: Collection[str] | None = None) -> tuple[Amounts, Amounts]:
-    """Return the total capacity and free amount of each resource on schedulable nodes, or those in `names`."""
+    """Return the total capacity and the total free amount of each resource on schedulable nodes.
+
+    If `names` is given, count only the schedulable nodes with those names.
+    """
     nodes = [
         node
         for node in simulation.table.nodes.values()

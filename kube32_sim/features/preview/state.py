@@ -59,7 +59,10 @@ async def read_cluster(access: Access) -> ClusterState:
 
 
 async def _read_if_allowed(client: HttpClient, resource: Resource) -> tuple[list[JsonObject], str]:
-    """List an optional resource. Return its objects and a warning, which is "" unless the request failed."""
+    """List a resource and return its objects and a warning, which is "" on success.
+
+    After an API error, the list is empty. A 404 produces no warning.
+    """
     try:
         return (await client.list(resource)).items, ""
     except ApiError as error:
@@ -112,7 +115,10 @@ def _infer_priority_classes(pods: list[JsonObject]) -> list[JsonObject]:
 
 
 def assume_pod_limits(state: ClusterState) -> ClusterState:
-    """Give handwritten Nodes the kubelet's default pod limit. kube-scheduler would take a missing one as 0."""
+    """Return the state with a limit of 110 pods on nodes whose `allocatable` omits `pods`, except boards.
+
+    Handwritten Nodes often omit the limit, which kube-scheduler would treat as 0. A warning lists the affected nodes.
+    """
     nodes, names = list(state.nodes), []
     for index, node in enumerate(nodes):
         allocatable = (node.get("status") or {}).get("allocatable")

@@ -1,4 +1,7 @@
-"""Decide which pods a workload's controller creates and deletes next, if every pod that can run becomes ready."""
+"""Predict which pods a workload's controller creates and deletes at each step of a rollout.
+
+Every pod that is scheduled and admitted is assumed to become ready.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +44,10 @@ class Rollout:
             self._match_existing(update)
 
     def _match_existing(self, update: WorkloadUpdate) -> None:
-        """Compute `missing` and `surplus`. Applying a Pod or a Job again adds no pods."""
+        """Adjust the pods to create and delete, based on the workload's existing pods.
+
+        For a Pod or Job that is applied again, only pods that are still pending need to be placed.
+        """
         del self.missing[len(update.current) - len(self.kept) :]
 
     def outdated_creations(self) -> Sequence[JsonObject]:
@@ -57,7 +63,7 @@ class Rollout:
 
 
 class ReplicaRollout(Rollout):
-    """A Deployment, ReplicaSet or ReplicationController under kube-controller-manager."""
+    """The rollout of a Deployment, ReplicaSet or ReplicationController under kube-controller-manager."""
 
     def _match_existing(self, update: WorkloadUpdate) -> None:
         excess, ranked = max(0, len(self.kept) - len(self.missing)), self._rank(self.kept)
@@ -85,7 +91,7 @@ class ReplicaRollout(Rollout):
 
 
 class DeploymentRollout(ReplicaRollout):
-    """A Deployment under kube-controller-manager, which handles a new replica count before a new template."""
+    """The rollout of an upstream Deployment, which scales to a new replica count before changing templates."""
 
     def outdated_creations(self) -> Sequence[JsonObject]:
         if not self.outdated or is_recreate(self.obj) or (self.update and self.update.current):
@@ -103,7 +109,7 @@ class DeploymentRollout(ReplicaRollout):
 
 
 class Kube32Rollout(ReplicaRollout):
-    """A kube32 Deployment, which replaces one pod at a time regardless of availability."""
+    """The rollout of a kube32 Deployment, which replaces one pod at a time regardless of availability."""
 
     def _match_existing(self, update: WorkloadUpdate) -> None:
         super()._match_existing(update)
@@ -122,7 +128,10 @@ class Kube32Rollout(ReplicaRollout):
 
 
 class DaemonRollout(Rollout):
-    """A DaemonSet without a surge. Each pod has a slot, which must be free before its replacement is created."""
+    """The rollout of a DaemonSet without maxSurge, which deletes each pod before creating its replacement.
+
+    A pod and its replacement share a slot, which for a DaemonSet is the node name.
+    """
 
     def _slot(self, pod: JsonObject) -> str:
         spec = pod["spec"]
@@ -162,7 +171,7 @@ class DaemonRollout(Rollout):
 
 
 class SurgingDaemonRollout(DaemonRollout):
-    """A DaemonSet with maxSurge, which deletes a pod once its replacement runs on the same node."""
+    """The rollout of a DaemonSet with maxSurge, which keeps a ready pod until its replacement runs."""
 
     def next_creations(self) -> Sequence[CandidatePod]:
         surge = int_or_percent(self._limits["maxSurge"], len(self._slots), up=True)
@@ -174,7 +183,7 @@ class SurgingDaemonRollout(DaemonRollout):
 
 
 class StatefulRollout(DaemonRollout):
-    """A StatefulSet, whose slots are pod names. It replaces pods from the highest ordinal down."""
+    """The rollout of a StatefulSet, which replaces pods one at a time from the highest ordinal down."""
 
     def _slot(self, pod: JsonObject) -> str:
         return str(pod["metadata"]["name"])
@@ -190,7 +199,10 @@ class StatefulRollout(DaemonRollout):
 
 
 def create_rollout(pods: Sequence[CandidatePod], update: WorkloadUpdate | None, *, upstream: bool) -> Rollout:
-    """Return the rollout of a workload, given the pods that it would have if it were new."""
+    """Create the `Rollout` that matches a workload's kind and update strategy.
+
+    `pods` is the workload's full set of desired pods. `update` is None if the workload does not exist yet.
+    """
     if update is None or update.obj["kind"] in ("Pod", "Job"):
         return Rollout(pods, update)
     surge = update.obj["spec"].get("updateStrategy", {}).get("rollingUpdate", {}).get("maxSurge", 0)
@@ -203,7 +215,7 @@ def create_rollout(pods: Sequence[CandidatePod], update: WorkloadUpdate | None, 
 
 
 def _is_available(pod: JsonObject) -> bool:
-    """Return whether an existing pod is ready. A handwritten one counts as ready if it is bound."""
+    """Return whether a pod is bound, unfinished and ready. A missing Ready condition counts as ready."""
     conditions = (pod.get("status") or {}).get("conditions") or ()
     unready = any(item.get("type") == "Ready" and item.get("status") != "True" for item in conditions)
     return bool(pod["spec"].get("nodeName")) and not unready and not is_finished(pod)

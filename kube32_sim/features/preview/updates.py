@@ -27,7 +27,14 @@ ROLLED_OUT_KINDS = ("Deployment", "DaemonSet", "StatefulSet")
 def find_update(
     manifest: Manifest, obj: JsonObject, pods: Sequence[JsonObject], state: ClusterState, *, upstream: bool
 ) -> WorkloadUpdate | None:
-    """Classify the pods of a workload, or return None if it is new. Merge its live settings into `obj`."""
+    """Split an existing workload's pods into current and outdated pods, and return them as an update.
+
+    Return None if the manifest is treated as new: the workload does not exist, is a Helm or Argo CD hook Job, or is a
+    Pod that must be recreated. Live settings that the manifest omits, such as `replicas`, are copied into `obj`.
+
+    Raises:
+        PreviewError: The manifest changes an immutable selector.
+    """
     kind, spec = obj["kind"], obj["spec"]
     live = state.index(kind).get(object_key(obj), {})
     is_hook = kind == "Job" and not HOOK_ANNOTATIONS.isdisjoint(obj["metadata"].get("annotations") or ())
@@ -60,14 +67,20 @@ def find_update(
 
 
 def _keep_live_fields(spec: JsonObject, written: JsonObject, live: JsonObject) -> None:
-    """Keep the fields that autoscalers and `kubectl rollout` set if the manifest omits them, like `kubectl apply`."""
+    """Copy `replicas`, `paused` and the restart annotation from the live spec if the manifest omits them.
+
+    Autoscalers and `kubectl rollout` set these fields, and `kubectl apply` preserves them.
+    """
     spec.update({field: live[field] for field in ("replicas", "paused") if field in live and field not in written})
     if restarted := live.get("template", {}).get("metadata", {}).get("annotations", {}).get(RESTARTED_AT):
         spec["template"].setdefault("metadata", {}).setdefault("annotations", {}).setdefault(RESTARTED_AT, restarted)
 
 
 def _is_current(pod: JsonObject, obj: JsonObject, replica_set: JsonObject, live: JsonObject) -> bool:
-    """Return whether a pod has the template of `obj`, using the most reliable evidence in the state."""
+    """Return whether a pod is up to date with the pod template of the workload `obj`.
+
+    The first conclusive source decides: the pod's ReplicaSet, its hash label, the live workload, or the pod's fields.
+    """
     template = _comparable_template(obj)
     if original := _comparable_template(replica_set):
         return original == template

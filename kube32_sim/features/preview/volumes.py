@@ -26,9 +26,10 @@ def generate_claims(workload: JsonObject, pod: JsonObject) -> Iterator[JsonObjec
 
 
 def with_claims(state: ClusterState, claims: Iterable[JsonObject]) -> ClusterState:
-    """Add the claims that do not exist yet.
+    """Return the state with the given PersistentVolumeClaims added, except those that already exist.
 
-    The volume that immediate binding would choose is unknown, so the scheduler chooses as for WaitForFirstConsumer.
+    The result of immediate binding cannot be predicted, so the StorageClasses of bindable new claims are switched to
+    WaitForFirstConsumer, which lets the scheduler choose the volumes.
     """
     existing, classes = state.index(CLAIM), state.index(STORAGE_CLASS)
     defaults = [obj["metadata"] for obj in classes.values() if is_default(obj, DEFAULT_STORAGE_CLASS_KEYS)]

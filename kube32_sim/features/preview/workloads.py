@@ -151,7 +151,7 @@ def _namespace_warnings(
 
 @dataclass(slots=True)
 class _ManifestCollector:
-    """Validates manifests, collecting workloads and adding other relevant objects to `state`."""
+    """Collector that validates manifests, gathers the workloads and adds other relevant objects to `state`."""
 
     state: ClusterState
     upstream: bool
@@ -209,7 +209,11 @@ class _ManifestCollector:
 def _collect_manifests(
     manifests: Iterable[Manifest], state: ClusterState, upstream: bool, lenient: bool
 ) -> _ManifestCollector:
-    """Validate manifests, and return the updated state, the workloads and warnings."""
+    """Validate the manifests and return a collector that holds the workloads, updated state and warnings.
+
+    Raises:
+        PreviewError: The input is invalid. The message has one line per problem.
+    """
     collector, problems = _ManifestCollector(state, upstream, lenient), list[str]()
     if upstream and lenient:  # Kestrel rejects node amounts that it cannot count.
         problems += [text for text in state.warnings if text.endswith(UNKNOWN_SUFFIX_MSG) and " (Node " in text]

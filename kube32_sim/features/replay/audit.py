@@ -160,7 +160,10 @@ def _get_object(event: Mapping[str, Any], name: str) -> Mapping[str, Any]:
 
 
 def _created_name(event: Mapping[str, Any]) -> str:
-    """Return the name of the created object. It is logged only at the RequestResponse audit level."""
+    """Return the name of the object that an audit event created, or "" if the event does not include it.
+
+    The name is logged only at the RequestResponse audit level.
+    """
     metadata = _get_object(_get_object(event, "responseObject"), "metadata")
     return str(metadata.get("name") or "") if event.get("verb") == "create" else ""
 

@@ -197,6 +197,6 @@ class RecordingBuffer:
 
 
 def creation_order(pod: JsonObject) -> tuple[str, str, str]:
-    """Return the sort key that determines how existing pods are numbered."""
+    """Return a key that sorts pods by creation time, then by namespace and name."""
     metadata = pod["metadata"]
     return metadata.get("creationTimestamp") or "", metadata["namespace"], metadata["name"]

@@ -18,7 +18,7 @@ BOUND, EVICTED, GONE, UNSCHEDULABLE = (
     "Evicted",
     "Gone",
     "Waits",
-)  # GONE: deleted or finished; WAITS: unschedulable
+)  # GONE: deleted or finished
 _TERMINAL_PHASES = ("Succeeded", "Failed")
 
 
@@ -60,7 +60,7 @@ def from_json(obj: Mapping[str, Any]) -> PlacementStep:
 
 
 class PlacementTracker:
-    """Converts pod changes into placement steps."""
+    """Tracker that converts pod changes into placement steps and gives each pod a key that is stable across runs."""
 
     def __init__(self, start_time: float) -> None:
         self._start_time = start_time
@@ -113,7 +113,11 @@ class PlacementTracker:
 
 
 def pod_identity(pod: JsonObject) -> str:
-    """Return a pod's key, or a key prefix ending in `#` if the pod needs a sequence number."""
+    """Return an identifier for a pod that does not depend on its generated name.
+
+    For a pod with a controller or `generateName`, this is a prefix ending in `#`, to which the caller appends a
+    sequence number. For any other pod, it is `namespace/name`.
+    """
     metadata = pod["metadata"]
     for owner in metadata.get("ownerReferences") or ():
         if owner.get("controller"):

@@ -120,7 +120,11 @@ def replay_options(recording: Recording, **overrides: Any) -> ServeOptions:
 
 
 def _upgrade_timeouts(values: dict[str, Any]) -> None:
-    """Convert an older recording, in which the not-ready timeout overrode Leases and preceded the eviction timeout."""
+    """Convert the node timeout options of an older recording to their current meaning, in place.
+
+    In older recordings, `not_ready_timeout` overrode the Lease duration, and `eviction_timeout` was measured from the
+    time at which the node became NotReady.
+    """
     if "not_ready_timeout" in values:
         values["lease_interval"] = values.get("node_lease_duration_seconds", 15) / RENEWALS_PER_LEASE
         values["node_lease_duration_seconds"] = max(1, round(values["not_ready_timeout"]))
@@ -222,7 +226,11 @@ class _RecordedNames:
 
 
 def _should_replay(entry: AuditEntry) -> bool:
-    """Return whether to resend a request. The replay runs its own kubelets, which only need their Nodes."""
+    """Return whether a recorded request should be sent again.
+
+    Failed requests and dry runs are skipped. So are requests from simulated kubelets, except for Node creation, because
+    the replay runs its own kubelets.
+    """
     return entry.succeeded and "dryRun=" not in entry.uri and (not _is_from_kubelet(entry) or _creates_node(entry))
 
 

@@ -128,7 +128,11 @@ class FileMovedError(Exception):
 
 
 class StoreFile:
-    """An exclusively locked SQLite file, `fresh` if it has no data yet. Opening it may raise `StoreError`."""
+    """An open, exclusively locked SQLite store file.
+
+    `fresh` is true if the file had no data when it was opened. The constructor raises `StoreError` if the file cannot
+    be used.
+    """
 
     def __init__(self, path: Path, check: PrivateCheck | None = None) -> None:
         full = path.absolute()

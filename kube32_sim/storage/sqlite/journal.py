@@ -172,7 +172,7 @@ class Journal:
         commit.add_done_callback(lambda done: loop.call_soon_threadsafe(self._on_commit_done, batch))
 
     def _on_commit_done(self, batch: _Batch) -> None:
-        """Finish the batch, unless `_block_until_committed` has already done so."""
+        """Handle the result of a commit, unless the batch is already finished or the journal is closed."""
         if self._in_flight is batch and batch.commit is not None and not self._closed:
             self._finish_batch(batch, batch.commit.exception())
 
@@ -194,7 +194,11 @@ class Journal:
             self.schedule()
 
     def _block_until_committed(self) -> None:
-        """Block the event loop until the current commit finishes, to limit the size of the queue."""
+        """Block the event loop until the current commit finishes, then start committing the queued writes.
+
+        Raises:
+            StoreUnavailableError: The commit timed out or the file is unwritable.
+        """
         batch = self._in_flight
         if batch is not None and batch.commit is not None:
             try:

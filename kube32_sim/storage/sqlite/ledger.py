@@ -16,7 +16,10 @@ _INT63_MASK = (1 << 63) - 1
 
 
 class HeartbeatBase(NamedTuple):
-    """A row that heartbeats refer to. `released` is true if nothing else needs it."""
+    """A log row that heartbeat rows refer to, with its reference count.
+
+    `released` is true if the row can be deleted as soon as no heartbeat row refers to it.
+    """
 
     stored: StoredObject
     heartbeat_count: int

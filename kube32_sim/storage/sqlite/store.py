@@ -45,7 +45,10 @@ _INVERSE_EVENT_TYPES: dict[EventType, EventType] = {"ADDED": "DELETED", "MODIFIE
 
 
 class SqliteHeartbeatWriter(MemoryHeartbeatWriter):
-    """Heartbeat writer that stops while the file is unwritable, so that a regular update reports the error."""
+    """Heartbeat writer that rejects heartbeats while the SQLite file is unwritable.
+
+    The caller then falls back to a regular update, which reports the error.
+    """
 
     __slots__ = ()
     _store: SqliteStore
@@ -128,7 +131,7 @@ class SqliteStore(MemoryStore):
         return super()._states_at(bucket, revision)
 
     def _reject_rolled_back(self, revision: int) -> None:
-        """Treat a rolled-back revision as compacted, which forces the client to list again."""
+        """Raise `CompactedError` if the revision was rolled back, which forces the client to list again."""
         if self.was_rolled_back(revision):
             raise CompactedError(revision, self.durable_revision)
 
@@ -236,7 +239,10 @@ def _notify(events: Sequence[Event], listeners: Listeners) -> None:
 
 
 def _load(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: Ledger) -> JsonObject:
-    """Load the file into an empty store and return its state record, or close it and raise `StoreError`."""
+    """Load the file into an empty store and return the file's state record.
+
+    If the file is corrupt or unwritable, close the file and raise `StoreError`.
+    """
     state = _initial_state(store) if file.fresh else _read(store, table, file, ledger)
     try:
         file.probe()
@@ -284,7 +290,7 @@ class _LoadingBucket:
 
 
 class _LogLoader:
-    """Rebuilds the in-memory state in one pass over the log, without decoding objects."""
+    """Rebuilds a store's objects, indexes and event history in one pass over the SQLite log table."""
 
     def __init__(self, store: SqliteStore, table: ResourceTable, ledger: Ledger, state: JsonObject) -> None:
         self._store, self._table, self._ledger, self._state = store, table, ledger, state

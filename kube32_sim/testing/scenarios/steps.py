@@ -256,7 +256,10 @@ class ListCheck:
 
 @dataclass(frozen=True, slots=True)
 class EventCheck:
-    """Checks that an event with the given reason was recorded, optionally for one object."""
+    """Checks for events with the given reason, optionally only for the object named by `about`.
+
+    Exactly `count` occurrences are expected, or at least one if `count` is None.
+    """
 
     reason: str
     about: str = ""

@@ -25,7 +25,10 @@ _id_counter = count(1)
 
 
 class AuthorizerValue:
-    """A user and the authorizer that checks their access. It must outlive the evaluations that use it."""
+    """The user and authorizer behind the CEL `authorizer` variable.
+
+    CEL values refer to this object only weakly, so the caller must keep it alive during evaluation.
+    """
 
     def __init__(self, user: User, authorizer: Authorizer) -> None:
         self.user = user

@@ -33,7 +33,7 @@ class Overload(NamedTuple):
 
 
 class OpaqueValue(NamedTuple):
-    """A value of a Kubernetes CEL type such as Quantity or URL. Values are equal if their `text` is equal."""
+    """A value of a Kubernetes CEL type such as Quantity or URL, compared by its `type` and `text`."""
 
     type: str
     text: str

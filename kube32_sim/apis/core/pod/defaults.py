@@ -14,7 +14,10 @@ _IMAGE_REFERENCE_RE = re.compile(
 ).fullmatch
 _DEFAULT_FILE_MODE = 0o644
 _DISABLED_PROJECTIONS = ("clusterTrustBundle", "podCertificate")
-"""Their feature gates, ClusterTrustBundleProjection and PodCertificateRequest, are off in Kubernetes 1.36."""
+"""Projected volume sources that are dropped because their feature gates are off in Kubernetes 1.36.
+
+The gates are ClusterTrustBundleProjection and PodCertificateRequest.
+"""
 _SOURCES_WITH_FILE_MODE = ("configMap", "secret", "downwardAPI", "projected")
 
 
@@ -53,7 +56,11 @@ def _default_host_ports(spec: JsonObject) -> None:
 
 
 def _default_pod_resources(spec: JsonObject) -> None:
-    """Default pod-level huge page limits and requests from the container totals, or requests from the limits."""
+    """Fill in missing values in the pod-level `spec.resources`, if it has any requests or limits.
+
+    Huge pages without a pod-level request or limit get the containers' total limit. If the pod then has limits, CPU and
+    memory requests default to the container totals, and requests that are still missing default to the limits.
+    """
     resources = spec["resources"]
     if not resources.get("limits") and not resources.get("requests"):
         return
@@ -137,7 +144,11 @@ def default_container(container: JsonObject) -> None:
 
 
 def default_pull_policy(image: str) -> str:
-    """Return `Always` for a valid image with the tag `latest` or no tag or digest, otherwise `IfNotPresent`."""
+    """Return the default `imagePullPolicy` for an image reference.
+
+    The policy is `Always` if the reference is valid and is either tagged `latest` or has neither a tag nor a digest.
+    Otherwise it is `IfNotPresent`.
+    """
     match = _IMAGE_REFERENCE_RE(image)
     if match is None or (image != image.lower() and _has_upper_name(image)):
         return "IfNotPresent"

@@ -17,7 +17,10 @@ def is_finished(pod: JsonObject) -> bool:
 
 
 def is_unsettled(status: JsonObject) -> bool:
-    """Return whether a pod is Pending or has a waiting container, so its node's reported usage excludes it."""
+    """Return whether a pod status is Pending or has a waiting container.
+
+    The resource usage that a board reports is assumed not to include such a pod.
+    """
     if status.get("phase", "Pending") == "Pending":
         return True
     statuses: list[JsonObject] = [

@@ -127,7 +127,10 @@ def _with_ephemeral(obj: JsonObject, old: JsonObject) -> JsonObject:
 
 
 def _with_resources(obj: JsonObject, old: JsonObject) -> JsonObject:
-    """Return the old spec with the new resources. A changed container list is kept so that validation rejects it."""
+    """Return the spec for a resize: the old spec with the resources and resize policies of `obj`.
+
+    If the container names or their order changed, the new container list is used so that validation rejects it.
+    """
     spec = {key: value for key, value in old["spec"].items() if key != "resources"}
     if "resources" in obj["spec"]:
         spec["resources"] = obj["spec"]["resources"]

@@ -88,7 +88,11 @@ def _validate_families_match(addresses: list[str], families: list[str]) -> list[
 
 
 def validate_cluster_ips_update(spec: JsonObject, old_spec: JsonObject) -> list[FieldError]:
-    """Reject changes to the primary cluster IP and family, unless the Service is or was an ExternalName."""
+    """Reject changes to a Service's existing cluster IPs and IP families.
+
+    A secondary IP or family may be added, or removed with `ipFamilyPolicy: SingleStack`. Services that stay headless,
+    or that are or were of type ExternalName, are exempt.
+    """
     if "ExternalName" in (spec.get("type"), old_spec.get("type")):
         return []
     headless, was_headless = is_headless(spec), is_headless(old_spec)

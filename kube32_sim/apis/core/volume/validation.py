@@ -153,7 +153,11 @@ def _drop_empty(spec: JsonObject) -> JsonObject:
 def _validate_class_annotation(
     new: JsonObject, old: JsonObject, spec: JsonObject, old_spec: JsonObject
 ) -> list[FieldError]:
-    """Validate the legacy class annotation, and remove `storageClassName` from `spec` if it may be newly set."""
+    """Reject changes to a claim's legacy storage class annotation.
+
+    If the update validly sets `storageClassName` for the first time, the annotation may be removed. The field is then
+    deleted from `spec`, so that the caller's immutability check ignores it.
+    """
     name, previous = _get_class_annotation(new), _get_class_annotation(old)
     is_newly_set = "storageClassName" in spec and "storageClassName" not in old_spec
     if is_newly_set and previous in (None, spec["storageClassName"]):

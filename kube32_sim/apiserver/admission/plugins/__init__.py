@@ -70,7 +70,10 @@ def mutate(
 def collect_warnings(
     obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
 ) -> Sequence[str]:
-    """Return warnings about the final object, after all mutating admission has run."""
+    """Return warnings about an object's simulator annotations, if these warnings are enabled.
+
+    Called after all mutating admission has run. Subresource writes produce no warnings.
+    """
     if context.subresource or not config.annotation_warnings:
         return ()
     return sim_annotations.warnings(context.resource_type.group_resource, context.resource_type.kind, obj, old)

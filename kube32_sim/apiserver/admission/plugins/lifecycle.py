@@ -1,4 +1,8 @@
-"""NamespaceLifecycle admission: require an active namespace, and protect system objects from deletion."""
+"""NamespaceLifecycle admission: check the namespace of new objects, and protect system objects.
+
+Objects cannot be created in a terminating namespace or, if so configured, in a missing one. System namespaces and
+system PriorityClasses cannot be deleted.
+"""
 
 from __future__ import annotations
 

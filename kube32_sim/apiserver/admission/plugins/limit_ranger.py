@@ -51,7 +51,10 @@ def _apply_defaults(container: JsonObject, limit: JsonObject, container_type: st
 
 
 def validate(verb: str, obj: JsonObject, context: WriteContext) -> None:
-    """Raise a 403 ApiError for the first LimitRange that the pod or claim violates."""
+    """Raise a 403 ApiError if a new pod, or a new or updated claim, violates a LimitRange.
+
+    Only the first violated LimitRange is reported. Objects that are being deleted are not checked.
+    """
     pods = context.resource_type.plural == "pods"
     if "deletionTimestamp" in obj["metadata"] or (pods and verb != "create"):
         return

@@ -12,7 +12,10 @@ _PATHS = {key: (*path, "metadata", "annotations") for key, path in {("", "pods")
 
 
 def validate(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
-    """Raise a 422 for new or changed annotations that are malformed. Imported objects remain editable."""
+    """Raise a 422 ApiError if a new or changed pin annotation on a pod or pod template is malformed.
+
+    Unchanged annotations are not checked, so that objects imported with malformed values can still be updated.
+    """
     resource_type = context.resource_type
     path = _PATHS.get(resource_type.group_resource)
     if path is None:

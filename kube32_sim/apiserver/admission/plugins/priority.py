@@ -21,7 +21,10 @@ def find_default_class(context: WriteContext) -> JsonObject | None:
 
 
 def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:
-    """Set a new pod's priority and preemption policy from its class, or preserve them on an update."""
+    """Set a new pod's priority and preemption policy from its PriorityClass, if `resolve_classes` is set.
+
+    On an update, copy the two fields from the old pod if they are omitted.
+    """
     spec = obj["spec"]
     if old is not None:
         for field in ("priority", "preemptionPolicy"):

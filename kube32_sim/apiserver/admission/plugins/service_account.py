@@ -13,9 +13,10 @@ MIRROR_POD_ANNOTATION = "kubernetes.io/config.mirror"
 
 
 def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:
-    """Default a new pod's service account and image pull secrets.
+    """Default a new pod's service account and image pull secrets, if `service_accounts` is enabled.
 
-    The account must exist, except for `default`, which may not have been created yet in a new namespace.
+    Mirror pods are skipped. The account must exist, except for `default`, which may not have been created yet in a new
+    namespace.
     """
     if (
         verb != "create"

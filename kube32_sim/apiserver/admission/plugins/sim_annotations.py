@@ -48,7 +48,7 @@ def _check_annotations(group_resource: tuple[str, str], kind: str, obj: JsonObje
 
 
 def _check_completion(group_resource: tuple[str, str], obj: JsonObject) -> list[str]:
-    """Warn about a new pod without an owner that will never complete."""
+    """Return a warning if a standalone run-to-completion pod lacks `run-seconds` and will never exit."""
     if group_resource != _PODS or obj["metadata"].get("ownerReferences") or is_task(obj["metadata"]):
         return []
     return [f"{RUN_SECONDS} is not set: the containers run until the pod is deleted"] if _never_completes(obj) else []

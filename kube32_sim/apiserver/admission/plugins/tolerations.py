@@ -11,7 +11,7 @@ UNREACHABLE = "node.kubernetes.io/unreachable"
 
 
 def tolerates(tolerations: list[JsonObject], key: str) -> bool:
-    """Return whether any toleration applies to the NoExecute taint with this key."""
+    """Return whether any toleration matches `key` and the NoExecute effect, regardless of its value."""
     return any(
         toleration.get("key", "") in ("", key) and toleration.get("effect", "") in ("", "NoExecute")
         for toleration in tolerations

@@ -199,9 +199,10 @@ def _error_message(error: ApiError | PolicyConfigurationError) -> str:
 def _collect_params(
     binding: Binding, param_type: ResourceType | None, request: AdmissionRequest, equivalents: EquivalentResourceMapper
 ) -> Sequence[JsonObject | None]:
-    """Return one entry per evaluation: a parameter object, or None if there are no parameters.
+    """Return the parameter objects with which to evaluate a binding, one per evaluation.
 
-    An empty result means that the binding is skipped.
+    The result is `(None,)` if the binding uses no parameters. It is empty if the binding does not match the request or
+    its paramRef selects nothing.
     """
     if binding.matcher is not None and binding.matcher.match_type(request, equivalents, request.cluster) is None:
         return ()

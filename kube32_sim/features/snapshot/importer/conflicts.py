@@ -51,7 +51,7 @@ _BOOTSTRAP_NAMES: Mapping[GroupResource, str] = {
     ("", "serviceaccounts"): "default",
     ("", "configmaps"): "kube-root-ca.crt",
 }
-"""Created in every namespace."""
+"""The names of the objects that are created automatically in every namespace, by resource."""
 _RBAC_BOOTSTRAP_LABEL = ("rbac.authorization.k8s.io", "kubernetes.io/bootstrapping", "rbac-defaults")
 _EVENTS, _NODES = ("", "events"), ("", "nodes")
 _ADDRESSES, _LEASES = ("networking.k8s.io", "ipaddresses"), ("coordination.k8s.io", "leases")

@@ -83,7 +83,10 @@ class WorkloadConverter:
         return owned and resource_type.group_resource == PODS
 
     def convert(self, resource_type: ResourceType, obj: JsonObject) -> None:
-        """Convert a pod in place."""
+        """Update the owner and template hash label of a ReplicaSet or DaemonSet pod in place, as needed.
+
+        This lets the simulator's controllers adopt the pod instead of recreating it. Other objects are left unchanged.
+        """
         if resource_type.group_resource == PODS:
             controller = get_controller_ref(obj)
             if controller is not None and controller["kind"] == "ReplicaSet":

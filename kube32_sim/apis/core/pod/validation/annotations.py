@@ -83,7 +83,11 @@ def _parse_app_armor_profile(annotation: str) -> JsonObject | None:
 
 
 def annotated_profiles(annotations: JsonObject, spec: JsonObject) -> Iterator[tuple[JsonObject, JsonObject | None]]:
-    """Yield `(container, profile)` for AppArmor annotations that differ from the pod's profile (None if invalid)."""
+    """Yield `(container, profile)` for the containers that have an AppArmor annotation.
+
+    Annotations that match the pod-level `appArmorProfile` are skipped, as are Windows pods. `profile` is None if the
+    annotation is empty or invalid.
+    """
     if not any(key.startswith(APP_ARMOR) for key in annotations) or (spec.get("os") or {}).get("name") == "windows":
         return
     pod_profile = _get_profile(spec, "appArmorProfile")

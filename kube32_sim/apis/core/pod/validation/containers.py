@@ -36,7 +36,7 @@ _NOT_FOR_EPHEMERAL_MSG = "cannot be set for an Ephemeral Container"
 _EPHEMERAL_FORBIDDEN_FIELDS = (
     "ports resources resizePolicy restartPolicy restartPolicyRules livenessProbe readinessProbe startupProbe lifecycle"
 )
-"""Listed in the order of the Go struct, which determines the order of errors."""
+"""Fields that ephemeral containers cannot set, in Go struct order, which is also the order of errors."""
 _MAX_RULES = 20
 _RESTART = "RestartContainer"
 _NO_RESTART_OF_INIT_MSG = "must not be set to 'RestartContainer' for non-sidecar initContainers"
@@ -56,7 +56,7 @@ _PROBE_NUMERIC_FIELDS = (
 
 @dataclass(frozen=True, slots=True)
 class PodContext:
-    """Pod-level settings that container validation depends on: volumes by name, resource claim names and more."""
+    """The pod-level settings needed to validate a container, such as volumes and resource claim names."""
 
     volumes: Mapping[str, JsonObject]
     claims: frozenset[str]

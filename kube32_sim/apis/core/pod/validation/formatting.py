@@ -12,7 +12,10 @@ from kube32_sim.apimachinery.types import JsonObject
 
 
 def _format_struct(value: Mapping[str, Any] | None, strings: str, nullables: str = "") -> JsonObject | None:
-    """Build a Go struct from the space-separated names of its string fields and nullable fields."""
+    """Convert a JSON object to a dict with Go field names, or return None if `value` is None.
+
+    `strings` and `nullables` are space-separated Go field names, whose values default to "" and None respectively.
+    """
     if value is None:
         return None
     struct: JsonObject = {name: value.get(_json_name(name), "") for name in strings.split()}

@@ -75,7 +75,7 @@ def validate_descending_path(text: str, path: str) -> list[FieldError]:
 
 
 def validate_file_path(text: str, path: str) -> list[FieldError]:
-    """Validate a descending file path in a volume, where names that start with `..` are reserved."""
+    """Validate that a file path in a volume is relative, has no `..` element and has no `..` prefix."""
     errors = validate_descending_path(text, path)
     if text.startswith("..") and not text.startswith("../"):
         errors.append(invalid_value(path, text, "must not start with '..'"))

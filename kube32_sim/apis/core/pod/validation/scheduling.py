@@ -173,7 +173,10 @@ def _validate_pod_term(term: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_merged_keys(keys: Sequence[str], selector: JsonObject | None, path: str) -> list[FieldError]:
-    """Reject `matchLabelKeys` that the selector uses in addition to the requirement from `merge_label_keys`."""
+    """Reject `matchLabelKeys` entries that occur more than once in the label selector.
+
+    One occurrence is allowed, because `merge_label_keys` adds a requirement for the key before validation.
+    """
     if not keys or selector is None:
         return []
     errors: list[FieldError] = []

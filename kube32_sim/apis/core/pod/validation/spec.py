@@ -86,7 +86,10 @@ def validate_pod(pod: JsonObject) -> list[FieldError]:
 
 
 def validate_pod_object(pod: JsonObject, exempt: Collection[str] = ()) -> list[FieldError]:
-    """Apply the rules for both create and update. `exempt` names annotations that may remain invalid."""
+    """Validate a pod's annotations and spec with the rules that apply to both creates and updates.
+
+    `exempt` names annotations that may remain invalid.
+    """
     spec, metadata = pod["spec"], pod["metadata"]
     errors: list[FieldError] = []
     if annotations := metadata.get("annotations"):

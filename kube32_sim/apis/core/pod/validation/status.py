@@ -90,7 +90,7 @@ def _validate_generation(reported: JsonObject, path: str) -> list[FieldError]:
 def _validate_transitions(
     new: JsonObject, old: JsonObject, field: str, spec: JsonObject, spec_field: str
 ) -> list[FieldError]:
-    """Reject containers that leave the terminated state although they may not be restarted."""
+    """Reject status changes that take a non-restartable container out of the terminated state."""
     containers: dict[str, JsonObject] = {}
     for item in spec.get(spec_field) or ():
         containers.setdefault(item.get("name", ""), item)
@@ -119,7 +119,10 @@ def can_restart_all(spec: JsonObject) -> bool:
 
 
 def should_restart(container: JsonObject, spec: JsonObject, exit_code: int) -> bool:
-    """Return whether a container restarts after an exit code, based on its rules, its policy and the pod's."""
+    """Return whether a container that exited with `exit_code` should be restarted.
+
+    The container's restart rules are checked first, then its `restartPolicy`, which defaults to the pod's policy.
+    """
     policy = container.get("restartPolicy")
     if policy:
         for rule in container.get("restartPolicyRules") or ():

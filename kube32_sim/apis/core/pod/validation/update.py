@@ -134,7 +134,11 @@ def _validate_gate_changes(new: Sequence[JsonObject], old: Sequence[JsonObject])
 
 
 def _revert_updatable(spec: JsonObject, old: JsonObject) -> tuple[JsonObject, list[FieldError]]:
-    """Return the new spec with its mutable fields reverted, and errors in the changes to a gated pod."""
+    """Return `(reverted spec, errors)`, with the updatable fields of `spec` reset to their old values.
+
+    Any remaining difference from `old` is a forbidden change. The errors describe invalid changes to the node selector
+    or node affinity of a pod that has scheduling gates.
+    """
     reverted = dict(spec)
     for field in ("containers", "initContainers"):
         if field in spec:
@@ -227,7 +231,10 @@ _RESIZABLE = ("cpu", "memory")
 
 
 def validate_resize(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    """Validate a write to `/resize`, which may change but not remove CPU and memory, within the same QoS class."""
+    """Validate a write to a pod's `/resize` subresource.
+
+    CPU and memory requests and limits may be changed but not removed, and the pod's QoS class must stay the same.
+    """
     spec, old_spec = new["spec"], old["spec"]
     if MIRROR_POD_ANNOTATION in (old["metadata"].get("annotations") or {}):
         return [forbidden_field("", "static pods cannot be resized")]

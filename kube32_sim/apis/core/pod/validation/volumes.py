@@ -31,7 +31,10 @@ _SOURCE_ORDER = (*_SOURCES.split(), SD_SOURCE)  # upstream's order; only the fir
 def validate_volumes(
     volumes: Sequence[JsonObject], pod_name: str, path: str, *, is_pod: bool = False
 ) -> tuple[dict[str, JsonObject], list[FieldError]]:
-    """Return the valid volumes by name and the errors of the others. `pod_name` is "" for templates."""
+    """Validate a pod spec's volumes and return `(valid volumes by name, errors)`.
+
+    `pod_name` is "" for templates.
+    """
     errors: list[FieldError] = []
     by_name: dict[str, JsonObject] = {}
     ephemeral_claims = {
