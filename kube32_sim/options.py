@@ -449,7 +449,10 @@ class ServeOptions:
     allowed_hosts: Sequence[str] = ()
     """Additional hostnames and IP addresses of the server, which are also allowed as browser origins."""
     webhook_routes: Sequence[str] = ()
-    """Addresses at which to call the webhooks of Services, each as `NAMESPACE/NAME[:PORT]=HOST:PORT`."""
+    """Addresses at which to call the webhooks of Services.
+
+    Each has the form `NAMESPACE/NAME[:PORT]=HOST:PORT`.
+    """
     authorization_mode: str = ""
     """Comma-separated list of `AlwaysAllow`, `RBAC` and `AlwaysDeny`.
 
