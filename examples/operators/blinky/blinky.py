@@ -47,7 +47,9 @@ def switch_off(body: kopf.Body, name: str, namespace: str, **_: Any) -> None:
 
 @kopf.timer(GROUP, VERSION, PLURAL, interval=INTERVAL_SECONDS)
 def count(name: str, namespace: str, status: kopf.Status, patch: kopf.Patch, **_: Any) -> None:
-    lit = sum(pod.status.phase == "Running" for pod in list_pods(namespace, name))
+    """Count the ready pods. A pod on an unreachable node keeps the phase Running."""
+    conditions = [condition for pod in list_pods(namespace, name) for condition in pod.status.conditions or ()]
+    lit = sum(condition.type == "Ready" and condition.status == "True" for condition in conditions)
     if lit != status.get("lit"):
         patch.status["lit"] = lit
 
