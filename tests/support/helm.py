@@ -12,11 +12,13 @@ from typing import Any
 
 from tests.support.waiting import WAIT_TIMEOUT
 
-_WATCH_CANCELED_PATTERN = re.compile(r"^I\d{4} .* reflector\.go:\d+\] .*: context canceled\\\"\) .*\n?", re.MULTILINE)
+_WATCH_CANCELED_PATTERN = re.compile(
+    r"^[IE]\d{4} .* reflector\.go:\d+\] .*: context canceled(\\\"\)|\") .*\n?", re.MULTILINE
+)
 
 
 def filter_stderr(stderr: str) -> str:
-    """Remove the `context canceled` lines that client-go 0.37 sometimes logs when it stops its own watch."""
+    """Remove the `context canceled` lines that client-go sometimes logs when it stops its own watch."""
     return _WATCH_CANCELED_PATTERN.sub("", stderr)
 
 
