@@ -33,7 +33,10 @@ def _get_verb(info: RequestInfo) -> str:
 
 
 def _get_selected_name(info: RequestInfo, query: Query) -> str:
-    """Return the name in a list or watch's `metadata.name` field selector, so that resourceNames rules apply."""
+    """Return the object name that a list or watch selects by `metadata.name`, or an empty string.
+
+    This lets RBAC rules with resourceNames authorize such requests.
+    """
     if info.verb not in ("list", "watch"):
         return ""
     try:

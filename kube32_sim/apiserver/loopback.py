@@ -65,7 +65,7 @@ def _parse_selection(resource_type: ResourceType, namespace: str, labels: str, f
 
 
 class LocalClient(HeartbeatClient):
-    """In-process API client. Admission sees its writes as `user`'s, but authorization is skipped."""
+    """In-process API client. Writes go through admission as `user`, but authorization is skipped."""
 
     def __init__(
         self,

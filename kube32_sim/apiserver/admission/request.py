@@ -53,14 +53,15 @@ class AdmissionRequest:
     plugin_state: dict[str, Any] = field(default_factory=dict)
 
     def versioned_object(self, resource_type: ResourceType | None = None) -> JsonObject | None:
-        """Return `obj` with apiVersion and kind, in the given version or else the requested one.
+        """Return `obj` with apiVersion and kind, or None if the request has no new object.
 
-        Nested values are shared and must not be modified.
+        The result is in the API version of `resource_type`, which defaults to the request's. Nested values are shared
+        and must not be modified.
         """
         return self._to_version(self.obj, resource_type)
 
     def versioned_old_object(self, resource_type: ResourceType | None = None) -> JsonObject | None:
-        """Return `old` in the same form as `versioned_object`."""
+        """Return `old` converted as in `versioned_object`, or None if the request has no existing object."""
         return self._to_version(self.old, resource_type)
 
     def object_type(self, resource_type: ResourceType | None = None) -> ResourceType:
@@ -97,7 +98,10 @@ class AdmissionRequest:
         return True
 
     def namespace_object(self) -> JsonObject | None:
-        """Return the stored Namespace that the request is in or is about, if any."""
+        """Return the stored Namespace that contains the request's object, or None if there is none.
+
+        If the request targets a Namespace, return the stored version of that Namespace.
+        """
         name = self.namespace
         if self.resource_type.group_resource == NAMESPACES:
             name = self.name

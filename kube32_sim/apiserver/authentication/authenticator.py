@@ -1,4 +1,4 @@
-"""Authenticate requests by client certificate, static token file or ServiceAccount token, or as an administrator."""
+"""Authenticate requests by client certificate, static token or ServiceAccount token."""
 
 from __future__ import annotations
 

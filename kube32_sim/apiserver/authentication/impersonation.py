@@ -117,7 +117,10 @@ def _split_service_account(name: str) -> tuple[str, str] | None:
 
 
 def _build_attributes(impersonated: ImpersonatedUser, verb: str, group: str) -> Iterator[Attributes]:
-    """Yield the permissions in API group `group` that impersonation needs. The core group treats nodes as users."""
+    """Yield the authorization attributes to check for an impersonated identity and its groups, extras and UID.
+
+    `group` is the API group in which the identity and its groups are checked. In the core group, nodes count as users.
+    """
     user = impersonated.user
     if impersonated.account is not None:
         namespace, name = impersonated.account
@@ -136,7 +139,11 @@ def _build_attributes(impersonated: ImpersonatedUser, verb: str, group: str) -> 
 
 
 def _add_implicit_group(name: str, groups: Sequence[str]) -> tuple[str, ...]:
-    """Add `system:authenticated` or `system:unauthenticated` if the requested groups lack it."""
+    """Return `groups` with the group that the username implies.
+
+    The anonymous user gets `system:unauthenticated`. Other users get `system:authenticated`, unless `groups` already
+    contains either of the two.
+    """
     if name == ANONYMOUS.name:
         return tuple(groups) if UNAUTHENTICATED_GROUP in groups else (*groups, UNAUTHENTICATED_GROUP)
     present = _AUTHENTICATED in groups or UNAUTHENTICATED_GROUP in groups

@@ -39,7 +39,10 @@ def patch_content_type(context: RequestContext) -> str:
 
 
 def route_patch(registry: Registry, request: WriteRequest, data: bytes) -> WriteRequest:
-    """Let a patch of a Node write the status that it contains, which requires access to `nodes/status`."""
+    """Return the write request for a patch, adjusted to write the status if a Node patch contains one.
+
+    Writing the status requires permission to patch `nodes/status`. Other requests are returned unchanged.
+    """
     if request.resource_type.kind != "Node" or request.subresource:
         return request
     try:
@@ -53,7 +56,11 @@ def route_patch(registry: Registry, request: WriteRequest, data: bytes) -> Write
 
 
 async def update(registry: Registry, request: WriteRequest, obj: JsonObject) -> WriteResult:
-    """Replace an object, timestamping a node's Lease and storing a Node's status if the user may write it."""
+    """Update an object with the leniency that kube32's kubelet needs.
+
+    A node Lease's renewTime defaults to the current time. A Node's status is also stored if the user may update
+    `nodes/status`.
+    """
     if is_board_lease(request):
         _default_renew_time(registry, obj)
         return replace(await registry.update(request, obj), created=False)
@@ -66,7 +73,10 @@ async def update(registry: Registry, request: WriteRequest, obj: JsonObject) -> 
 
 
 async def create(registry: Registry, request: WriteRequest, obj: JsonObject) -> WriteResult:
-    """Create an object, naming an unnamed Event and replacing a node's existing Lease."""
+    """Create an object with the leniency that kube32's kubelet needs.
+
+    An unnamed Event gets a generated name, and a node Lease that already exists is replaced.
+    """
     metadata = obj["metadata"]
     if request.resource_type.kind == "Event" and not metadata.get("name") and not metadata.get("generateName"):
         return await _record_event(registry, request, obj)
@@ -89,7 +99,10 @@ def _build_attributes(request: WriteRequest, verb: str, subresource: str = "") -
 
 
 async def _record_event(registry: Registry, request: WriteRequest, event: JsonObject) -> WriteResult:
-    """Create an Event or count its repetition. The name is a digest, so that every replica finds the same Event."""
+    """Create an Event, or increment the count of an equivalent existing Event.
+
+    The name includes a hash of the Event's content, so that every API server replica finds the same Event.
+    """
     involved, now = event["involvedObject"], registry.clock.timestamp()
     if not involved.get("name"):
         raise errors.invalid(
@@ -132,7 +145,10 @@ async def upload(registry: Registry, context: RequestContext) -> web.Response:
 
 
 def limit_warnings(request: web.BaseRequest, response: web.StreamResponse) -> None:
-    """Drop the Warning headers that would make a board treat the response as a failure."""
+    """Drop Warning headers beyond `_MAX_WARNING_BYTES` from a response to kube32's kubelet.
+
+    A board treats a response as failed if the headers overflow its buffer.
+    """
     if request.headers.get("User-Agent") != _USER_AGENT:
         return
     size = 0

@@ -45,7 +45,7 @@ def get_subresource_body_type(resource_type: ResourceType, sub: Subresource, dat
 
 
 def create_patcher(data: bytes, content_type: str, resource_type: ResourceType) -> Patcher:
-    """Parse a PATCH body. Raise a 415 ApiError if the resource does not support the patch type."""
+    """Create a Patcher for a PATCH body. Raise a 415 ApiError if the resource does not support the patch type."""
     return Patcher(data, content_type, resource_type)
 
 
@@ -188,7 +188,10 @@ def _summarize(data: bytes) -> str:
 
 
 def _check_type(body: _Body, resource_type: ResourceType) -> None:
-    """Reject a body whose kind or version conflicts with the path. Omitted values default to the path's."""
+    """Reject a body whose kind or apiVersion conflicts with the request path.
+
+    Built-in resources may omit both fields, but custom resources must set them.
+    """
     if resource_type.unstructured:
         _require_type_meta(body, resource_type)
     api_version, kind = body.api_version or resource_type.api_version, body.kind or resource_type.kind

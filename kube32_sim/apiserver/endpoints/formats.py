@@ -201,7 +201,7 @@ class TableFormat:
         return resource_type.columns
 
     def _get_row_template(self, resource_type: ResourceType, stored: StoredObject) -> tables.RowTemplate:
-        """Return an object's cached table row. Cells are always computed from the storage version."""
+        """Return an object's table row template, computing it from the storage version if it is not cached."""
         cached = stored.table_row
         if cached is not None and cached[0] is resource_type:
             return cached[1]  # type: ignore[no-any-return]
@@ -300,7 +300,7 @@ class WatchEncoder:
         return self.frame("BOOKMARK", self._format.encode_bookmark(self._resource_type, metadata))
 
     def mark_caught_up(self, sent_events: bool) -> None:
-        """Record that the backlog has been sent, and whether it contained any events."""
+        """Notify the encoder whether the watch has initial events. The base implementation does nothing."""
 
     def join(self, frames: Sequence[bytes]) -> bytes:
         """Join frames into the bytes to send, which all streams with the same `key` share."""

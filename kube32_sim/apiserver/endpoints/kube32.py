@@ -31,7 +31,7 @@ _VERSION = re.compile(rb"kube32-version:([-+._a-zA-Z0-9]{1,31})\0")
 
 
 class Kube32Handler:
-    """Handler for authorized requests to the endpoints of this module."""
+    """Handler for `kube32.io` images and firmware, and for the `activate` and `data` subresources."""
 
     def __init__(self, registry: Registry) -> None:
         self._registry, self._blobs = registry, registry.blobs
@@ -93,7 +93,10 @@ class Kube32Handler:
         return self._read(offset, offset + min(length, MAX_RANGE_BYTES))
 
     async def _upload(self, query: Query, data: bytes) -> None:
-        """Append a range to the image. Offset 0 starts a new image, and the last range verifies it."""
+        """Append uploaded bytes to the firmware image, and verify the image once it is complete.
+
+        An upload at offset 0 discards the previous image.
+        """
         digest, offset, size = _parse_digest(query), _parse_bytes(query, "offset"), _parse_bytes(query, "size")
         if not 0 < size <= SLOT_BYTES:
             raise errors.too_large(f"size must be between 1 and {SLOT_BYTES} bytes, the size of a firmware slot")
@@ -116,7 +119,10 @@ class Kube32Handler:
         await self._blobs.write(FIRMWARE_BLOB, **status)
 
     async def _verify(self, image: bytes, status: JsonObject) -> JsonObject:
-        """Return the status fields of a complete image, or discard it and raise a 422."""
+        """Verify a firmware image's SHA-256 digest and return the status fields that mark it as staged.
+
+        If the digest does not match, delete the image, record the failure and raise a 422 ApiError.
+        """
         if (actual := sha256(image).hexdigest()) != status["sha256"]:
             message = f"the sha256 parameter is {status['sha256']}, but the uploaded image has the digest {actual}"
             await self._delete_blobs()

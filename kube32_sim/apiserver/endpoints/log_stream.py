@@ -43,7 +43,10 @@ class LogStream:
         self._wake = asyncio.Event()
 
     async def run(self, broadcaster: WatchBroadcaster, logs: LogStore, streams: StreamTracker) -> web.StreamResponse:
-        """Stream the log. Call this in the event loop iteration that read it, so that no exit is missed."""
+        """Stream the log to the client and return the finished response.
+
+        Call this in the same event loop iteration in which the log was read, so that a container exit cannot be missed.
+        """
         selection = Selection(namespace=self._target.namespace, name=self._target.name)
         watcher = broadcaster.add_watcher(
             self._target.resource_type.group_resource, selection, PassthroughEncoder(), self._on_events, self.end

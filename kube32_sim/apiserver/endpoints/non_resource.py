@@ -127,7 +127,10 @@ class NonResourceHandler:
         return NonResourceResponse(response.body, response.content_type, response.status, headers)
 
     def _handle_health(self, prefix: str, check: str, query: Query) -> NonResourceResponse | None:
-        """Run one or all checks of a health endpoint. The results are listed on failure or with `verbose`."""
+        """Run one or all checks of a health endpoint and return the response, or None if `check` is unknown.
+
+        A response for all checks lists each result if a check fails or the query contains `verbose`.
+        """
         checks = {name: self._run_check(prefix, name) for name in _CHECKS[prefix]}
         if check:
             return _health_response(checks[check], b"ok", b"not ready\n") if check in checks else None

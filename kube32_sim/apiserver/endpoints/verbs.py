@@ -113,7 +113,11 @@ class ResourceHandler:
         return True
 
     async def wait_for_durable_error(self, context: RequestContext, error: ApiError) -> bool:
-        """Wait until the state behind a read's error is durable. Return False if the read must be retried."""
+        """Wait until the state that caused a read to fail is durable.
+
+        Return False if that state was rolled back and the read must be retried. Return True immediately for writes and
+        for StoreUnavailableError.
+        """
         if context.info.verb not in READ_VERBS or isinstance(error, StoreUnavailableError):
             return True
         return await self._wait_until_durable(self._registry.store.revision)

@@ -72,7 +72,7 @@ CHECK_INTERVAL = 1.0  # seconds between scans for expired deadlines
 
 
 class ConcurrencyLimiter:
-    """A fixed number of request seats with a bounded FIFO queue."""
+    """Limiter for concurrent requests. Requests over the limit wait in a bounded FIFO queue."""
 
     def __init__(self, maximum: int, wait_seconds: float, option: str) -> None:
         """Admit `maximum` requests, as set by the flag `option`. Others wait for up to `wait_seconds`."""
@@ -137,7 +137,11 @@ class Deadline:
             self.task.cancel()
 
     def timeout_error(self) -> errors.ApiError | ConnectionError:
-        """Convert the cancellation to a 504, or abort the connection if the response has already started."""
+        """Clear the task's cancellation and return the error to raise for the timed-out request.
+
+        The error is a 504 ApiError. If the response has already started, abort the connection and return a
+        ConnectionResetError instead.
+        """
         if self.task is not None:
             self.task.uncancel()
         if self.request.writer.output_size == 0:
@@ -205,7 +209,11 @@ class BodyBudget:
         self.free = max(MAX_INFLIGHT_BODY_BYTES, max_body_bytes)
 
     def reserve(self, request: web.BaseRequest) -> int:
-        """Reserve and return the body's size, or the maximum if unknown. Raise a 429 ApiError if it does not fit."""
+        """Reserve memory for a request body and return the number of bytes reserved.
+
+        Without a Content-Length, the maximum body size is reserved. Raise a 429 ApiError if too little of the budget
+        remains.
+        """
         length = request.content_length
         size = self._max_body_bytes if length is None else min(length, self._max_body_bytes)
         if size > self.free:

@@ -149,7 +149,10 @@ async def retry_on_conflict(request: WriteRequest, write: Callable[[], Awaitable
 
 
 def adopt_mutated_name(request: WriteRequest, obj: JsonObject) -> WriteRequest:
-    """Return the request with the name that admission set. The namespace and resourceVersion cannot be set."""
+    """Return a copy of the request that uses the object's name after mutating admission.
+
+    Also remove any resourceVersion from `obj`, and raise a 400 ApiError if its namespace conflicts with the request's.
+    """
     metadata = obj.setdefault("metadata", {})
     ensure_namespace_matches(request, metadata)
     metadata.pop("resourceVersion", None)

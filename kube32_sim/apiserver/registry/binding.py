@@ -65,7 +65,7 @@ def _validate_target(request: WriteRequest, target: JsonObject) -> str:
 
 
 def _check_fit(registry: Registry, request: WriteRequest, pod: JsonObject, node: str) -> None:
-    """Raise a 409 ApiError, so that the scheduler retries, if another server has filled the node meanwhile."""
+    """Raise a 409 ApiError if the pod no longer fits on the node, so that the scheduler retries."""
     reason = registry.check_fit(pod, node)
     if reason:
         raise errors.conflict(

@@ -148,7 +148,7 @@ class ComputedEndpoints:
                 self._mark_dirty(key)
 
     def _on_endpoints_changed(self, event: Event) -> None:
-        """Recompute an object after a change that was not ours, which means that our write was rolled back."""
+        """Mark an Endpoints or EndpointSlice object for recomputation after an external change, such as a rollback."""
         stored = event.stored
         if self._writing or stored.key == KUBERNETES_SERVICE_KEY:
             return
@@ -183,7 +183,10 @@ class ComputedEndpoints:
                 self._clock.call_at(self._clock.now() + RETRY_INTERVAL, self._schedule_sync)
 
     async def ensure_fresh(self, group_resource: GroupResource) -> str:
-        """Refresh a resource before a read. If the store is unavailable, return a staleness warning."""
+        """Refresh a computed resource before a read.
+
+        Return a warning that the data may be stale if the store is unavailable, or an empty string otherwise.
+        """
         if group_resource in self.group_resources:
             try:
                 await self.refresh(group_resource)
@@ -253,7 +256,10 @@ class ComputedEndpoints:
 
     @contextmanager
     def _mark_own_writes(self) -> Iterator[None]:
-        """Make `_on_endpoints_changed` ignore these writes. Stores that can roll back apply them synchronously."""
+        """Make `_on_endpoints_changed` ignore the writes made inside the `with` block.
+
+        A flag is sufficient because stores that support rollback apply writes synchronously.
+        """
         self._writing = True
         try:
             yield

@@ -40,7 +40,10 @@ def _build_connect_options(kind: str, query: Query) -> JsonObject:
 
 
 async def connect_error(registry: Registry, request: WriteRequest, container: str = "") -> errors.ApiError:
-    """Return the 501 error for a connection, after raising any error that upstream would before connecting."""
+    """Validate an exec, attach, portforward or proxy request, and return the 501 error that rejects it.
+
+    If the target is missing or invalid, raise the same ApiError as upstream instead.
+    """
     action, port = request.subresource, ""
     if action == "proxy":
         name, port = _split_proxy_target(request)
@@ -82,7 +85,10 @@ def _is_reachable(pod: JsonObject) -> bool:
 
 
 async def _check_service(registry: Registry, request: WriteRequest, port: str) -> None:
-    """Raise 404 as upstream would: the Endpoints must exist, and so must the Service for a numeric port."""
+    """Raise a 404 ApiError if the Service's Endpoints object does not exist.
+
+    If `port` is numeric, the Service itself must also exist, as in upstream.
+    """
     if port.isdecimal():
         registry.get(request)
     resource_type = registry.table.by_group_resource(("", "endpoints"))

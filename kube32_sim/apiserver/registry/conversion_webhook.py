@@ -29,7 +29,7 @@ class _InvalidObjectError(Exception):
 
 
 class ConversionWebhook:
-    """Implementation of `WebhookConverter`. `config` is the CRD's `spec.conversion.webhook`."""
+    """Converter that calls a CRD's conversion webhook. `config` is the CRD's `spec.conversion.webhook`."""
 
     def __init__(
         self, registry: Registry, config: JsonObject, custom_type: CustomType, resource_type: ResourceType
@@ -100,7 +100,10 @@ def _extract_object(review: JsonObject, version: str, uid: str) -> object:
 
 
 def _check_object(sent: JsonObject, converted: object, target: str) -> JsonObject:
-    """Validate a converted object, and return it with its original metadata and without apiVersion and kind."""
+    """Validate a converted object and return it without apiVersion and kind.
+
+    Changes to metadata other than labels and annotations are discarded.
+    """
     if not isinstance(converted, dict):
         raise _InvalidObjectError("invalid object: not a JSON object")
     for name, label, expected in (("apiVersion", "groupVersion", target), ("kind", "kind", sent["kind"])):

@@ -198,7 +198,10 @@ class CRDController:
                 _HOLDS_NAMING_LOCK.reset(token)
 
     def _names_used_by_others(self, group: str, name: str) -> UsedNames:
-        """Release a CRD's names until the next `_record_names` call, and return the group's remaining names."""
+        """Return the names that other CRDs use in an API group.
+
+        As a side effect, the names of the CRD `name` are released until `_record_names` records them again.
+        """
         used_names = self._used_names.setdefault(group, UsedNames())
         used_names.remove(self._names.pop(name, {}))
         return used_names
@@ -312,7 +315,7 @@ class CRDController:
             self._on_type_changed(group_resource, True)
 
     async def _finalize(self, stored: StoredObject) -> None:
-        """Delete a terminating CRD's custom resources, then remove its cleanup finalizer."""
+        """Delete a terminating CRD's custom resources, and remove its cleanup finalizer once none remain."""
         served = self._served.get(stored.name)
         if FINALIZER not in stored.object()["metadata"].get("finalizers", ()):
             return
@@ -383,7 +386,7 @@ class CRDController:
             await self._resume_serving(latest)
 
     async def _resume_serving(self, stored: StoredObject) -> None:
-        """Serve an emptied CRD again while another finalizer delays its deletion."""
+        """Clear the Terminating state of a CRD that has no custom resources left but still has another finalizer."""
         served = self._served.get(stored.name)
         if served is not None:
             served.type.terminating = False

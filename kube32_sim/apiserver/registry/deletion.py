@@ -1,4 +1,4 @@
-"""Pure functions that compute the effect of a DELETE: preconditions, finalizers and grace periods."""
+"""Compute the effect of a DELETE from its preconditions, finalizers and grace period."""
 
 from __future__ import annotations
 

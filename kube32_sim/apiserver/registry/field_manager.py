@@ -181,7 +181,7 @@ def _encode_empty_object(key: str) -> bytes:
 
 
 def _add_empty_collections(obj: JsonObject, definition: JsonObject) -> None:
-    """Add the lists, maps and selectors that Go serializes even when they are empty."""
+    """Add a null value for each missing required list, map or selector, as Go does when serializing a zero value."""
     properties = definition.get("properties", {})
     for name in definition.get("required", ()):
         ref = schema.ref_key(properties[name])
@@ -465,7 +465,10 @@ def _get_last_applied(obj: JsonObject) -> str:
 
 
 def _find_last_applied_fields(write: ManagedWrite, live: JsonObject) -> dict[str, Any]:
-    """Return the fields that client-side apply set and that have not changed since."""
+    """Return the fields whose live values still match kubectl's last-applied-configuration annotation.
+
+    The result is empty if the annotation is missing, invalid or written for another API version.
+    """
     try:
         config = orjson.loads(_get_last_applied(live))
     except orjson.JSONDecodeError:

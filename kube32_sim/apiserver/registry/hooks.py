@@ -1,4 +1,4 @@
-"""Write steps beyond admission: Service addresses, binding on create, quota usage and write observers."""
+"""Implement the registry hooks that allocate Service addresses, bind new pods, charge quotas and notify observers."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class Binder(Protocol):
 
 
 class WriteObserver(Protocol):
-    """Notified synchronously of registry writes, before they are durable.
+    """Interface for observers that are notified of registry writes synchronously, before the writes are durable.
 
     Unlike a store subscriber, an observer sees the request that caused the write.
     """

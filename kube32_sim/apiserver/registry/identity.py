@@ -88,7 +88,10 @@ def check_unversioned(request: WriteRequest, metadata: JsonObject) -> None:
 
 
 def prepare_upsert(request: WriteRequest, obj: JsonObject) -> JsonObject:
-    """Return the object that a PUT or an apply creates. Unlike POST, these ignore a numeric resourceVersion."""
+    """Prepare an object to be created by a PUT or server-side apply, and return it.
+
+    A numeric resourceVersion is removed, except in a dry run. A malformed resourceVersion raises a 422 ApiError.
+    """
     version = obj["metadata"].get("resourceVersion", "")
     if parse_revision(version) is None:  # Upstream returns a 500.
         error = errors.invalid_value("metadata.resourceVersion", version, "must be empty or an unsigned integer")
@@ -99,7 +102,11 @@ def prepare_upsert(request: WriteRequest, obj: JsonObject) -> JsonObject:
 
 
 def check_update_preconditions(request: WriteRequest, metadata: JsonObject, old: JsonObject, patch: bool) -> None:
-    """Raise a 409 on a UID or resourceVersion mismatch, or a 422 if a required resourceVersion is missing."""
+    """Check an update's UID and resourceVersion against the stored object's metadata.
+
+    Raise a 409 on a mismatch, or a 422 if a required resourceVersion is missing. Patches skip the UID check. With
+    `--strict`, the submitted resourceVersion is replaced by the stored one, so the last write wins.
+    """
     resource_type, version = request.resource_type, metadata.get("resourceVersion", "")
     uid = metadata.get("uid")
     if uid and uid != old.get("uid") and not patch:

@@ -47,7 +47,7 @@ class ModuleNotStoredError(Exception):
 
 
 class BlobStore:
-    """Binary data in the object store."""
+    """Storage for binary data, saved as Blob objects in the cluster's store."""
 
     def __init__(self, store: Store, clock: Clock, ids: IdGenerator) -> None:
         self._store, self._clock, self._ids = store, clock, ids
@@ -73,7 +73,10 @@ class BlobStore:
 
 
 class InlineImages:
-    """The write steps for inline modules. `extract` runs before admission, and `persist` once a write is accepted."""
+    """Handler that moves Wasm modules from object annotations into Blobs.
+
+    `extract` runs before admission, and `persist` runs once the write is accepted.
+    """
 
     def __init__(self, store: Store, blobs: BlobStore, max_object_bytes: int, *, enabled: bool) -> None:
         self._paths = _ANNOTATION_PATHS if enabled else {}
@@ -124,7 +127,7 @@ class InlineImages:
         return result
 
     async def persist(self, modules: Modules) -> None:
-        """Store the modules that are new, and delete the oldest unreferenced ones."""
+        """Store new Wasm modules as Blobs, first deleting the oldest unreferenced modules beyond `MAX_UNREFERENCED`."""
         for digest, module in modules.items():
             if self._store.get(BLOBS, digest) is None:
                 await self._collect_garbage()
@@ -143,7 +146,7 @@ class InlineImages:
 
 
 def _decode(text: str) -> bytes:
-    """Decode either base64 alphabet, with optional padding and whitespace. Return nothing if `text` is invalid."""
+    """Decode standard or URL-safe base64, with optional padding and whitespace. Return empty bytes if it is invalid."""
     digits = text.translate(_TO_STANDARD_BASE64).rstrip("=")
     padded = digits + "=" * (-len(digits) % 4)
     try:

@@ -56,7 +56,10 @@ class WriteResult:
         return self.obj or {}
 
     def with_content(self, converted: JsonObject) -> WriteResult:
-        """Return the result with the content, labels and annotations that the object has in another version."""
+        """Return a copy of the result that holds `converted`, the same object in another API version.
+
+        Metadata other than labels and annotations comes from the original result.
+        """
         metadata = merge_converted_metadata(self.object()["metadata"], converted["metadata"])
         return replace(self, stored=None, obj={**converted, "metadata": metadata})
 
@@ -72,7 +75,7 @@ def merge_converted_metadata(original: JsonObject, converted: JsonObject) -> Jso
 
 
 class RegistryHooks(Protocol):
-    """Write steps beyond admission, such as allocating Service addresses and binding pods on create."""
+    """Interface for hooks that run during writes, for example to allocate Service addresses or bind new pods."""
 
     def before_create(self, resource_type: ResourceType, obj: JsonObject, context: WriteContext) -> Sequence[str]: ...
 

@@ -77,7 +77,7 @@ class Page:
 
 
 async def convert_stored(resource_type: ResourceType, stored: StoredObject) -> StoredObject:
-    """Return a stored object as the type's conversion webhook, if any, presents it in the type's version."""
+    """Convert a stored object to the resource type's version by webhook. Without a webhook, return it unchanged."""
     if resource_type.converter is None:
         return stored
     obj = await resource_type.converter.convert(stored.object())
@@ -108,7 +108,10 @@ class WatchConverter:
             self._previous = {stored.key: stored for stored in known}
 
     async def convert(self, kind: str, stored: StoredObject) -> tuple[str, StoredObject] | None:
-        """Return the type and object of the event to send, if any. Raise ApiError if the webhook fails."""
+        """Convert a watch event and return its type and object, or None if the field selector filters it out.
+
+        Raise ApiError if the conversion webhook fails.
+        """
         converted = await convert_stored(self._resource_type, stored)
         if self._fields is None:
             return kind, converted

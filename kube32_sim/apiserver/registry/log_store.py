@@ -57,14 +57,14 @@ class LogBuffer:
 
 
 class PodLog:
-    """The current and the previous run of a pod's first container, which is the only one that a board runs."""
+    """The logs of the current and previous runs of a pod's first container. Boards run no other containers."""
 
     def __init__(self, epoch: int, restarts: int) -> None:
         self.current, self.previous = LogBuffer(), LogBuffer()
         self._epoch, self._restarts, self._sequence = epoch, restarts, -1
 
     def add(self, record: _Record, max_bytes: int) -> bool:
-        """Add a record, or return False if it is a retransmission."""
+        """Append a record to the log and return True, or return False if the record was already received."""
         rebooted = record.epoch != self._epoch
         if not rebooted and record.sequence <= self._sequence:
             return False
@@ -93,7 +93,10 @@ class LogStore:
         return self._logs.get(_key(pod)) if container == pod["spec"]["containers"][0]["name"] else None
 
     def upload(self, pod: JsonObject, data: bytes, now: float) -> JsonObject:
-        """Store one JSON record per line and return the counts. If any line is malformed, store none."""
+        """Store uploaded log records for a pod, and return the numbers of records received and accepted.
+
+        `data` holds one JSON record per line. If any line is malformed, raise ApiError and store nothing.
+        """
         records = [
             _parse_record(line, number, now, self.max_run_bytes)
             for number, line in enumerate(data.split(b"\n"), 1)

@@ -44,7 +44,7 @@ class ContainerLog:
 
 
 def read(registry: Registry, request: WriteRequest, options: LogOptions) -> ContainerLog | None:
-    """Return a container's log, or None if the pod is not bound to a node."""
+    """Return a container's log, or None if the pod is not bound to a node and has no uploaded log."""
     pod = registry.get(request).object()
     container = resolve_container(pod, request.name, options.container)
     if uploaded := registry.logs.get(pod, container):

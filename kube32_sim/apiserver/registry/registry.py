@@ -413,7 +413,10 @@ class Registry:
         return Remove() if outcome.removed else obj
 
     def _is_status_report(self, request: WriteRequest) -> bool:
-        """Return whether this status write needs a new revision even if unchanged, as the scheduler relies on it."""
+        """Return whether a request is a status report that must create a new revision even if nothing changed.
+
+        The scheduler relies on seeing every such report.
+        """
         return (
             self._force_status_writes
             and (request.subresource == "status" or request.with_status)
@@ -455,9 +458,10 @@ class Registry:
         return WriteResult(None, outcome.obj) if request.dry_run else WriteResult(change.stored)
 
     async def recreate(self, request: WriteRequest, obj: JsonObject) -> StoredObject:
-        """Replace the object that has the UID of `obj` with `obj` under a new UID.
+        """Replace a stored object with a copy of `obj` that has a new UID and creation time.
 
-        Admission is skipped, because the object has already been admitted.
+        Admission is skipped, because the object has already been admitted. Raise a 409 ApiError if the stored object is
+        missing, is being deleted or has a different UID than `obj`.
         """
         resource_type = request.resource_type
         new = orjson.loads(orjson.dumps(obj))

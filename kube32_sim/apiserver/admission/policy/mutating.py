@@ -61,7 +61,7 @@ def apply_configuration(resource_type: ResourceType, obj: JsonObject, value: Any
 
 
 def _find_atomic_paths(shape: Shape, value: Any, path: str) -> list[str]:
-    """Return the paths of the atomic lists and maps in a patch, which would overwrite the entire value."""
+    """Return the paths in a patch that set an atomic list or map, which cannot be merged."""
     if not isinstance(value, dict | list):
         return []
     if effective_kind(shape, value) == LEAF:
@@ -206,7 +206,7 @@ def _format_failure(failure: PolicyFailure) -> str:
 
 
 def _denied_error(request: AdmissionRequest, failures: Sequence[tuple[str, str]]) -> ApiError:
-    """Build the denial. As in upstream, its code is 403 even if its reason is Invalid."""
+    """Build the error that denies a request. As in upstream, its code is 403 even if its reason is Invalid."""
     message, reason = failures[0]
     details = forbidden_error(request, message).details or {}
     details["causes"] = [{"message": message} for message, _ in failures]

@@ -70,7 +70,10 @@ def _build_compiler(resource_type: ResourceType, params: CelType | None, spec: J
 
 
 def _find_types_to_check(spec: JsonObject, table: ResourceTable) -> list[ResourceType]:
-    """Return the types that a policy names without wildcards, sorted by group, version and kind."""
+    """Return the resource types that a policy names without wildcards, sorted by group, version and kind.
+
+    The search stops once a single rule has matched `MAX_TYPES` types.
+    """
     types: dict[tuple[str, str, str], ResourceType] = {}
     for rule in (spec.get("matchConstraints") or {}).get("resourceRules") or ():
         count = 0

@@ -146,7 +146,11 @@ def _evaluate(policy: ValidatingPolicy, evaluation: Evaluation) -> tuple[list[De
 
 
 def _evaluate_message(validation: Validation, evaluation: Evaluation) -> str:
-    """Evaluate the messageExpression. Use the fallback if it fails or is empty, multiline or too long."""
+    """Return the message for a failed validation by evaluating its messageExpression.
+
+    The fallback message is used if the expression is missing or fails, or if its result is empty, multiline or too
+    long.
+    """
     result: Any = ""
     if validation.message is not None:
         try:

@@ -44,7 +44,7 @@ class WebhookTarget(NamedTuple):
 
 
 def resolve_target(client_config: JsonObject) -> WebhookTarget:
-    """Resolve a clientConfig. Raise WebhookUnreachableError if its caBundle is invalid."""
+    """Return the URL and TLS context for a clientConfig. Raise WebhookUnreachableError if its caBundle is invalid."""
     context = _create_ssl_context(client_config.get("caBundle") or "")
     service = client_config.get("service")
     if service is None:
@@ -202,7 +202,10 @@ class WebhookClient:
         self._session: aiohttp.ClientSession | None = None
 
     def explain_simulated(self, client_config: JsonObject, store: Store) -> str:
-        """Return an explanation if a call would go to a ready simulated pod, otherwise ""."""
+        """Return a message explaining that a webhook's Service is backed only by simulated pods.
+
+        Return an empty string unless a call to the webhook would be routed to a ready simulated pod.
+        """
         reference = client_config.get("service")
         if reference is None:
             return ""

@@ -78,7 +78,10 @@ def _not_acceptable() -> OpenAPIResponse:
 
 
 def _negotiate(accept: str, offered: tuple[str, ...]) -> str | None:
-    """Return the offered media type that the client prefers, breaking ties by order in the Accept header."""
+    """Return the offered media type that the client prefers, or None if none is acceptable.
+
+    Ties are broken by order in the Accept header.
+    """
     clauses = []
     for text in accept.split(",") if accept else ("*/*",):
         media, *parameters = (part.strip() for part in text.split(";"))

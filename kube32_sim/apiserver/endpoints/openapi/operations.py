@@ -24,7 +24,10 @@ _OPERATION_VERBS = {"get": "read", "update": "replace"}
 
 
 def camel_case_group(group: str) -> str:
-    """Format a group for operation IDs: `rbac.authorization.k8s.io` becomes RbacAuthorization, and "" Core."""
+    """Convert an API group name to CamelCase for use in operation IDs.
+
+    For example, `rbac.authorization.k8s.io` becomes `RbacAuthorization`. The empty group becomes `Core`.
+    """
     base = group.removesuffix(".k8s.io") or "core"
     return "".join(upper_first(part) for part in re.split(r"[.-]", base))
 

@@ -259,7 +259,10 @@ class _Converter:
         return REF_PREFIX[self._openapi_version] + target
 
     def _complete(self, converted: JsonObject, default: Any) -> JsonObject:
-        """Add the v3 default, and wrap a `$ref` that has sibling keys in `allOf`."""
+        """Return a converted schema in its final form, which for OpenAPI v2 is unchanged.
+
+        For v3, add `default` unless it is None, and wrap a `$ref` that has sibling keys in `allOf`.
+        """
         if self._openapi_version == 2:
             return converted
         if default is not None:
