@@ -48,7 +48,8 @@ def _percent_of_allocatable(free: IntArray, divisors: IntArray, minimums: IntArr
 
     A row with nothing allocatable has a huge divisor and a minimum of 100, which is faster than masking it.
     """
-    return np.maximum(percent_of(free, divisors), minimums)
+    percentages: IntArray = np.maximum(percent_of(free, divisors), minimums)
+    return percentages
 
 
 class NodeColumns:
