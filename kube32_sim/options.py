@@ -165,7 +165,7 @@ def add_election_flags(group: argparse._ArgumentGroup, parse_duration: Callable[
 
 
 def _parse_bool(text: str) -> bool:
-    """Parse a boolean flag value in the spellings that Go accepts."""
+    """Parse a boolean flag value: true, t, 1, false, f or 0, ignoring case."""
     if text.lower() in ("true", "t", "1"):
         return True
     if text.lower() in ("false", "f", "0"):
@@ -640,7 +640,10 @@ DEFAULT_KUBELET_RULES = KubeletRules()
 
 
 def resolve_heartbeat(lease: int | None, report: float, renew: float | None) -> HeartbeatConfig:
-    """Validate the heartbeat options, and derive the Lease duration and renewal interval from each other."""
+    """Validate the heartbeat options and return them as a `HeartbeatConfig`.
+
+    If only one of the Lease duration and the renewal interval is set, the other is derived from it.
+    """
     if renew is not None and not 0.01 <= renew <= 10_000 * 3600:  # The Lease duration is a 32-bit integer.
         raise OptionError(invalid_value("--lease-interval", f"{renew:g}s", "must be between 10ms and 10000h"))
     if lease is not None and lease < 1:

@@ -96,7 +96,10 @@ def invalid_value(field: str, value: Any, detail: str) -> FieldError:
 
 
 def not_supported(field: str, value: Any, supported: Iterable[str]) -> FieldError:
-    """Return an "Unsupported value" error. Pass `supported` sorted to match upstream."""
+    """Return an "Unsupported value" field error that lists the `supported` values in the given order.
+
+    To match upstream's message, callers must sort the values.
+    """
     values = ", ".join(json.dumps(item, ensure_ascii=False) for item in supported)
     message = _format_message("Unsupported value", value, f"supported values: {values}")
     return FieldError("FieldValueNotSupported", field, message)
@@ -259,7 +262,10 @@ def unsupported_media_type(message: str) -> ApiError:
 
 
 def expired(message: str, continue_token: str = "") -> ApiError:
-    """Return a 410. A `continue_token` lets the client fetch the rest of a list without consistency."""
+    """Return a 410 error for an expired resourceVersion or continue token.
+
+    If `continue_token` is given, the client can use it to fetch the rest of the list from a newer snapshot.
+    """
     return ApiError(410, "Expired", message, metadata={"continue": continue_token} if continue_token else None)
 
 

@@ -137,7 +137,10 @@ def field_selector_for(text: str, resource_type: ResourceType) -> FieldSelector:
 
 
 def _is_namespace_field(path: str, resource_type: ResourceType) -> bool:
-    """Check for metadata.namespace, which all types support except cluster-scoped ones with their own fields."""
+    """Return whether `path` is metadata.namespace and the resource type allows selecting by it.
+
+    Cluster-scoped types do not allow it if they are custom resources or define their own selectable fields.
+    """
     return path == "metadata.namespace" and (
         resource_type.namespaced or not (resource_type.fields or resource_type.unstructured)
     )

@@ -33,7 +33,7 @@ _lenient = ContextVar("lenient", default=False)
 
 
 def run_validation(validate: Callable[[], list[FieldError]], lenient: bool) -> list[FieldError]:
-    """Collect the errors of `validate`, with kube32's exceptions if `lenient` is set."""
+    """Run `validate` and return its field errors, using kube32's relaxed rules if `lenient` is set."""
     token = _lenient.set(lenient)
     try:
         return collect_field_errors(validate)
@@ -42,7 +42,7 @@ def run_validation(validate: Callable[[], list[FieldError]], lenient: bool) -> l
 
 
 def is_lenient() -> bool:
-    """Return whether kube32's exceptions apply to the current validation."""
+    """Return whether the validation in progress uses kube32's relaxed rules."""
     return _lenient.get()
 
 
@@ -61,7 +61,11 @@ def omits_probe_handler(container: JsonObject, kind: str) -> bool:
 
 
 def size_limited_annotations(annotations: Mapping[str, str]) -> Mapping[str, str]:
-    """Return the annotations that count toward the size limit. Inline modules and kubectl's copy of them do not."""
+    """Return the annotations that count toward the size limit.
+
+    Lenient validation excludes an inline Wasm module, and the last-applied-configuration annotation if it contains such
+    a module. Otherwise, all annotations count.
+    """
     if not _lenient.get():
         return annotations
     return {

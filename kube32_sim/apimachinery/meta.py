@@ -43,7 +43,7 @@ _FIELD_ALIASES = {"status.successful": "status.succeeded"}  # selector label -> 
 
 
 def format_field_value(value: Any) -> str:
-    """Format a value for field selector matching. Lists and objects become ""."""
+    """Format a string, boolean or integer for field selector matching. Return "" for other values."""
     if isinstance(value, str):
         return value
     if isinstance(value, bool):

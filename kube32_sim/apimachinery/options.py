@@ -155,7 +155,7 @@ def _raise_if_invalid(kind: str, errors: Sequence[FieldError]) -> None:
 
 
 def parse_get_options(query: Query) -> int | None:
-    """Return the minimum resourceVersion of a get request. 0 means any version."""
+    """Return the minimum resourceVersion of a get request, or None if unset. 0 means any version."""
     return parse_resource_version(_first_param(query, "resourceVersion")) if query else None
 
 
@@ -193,7 +193,10 @@ def parse_list_options(
 
 
 def _restrict_to_name(fields: FieldSelector, name: str) -> FieldSelector:
-    """Return a selector for the named object, raising a 400 if `fields` does not select that name."""
+    """Return a field selector that is restricted to the object called `name`.
+
+    Raise a 400 if `fields` is not empty and does not require that name.
+    """
     if not fields.matches_all and fields.exact("metadata.name") != name:
         raise bad_request("fieldSelector metadata.name doesn't match requested name")
     return fields if not fields.matches_all else FieldSelector([FieldRequirement("metadata.name", "=", name)])

@@ -198,7 +198,11 @@ def _check_name(info: RequestInfo) -> None:
 
 
 def _is_served(resource_type: ResourceType, info: RequestInfo, all_namespaces: bool) -> bool:
-    """Return whether the path exists. Namespaced objects need a namespace; create-only types have no objects."""
+    """Return whether the resource type has an endpoint at the request's path.
+
+    Without a namespace, a namespaced type serves only its collection. A type without the `get` verb has no paths for
+    individual objects.
+    """
     if all_namespaces:
         return not info.name and not info.subresource and "list" in resource_type.verbs
     return not info.name or bool(info.subresource) or "get" in resource_type.verbs

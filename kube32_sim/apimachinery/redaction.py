@@ -39,7 +39,10 @@ def redact_patch_error(error: ApiError) -> ApiError:
 
 
 def redact_error_values(error: ApiError) -> ApiError:
-    """Reduce an error to its field paths, because a patch may have copied secret values into those fields."""
+    """Return a copy of a 400, 409 or 422 error that names the invalid fields but omits their values.
+
+    A patch may have copied secret data into those fields. Other errors are returned unchanged.
+    """
     if error.code not in (400, 409, 422):
         return error
     causes = (error.details or {}).get("causes", ())

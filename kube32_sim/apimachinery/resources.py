@@ -206,7 +206,7 @@ class ResourceTable:
         return self._by_kind.get((group, version, kind))
 
     def by_group_resource(self, group_resource: tuple[str, str]) -> ResourceType:
-        """Return the storage version of a resource, which is the first type that was added for it.
+        """Return the resource type of a resource's storage version. Raise KeyError if it is unknown.
 
         Recently removed types are also found, because in-flight requests may still need them.
         """
@@ -221,9 +221,10 @@ class ResourceTable:
         return tuple(self._by_group_resource)
 
     def ensure_known(self, group_resource: tuple[str, str]) -> bool:
-        """Return whether a type exists for `group_resource`, registering a placeholder if none is known.
+        """Ensure that `by_group_resource` finds a resource, and return whether the resource is served.
 
-        The store can receive a custom resource before its CRD has been processed.
+        An unknown resource gets a placeholder type, because the store can receive a custom resource before its CRD has
+        been processed. Placeholders do not count as served.
         """
         if group_resource not in self._by_group_resource and group_resource not in self._removed:
             group, plural = group_resource

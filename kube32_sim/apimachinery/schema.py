@@ -109,7 +109,7 @@ def patch_strategies(schema: JsonObject) -> frozenset[str]:
 
 
 def patch_merge_key(schema: JsonObject) -> str | None:
-    """Return the field by which a strategic merge patch matches list items."""
+    """Return the field by which a strategic merge patch matches list items, or None if there is none."""
     key: str | None = schema.get("x-kubernetes-patch-merge-key")
     return key
 

@@ -150,7 +150,10 @@ def _check_values(key: str, operator: str, values: Sequence[str], path: str = "v
 
 
 class _Parser:
-    """Recursive descent parser. The token "" marks the end; `in` and `notin` are valid keys and values."""
+    """Recursive descent parser for label selectors.
+
+    The token "" marks the end of the input. The keywords `in` and `notin` are also valid label keys and values.
+    """
 
     def __init__(self, text: str) -> None:
         self.tokens = _tokenize(text)

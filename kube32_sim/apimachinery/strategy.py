@@ -99,7 +99,10 @@ class Strategy:
         """Fill in the defaults of the kind's schema version (idempotent; runs after every decode)."""
 
     def check_served(self, context: WriteContext) -> None:
-        """Raise `ApiError` if the resource type is no longer served when a new object is about to be stored."""
+        """Check that the resource type is still served, just before a new object is stored.
+
+        The default does nothing. Overrides raise `ApiError` to reject the write.
+        """
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         """Reset the fields that clients cannot set: the status, if it is a subresource, and the generation."""
@@ -142,7 +145,11 @@ class Strategy:
         return ()
 
     def mark_deleting(self, obj: JsonObject) -> None:
-        """Mark the object as terminating. Only `obj` and its metadata are copies; copy other fields to change them."""
+        """Apply kind-specific changes to an object that is being marked for deletion.
+
+        The default does nothing. Only `obj` and its metadata are copies, so overrides must copy any other field before
+        modifying it.
+        """
 
     def can_delete(self, obj: JsonObject) -> bool:
         """Return whether a terminating object without finalizers can be removed from storage."""

@@ -7,9 +7,10 @@ from kube32_sim.apimachinery.types import JsonObject
 
 
 def reset_non_status_fields(obj: JsonObject, old: JsonObject, *metadata_keys: str) -> None:
-    """Restore everything except status and metadata from `old`, for a write to the status subresource.
+    """Discard the changes that a write to the status subresource is not allowed to make.
 
-    `metadata.generation` and the given metadata keys are restored as well.
+    All top-level fields except status, metadata, apiVersion and kind are restored from `old`, as are
+    `metadata.generation` and the given metadata keys.
     """
     for key in obj.keys() - old.keys() - {"status", "apiVersion", "kind"}:
         del obj[key]

@@ -357,7 +357,7 @@ def builtin_table() -> ResourceTable:
 
 
 def enable_leniency(table: ResourceTable) -> None:
-    """Apply kube32's exceptions to the types that its kubelet and client write."""
+    """Enable kube32's relaxed validation and write behavior for the types that its kubelet and client write."""
     for resource_type in _lenient_resource_types():
         table.replace(resource_type)
 

@@ -33,9 +33,9 @@ def _get_verb(info: RequestInfo) -> str:
 
 
 def _get_selected_name(info: RequestInfo, query: Query) -> str:
-    """Return the object name that a list or watch selects by `metadata.name`, or an empty string.
+    """Return the name that a list or watch selects by `metadata.name`, or "" if there is none.
 
-    This lets RBAC rules with resourceNames authorize such requests.
+    This lets RBAC rules with resourceNames apply to such requests.
     """
     if info.verb not in ("list", "watch"):
         return ""

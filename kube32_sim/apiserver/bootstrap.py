@@ -183,7 +183,10 @@ def build_kubernetes_service(network: ipaddress.IPv4Network, port: int) -> JsonO
 
 
 class Bootstrapper:
-    """Writer for bootstrap objects. It checks the store first, so existing objects trigger no webhooks."""
+    """Writer that creates and updates the built-in objects of a cluster at startup.
+
+    It sends no create request for an object that is already stored, to avoid needless webhook calls.
+    """
 
     def __init__(self, client: LocalClient, store: Store) -> None:
         self._client = client
@@ -195,7 +198,10 @@ class Bootstrapper:
         return None if stored is None else stored.object()
 
     async def ensure(self, resource: Resource, namespace: str, obj: JsonObject) -> JsonObject | None:
-        """Return the object, creating it if it is missing. Return None if creation is rejected."""
+        """Create `obj` unless it already exists, and return the stored object.
+
+        Return None if the create request is rejected.
+        """
         name: str = obj["metadata"]["name"]
         current = self.find(resource, namespace, name)
         if current is not None:
@@ -300,7 +306,7 @@ async def bootstrap(
 
 
 async def ensure_storage_class(client: LocalClient, store: Store) -> None:
-    """Create the default StorageClass, unless the cluster has any StorageClass."""
+    """Create the default StorageClass if the cluster has no StorageClasses."""
     resource = Resource("storage.k8s.io", "v1", "storageclasses")
     if not store.list((resource.group, resource.plural)):
         metadata = {"name": STANDARD_CLASS, "annotations": {DEFAULT_STORAGE_CLASS_KEYS[0]: "true"}}
@@ -388,7 +394,8 @@ async def _ensure_flow_control(client: LocalClient, store: Store) -> None:
 async def ensure_endpoints(store: Store, ids: IdGenerator, now: str, host: str, port: int) -> None:
     """Create or update the Endpoints and EndpointSlice of the `kubernetes` Service.
 
-    They bypass the API, in which Endpoints are either read-only or must not contain loopback addresses.
+    They are written directly to the store, because the API rejects loopback addresses, and rejects all writes if
+    endpoints are computed.
     """
     address = get_advertise_address(host)
     for group_resource, obj in (

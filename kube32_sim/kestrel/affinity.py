@@ -91,7 +91,7 @@ class AffinityTerm:
     matches_self: bool
 
     def depends_only_on(self, node: Node) -> bool:
-        """Return whether the node has matching pods and no other node in its domain does."""
+        """Return whether `node` is the only node in its topology domain with pods that match this term."""
         counts = self.selected.counts.zones.get(node.zone, {})
         return node.name in counts and (self.topology == NODE or len(counts) == 1)
 

@@ -115,7 +115,11 @@ class CandidateIndex:
         return not self._overflowing and in_safe_range((pod.spec.priority,))
 
     def lower_bounds(self, pod: Pod, rules: AffinityFilter | None, sensitive: set[str]) -> Iterator[PreemptionCost]:
-        """Yield lower bounds in ascending order, omitting nodes on which preemption cannot help."""
+        """Return an iterator over lower bounds on each node's preemption cost, in ascending order.
+
+        Nodes on which preemption is known not to help are omitted. `sensitive` names the nodes whose affinity result
+        can change when their pods are evicted.
+        """
         priority, request = pod.spec.priority, pod.spec.request
         eligible = self._priority[:, 0] < priority
         if eligible.any():
@@ -148,7 +152,7 @@ class CandidateIndex:
         return self._iter_sorted(self._priority[rows, last], counts, rows)
 
     def _iter_sorted(self, priorities: Matrix, counts: Matrix, rows: NDArray[np.intp]) -> Iterator[PreemptionCost]:
-        """Yield costs in ascending order, sorting lazily because the first few usually decide."""
+        """Yield preemption costs in ascending order. Sorting is deferred, since callers often stop early."""
         if not len(rows):
             return
         names = self._columns.names

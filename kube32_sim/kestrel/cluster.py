@@ -81,7 +81,7 @@ class Cluster:
         self.log.append(f"delete {pod.name}")
 
     def retry_pending(self) -> list[tuple[str, str]]:
-        """Try each pending pod once, and return the (pod, node) names of those that were bound."""
+        """Try to schedule each pending pod without preemption, and return the new (pod, node) name pairs."""
         placed = []
         for pod in self.pending():
             node = self.find(pod)

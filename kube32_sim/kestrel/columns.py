@@ -178,7 +178,10 @@ class NodeColumns:
         return None if best == INFEASIBLE_SCORE else (best, self._table.nodes[self.names[row]])
 
     def runner_up(self) -> tuple[int, str] | None:
-        """Return the second-best score and node name. Call at most once after a successful `choose`."""
+        """Return the second-best score and its node's name, or None if only one node was feasible.
+
+        Call this at most once after a successful `choose`.
+        """
         scores = self._last_scores
         scores[int(scores.argmax())] = INFEASIBLE_SCORE
         row = int(scores.argmax())
@@ -245,7 +248,10 @@ class NodeColumns:
         return mask
 
     def _static_filters(self, request: Request) -> Iterator[tuple[str, Mask]]:
-        """Yield (reason, rejected nodes) in the order of `filters.static_reason`, except for its first check."""
+        """Yield (reason, mask of rejected nodes) for the node name, node selector and taint filters.
+
+        The order matches `filters.static_reason`. Callers check for unschedulable nodes separately.
+        """
         if request.node_name:
             yield REASON_NODE_NAME, ~self.mask_of(name for name in [request.node_name] if name in self.rows)
         for item in request.selector:

@@ -97,7 +97,7 @@ class LcgRandom:
 
 
 class GroupTerms:
-    """Cache of the label and the optional self-referencing term that the pods of each group share."""
+    """Cache of the labels and the affinity and anti-affinity terms of each group of generated pods."""
 
     def __init__(self, prefix: str) -> None:
         self._prefix = prefix

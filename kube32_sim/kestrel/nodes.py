@@ -90,5 +90,8 @@ class NodeTable:
                 self._by_label.setdefault(item, set()).add(new.name)
 
     def label_candidates(self, selector: Sequence[tuple[str, str]]) -> set[str]:
-        """Return the nodes with the rarest label of a non-empty selector, a superset of its matches."""
+        """Return the names of the nodes that may match a non-empty selector.
+
+        Only the selector's rarest label is checked, so callers must check the other labels.
+        """
         return min((self._by_label.get(item, set()) for item in selector), key=len)

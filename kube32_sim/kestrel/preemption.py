@@ -61,7 +61,10 @@ class PreemptionEvaluator:
     def _evaluate_deferred(
         self, bound: PreemptionCost | None, pod: Pod, deferred: list[PreemptionCost], best: Candidate | None
     ) -> Candidate | None:
-        """Evaluate the deferred nodes up to `bound` (None for no limit), and return the best candidate."""
+        """Pop and evaluate the deferred nodes that could beat `best`, and return the best candidate, if any.
+
+        `deferred` is a heap of lower bounds on cost. If `bound` is given, entries above it stay in the heap.
+        """
         while deferred and (bound is None or deferred[0] <= bound) and (best is None or deferred[0] < best[0]):
             node = heappop(deferred).node
             best = self._pick_cheaper(best, node, self._select_victims_with_affinity(pod, node))
@@ -90,7 +93,7 @@ class PreemptionEvaluator:
     def _iter_per_node_bounds(
         self, pod: Pod, rules: AffinityFilter | None, sensitive: set[str]
     ) -> Iterable[PreemptionCost]:
-        """Yield a simple lower bound for each node: evicting only its lowest-priority pod."""
+        """Yield a lower bound for each candidate node: the cost of evicting only its lowest-priority pod."""
         for name, node in self._bindings.table.nodes.items():
             pods = self._bindings.lowest_priority_first(name)
             if not pods or pods[0].spec.priority >= pod.spec.priority:
@@ -103,7 +106,10 @@ class PreemptionEvaluator:
     def _tighten_bound(
         self, pod: Pod, conflicts_with: Callable[[PodAffinityInfo], bool], bound: PreemptionCost
     ) -> PreemptionCost | None:
-        """Raise a bound to include pods with conflicting anti-affinity. Return None if the node is infeasible."""
+        """Return a node's lower bound on cost, increased to cover the evictions that anti-affinity requires.
+
+        Return None if affinity or anti-affinity rules out preemption on the node.
+        """
         if self._breaks_affinity(pod, bound.node):
             return None
         pods = self._bindings.lowest_priority_first(bound.node)
@@ -143,7 +149,10 @@ class PreemptionEvaluator:
         return select_victims_by_requests(pod, self._bindings.table.nodes[name], self._lower_priority_pods(pod, name))
 
     def _select_victims_with_affinity(self, pod: Pod, name: str) -> list[Pod]:
-        """Select victims by temporarily removing pods from the affinity index. Return [] if none suffice."""
+        """Return the pods to evict from a node so that `pod` fits and all affinity rules are satisfied.
+
+        Return an empty list if evicting lower-priority pods cannot achieve that.
+        """
         affinity, request = self._bindings.affinity, pod.spec.request
         node = self._bindings.table.nodes[name]
         removed: list[Pod] = []
@@ -160,7 +169,10 @@ class PreemptionEvaluator:
         return []
 
     def _reprieve(self, pod: Pod, node: Node, free: Amounts, removed: Sequence[Pod]) -> list[Pod]:
-        """Restore removed pods, highest priority first, if the pod still fits. Return the remaining victims."""
+        """Return the pods in `removed` that must be evicted, sparing those that can share the node with `pod`.
+
+        Pods are considered from highest to lowest priority. Spared pods are added back to the affinity index.
+        """
         affinity = self._bindings.affinity
         victims = []
         for other in reversed(removed):

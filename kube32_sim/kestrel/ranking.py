@@ -35,7 +35,10 @@ class Ranking:
         return None
 
     def runner_up(self) -> tuple[int, str] | None:
-        """Return the second-best score and node name. Valid only directly after a successful `best`."""
+        """Return the second-best score and its node's name, or None if only one node is feasible.
+
+        Call this only directly after a successful `best`.
+        """
         heap, results = self._heap, self._results
         if len(heap) > 2:
             child = min(heap[1], heap[2])  # The second-smallest entry is a child of the root.

@@ -25,7 +25,10 @@ def percent(free: int, capacity: int) -> int:
 
 
 def percent_of_allocatable(free: int, allocatable: int) -> int:
-    """Return kube32's percentage, which is never negative, and is 100 if nothing is allocatable."""
+    """Return `free` as a floored percentage of `allocatable`, as kube32 computes it.
+
+    The result is never negative, and is 100 if nothing is allocatable.
+    """
     if allocatable <= 0:
         return 100
     return free * 100 // allocatable if free > 0 else 0

@@ -75,7 +75,10 @@ class NodePicker:
         return self._scan(self._table.nodes.values(), request, affinity)
 
     def runner_up(self) -> tuple[int, str] | None:
-        """Return the second-best score and node name. Valid only directly after a successful `choose`."""
+        """Return the second-best score and its node's name, or None if only one node was feasible.
+
+        Call this only directly after a successful `choose`.
+        """
         if self._last_backend is not None:
             return self._last_backend.runner_up()
         return None if self._runner_up is None else (-self._runner_up[0], self._runner_up[1])
@@ -132,7 +135,11 @@ class NodePicker:
     def _count_candidate_reasons(
         self, candidates: set[str], request: Request, affinity: AffinityFilter | None
     ) -> Counter[str]:
-        """Count rejections by evaluating only `candidates`. Other nodes are unschedulable or fail the selector."""
+        """Count all rejected nodes by reason, given the `candidates` that may match the request's selector.
+
+        The other nodes need no evaluation unless the request names a node: they are either unschedulable or fail the
+        selector.
+        """
         nodes = self._table.nodes
         if request.node_name:
             return self._count_reasons(nodes.values(), request, affinity)

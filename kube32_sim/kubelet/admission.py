@@ -25,7 +25,7 @@ IMAGE_ERROR = "ErrImagePull"
 INSUFFICIENT_MEMORY = "InsufficientMemory"
 FAILED_MOUNT = "FailedMount"
 RETRY_SECONDS = {FAILED_MOUNT: 2.0, INSUFFICIENT_MEMORY: 5.0, CONFIG_ERROR: 10.0}
-"""The reasons that keep a pod waiting. All others fail it."""
+"""Retry delays for the rejection reasons that leave a pod waiting. Any other reason fails the pod."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,13 +38,17 @@ class Rejection:
 
     @property
     def summary(self) -> str:
-        """The reason, followed by the cause if the reason alone does not name it."""
+        """The rejection reason, followed by the detailed cause in parentheses for a capability failure."""
         cause = self.message.removeprefix(_FIREWALL_PREFIX)
         return f"{self.reason} ({cause})" if self.reason == CAPABILITY_FAILURE else self.reason
 
 
 class Grant(NamedTuple):
-    """The resources of an admitted pod. `owner` is the pod's `namespace/name` if it holds units."""
+    """The resources granted to an admitted pod.
+
+    `units` are the pins, channels and buses that the pod holds exclusively. If there are any, `owner` is the pod's
+    `namespace/name`.
+    """
 
     amounts: Amounts
     units: tuple[Unit, ...] = ()
@@ -52,7 +56,7 @@ class Grant(NamedTuple):
 
 
 class ResourceLedger:
-    """The resources that admitted pods hold on an ordinary node."""
+    """The resources that admitted pods hold on a node, accounted for as the upstream kubelet does."""
 
     def __init__(self, node_type: NodeType) -> None:
         self._node_type = node_type
@@ -77,7 +81,10 @@ class ResourceLedger:
         return Grant(pod_totals(pod["spec"], _container_requests, {}))
 
     def check(self, pod: JsonObject, node: JsonObject | None = None) -> Grant | Rejection:
-        """Return the grant for a new pod without adding it, or a rejection. `node` advertises extended resources."""
+        """Return the resources to grant to a new pod, or a rejection if it does not fit. Nothing is reserved.
+
+        The capacity of a resource that the node type does not define is read from the status of `node`.
+        """
         grant = self.restore(pod)
         for name, requested in sorted(grant.amounts.items()):
             if requested > 0 and name not in IGNORED_RESOURCES:
@@ -88,12 +95,15 @@ class ResourceLedger:
         return grant
 
     def allocatable(self, grants: Iterable[Grant]) -> Amounts:
-        """Return `status.allocatable` given the grants of the pods that the report includes."""
+        """Return the node's `status.allocatable`. `grants` is ignored here; `BoardLedger` subtracts them."""
         return dict(self._total)
 
 
 class BoardLedger(ResourceLedger):
-    """The memory, pins and buses that running pods hold on a board. Only counts are known for an unknown type."""
+    """The memory, pins and buses that running pods hold on a board.
+
+    If the board type is unknown, pins and buses are only counted instead of being tracked individually.
+    """
 
     def restore(self, pod: JsonObject) -> Grant:
         return self._allocate(pod, self._compute_memory_usage(pod["spec"]), read_claims(pod["spec"]), running=True)
@@ -162,13 +172,20 @@ def create_ledger(node_type: NodeType) -> ResourceLedger:
 
 
 def restore_order(pod: JsonObject) -> tuple[bool, str]:
-    """Return a sort key for restoring grants. Counted claims come last, because their units are not recorded."""
+    """Return a sort key that orders running pods for restoring their resource grants, oldest first.
+
+    Pods that request GPIOs or ADC channels by count come last, so that they cannot take a pin or channel that another
+    pod requests by name.
+    """
     counted = read_claims(pod["spec"]).counts
     return "esp32.io/gpio" in counted or "esp32.io/adc" in counted, (pod.get("status") or {}).get("startTime") or ""
 
 
 def board_usage(pods: Iterable[JsonObject], node_type: NodeType | None = None) -> Amounts:
-    """Return the amounts that running pods take from a board's report. Without a type, bus pins are unknown."""
+    """Return the total resources that the given running pods use on a board.
+
+    Without `node_type`, the pins that their buses occupy are unknown and are not counted.
+    """
     ledger, used = BoardLedger(node_type) if node_type is not None else None, Amounts()
     for pod in pods:
         if ledger is not None:
@@ -182,7 +199,7 @@ def board_usage(pods: Iterable[JsonObject], node_type: NodeType | None = None) -
 
 
 def check_image(pod: JsonObject) -> Rejection | None:
-    """Reject a pod whose image a board could not find, because it is neither `wasm://` nor inline."""
+    """Return a rejection unless the pod has an inline module or its first container has a `wasm://` image."""
     image = pod["spec"]["containers"][0].get("image", "")
     if image.startswith("wasm://") or annotations_of(pod).keys() & ("kube32.io/wasm-sha256", "kube32.io/wasm-base64"):
         return None

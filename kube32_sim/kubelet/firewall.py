@@ -54,7 +54,7 @@ class Claims:
     problem: str = ""
 
     def totals(self) -> Counter[str]:
-        """Count the requested units, without the pins of buses."""
+        """Count the requested pins, channels and buses by resource, excluding the pins that the buses occupy."""
         return Counter(self.counts) + Counter(resource for resource, _ in self.named)
 
 
@@ -68,7 +68,10 @@ def parse_amount(text: str | float | None) -> int:
 
 
 def read_claims(spec: JsonObject) -> Claims:
-    """Collect the requests of all containers. Limits count only for a container without requests."""
+    """Return the hardware claims of a pod spec: pins, channels, buses and the SD card.
+
+    A container's limits are used only if it has no requests.
+    """
     claims = Claims()
     for container in spec.get("containers") or ():
         resources = container.get("resources") or {}
@@ -123,13 +126,13 @@ def _claim_names(volumes: list[JsonObject]) -> Iterator[str]:
 
 
 class UnitAllocator:
-    """Selects the units of one pod.
+    """Allocator of a board's pins, channels and buses for one pod.
 
     Args:
         board: Name of the board type, for messages.
         chip: The board's peripherals.
-        owners: The pod that holds each claimed unit.
-        running: The pod is already running, so skip whatever cannot be granted instead of raising.
+        owners: The pod that holds each claimed pin, channel or bus.
+        running: The pod is already running, so skip claims that cannot be granted instead of raising.
     """
 
     def __init__(self, board: str, chip: Chip, owners: Mapping[Unit, str], *, running: bool) -> None:
@@ -145,7 +148,14 @@ class UnitAllocator:
         self.units: list[Unit] = []
 
     def allocate(self, claims: Claims, annotations: Mapping[str, str]) -> Counter[str]:
-        """Fill `units`, and return how many of them count against allocatable. Raise FirewallError on failure."""
+        """Allocate the claimed pins, channels and buses, and record them in `self.units`.
+
+        Returns:
+            The amount of each resource to subtract from the node's allocatable resources.
+
+        Raises:
+            FirewallError: A claim cannot be granted, and the pod is not already running.
+        """
         chip = self._chip
         for unit, input_only in claims.named.items():
             self._claim(unit, must_be_offered=not (input_only and unit[1] in chip.input_pins))

@@ -55,7 +55,7 @@ class FirmwareUpdater:
         self._aborted = self._condition.get("reason") in ("Rebooting", "Verifying")
 
     async def sync(self) -> None:
-        """Take the next step if it is due. Call this only while the board is running."""
+        """Perform the next step of a firmware update if it is due. Call this only while the board is running."""
         self.due = self._clock.now() + RETRY_SECONDS  # remains set if a request fails
         due = await self._advance(annotations_of(self._node.node)) if self._node.node else None
         # Limit the rate of steps, because a webhook that reverts them must not stall the virtual clock.

@@ -23,7 +23,10 @@ from kube32_sim.kubelet.node_types import PSRAM, NodeType, builtin_node_types, n
 
 @dataclass(frozen=True)
 class ImportedNodeType(NodeType):
-    """A node type derived from an imported Node's status. Resources that admission ignores are not updated."""
+    """A node type derived from an imported Node's status.
+
+    `allocatable_amounts` omits the resources that kubelet admission ignores, so status reports leave them unchanged.
+    """
 
     total: Mapping[str, int] = field(default_factory=dict)
     allocatable_amounts: Mapping[str, int] = field(default_factory=dict)
@@ -45,7 +48,8 @@ def format_runs_as(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
 
     Args:
         node: The Node object.
-        pods: The pods bound to it. Only read for an external board, which has already subtracted those that run.
+        pods: The pods bound to the node. A real board subtracts the usage of running pods from its allocatable
+            resources, so that usage is added back. Ignored for other nodes.
     """
     if simulated_node_type(node) and (node_type := node_type_of(node)):
         return node_type.name

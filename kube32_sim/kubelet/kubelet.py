@@ -51,7 +51,10 @@ class ResetSchedule:
         return self._boot_done_at if self._boot_done_at is not None else self._next_reset_at
 
     def on_fault_change(self, fault: NodeFault, now: float) -> None:
-        """Reschedule for a new fault. A boot in progress continues unless the node is stopped."""
+        """Schedule an immediate reset if the new fault is a brownout, and otherwise cancel the next reset.
+
+        A boot in progress continues unless the new fault is `stopped`.
+        """
         self._next_reset_at = now if fault.kind == "brownout" else None
         if fault.kind == "stopped":
             self._boot_done_at = None
@@ -67,7 +70,7 @@ class ResetSchedule:
         self.reset_at, self._boot_done_at = now, now + BOOT_SECONDS
 
     def try_finish_boot(self, now: float) -> bool:
-        """Complete the boot if it is due, and return whether it was."""
+        """Complete the boot in progress if its time has elapsed. Return whether this call completed it."""
         if self._boot_done_at is None or now < self._boot_done_at:
             return False
         self._boot_done_at = None
@@ -120,7 +123,7 @@ class Kubelet:
         self._tasks: list[asyncio.Task[None]] = []
 
     def start(self, *, resume: bool = False) -> None:
-        """Start the kubelet. With `resume`, adopt the existing objects and their timing without writing."""
+        """Start the kubelet. With `resume`, try to continue from the existing Node and Lease without registering."""
         self._resuming = resume
         self._recorder.start()
         self._spawn(self._sync_loop(), "work")

@@ -162,7 +162,10 @@ def build_heartbeat_patch(
 
 
 def last_report_time(node: JsonObject, node_type: NodeType, free: Mapping[str, int]) -> str:
-    """Return the last heartbeat time if reporting `free` would change nothing else, and otherwise ""."""
+    """Return the Node's last heartbeat timestamp, or "" if it has none or its status is outdated.
+
+    The status is outdated if reporting `free` as allocatable would change more than the heartbeat times.
+    """
     status = node.get("status") or {}
     conditions = status.get("conditions") or ()
     timestamp = next((item.get("lastHeartbeatTime") for item in conditions if item.get("type") == "Ready"), None)
@@ -217,7 +220,10 @@ def _build_linux_info(name: str, node_type: NodeType) -> JsonObject:
 
 
 def _preserve_boot_id(info: JsonObject, node: JsonObject | None) -> JsonObject:
-    """Keep the Node's boot ID if the machine is the same, since a kubelet restart is not a reboot."""
+    """Return a copy of the nodeInfo `info` with the Node's current boot ID, if the machine ID is unchanged.
+
+    Restarting a kubelet does not reboot its machine.
+    """
     reported = ((node or {}).get("status") or {}).get("nodeInfo") or {}
     same = reported.get("bootID") and reported.get("machineID", "") == info.get("machineID", "")
     return info | ({"bootID": reported["bootID"]} if same else {})

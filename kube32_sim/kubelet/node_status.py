@@ -144,7 +144,10 @@ class NodeStatusManager:
         return build_heartbeat_patch(self.node_type, free, node, now) | ({"nodeInfo": boot} if boot else {})
 
     def renew_nowait(self) -> bool:
-        """Renew the lease through `HeartbeatClient`. Return False if a normal write is needed."""
+        """Try to renew the Lease synchronously. Return False if the caller must call `renew` instead.
+
+        Return True without renewing if the Node is deleted, or if a boot or fault prevents writes.
+        """
         if self.node is None or self.silent:
             return True
         if self.fault.kind == "slow":
@@ -153,7 +156,7 @@ class NodeStatusManager:
         return writer is not None and writer.beat(rfc3339_micro(self._clock.now()))
 
     def report_nowait(self) -> bool:
-        """Send an unchanged status through `HeartbeatClient`. Return False if a normal write is needed."""
+        """Try to refresh the Node's heartbeat times synchronously. Return False if `report` must be used instead."""
         writer = self._node_heartbeat
         if writer is None or self.silent or self.fault.kind == "slow" or self.reported is None:
             return False
@@ -250,7 +253,10 @@ class NodeStatusManager:
             self._recorder.record(Emit(reference, "Warning", "Rebooted", reason, COMPONENT))
 
     async def watch(self, register: Callable[[], Any]) -> None:
-        """Watch the Node until cancelled. Call `register` if a list lacks it, as after a server restart."""
+        """Watch the Node until cancelled.
+
+        Call `register` whenever listing finds no such Node, for example after a server restart.
+        """
 
         async def on_list(nodes: list[JsonObject]) -> None:
             if nodes:
@@ -275,7 +281,7 @@ class NodeStatusManager:
         if same_node and not rolled_back and _revision(node) < _revision(self.node):
             return  # The watch already delivered a newer version.
         if self.report_deferred and _revision(node) > _revision(self.node):
-            self.reported = None  # The scheduler takes any write for a report, so send a real one at once.
+            self.reported = None  # The scheduler treats any write as a status report, so report now.
             self._on_change()
         fault = self.fault
         if annotations_of(node).get(FIRMWARE_TARGET) != annotations_of(self.node or node).get(FIRMWARE_TARGET):
@@ -302,7 +308,7 @@ class NodeStatusManager:
             self._node_heartbeat = self._heartbeats.heartbeat_writer(NODES, "", self.name, version, heartbeat)
 
     def _warn_invalid_annotations(self, node: JsonObject) -> None:
-        """Emit a warning event for each new annotation problem, unless the node is silent."""
+        """Emit a warning event for each new annotation problem, unless a boot or fault prevents writes."""
         if self.silent:
             return
         problems = validate_sim_annotations("Node", node["metadata"])

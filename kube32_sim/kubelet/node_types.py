@@ -136,7 +136,7 @@ class NodeType:
         return amounts
 
     def with_role_of(self, node: JsonObject) -> NodeType:
-        """Return this type with the role in a Node's labels."""
+        """Return this node type with `control_plane` set according to a Node's role label."""
         control_plane = CONTROL_PLANE_LABEL in (node["metadata"].get("labels") or {})
         return self if control_plane == self.control_plane else replace(self, control_plane=control_plane)
 
@@ -155,7 +155,7 @@ def load_board_types() -> dict[str, NodeType]:
 
 @lru_cache
 def load_machine_types() -> dict[str, NodeType]:
-    """Return the ordinary node types by name. They are sized so that the pods of typical Helm charts fit."""
+    """Return the built-in non-board node types by name: one Linux type, sized for typical Helm charts."""
     labels = {
         "kubernetes.io/os": "linux",
         "node.kubernetes.io/instance-type": "kube32-sim-linux",

@@ -167,7 +167,10 @@ def start_pod(pod: JsonObject, now: float) -> tuple[PodState, tuple[PodLifecycle
 def reject_pod(
     pod: JsonObject, now: float, rejection: Rejection, previous: PodState | None = None, *, on_board: bool = False
 ) -> tuple[PodState, tuple[PodLifecycleEvent, ...]]:
-    """Return the failed or waiting state of a rejected pod, and a warning event unless the rejection is a repeat."""
+    """Return the failed or waiting state of a rejected pod, and the warning events to record.
+
+    There is no event if the pod was already waiting with the same rejection message.
+    """
     spec, reason = pod["spec"], rejection.reason
     if previous is None:
         init = tuple(ContainerState(container["name"]) for container in spec.get("initContainers") or ())
@@ -225,7 +228,10 @@ def _power_off_container(container: ContainerState, stopped_at: float) -> Contai
 
 
 def reboot_board(state: PodState, stopped_at: float, now: float, message: str = "") -> PodState:
-    """Queue an unfinished pod for a new admission after its board has booted, regardless of its restart policy."""
+    """Return a pod's state after its board has rebooted.
+
+    An unfinished pod waits to be admitted again, regardless of its restart policy. A finished pod is unchanged.
+    """
     if state.is_terminal:
         return state
     (container,) = state.containers
@@ -240,9 +246,10 @@ def reboot_board(state: PodState, stopped_at: float, now: float, message: str = 
 def restart_after_reset(
     pod: JsonObject, state: PodState, reset_at: float, now: float, message: str = BROWNOUT_MESSAGE
 ) -> tuple[PodState, tuple[PodLifecycleEvent, ...]]:
-    """Restart a pod's containers after a chip reset, as their restart policies allow.
+    """Return a pod's state and events after its node has rebooted. `state` must be advanced to `reset_at`.
 
-    `state` must be advanced to `reset_at`. As after a real node reboot, the backoff is reset.
+    On a board, an unfinished pod waits to be admitted again. On other nodes, containers restart as their restart
+    policies allow. The restart backoff is reset in both cases.
     """
     if state.on_board:
         return reboot_board(state, reset_at, now, message), ()
@@ -305,7 +312,10 @@ def _deadline(pod: JsonObject, state: PodState) -> float | None:
 
 
 def _pre_stop_seconds(pod: JsonObject, state: PodState) -> float:
-    """Return the longest preStop sleep of a pod's containers, limited to its grace period."""
+    """Return the longest preStop sleep of a pod's containers, limited to its grace period.
+
+    Return 0 if a temporary rejection is keeping the containers from starting.
+    """
     if state.blocked is not None:
         return 0.0
     grace = pod["metadata"].get("deletionGracePeriodSeconds", 30)
@@ -373,7 +383,10 @@ def _step_container(
 
 
 def should_restart(pod: JsonObject, spec: JsonObject, code: int) -> bool:
-    """Return whether to restart after this exit code, by container rules, container policy or pod policy."""
+    """Return whether to restart a container that exited with `code`. A terminating pod never restarts one.
+
+    The container's `restartPolicyRules` take precedence, then its `restartPolicy`, then the pod's.
+    """
     if pod["metadata"].get("deletionTimestamp"):
         return False
     container_policy = spec.get("restartPolicy")

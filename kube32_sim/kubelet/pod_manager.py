@@ -91,7 +91,10 @@ class PodManager:
         self._addresses: set[str] = set()
 
     def allocatable(self) -> Amounts:
-        """Return the allocatable resources to report. The scheduler subtracts pods that are not stored as Running."""
+        """Return the allocatable resources to report in the node's status.
+
+        A board subtracts only pods whose stored phase is Running, because the scheduler accounts for the other pods.
+        """
         return self._ledger.allocatable(
             entry.grant
             for entry in self._entries.values()
@@ -271,7 +274,7 @@ class PodManager:
         return str(ip)
 
     async def _publish(self, entry: PodEntry, state: PodState, can_delete: bool) -> None:
-        """Write any status changes, record pending events, and delete the pod if it has stopped."""
+        """Write a pod's status changes, record its pending events, and delete the pod if `can_delete` is set."""
         if entry.deleted:
             return
         try:
@@ -318,7 +321,7 @@ class PodManager:
 
 
 def _holds_resources(state: PodState) -> bool:
-    """Return whether a pod keeps its grant. On a board, only a running container does."""
+    """Return whether a pod holds node resources: until it finishes or, on a board, only while it runs."""
     return not state.is_terminal and not (state.on_board and state.admit_at is not None)
 
 

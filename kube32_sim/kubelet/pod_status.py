@@ -70,7 +70,10 @@ def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: 
 
 
 def _build_rejected_container_statuses(pod: JsonObject, state: PodState, rejection: Rejection) -> JsonObject:
-    """Return the container status lists of a pod that waits for admission, or that a board has rejected."""
+    """Return the container status fields of a pod that waits for admission or that a board has rejected.
+
+    The result is empty for a final rejection other than a capability or image failure.
+    """
     cause: JsonObject = {"waiting": {"reason": rejection.reason, "message": rejection.message}}
     if rejection.reason == CAPABILITY_FAILURE:
         cause = {"terminated": {"exitCode": 1, "reason": rejection.reason}}
@@ -115,7 +118,7 @@ def status_patch(old: JsonObject, new: JsonObject) -> JsonObject:
 
 
 def restore_pod_state(pod: JsonObject, now: float, *, on_board: bool = False) -> PodState | None:
-    """Rebuild a pod's state from its status, or return None if it never started.
+    """Rebuild a pod's state from its status. Return None if it is unfinished and has no container statuses.
 
     A terminating pod keeps its original grace period.
     """
@@ -167,7 +170,10 @@ def restore_pod_state(pod: JsonObject, now: float, *, on_board: bool = False) ->
 
 
 def _restore_on_board(state: PodState, statuses: dict[str, JsonObject]) -> PodState:
-    """Restore the running image, and correct the backoff, because a board also delays the first restart."""
+    """Return a restored pod state with the running image and the restart backoff that apply on a board.
+
+    Unlike the upstream kubelet, a board also delays a container's first restart.
+    """
     (container,) = state.containers
     delay, until = _restart_backoff(container.restarts + 1), None
     if container.waiting_until is not None and container.last_terminated is not None:
@@ -342,7 +348,10 @@ def _parse_time_or(text: Any, default: float) -> float:
 
 
 def _restore_container(spec: JsonObject, status: JsonObject | None, now: float, long_running: bool) -> ContainerState:
-    """Rebuild a container's state. Without a status, it starts now if `long_running` and is otherwise done."""
+    """Rebuild a container's state from its status.
+
+    A container without a status is treated as just started if `long_running` is set, and otherwise as completed.
+    """
     name = spec["name"]
     if status is None:
         if long_running:

@@ -93,7 +93,10 @@ class KubeletGroup:
                 await yield_to_loop()
 
     async def _start_kubelets(self, kubelets: Sequence[Kubelet]) -> None:
-        """Start kubelets, with a timeout so that webhooks or policies cannot block startup."""
+        """Start kubelets and wait for their first registration attempts.
+
+        The wait times out so that slow admission webhooks cannot block startup.
+        """
         for kubelet in kubelets:
             kubelet.start()
         with suppress(TimeoutError):

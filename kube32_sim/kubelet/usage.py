@@ -14,9 +14,9 @@ _ANNOTATIONS = {"cpu": CPU_USAGE, "memory": MEMORY_USAGE}
 
 
 def simulate_usage(store: Store, resource: GroupResource, obj: JsonObject) -> dict[str, dict[str, int]]:
-    """Return the nanocores and bytes that a node, or each running container of a pod, uses.
+    """Return the simulated usage of a node by node name, or of a pod's running containers by container name.
 
-    The result is empty unless the node is simulated and Ready.
+    CPU is in nanocores, and memory and PSRAM are in bytes. The result is empty unless the node is simulated and Ready.
     """
     if resource == _PODS:
         node = store.get(_NODES, obj["spec"].get("nodeName", ""))

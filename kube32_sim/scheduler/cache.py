@@ -99,7 +99,7 @@ class NodeInfo:
     reports_free: bool = False
 
     def includes(self, pod: PodInfo) -> bool:
-        """Return whether the report already accounts for the pod."""
+        """Return whether the node's last reported allocatable resources already exclude the pod's usage."""
         return self.reports_free and not pod.unsettled and pod.revision <= self.revision
 
 
@@ -203,7 +203,7 @@ class SchedulerCache:
             self._undo.append(partial(undo, *args))
 
     def new_pod(self, spec: PodSpec) -> Pod:
-        """Create a hypothetical pod for `assume`."""
+        """Create a hypothetical, unbound pod for `assume` or for a preemption search."""
         seq = next(self._sequence)
         return Pod(str(seq), spec, self.bindings.affinity.get_info(spec), seq)
 
@@ -279,7 +279,7 @@ class SchedulerCache:
         self.set_node(NodeInfo(self.model.read_node(obj), revision, reports_free_resources(obj)))
 
     def set_node(self, info: NodeInfo) -> None:
-        """Add or replace a node that is already converted."""
+        """Add or replace a node, given its `NodeInfo`."""
         name = info.node.name
         if name in self._nodes and self._nodes[name].node.zone != info.node.zone:
             self.drop_node(name)  # The affinity index counts pods by zone.
@@ -339,7 +339,7 @@ class SchedulerCache:
         self.position += self.table.position != before
 
     def read_pod(self, obj: JsonObject, revision: int = 0, previous: PodInfo | None = None) -> PodInfo:
-        """Convert a pod without adding it. `previous` is an earlier record of the same pod."""
+        """Return the `PodInfo` of a Pod without caching it. `previous` is an earlier record of the same pod."""
         metadata, status = obj["metadata"], obj.get("status") or {}
         generation, pending = metadata.get("generation"), needs_scheduling(obj, self.model.schedules_all_pods)
         same_spec = previous is not None and generation is not None and previous.generation == generation
@@ -362,7 +362,7 @@ class SchedulerCache:
         )
 
     def read_incoming_pod(self, obj: JsonObject) -> PodInfo:
-        """Convert a pod that is about to be stored. The next `put_pod` reuses the result."""
+        """Return the `PodInfo` of a pod that is about to be stored, and cache it for the next `put_pod`."""
         pod = self._incoming = self.read_pod(obj)
         pod.key = ""  # The name may belong to an existing pod.
         return pod
@@ -393,7 +393,7 @@ class SchedulerCache:
         return self.bindings.pods_on(node).get(key) if node in self._nodes else None
 
     def _set_pod(self, key: str, new: PodInfo | None) -> None:
-        """Replace a pod in every index."""
+        """Add or replace a pod in every index, or remove it if `new` is None."""
         old = self.pods.pop(key, None)
         self.on_rollback(self._set_pod, key, old)
         source, target = (old.node or old.nominated) if old else "", (new.node or new.nominated) if new else ""
@@ -426,7 +426,11 @@ class SchedulerCache:
         self.position += rebind and bool(source or target or (old and new))
 
     def _adjust_capacity(self, info: NodeInfo, pod: PodInfo, sign: int) -> None:
-        """Apply `_rebuild_node_entry` incrementally for a pod that was added (1) or removed (-1)."""
+        """Update a node's table entry after a pod was added (`sign` is 1) or removed (`sign` is -1).
+
+        If the node's report already accounts for the pod, its usage is credited back so that it is not subtracted
+        twice.
+        """
         if pod.requirements.uncountable:
             self._rebuild_node_entry(info)
         elif info.includes(pod):

@@ -149,7 +149,10 @@ class Framework:
         return decision
 
     def affinity(self, spec: PodSpec) -> AffinityFilter | None:
-        """Return the inter-pod constraints that currently apply to a pod."""
+        """Return the inter-pod constraints that currently apply to a pod.
+
+        Return None if there are none, or if the scheduling policy does not use Kestrel's affinity index.
+        """
         if not self.plugins.model.policy.affinity:
             return None
         return build_affinity_filter(self.cache.bindings.affinity.get_info(spec))
@@ -180,15 +183,15 @@ class Framework:
         return totals, rejected
 
     def plugin_scores(self, spec: PodSpec) -> dict[str, dict[str, int]]:
-        """Return the weighted scores by plugin and feasible node, if the plugin set names its score plugins."""
+        """Return the weighted scores by plugin name and feasible node. The base implementation returns `{}`."""
         return {}
 
     def run_post_filters(self, spec: PodSpec, nominated: Node | None = None) -> Nomination | None:
-        """Return the first nomination that a post-filter plugin makes."""
+        """Return the node and victims chosen by the first post-filter plugin that succeeds, or None."""
         return next(filter(None, (plugin(spec, nominated) for plugin in self._post_filters)), None)
 
     def select_node(self, spec: PodSpec) -> tuple[int, Node] | None:
-        """Return the highest score and its node. Ties are broken by name."""
+        """Return the highest score and its node, or None if no node is feasible. Ties are broken by name."""
         if self.plugins.vectorized:
             return self.cache.picker.choose(spec.request, self.affinity(spec))
         scores, _ = self.evaluate(spec, self.cache.table.nodes.values())

@@ -57,7 +57,7 @@ NO_TIMESTAMP = "~"  # sorts after every timestamp, so a pod without one counts a
 
 
 class Translator:
-    """Translates API objects. Subclasses cache the results.
+    """Converter of Nodes and Pods to Kestrel's model. Subclasses cache the results.
 
     Attributes:
         releases_pods: The usage of running pods was already added back to the boards' reports.
@@ -194,7 +194,7 @@ def _translate_request(spec: JsonObject, amounts: tuple[int, ...]) -> Request:
 
 
 def tolerations(items: Iterable[JsonObject]) -> Iterator[Toleration]:
-    """Convert tolerations, omitting `tolerationSeconds` and PreferNoSchedule, which do not affect filtering."""
+    """Yield tolerations in Kestrel's model, skipping PreferNoSchedule, invalid and unsupported tolerations."""
     for toleration in items:
         key, operator = toleration.get("key") or "", toleration.get("operator") or "Equal"
         value, effect = toleration.get("value") or "", toleration.get("effect") or ""
@@ -252,7 +252,11 @@ def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
 
 
 def _is_reusable(previous: PodInfo, pod: JsonObject) -> bool:
-    """Return false if the pod was unbound, or if its status affects its requests, as during a resize."""
+    """Return whether the requirements computed for an earlier revision of a pod are still valid.
+
+    They are not if the pod's usage was unknown, the pod has left its node, or its status affects its requests, as
+    during a resize.
+    """
     status = pod.get("status") or {}
     containers = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
     return not (
@@ -264,7 +268,10 @@ def _is_reusable(previous: PodInfo, pod: JsonObject) -> bool:
 
 
 def check_supported(cache: SchedulerCache, pod: PodInfo) -> str:
-    """Reject a pod that uses unsupported fields, or that an unsupported anti-affinity term may select."""
+    """Return the reason why Kestrel cannot schedule a pod, or "" if the pod is supported.
+
+    A pod is rejected if it uses unsupported fields, or if a bound pod's unsupported anti-affinity term may select it.
+    """
     if pod.requirements.unsupported or not cache.unsupported:
         return pod.requirements.unsupported
     labels = dict(pod.requirements.spec.labels)

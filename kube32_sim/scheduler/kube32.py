@@ -69,7 +69,7 @@ def _decode_request(encoded: bytes, node_name: str) -> Request:
 
 @lru_cache(maxsize=4096)
 def _intern_requirements(request: Request) -> Requirements:
-    """Share one record among all pods with equal requests."""
+    """Return the `Requirements` for a request, cached so that pods with equal requests share one instance."""
     return Requirements(PodSpec(request), request.amounts)
 
 
@@ -98,7 +98,7 @@ def _read_tracked_amounts(quantities: JsonObject) -> Amounts:
 
 @lru_cache(maxsize=1024)
 def _parse_amounts(*quantities: str) -> Amounts:
-    """Parse quantities once for all boards that report the same values."""
+    """Parse quantities into integer amounts. The result is cached, since many nodes and pods share values."""
     return tuple(map(parse_amount, quantities))
 
 

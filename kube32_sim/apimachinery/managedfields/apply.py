@@ -99,7 +99,10 @@ def _merge_lists(shape: Shape, live: Sequence[Any], config: Sequence[Any]) -> li
 
 
 def remove_fields(shape: Shape, value: Any, fields: FieldSet) -> Any:
-    """Return a copy of a map or list without `fields`, or None if that removes all of its contents."""
+    """Return a copy of a map or list without `fields`, or None if nothing remains.
+
+    Scalars and empty values are returned unchanged. A non-empty atomic map or list is removed as a whole.
+    """
     kind = effective_kind(shape, value)
     if not value:
         return value

@@ -66,9 +66,9 @@ def is_reset(entries: Any) -> bool:
 
 
 def decode_managed_fields(entries: Any, *, trusted: bool = False) -> ManagedFields:
-    """Decode managedFields entries, returning no owners if any entry is invalid.
+    """Decode managedFields entries into a mapping from each manager to the fields that it owns.
 
-    Set `trusted` to skip parsing field sets that this server encoded.
+    The mapping is empty if any entry is invalid. Set `trusted` to skip parsing field sets that this server encoded.
     """
     owners: ManagedFields = {}
     for entry in entries or ():

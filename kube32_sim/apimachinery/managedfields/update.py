@@ -194,7 +194,9 @@ def diff_versions(write: ManagedWrite, owners: ManagedFields, old: JsonObject, n
 def revoke_ownership(
     owners: ManagedFields, diffs: VersionDiffs, writer: Manager | None
 ) -> tuple[ManagedFields, Conflicts]:
-    """Remove changed and deleted fields from every manager except `writer`.
+    """Revoke the ownership of changed and deleted fields from every manager except `writer`.
+
+    Managers are dropped if they own no fields afterwards or their API version is no longer served.
 
     Returns:
         The remaining ownership, and the changed fields that each manager lost.

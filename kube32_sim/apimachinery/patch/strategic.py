@@ -221,7 +221,10 @@ def _strip_nulls(value: Any) -> Any:
 
 
 def strip_directives(value: Any) -> tuple[bool, Any]:
-    """Drop objects with a `$patch` directive from a new value. Return (whether to keep it, the result)."""
+    """Recursively remove the objects that have a `$patch` directive from a value that a patch adds.
+
+    Return (True, the cleaned value), or (False, None) if the value itself has the directive.
+    """
     if isinstance(value, dict):
         if DIRECTIVE in value:
             return False, None
@@ -293,7 +296,11 @@ def _check_keys(items: list[Any], merge_key: str) -> None:
 
 
 def _merge_items(current: list[Any], patch: list[Any], meta: PatchMeta) -> list[Any]:
-    """Merge each patch item into the first item with the same key. Fail if a keyless item precedes it."""
+    """Return `current` with each patch item merged into the first item that has the same merge key.
+
+    Patch items without a match are appended. Raise a 422 if a patch item has no merge key, or if the search for its
+    match reaches an item that has none.
+    """
     result = current[:]
     positions, keyless = _index_positions(result, meta.merge_key)
     for item in patch:
@@ -345,7 +352,10 @@ def _merge_ordered(result: JsonObject, patch: JsonObject, metas: Mapping[str, Pa
 
 
 def _check_order(patch_items: list[Any], order: list[Any], merge_key: str) -> None:
-    """Raise a 400 unless the patch items are a subsequence of `order`."""
+    """Raise a 400 if the patch items are not a subsequence of the `$setElementOrder` list `order`.
+
+    Items with a `$patch` directive are ignored, and an empty `order` accepts any items.
+    """
     if not order:
         return
     items = [item for item in patch_items if not (isinstance(item, dict) and DIRECTIVE in item)]

@@ -97,10 +97,10 @@ def _merge_into(earlier: JsonObject, value: JsonObject) -> None:
 
 
 def may_have_duplicate_keys(data: bytes, encoded: bytes) -> bool:
-    """Cheaply check for duplicate keys by comparing `data` with its re-encoding. False positives are possible.
+    """Return whether the JSON text `data` may contain duplicate keys. False positives are possible.
 
-    Each key has one colon, and a duplicate key is encoded only once. Colons inside strings count equally on both sides
-    unless they are escaped.
+    `encoded` is the result of parsing and re-encoding `data`. Each key has one colon, so a dropped duplicate changes
+    the number of colons.
     """
     return data.count(b":") != encoded.count(b":") or b"\\u003" in data
 

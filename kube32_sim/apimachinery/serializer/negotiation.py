@@ -79,7 +79,10 @@ def _parse_quality(text: str) -> float:
 
 
 def _precedes(clause: _AcceptClause, other: _AcceptClause) -> bool:
-    """Compare clauses as upstream does. This is not a strict ordering, so the sort algorithm matters."""
+    """Return whether an Accept clause sorts before `other`, by having a higher quality or fewer wildcards.
+
+    As upstream, this is not a strict ordering, so the final order depends on the sort algorithm.
+    """
     if clause.quality > other.quality or (clause.type != "*" and other.type == "*"):
         return True
     return clause.subtype != "*" and other.subtype == "*"
@@ -107,7 +110,10 @@ def _matches(clause: _AcceptClause, media: str) -> bool:
 
 
 def _route_accepts(accept: str, produced: tuple[str, ...]) -> bool:
-    """Apply the route-level check, which understands `*/*` and exact types but not `application/*`."""
+    """Return whether an Accept header allows any of the media types that a route produces.
+
+    As upstream, this check understands `*/*` and exact types, but not `application/*`.
+    """
     media_types = {part.split(";", 1)[0].strip() for part in accept.split(",")}
     return "*/*" in media_types or not media_types.isdisjoint(produced)
 
@@ -145,7 +151,11 @@ def _select_format(accept: str, convert: TransformSelector, server_version: str 
 def _select_meta_transform(
     protobuf: bool, table: bool, requested: dict[str, str], media: str
 ) -> tuple[str, str] | None:
-    """Select a meta.k8s.io transform. Custom resources support protobuf only for their metadata."""
+    """Return the (form, version) that an Accept clause requests, or None if it cannot be served as `media`.
+
+    `protobuf` and `table` indicate whether the resource type supports those formats. Metadata-only forms are available
+    as protobuf for every type.
+    """
     if not requested:
         return ("object", "") if protobuf or media != PROTOBUF else None
     form, version = _TRANSFORMS.get(requested.get("as", "")), requested.get("v", "")

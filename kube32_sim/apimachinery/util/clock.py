@@ -176,7 +176,10 @@ class ActiveTaskCounter:
             await _wait_in(self._settle_waiters)
 
     async def wait_until_idle(self) -> None:
-        """Wait until the only busy tasks are in external calls. Others may be busy again on return."""
+        """Wait until every task is idle or waiting for an external program.
+
+        Tasks may have become busy again by the time the caller resumes.
+        """
         if self._busy > self._external:
             await _wait_in(self._waiters)
 
@@ -221,7 +224,7 @@ class Signal:
             self._future.set_result(None)
 
     async def wait(self) -> None:
-        """Wait for `set` (at most one waiter), and clear it."""
+        """Wait until the signal is set, then clear it. Only one task may wait at a time."""
         if not self._set:
             future = self._future = asyncio.get_running_loop().create_future()
             self._task_counter.decrement()

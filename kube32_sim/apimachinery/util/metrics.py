@@ -45,7 +45,10 @@ class ControllerMetrics:
         self.duration = Histogram(WORK_BUCKETS)
 
     def record(self, actions: Sequence[object], seconds: float, *, done: bool) -> None:
-        """Record one reconcile. `done` indicates whether all of its actions succeeded."""
+        """Record the duration of one reconcile. This implementation ignores `actions` and `done`.
+
+        `done` indicates whether all of the reconcile's actions succeeded.
+        """
         self.duration.observe(seconds)
 
 

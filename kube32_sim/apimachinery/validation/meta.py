@@ -241,7 +241,7 @@ def _validate_owner(owner: JsonObject, path: str) -> list[FieldError]:
 
 
 def _format_owner(owner: JsonObject) -> JsonObject:
-    """Return an owner reference as Go serializes it: in struct order, with all required fields."""
+    """Return a copy of an owner reference with its fields in Go's order and missing required fields set to ""."""
     return {
         key: owner.get(key, "") for key in _OWNER_KEYS if key in owner or key in ("apiVersion", "kind", "name", "uid")
     }

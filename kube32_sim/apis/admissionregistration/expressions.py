@@ -223,7 +223,10 @@ def _build_program(source: str, kind: CelType, own_bindings: Mapping[str, CelTyp
 
 
 def needs_own_binding(kind: CelType) -> bool:
-    """Return whether a variable must be bound by its full name because its type cannot be nested in a map."""
+    """Return whether a policy variable of this type needs a separate CEL binding named `variables.NAME`.
+
+    This is the case for types that cannot be stored in the `variables` map.
+    """
     return kind not in _NESTABLE_TYPES and kind.name not in ("list", "map")
 
 

@@ -45,7 +45,12 @@ class RewrittenSource(NamedTuple):
 
 
 class _Frame:
-    """An open bracket. `type` is set for a literal, and `optional` describes its most recent field."""
+    """The scanner's state for one bracket that has not been closed yet.
+
+    Attributes:
+        type: Type name of the literal that the bracket opens, or "" for any other bracket.
+        optional: Whether the literal's most recent field is marked optional with `?`.
+    """
 
     __slots__ = ("optional", "type", "wrapped")
 

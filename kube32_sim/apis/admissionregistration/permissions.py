@@ -60,7 +60,7 @@ def authorize_binding(obj: JsonObject, policies: tuple[str, str], context: Write
 
 
 def _resolve_param_kind(kind: JsonObject, cluster: ObjectReader) -> Attributes:
-    """Resolve a paramKind to a resource, using `*` if the kind is unknown."""
+    """Return the authorization attributes for a paramKind. The resource is `*` if the kind is unknown."""
     group, version = split_version(kind["apiVersion"])
     resource_type = _builtin_resources().by_kind(group, version, kind["kind"])
     plural = resource_type.plural if resource_type is not None else _find_custom_plural(group, kind["kind"], cluster)

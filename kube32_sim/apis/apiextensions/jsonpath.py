@@ -166,7 +166,11 @@ def _parse_operand(text: str) -> Callable[[Any], Sequence[Any]]:
 
 
 def _build_comparator(compare: Callable[[Any, Any], bool]) -> Callable[[Sequence[Any], Sequence[Any]], bool]:
-    """Wrap `compare` so that it is false unless both sides are single scalars of the same type."""
+    """Return a predicate that applies `compare` to the results of two filter operands.
+
+    The predicate is false unless each operand has exactly one result and both are strings, numbers or booleans of the
+    same JSON type.
+    """
 
     def predicate(left: Sequence[Any], right: Sequence[Any]) -> bool:
         if len(left) != 1 or len(right) != 1:

@@ -49,7 +49,10 @@ class CustomType:
 
 
 class CustomVersion:
-    """One entry of a CRD's `spec.versions`. `stored` is the storage version, or None if this is it."""
+    """Pruning, defaulting, validation and conversion for one entry of a CRD's `spec.versions`.
+
+    `stored` is the CRD's storage version. Pass None when creating the storage version itself.
+    """
 
     def __init__(
         self, custom_type: CustomType, spec: JsonObject, version: JsonObject, stored: CustomVersion | None
@@ -171,7 +174,11 @@ def _parse_scale_paths(scale: JsonObject | None) -> ScalePaths | None:
 
 
 def _build_deprecation_warning(version: JsonObject, spec: JsonObject) -> str | None:
-    """Return the warning for a deprecated version. The default text recommends the best newer version, if any."""
+    """Return the deprecation warning for a CRD version, or None if it has none.
+
+    A custom `deprecationWarning` takes precedence. The default text recommends the highest-priority served version that
+    is not deprecated, if it ranks above this version.
+    """
     if not version.get("deprecated"):
         return None
     if (custom := version.get("deprecationWarning")) is not None:

@@ -190,7 +190,7 @@ def _try_decode(value: Any, kind: str) -> JsonObject | None:
 
 
 def _try_parse_json(text: Any) -> Any:
-    """Parse a JSON annotation. Return None if it is missing or invalid, because upstream ignores it."""
+    """Parse a JSON annotation. Return None if it is missing or invalid; upstream also ignores invalid JSON."""
     try:
         return orjson.loads(text) if isinstance(text, str) else None
     except orjson.JSONDecodeError:

@@ -93,7 +93,7 @@ def _validate_terminal_conditions(update: _StatusUpdate) -> Iterator[FieldError]
 
 
 def _validate_times(update: _StatusUpdate) -> Iterator[FieldError]:
-    """Validate that `completionTime` is set exactly for complete Jobs and does not precede `startTime`."""
+    """Validate that a Job has a `completionTime` if and only if it is complete, and not before `startTime`."""
     complete, path = _is_condition_true(update.after, "Complete"), "status.completionTime"
     started, completed = update.after.get("startTime"), update.after.get("completionTime")
     if update.condition_changed("Complete") or update.changed("completionTime"):
@@ -106,7 +106,10 @@ def _validate_times(update: _StatusUpdate) -> Iterator[FieldError]:
 
 
 def _validate_finished_jobs(update: _StatusUpdate) -> Iterator[FieldError]:
-    """Validate that a finished Job has its interim condition, a start time, and no active or uncounted pods."""
+    """Validate that a finished Job has a start time and no active or uncounted pods.
+
+    A failed Job must also have the FailureTarget condition, and a complete Job the SuccessCriteriaMet condition.
+    """
     status = update.after
     transitioned = update.condition_changed("Failed", "FailureTarget")
     if transitioned and _is_condition_true(status, "Failed") and not _is_condition_true(status, "FailureTarget"):

@@ -79,7 +79,10 @@ def _default_failure_policy(spec: JsonObject) -> None:
 
 
 def _default_labels(obj: JsonObject) -> None:
-    """Share the template's labels with an unlabeled Job, so that it also inherits the generated ones."""
+    """Give a Job without labels the labels of its pod template.
+
+    The map is shared rather than copied, which tells `prepare_create` to add the generated labels to the Job too.
+    """
     labels = apps.template_labels(obj["spec"]["template"])
     if labels and not obj["metadata"].get("labels"):
         obj["metadata"]["labels"] = labels

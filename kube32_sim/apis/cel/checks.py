@@ -15,7 +15,7 @@ _TYPE_NAMES = {"timestamp": "google.protobuf.Timestamp", "duration": "google.pro
 
 
 def needs_literal_check(source: str) -> bool:
-    """Return whether the source may contain literals or optional values that need these checks."""
+    """Return whether a CEL expression may contain literals or optional values that need static checks."""
     return _NEEDS_CHECK_RE.search(source) is not None
 
 
@@ -42,7 +42,10 @@ def _find_invalid_literals(tree: Tree, literal_error: Callable[[str, str], str])
 
 
 def _find_mixed_types(tree: Tree) -> Iterator[tuple[int, str]]:
-    """Yield the list elements, map keys and map values whose type differs from that of the preceding ones."""
+    """Yield (expression ID, message) for type mismatches in list and map literals.
+
+    Only the first mismatch among each literal's elements, keys or values is reported.
+    """
     for expr in walk(tree.root):
         if isinstance(expr, ListExpr):
             plain = (item for index, item in enumerate(expr.elements) if index not in expr.optional)
@@ -119,7 +122,10 @@ def _hides_optional(tree: Tree, expr: Expr) -> Iterator[bool]:
 
 
 def _holds_optional(tree: Tree, values: Iterable[tuple[Expr, bool]]) -> Iterator[bool]:
-    """Yield for each element whether it is optional. For `?x`, check the unwrapped value."""
+    """Yield, for each element of a list or map literal, whether it may hold a CEL optional value.
+
+    For an element written as `?x`, the unwrapped value is checked.
+    """
     for value, optional in values:
         yield any(map(_has_optional, tree.type_of(value).params)) if optional else _may_be_optional(tree, value)
 

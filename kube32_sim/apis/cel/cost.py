@@ -279,7 +279,10 @@ class _CostEstimator:
         return total.plus(call)
 
     def _resolve_index(self, expr: Call, overload: str, size: Range | None) -> Range | None:
-        """Record the schema path of an index expression and return the element size. Other calls keep `size`."""
+        """Return the result size of a call, and record its schema path if it indexes a list or map.
+
+        For an index expression, this is the element size, or None if unknown. For any other call, it is `size`.
+        """
         step = {"index_list": "@items", "index_map": "@values"}.get(overload)
         if step is None:
             return size
@@ -331,9 +334,9 @@ class _CostEstimator:
         return cost
 
     def _opt_map_cost(self, expr: Comprehension) -> Range:
-        """Estimate `optMap` or `optFlatMap` as Kubernetes expands it.
+        """Estimate the cost of `optMap` or `optFlatMap`, matching how Kubernetes expands these macros.
 
-        The library evaluates the receiver once and binds it to a variable, whereas Kubernetes repeats the receiver.
+        The CEL library evaluates the receiver once and binds it to a variable, whereas Kubernetes repeats the receiver.
         The binding is therefore free, and each use of the variable costs as much as the receiver.
         """
         context = self._context

@@ -95,7 +95,7 @@ def _selector_cost(overload: str, target: Operand | None, args: list[Operand]) -
 
 
 def _scan_cost(target: Operand, args: list[Operand]) -> CallCost:
-    """Estimate a linear scan of a list or string, as in `isSorted`, `sum` or `indexOf`."""
+    """Estimate the cost of scanning a list or string, as `isSorted`, `sum` and `indexOf` do."""
     if target.element_type is None:
         return CallCost(target.size_or_unknown.scaled(TRAVERSAL_FACTOR))
     element_cost = ONE
@@ -109,12 +109,12 @@ def _sized_parse_cost(overload: str, target: Operand | None, args: list[Operand]
 
 
 def _parse_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
-    """Estimate parsing a string argument. Return None for a CIDR's `ip()`, which has no argument."""
+    """Estimate the cost of parsing a string argument. Return None for a call without arguments."""
     return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR)) if args else None
 
 
 def _canonical_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    """Estimate two traversals: one to parse the address and one to compare it with its canonical form."""
+    """Estimate the cost of `ip.isCanonical`, which parses an address and compares it with its canonical form."""
     return CallCost(args[0].size_or_unknown.scaled(2 * TRAVERSAL_FACTOR))
 
 
@@ -164,7 +164,7 @@ def _join_cost(target: Operand, args: list[Operand]) -> CallCost:
 
 
 def _regex_cost(text: Operand, pattern: Range) -> Range:
-    """Estimate a regex match. One is added to the text size so that an empty string is not free."""
+    """Estimate the cost of a regex match. The text size is increased by 1 so that an empty string is not free."""
     return text.size_or_unknown.plus(ONE).scaled(TRAVERSAL_FACTOR).times(pattern.scaled(_REGEX_FACTOR))
 
 
@@ -189,7 +189,7 @@ def _contains_cidr_cost(target: Operand, args: list[Operand]) -> CallCost:
 
 
 def _equal_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
-    """Estimate `==` for the types of the Kubernetes CEL library. Return None for other types."""
+    """Estimate the cost of `==` for the types of the Kubernetes CEL library. Return None for other types."""
     left, right = args
     if left.type != right.type or left.type == DYN:
         return None
@@ -204,12 +204,12 @@ def _equal_cost(overload: str, target: Operand | None, args: list[Operand]) -> C
 
 
 def _ordering_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
-    """Estimate an ordering operator on strings or bytes, whose overloads have nonstandard IDs here."""
+    """Estimate the cost of `<`, `<=`, `>` or `>=` on strings or bytes. Return None for other types."""
     return _comparison_cost(overload, target, args) if "string" in overload or "bytes" in overload else None
 
 
 def _comparison_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    """Estimate a comparison, which stops at the end of the shorter operand."""
+    """Estimate the cost of a comparison, which stops at the end of the shorter operand."""
     maximum = min(args[0].size_or_unknown.max, args[1].size_or_unknown.max)
     return CallCost(Range(min(maximum, 1), maximum).scaled(TRAVERSAL_FACTOR))
 

@@ -53,15 +53,15 @@ class AdmissionRequest:
     plugin_state: dict[str, Any] = field(default_factory=dict)
 
     def versioned_object(self, resource_type: ResourceType | None = None) -> JsonObject | None:
-        """Return `obj` with apiVersion and kind, or None if the request has no new object.
+        """Return the new object with apiVersion and kind, or None if the request has no new object.
 
-        The result is in the API version of `resource_type`, which defaults to the request's. Nested values are shared
-        and must not be modified.
+        The object is converted to the version of `resource_type`, which defaults to the requested version. Nested
+        values are shared and must not be modified.
         """
         return self._to_version(self.obj, resource_type)
 
     def versioned_old_object(self, resource_type: ResourceType | None = None) -> JsonObject | None:
-        """Return `old` converted as in `versioned_object`, or None if the request has no existing object."""
+        """Return the existing object, converted as in `versioned_object`, or None if there is none."""
         return self._to_version(self.old, resource_type)
 
     def object_type(self, resource_type: ResourceType | None = None) -> ResourceType:
@@ -100,7 +100,7 @@ class AdmissionRequest:
     def namespace_object(self) -> JsonObject | None:
         """Return the stored Namespace that contains the request's object, or None if there is none.
 
-        If the request targets a Namespace, return the stored version of that Namespace.
+        If the request targets a Namespace, return that Namespace.
         """
         name = self.namespace
         if self.resource_type.group_resource == NAMESPACES:

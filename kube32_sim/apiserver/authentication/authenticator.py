@@ -119,7 +119,9 @@ def _parse_record(record: Sequence[str], number: int) -> tuple[bytes, User]:
 
 
 class Authenticator:
-    """Authenticator for HTTP requests. Without a token file, a request without credentials is an administrator's.
+    """Authenticator that identifies the sender of an HTTP request by certificate or bearer token.
+
+    If no token file is configured, requests without credentials are authenticated as the administrator.
 
     Args:
         certificates: Client certificate authenticator, or None if certificates are not requested.

@@ -117,9 +117,10 @@ def _split_service_account(name: str) -> tuple[str, str] | None:
 
 
 def _build_attributes(impersonated: ImpersonatedUser, verb: str, group: str) -> Iterator[Attributes]:
-    """Yield the authorization attributes to check for an impersonated identity and its groups, extras and UID.
+    """Yield the authorization attributes to check before a caller may impersonate an identity.
 
-    `group` is the API group in which the identity and its groups are checked. In the core group, nodes count as users.
+    `group` is the API group in which the username and groups are checked. If it is the core group, a node is checked as
+    an ordinary user.
     """
     user = impersonated.user
     if impersonated.account is not None:
@@ -139,10 +140,10 @@ def _build_attributes(impersonated: ImpersonatedUser, verb: str, group: str) -> 
 
 
 def _add_implicit_group(name: str, groups: Sequence[str]) -> tuple[str, ...]:
-    """Return `groups` with the group that the username implies.
+    """Return `groups` with the user's implicit group added if it is missing.
 
-    The anonymous user gets `system:unauthenticated`. Other users get `system:authenticated`, unless `groups` already
-    contains either of the two.
+    The anonymous user gets `system:unauthenticated`. Other users get `system:authenticated`, unless `groups` contains
+    `system:unauthenticated`.
     """
     if name == ANONYMOUS.name:
         return tuple(groups) if UNAUTHENTICATED_GROUP in groups else (*groups, UNAUTHENTICATED_GROUP)

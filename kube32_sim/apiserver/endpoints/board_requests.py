@@ -1,6 +1,7 @@
-"""Handle the requests of kube32's kubelet that Kubernetes rejects or interprets differently.
+"""Handle requests from kube32's kubelet that Kubernetes would reject or interpret differently.
 
-Only resource types with `lenient` or `upload_subresource` get here. Writes still pass admission and validation.
+This module applies only to resource types that set `lenient` or `upload_subresource`. Object writes still go through
+admission and validation.
 """
 
 from __future__ import annotations
@@ -30,7 +31,11 @@ _JSON_PATCH_TARGETS = frozenset((("Node", ""), ("Node", "status"), ("Pod", "stat
 
 
 def patch_content_type(context: RequestContext) -> str:
-    """Return the media type of a PATCH. Boards send their merge patches as `application/json`."""
+    """Return the effective media type of a PATCH request.
+
+    Boards label their merge patches of Nodes and Pod status as `application/json`. For lenient resource types, such
+    requests are treated as merge patches.
+    """
     content_type, resource_type = context.request.headers.get("Content-Type", ""), context.resource_type
     from_board = resource_type.lenient and (resource_type.kind, context.info.subresource) in _JSON_PATCH_TARGETS
     if from_board and content_type.partition(";")[0].strip() == "application/json":
@@ -39,9 +44,12 @@ def patch_content_type(context: RequestContext) -> str:
 
 
 def route_patch(registry: Registry, request: WriteRequest, data: bytes) -> WriteRequest:
-    """Return the write request for a patch, adjusted to write the status if a Node patch contains one.
+    """Return the request, adjusted so that a Node patch that contains `status` also writes the status.
 
-    Writing the status requires permission to patch `nodes/status`. Other requests are returned unchanged.
+    Other requests are returned unchanged.
+
+    Raises:
+        ApiError: The patch contains a status, but the user may not patch `nodes/status`.
     """
     if request.resource_type.kind != "Node" or request.subresource:
         return request
@@ -56,10 +64,10 @@ def route_patch(registry: Registry, request: WriteRequest, data: bytes) -> Write
 
 
 async def update(registry: Registry, request: WriteRequest, obj: JsonObject) -> WriteResult:
-    """Update an object with the leniency that kube32's kubelet needs.
+    """Update an object, applying kube32's special cases for Leases and Nodes.
 
-    A node Lease's renewTime defaults to the current time. A Node's status is also stored if the user may update
-    `nodes/status`.
+    A node Lease without a renewTime gets the current time. A Node update also writes the status if it has conditions,
+    capacity or allocatable and the user may update `nodes/status`.
     """
     if is_board_lease(request):
         _default_renew_time(registry, obj)
@@ -73,9 +81,10 @@ async def update(registry: Registry, request: WriteRequest, obj: JsonObject) -> 
 
 
 async def create(registry: Registry, request: WriteRequest, obj: JsonObject) -> WriteResult:
-    """Create an object with the leniency that kube32's kubelet needs.
+    """Create an object, applying kube32's special cases for Events and Leases.
 
-    An unnamed Event gets a generated name, and a node Lease that already exists is replaced.
+    An unnamed Event gets a name derived from its content. A node Lease that already exists is replaced instead of
+    causing a conflict.
     """
     metadata = obj["metadata"]
     if request.resource_type.kind == "Event" and not metadata.get("name") and not metadata.get("generateName"):
@@ -101,7 +110,7 @@ def _build_attributes(request: WriteRequest, verb: str, subresource: str = "") -
 async def _record_event(registry: Registry, request: WriteRequest, event: JsonObject) -> WriteResult:
     """Create an Event, or increment the count of an equivalent existing Event.
 
-    The name includes a hash of the Event's content, so that every API server replica finds the same Event.
+    The name includes a hash of the identifying fields, so that all server replicas derive the same name.
     """
     involved, now = event["involvedObject"], registry.clock.timestamp()
     if not involved.get("name"):
@@ -145,10 +154,7 @@ async def upload(registry: Registry, context: RequestContext) -> web.Response:
 
 
 def limit_warnings(request: web.BaseRequest, response: web.StreamResponse) -> None:
-    """Drop Warning headers beyond `_MAX_WARNING_BYTES` from a response to kube32's kubelet.
-
-    A board treats a response as failed if the headers overflow its buffer.
-    """
+    """Drop excess Warning headers from a response to kube32's kubelet, whose header buffer is small."""
     if request.headers.get("User-Agent") != _USER_AGENT:
         return
     size = 0

@@ -45,7 +45,7 @@ def get_subresource_body_type(resource_type: ResourceType, sub: Subresource, dat
 
 
 def create_patcher(data: bytes, content_type: str, resource_type: ResourceType) -> Patcher:
-    """Create a Patcher for a PATCH body. Raise a 415 ApiError if the resource does not support the patch type."""
+    """Create a Patcher for a PATCH body. Raise a 415 ApiError if the patch type is not supported."""
     return Patcher(data, content_type, resource_type)
 
 
@@ -83,7 +83,10 @@ def decode_body(
 
 
 def decode_untyped(data: bytes, media: str, expected: tuple[str, str] = ("v1", "DeleteOptions")) -> JsonObject:
-    """Decode a body without a schema, or raise a 400 ApiError. Protobuf defaults to the `expected` type."""
+    """Decode a body without a schema, or raise a 400 ApiError.
+
+    `expected` is the (apiVersion, kind) to assume if a protobuf body does not specify its type.
+    """
     try:
         body = _read(data, media, expected)
     except _UnreadableBodyError as error:
@@ -160,7 +163,7 @@ def _require_object(value: Any) -> JsonObject:
 
 
 def _pop_type_field(value: JsonObject, name: str) -> str:
-    """Remove and return apiVersion or kind, or an empty string if it is absent."""
+    """Remove the field `name` (apiVersion or kind) and return its value, or "" if it is absent."""
     text = value.pop(name, None)
     if text is None or isinstance(text, str):
         return text or ""

@@ -175,7 +175,10 @@ def build_aggregated_discovery(table: ResourceTable, *, core: bool, read_only: G
 
 
 def _response_kind(resource_type: ResourceType, kind: str, group: str, version: str) -> JsonObject:
-    """Build a responseKind. As in upstream, only custom resources spell out their own group and version."""
+    """Build the `responseKind` field of an aggregated discovery entry.
+
+    As in upstream, an empty group and version default to those of the resource only for custom resources.
+    """
     if resource_type.unstructured and not group:
         group, version = resource_type.group, resource_type.version
     return {"group": group, "version": version, "kind": kind}

@@ -300,10 +300,10 @@ class WatchEncoder:
         return self.frame("BOOKMARK", self._format.encode_bookmark(self._resource_type, metadata))
 
     def mark_caught_up(self, sent_events: bool) -> None:
-        """Notify the encoder whether the watch has initial events. The base implementation does nothing."""
+        """Notify the encoder of whether the watch has initial events. The base class ignores this."""
 
     def join(self, frames: Sequence[bytes]) -> bytes:
-        """Join frames into the bytes to send, which all streams with the same `key` share."""
+        """Concatenate event frames, wrapping them in one HTTP chunk if chunked encoding is enabled."""
         data = b"".join(frames)
         return encode_http_chunk(data) if self._chunked else data
 

@@ -31,7 +31,10 @@ _VERSION = re.compile(rb"kube32-version:([-+._a-zA-Z0-9]{1,31})\0")
 
 
 class Kube32Handler:
-    """Handler for `kube32.io` images and firmware, and for the `activate` and `data` subresources."""
+    """HTTP handler for kube32's images, firmware, and `activate` and `data` subresources.
+
+    The caller must authorize each request first.
+    """
 
     def __init__(self, registry: Registry) -> None:
         self._registry, self._blobs = registry, registry.blobs
@@ -93,9 +96,9 @@ class Kube32Handler:
         return self._read(offset, offset + min(length, MAX_RANGE_BYTES))
 
     async def _upload(self, query: Query, data: bytes) -> None:
-        """Append uploaded bytes to the firmware image, and verify the image once it is complete.
+        """Append an uploaded byte range to the firmware image.
 
-        An upload at offset 0 discards the previous image.
+        Offset 0 starts a new image. The image's digest is verified when the last range arrives.
         """
         digest, offset, size = _parse_digest(query), _parse_bytes(query, "offset"), _parse_bytes(query, "size")
         if not 0 < size <= SLOT_BYTES:
@@ -119,9 +122,9 @@ class Kube32Handler:
         await self._blobs.write(FIRMWARE_BLOB, **status)
 
     async def _verify(self, image: bytes, status: JsonObject) -> JsonObject:
-        """Verify a firmware image's SHA-256 digest and return the status fields that mark it as staged.
+        """Verify the digest of a fully uploaded firmware image and return the status fields to set.
 
-        If the digest does not match, delete the image, record the failure and raise a 422 ApiError.
+        On a mismatch, delete the image, set its phase to Failed and raise a 422 ApiError.
         """
         if (actual := sha256(image).hexdigest()) != status["sha256"]:
             message = f"the sha256 parameter is {status['sha256']}, but the uploaded image has the digest {actual}"

@@ -43,9 +43,10 @@ class LogStream:
         self._wake = asyncio.Event()
 
     async def run(self, broadcaster: WatchBroadcaster, logs: LogStore, streams: StreamTracker) -> web.StreamResponse:
-        """Stream the log to the client and return the finished response.
+        """Send the log to the client until the stream ends, and return the response.
 
-        Call this in the same event loop iteration in which the log was read, so that a container exit cannot be missed.
+        The caller must not yield to the event loop between reading the log and this call, or a container exit could be
+        missed.
         """
         selection = Selection(namespace=self._target.namespace, name=self._target.name)
         watcher = broadcaster.add_watcher(

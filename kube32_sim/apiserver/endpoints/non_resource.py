@@ -127,9 +127,9 @@ class NonResourceHandler:
         return NonResourceResponse(response.body, response.content_type, response.status, headers)
 
     def _handle_health(self, prefix: str, check: str, query: Query) -> NonResourceResponse | None:
-        """Run one or all checks of a health endpoint and return the response, or None if `check` is unknown.
+        """Run the checks of a health endpoint and return the response, or None if `check` is unknown.
 
-        A response for all checks lists each result if a check fails or the query contains `verbose`.
+        If `check` is empty, the response covers all checks, and lists their results on failure or if `verbose` is set.
         """
         checks = {name: self._run_check(prefix, name) for name in _CHECKS[prefix]}
         if check:

@@ -1,4 +1,4 @@
-"""The context of a resource request, and helpers that read its raw body and text."""
+"""Define the context of a resource request, and helpers to read its body and sanitize its headers."""
 
 from __future__ import annotations
 

@@ -85,7 +85,10 @@ def _get_yaml_dumper() -> Any:
             return True
 
     def represent_string(dumper: Any, text: str) -> Any:
-        """Double-quote strings that Go could parse as another type, which PyYAML would not do by default."""
+        """Represent a string as a YAML scalar, quoting it if Go could parse it as another type.
+
+        Multiline strings use the literal block style.
+        """
         plain = is_plain_string(text) and _AMBIGUOUS_SCALAR.fullmatch(text) is None
         style = "|" if "\n" in text else None if plain else '"'
         return dumper.represent_scalar(_YAML_STRING_TAG, text, style=style)

@@ -113,10 +113,10 @@ class ResourceHandler:
         return True
 
     async def wait_for_durable_error(self, context: RequestContext, error: ApiError) -> bool:
-        """Wait until the state that caused a read to fail is durable.
+        """Wait until the store state that caused a read to fail is durable.
 
-        Return False if that state was rolled back and the read must be retried. Return True immediately for writes and
-        for StoreUnavailableError.
+        Return False if that state was rolled back and the read must be retried. For writes and StoreUnavailableError,
+        return True immediately.
         """
         if context.info.verb not in READ_VERBS or isinstance(error, StoreUnavailableError):
             return True

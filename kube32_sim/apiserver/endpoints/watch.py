@@ -137,8 +137,8 @@ class StreamTracker:
     def stop_for_resource(self, group_resource: GroupResource, deleted: bool) -> None:
         """End the streams of a resource whose definition changed, so that clients reconnect.
 
-        If the resource was deleted, wait briefly first, as upstream does. Clients that also watch CRDs then see the
-        deletion and do not reconnect, which would make kopf operators fail.
+        If the CRD was deleted, the streams end after a short delay, as in upstream. This lets clients see the deletion
+        before they try to reconnect. kopf operators fail if they reconnect to a deleted resource.
         """
         streams = [stream for stream in self._open if stream.group_resource == group_resource]
         if deleted:

@@ -137,10 +137,10 @@ class Deadline:
             self.task.cancel()
 
     def timeout_error(self) -> errors.ApiError | ConnectionError:
-        """Clear the task's cancellation and return the error to raise for the timed-out request.
+        """Clear the task's cancellation and return the error to raise for a request that timed out.
 
-        The error is a 504 ApiError. If the response has already started, abort the connection and return a
-        ConnectionResetError instead.
+        This is normally a 504 ApiError. If the response has already started, abort the connection and return a
+        ConnectionResetError.
         """
         if self.task is not None:
             self.task.uncancel()
@@ -211,8 +211,8 @@ class BodyBudget:
     def reserve(self, request: web.BaseRequest) -> int:
         """Reserve memory for a request body and return the number of bytes reserved.
 
-        Without a Content-Length, the maximum body size is reserved. Raise a 429 ApiError if too little of the budget
-        remains.
+        A body without a Content-Length counts as the maximum body size. Raise a 429 ApiError if the remaining budget is
+        too small.
         """
         length = request.content_length
         size = self._max_body_bytes if length is None else min(length, self._max_body_bytes)

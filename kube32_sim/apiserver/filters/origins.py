@@ -53,7 +53,10 @@ class OriginFilter:
             self._accepted_hosts.add(host)
 
     def _is_own_address(self, name: str) -> bool:
-        """Return whether `name` is an IP literal that may be this server's. DNS rebinding cannot forge one."""
+        """Return whether `name` is an IP address on which this server could be listening.
+
+        IP addresses are safe to accept because DNS rebinding requires a hostname.
+        """
         address = parse_address(name)
         return address is not None and (address.is_loopback or self._any_address)
 

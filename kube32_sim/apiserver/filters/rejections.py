@@ -22,9 +22,12 @@ class LogRateLimiter:
         self._suppressed: Counter[str] = Counter()
 
     def acquire(self, key: str) -> int | None:
-        """Return the number of messages suppressed since the last one, or None to suppress this one too.
+        """Decide whether a message with the given key may be logged now.
 
         Keys are never evicted, so they must come from a small set.
+
+        Returns:
+            None if the message must be suppressed, otherwise the number suppressed since the key was last logged.
         """
         now = self._clock.now()
         if now < self._quiet_until.get(key, now):
@@ -35,7 +38,7 @@ class LogRateLimiter:
 
 
 class RejectionCounter:
-    """Counts of a server's limit rejections, by status code."""
+    """Counter and logger for requests that were rejected because they exceeded a server limit."""
 
     def __init__(self) -> None:
         self.counts: Counter[int] = Counter()

@@ -149,9 +149,9 @@ async def retry_on_conflict(request: WriteRequest, write: Callable[[], Awaitable
 
 
 def adopt_mutated_name(request: WriteRequest, obj: JsonObject) -> WriteRequest:
-    """Return a copy of the request that uses the object's name after mutating admission.
+    """Return the request, updated with the object's name after mutating admission.
 
-    Also remove any resourceVersion from `obj`, and raise a 400 ApiError if its namespace conflicts with the request's.
+    Also check that the object's namespace still matches the request, and remove its resourceVersion.
     """
     metadata = obj.setdefault("metadata", {})
     ensure_namespace_matches(request, metadata)

@@ -54,7 +54,10 @@ async def bind(registry: Registry, request: WriteRequest, binding: JsonObject) -
 
 
 def _validate_target(request: WriteRequest, target: JsonObject) -> str:
-    """Return the target node's name. An invalid target gets upstream's message, but with 422 instead of 500."""
+    """Validate a Binding's target and return the node name.
+
+    An invalid target raises a 422 ApiError. Upstream returns the same message with status 500.
+    """
     kind, node = target.get("kind", ""), str(target.get("name", ""))
     field_errors = [errors.not_supported("target.kind", kind, ["Node", "<empty>"])] if kind not in ("", "Node") else []
     if not node:
@@ -65,7 +68,10 @@ def _validate_target(request: WriteRequest, target: JsonObject) -> str:
 
 
 def _check_fit(registry: Registry, request: WriteRequest, pod: JsonObject, node: str) -> None:
-    """Raise a 409 ApiError if the pod no longer fits on the node, so that the scheduler retries."""
+    """Raise a 409 ApiError if the pod no longer fits on the node, so that the scheduler retries.
+
+    Another server may have bound pods to the node since the scheduler selected it.
+    """
     reason = registry.check_fit(pod, node)
     if reason:
         raise errors.conflict(

@@ -148,7 +148,10 @@ class ComputedEndpoints:
                 self._mark_dirty(key)
 
     def _on_endpoints_changed(self, event: Event) -> None:
-        """Mark an Endpoints or EndpointSlice object for recomputation after an external change, such as a rollback."""
+        """Mark Endpoints or an EndpointSlice for recomputation after the store rolls back a write to it.
+
+        Any change that this class did not make is assumed to be a rollback.
+        """
         stored = event.stored
         if self._writing or stored.key == KUBERNETES_SERVICE_KEY:
             return
@@ -185,7 +188,7 @@ class ComputedEndpoints:
     async def ensure_fresh(self, group_resource: GroupResource) -> str:
         """Refresh a computed resource before a read.
 
-        Return a warning that the data may be stale if the store is unavailable, or an empty string otherwise.
+        Return a staleness warning if the store is unavailable, otherwise an empty string.
         """
         if group_resource in self.group_resources:
             try:
@@ -256,7 +259,7 @@ class ComputedEndpoints:
 
     @contextmanager
     def _mark_own_writes(self) -> Iterator[None]:
-        """Make `_on_endpoints_changed` ignore the writes made inside the `with` block.
+        """Make `_on_endpoints_changed` ignore the writes that are made inside this context.
 
         A flag is sufficient because stores that support rollback apply writes synchronously.
         """

@@ -40,9 +40,10 @@ def _build_connect_options(kind: str, query: Query) -> JsonObject:
 
 
 async def connect_error(registry: Registry, request: WriteRequest, container: str = "") -> errors.ApiError:
-    """Validate an exec, attach, portforward or proxy request, and return the 501 error that rejects it.
+    """Validate an exec, attach, portforward or proxy request and return the 501 error that rejects it.
 
-    If the target is missing or invalid, raise the same ApiError as upstream instead.
+    Raises:
+        ApiError: Upstream would also reject the request, for example because the pod does not exist.
     """
     action, port = request.subresource, ""
     if action == "proxy":
@@ -85,9 +86,9 @@ def _is_reachable(pod: JsonObject) -> bool:
 
 
 async def _check_service(registry: Registry, request: WriteRequest, port: str) -> None:
-    """Raise a 404 ApiError if the Service's Endpoints object does not exist.
+    """Raise a 404 ApiError if the Endpoints of a proxied Service do not exist.
 
-    If `port` is numeric, the Service itself must also exist, as in upstream.
+    As in upstream, the Service itself must also exist if `port` is numeric.
     """
     if port.isdecimal():
         registry.get(request)

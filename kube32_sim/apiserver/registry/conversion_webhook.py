@@ -29,7 +29,10 @@ class _InvalidObjectError(Exception):
 
 
 class ConversionWebhook:
-    """Converter that calls a CRD's conversion webhook. `config` is the CRD's `spec.conversion.webhook`."""
+    """Converter that calls a CRD's webhook to convert custom resources between API versions.
+
+    It implements `WebhookConverter`. `config` is the CRD's `spec.conversion.webhook`.
+    """
 
     def __init__(
         self, registry: Registry, config: JsonObject, custom_type: CustomType, resource_type: ResourceType
@@ -100,9 +103,9 @@ def _extract_object(review: JsonObject, version: str, uid: str) -> object:
 
 
 def _check_object(sent: JsonObject, converted: object, target: str) -> JsonObject:
-    """Validate a converted object and return it without apiVersion and kind.
+    """Validate the object returned by a conversion webhook, and return it without apiVersion and kind.
 
-    Changes to metadata other than labels and annotations are discarded.
+    Metadata other than labels and annotations is restored from the object that was sent.
     """
     if not isinstance(converted, dict):
         raise _InvalidObjectError("invalid object: not a JSON object")

@@ -198,7 +198,7 @@ class CRDController:
                 _HOLDS_NAMING_LOCK.reset(token)
 
     def _names_used_by_others(self, group: str, name: str) -> UsedNames:
-        """Return the names that other CRDs use in an API group.
+        """Return the names that the other CRDs in an API group use.
 
         As a side effect, the names of the CRD `name` are released until `_record_names` records them again.
         """
@@ -281,7 +281,10 @@ class CRDController:
             self._on_type_changed(old_types[0].group_resource, False)
 
     def _is_shadowed(self, custom_type: ResourceType) -> bool:
-        """Return whether a built-in type has the same plural or kind. As upstream, the built-in type wins."""
+        """Return whether a built-in type in the same group has the same plural or kind as a custom type.
+
+        As in upstream, the built-in type takes precedence.
+        """
         built_in = (other for other in self._table.resource_types(custom_type.group) if other.custom is None)
         return any(other.plural == custom_type.plural or other.kind == custom_type.kind for other in built_in)
 
@@ -386,7 +389,11 @@ class CRDController:
             await self._resume_serving(latest)
 
     async def _resume_serving(self, stored: StoredObject) -> None:
-        """Clear the Terminating state of a CRD that has no custom resources left but still has another finalizer."""
+        """Set a CRD's Terminating condition to False and allow its custom resources to be created again.
+
+        This is called when all custom resources have been deleted but another finalizer still blocks the CRD's
+        deletion.
+        """
         served = self._served.get(stored.name)
         if served is not None:
             served.type.terminating = False

@@ -88,7 +88,10 @@ def plan_deletion(
 
 
 def _add_seconds(start: float, seconds: int, now: float) -> str:
-    """Return `start + seconds` as a capped RFC 3339 timestamp, counting from `now` if `start` is not positive."""
+    """Return the RFC 3339 timestamp `seconds` after `start`, but no later than the end of the year 9999.
+
+    If `start` is not positive, `now` is used instead.
+    """
     return rfc3339(min((start if start > 0 else now) + seconds, MAX_TIMESTAMP))
 
 

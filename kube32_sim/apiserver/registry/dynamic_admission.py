@@ -94,7 +94,7 @@ class DynamicAdmission:
         view: SubresourceView | None = None,
         body: ResourceType | None = None,
     ) -> AdmissionAttempt:
-        """Start the admission of one write.
+        """Create the AdmissionAttempt that runs the policies and webhooks for one write.
 
         Args:
             view: Converts the objects if admission should see a subresource instead.
@@ -122,7 +122,10 @@ class DynamicAdmission:
 
 
 class AdmissionAttempt:
-    """The admission of one write. `obj` holds the object with all mutations so far."""
+    """One run of the admission policies and webhooks for a write.
+
+    After `mutate` returns, `obj` holds the mutated object.
+    """
 
     def __init__(
         self, dynamic: DynamicAdmission, request: AdmissionRequest, obj: JsonObject | None, view: SubresourceView | None

@@ -32,11 +32,13 @@ TOO_MANY_DISRUPTED_MESSAGE = "DisruptedPods map too big - too many evictions not
 
 
 async def evict(registry: Registry, request: WriteRequest, eviction: JsonObject) -> None:
-    """Delete or move a pod if its PodDisruptionBudget allows it.
+    """Evict a pod if its PodDisruptionBudget allows it.
+
+    The pod is normally deleted. If `registry.moves_evicted_pods` is set, an eligible Wasm pod is migrated instead.
 
     Raises:
-        ApiError: 429 if the budget allows no disruption, or 400 if several budgets match the pod. Upstream returns 500
-            for the latter, although only the client can fix it.
+        ApiError: 429 if the budget allows no disruption, or 400 if several budgets match the pod (upstream returns
+            500).
     """
     if (eviction.get("metadata") or {}).get("name", "") != request.name:
         raise errors.bad_request("name in URL does not match name in Eviction object")
@@ -54,7 +56,10 @@ async def evict(registry: Registry, request: WriteRequest, eviction: JsonObject)
 
 
 async def _request_move(registry: Registry, request: WriteRequest, pod: JsonObject) -> bool:
-    """Create a Checkpoint that moves a running Wasm pod. Return false if the pod must be deleted instead."""
+    """Request the migration of a running Wasm pod by creating a Checkpoint.
+
+    Return True if the Checkpoint was created or already exists, or False if the pod must be deleted instead.
+    """
     from kube32_sim.apis.kube32 import migration
 
     digest = annotations_of(pod).get(kube32.WASM_SHA256, "")
@@ -166,7 +171,7 @@ def _check_and_decrement(budget: JsonObject, pod_name: str, now: str) -> JsonObj
 
 
 def _describe_violation(status: JsonObject) -> str:
-    """Explain why a budget allows no disruption. After a failed sync, its pod counts are unreliable."""
+    """Return a message that explains why a PodDisruptionBudget allows no disruption."""
     conditions = status.get("conditions") or ()
     condition: JsonObject = next((item for item in conditions if item.get("type") == "DisruptionAllowed"), {})
     message = condition.get("message", "") if condition.get("status") == "False" else ""

@@ -181,7 +181,7 @@ def _encode_empty_object(key: str) -> bytes:
 
 
 def _add_empty_collections(obj: JsonObject, definition: JsonObject) -> None:
-    """Add a null value for each missing required list, map or selector, as Go does when serializing a zero value."""
+    """Recursively set missing required lists, maps and label selectors to null, as Go serializes them."""
     properties = definition.get("properties", {})
     for name in definition.get("required", ()):
         ref = schema.ref_key(properties[name])
@@ -312,7 +312,10 @@ class FieldManager:
         )
 
     def _decode_owners(self, resource_type: ResourceType, entries: Any) -> ManagedFields:
-        """Decode managedFields that come from a client or may predate a schema change."""
+        """Decode managedFields entries and reconcile their field sets with the current schema.
+
+        This is needed for entries that come from a client or may predate a schema change.
+        """
         versions, owners = TableVersionConverter(self._table, resource_type), decode_managed_fields(entries)
         for manager, ownership in owners.items():
             shape = versions.shape(ownership.version)

@@ -1,4 +1,4 @@
-"""Implement the registry hooks that allocate Service addresses, bind new pods, charge quotas and notify observers."""
+"""Implement registry hooks that allocate Service IPs, bind pods, update quotas and notify observers."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class Binder(Protocol):
 
 
 class WriteObserver(Protocol):
-    """Interface for observers that are notified of registry writes synchronously, before the writes are durable.
+    """Observer that is notified synchronously of registry writes, before they are durable.
 
     Unlike a store subscriber, an observer sees the request that caused the write.
     """
@@ -85,7 +85,10 @@ class WriteHooks:
         self._post_write_hooks: dict[tuple[str, str], Callable[[StoredObject], Awaitable[None]]] = {}
 
     def watch(self, store: Store, clock: Clock) -> None:
-        """Load the allocated addresses and ports from the store, and subscribe to changes."""
+        """Attach the hooks to a store.
+
+        If address allocation is enabled, also load the allocated addresses and ports and subscribe to changes.
+        """
         self._store = store
         if not self._allocates_addresses:
             return

@@ -79,9 +79,9 @@ def precondition_failed(request: WriteRequest, field: str, expected: str, actual
 
 
 def check_unversioned(request: WriteRequest, metadata: JsonObject) -> None:
-    """Reject a new object whose resourceVersion is a nonzero uint64, and discard any other value.
+    """Remove a new object's resourceVersion, and raise a 400 if it was a nonzero uint64.
 
-    Upstream checks this in the storage layer, so validation errors come first and a dry run echoes the value.
+    Dry runs are left unchanged, because upstream performs this check in the storage layer.
     """
     if not request.dry_run and parse_revision(metadata.pop("resourceVersion", "")):
         raise errors.bad_request("resourceVersion should not be set on objects to be created")
@@ -90,7 +90,7 @@ def check_unversioned(request: WriteRequest, metadata: JsonObject) -> None:
 def prepare_upsert(request: WriteRequest, obj: JsonObject) -> JsonObject:
     """Prepare an object to be created by a PUT or server-side apply, and return it.
 
-    A numeric resourceVersion is removed, except in a dry run. A malformed resourceVersion raises a 422 ApiError.
+    A numeric resourceVersion is removed, except in a dry run. A non-numeric value raises a 422 ApiError.
     """
     version = obj["metadata"].get("resourceVersion", "")
     if parse_revision(version) is None:  # Upstream returns a 500.
@@ -102,10 +102,12 @@ def prepare_upsert(request: WriteRequest, obj: JsonObject) -> JsonObject:
 
 
 def check_update_preconditions(request: WriteRequest, metadata: JsonObject, old: JsonObject, patch: bool) -> None:
-    """Check an update's UID and resourceVersion against the stored object's metadata.
+    """Check the UID and resourceVersion of an update against the stored metadata in `old`.
 
-    Raise a 409 on a mismatch, or a 422 if a required resourceVersion is missing. Patches skip the UID check. With
-    `--strict`, the submitted resourceVersion is replaced by the stored one, so the last write wins.
+    The UID is not checked for patches, and the resourceVersion is not checked with `--strict`.
+
+    Raises:
+        ApiError: 409 on a mismatch, or 422 if a required resourceVersion is missing.
     """
     resource_type, version = request.resource_type, metadata.get("resourceVersion", "")
     uid = metadata.get("uid")
@@ -122,7 +124,10 @@ def check_update_preconditions(request: WriteRequest, metadata: JsonObject, old:
 
 
 def is_board_lease(request: WriteRequest) -> bool:
-    """Return whether a request is for a node's Lease, which kube32's kubelet writes without reading it."""
+    """Return whether a request targets a node Lease and kube32's lenient rules apply.
+
+    kube32's kubelet writes its Lease without reading it first.
+    """
     resource_type = request.resource_type
     return resource_type.lenient and resource_type.kind == "Lease" and request.namespace == "kube-node-lease"
 

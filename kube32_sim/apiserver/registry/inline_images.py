@@ -47,7 +47,7 @@ class ModuleNotStoredError(Exception):
 
 
 class BlobStore:
-    """Storage for binary data, saved as Blob objects in the cluster's store."""
+    """Storage for binary data, which is saved as base64-encoded Blob objects in the cluster's store."""
 
     def __init__(self, store: Store, clock: Clock, ids: IdGenerator) -> None:
         self._store, self._clock, self._ids = store, clock, ids
@@ -73,9 +73,9 @@ class BlobStore:
 
 
 class InlineImages:
-    """Handler that moves Wasm modules from object annotations into Blobs.
+    """Handler that moves Wasm modules embedded in annotations into Blobs when an object is written.
 
-    `extract` runs before admission, and `persist` runs once the write is accepted.
+    The registry calls `extract` before admission, and `persist` once the write is accepted.
     """
 
     def __init__(self, store: Store, blobs: BlobStore, max_object_bytes: int, *, enabled: bool) -> None:
@@ -84,7 +84,9 @@ class InlineImages:
         self._max_bytes = (max_object_bytes - _BLOB_OVERHEAD) // 4 * 3
 
     def extract(self, request: WriteRequest, obj: JsonObject, modules: Modules) -> None:
-        """Move the modules of `obj` into `modules`, leaving their digests and sizes.
+        """Replace the inline Wasm modules in an object's annotations with their digests and sizes.
+
+        The decoded modules are added to `modules`.
 
         Raises:
             ApiError: 422 for invalid base64 or an unknown digest, or 413 for a module that is too large.
@@ -127,7 +129,7 @@ class InlineImages:
         return result
 
     async def persist(self, modules: Modules) -> None:
-        """Store new Wasm modules as Blobs, first deleting the oldest unreferenced modules beyond `MAX_UNREFERENCED`."""
+        """Store each Wasm module that is not stored yet, after garbage-collecting old unreferenced modules."""
         for digest, module in modules.items():
             if self._store.get(BLOBS, digest) is None:
                 await self._collect_garbage()
@@ -146,7 +148,10 @@ class InlineImages:
 
 
 def _decode(text: str) -> bytes:
-    """Decode standard or URL-safe base64, with optional padding and whitespace. Return empty bytes if it is invalid."""
+    """Decode standard or URL-safe base64, returning empty bytes if `text` is invalid.
+
+    Padding is optional, and whitespace is ignored.
+    """
     digits = text.translate(_TO_STANDARD_BASE64).rstrip("=")
     padded = digits + "=" * (-len(digits) % 4)
     try:

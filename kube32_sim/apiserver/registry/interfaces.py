@@ -56,9 +56,9 @@ class WriteResult:
         return self.obj or {}
 
     def with_content(self, converted: JsonObject) -> WriteResult:
-        """Return a copy of the result that holds `converted`, the same object in another API version.
+        """Return a copy of this result whose object is `converted`, the same object in another API version.
 
-        Metadata other than labels and annotations comes from the original result.
+        Metadata other than labels and annotations is taken from the original object.
         """
         metadata = merge_converted_metadata(self.object()["metadata"], converted["metadata"])
         return replace(self, stored=None, obj={**converted, "metadata": metadata})
@@ -75,7 +75,7 @@ def merge_converted_metadata(original: JsonObject, converted: JsonObject) -> Jso
 
 
 class RegistryHooks(Protocol):
-    """Interface for hooks that run during writes, for example to allocate Service addresses or bind new pods."""
+    """Callbacks that the registry invokes during writes, for example to allocate Service IPs or bind pods."""
 
     def before_create(self, resource_type: ResourceType, obj: JsonObject, context: WriteContext) -> Sequence[str]: ...
 

@@ -77,7 +77,10 @@ class Page:
 
 
 async def convert_stored(resource_type: ResourceType, stored: StoredObject) -> StoredObject:
-    """Convert a stored object to the resource type's version by webhook. Without a webhook, return it unchanged."""
+    """Convert a stored object to the version of `resource_type` by calling the conversion webhook.
+
+    If the type has no conversion webhook, return the object unchanged.
+    """
     if resource_type.converter is None:
         return stored
     obj = await resource_type.converter.convert(stored.object())
@@ -108,9 +111,10 @@ class WatchConverter:
             self._previous = {stored.key: stored for stored in known}
 
     async def convert(self, kind: str, stored: StoredObject) -> tuple[str, StoredObject] | None:
-        """Convert a watch event and return its type and object, or None if the field selector filters it out.
+        """Convert a watch event and return its type and object, or None if the field selector excludes it.
 
-        Raise ApiError if the conversion webhook fails.
+        Raises:
+            ApiError: The conversion webhook failed.
         """
         converted = await convert_stored(self._resource_type, stored)
         if self._fields is None:

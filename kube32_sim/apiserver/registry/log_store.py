@@ -57,7 +57,10 @@ class LogBuffer:
 
 
 class PodLog:
-    """The logs of the current and previous runs of a pod's first container. Boards run no other containers."""
+    """The uploaded logs of the current and previous runs of a pod's first container.
+
+    Boards do not run any other containers.
+    """
 
     def __init__(self, epoch: int, restarts: int) -> None:
         self.current, self.previous = LogBuffer(), LogBuffer()
@@ -93,9 +96,9 @@ class LogStore:
         return self._logs.get(_key(pod)) if container == pod["spec"]["containers"][0]["name"] else None
 
     def upload(self, pod: JsonObject, data: bytes, now: float) -> JsonObject:
-        """Store uploaded log records for a pod, and return the numbers of records received and accepted.
+        """Append uploaded JSON Lines records to a pod's log, and return the received and accepted counts.
 
-        `data` holds one JSON record per line. If any line is malformed, raise ApiError and store nothing.
+        Retransmitted records are skipped. If any line is malformed, raise a 400 ApiError and store nothing.
         """
         records = [
             _parse_record(line, number, now, self.max_run_bytes)

@@ -190,7 +190,7 @@ MANAGER = "validatingadmissionpolicy-status-controller"
 
 
 async def sync_all(registry: Registry) -> None:
-    """Update the policy statuses that an earlier run left out of date."""
+    """Update the status of every ValidatingAdmissionPolicy whose observedGeneration is out of date."""
     update_status = create_status_updater(registry)
     for stored in registry.store.list(POLICIES):
         try:

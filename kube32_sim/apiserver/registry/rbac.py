@@ -110,7 +110,7 @@ class ClusterRoleAggregator:
             self._running = False
 
     async def start(self) -> None:
-        """Finish any aggregation that an earlier run left incomplete."""
+        """Recompute the aggregated ClusterRoles at startup, in case the server stopped during aggregation."""
         for stored in self._store.list(CLUSTER_ROLES)[:1]:
             await self.sync(stored)
 

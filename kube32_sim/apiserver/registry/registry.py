@@ -62,7 +62,7 @@ if TYPE_CHECKING:
 
 
 async def still_exists(store: Store, group_resource: GroupResource, key: str) -> bool:
-    """Check with the storage backend that a cached object exists, since another process may have deleted it."""
+    """Return whether a cached object still exists in the backend, where another process could delete it."""
     try:
         await store.update(group_resource, key, lambda current: None)
     except KeyNotFoundError:
@@ -413,7 +413,7 @@ class Registry:
         return Remove() if outcome.removed else obj
 
     def _is_status_report(self, request: WriteRequest) -> bool:
-        """Return whether a request is a status report that must create a new revision even if nothing changed.
+        """Return whether a write is a status report that must create a revision even if nothing changed.
 
         The scheduler relies on seeing every such report.
         """
@@ -458,10 +458,12 @@ class Registry:
         return WriteResult(None, outcome.obj) if request.dry_run else WriteResult(change.stored)
 
     async def recreate(self, request: WriteRequest, obj: JsonObject) -> StoredObject:
-        """Replace a stored object with a copy of `obj` that has a new UID and creation time.
+        """Delete a stored object and recreate it from `obj` with a new UID and creation timestamp.
 
-        Admission is skipped, because the object has already been admitted. Raise a 409 ApiError if the stored object is
-        missing, is being deleted or has a different UID than `obj`.
+        Admission is skipped, because the object has already been admitted.
+
+        Raises:
+            ApiError: 409 if the stored object is missing, is being deleted, or does not have the UID of `obj`.
         """
         resource_type = request.resource_type
         new = orjson.loads(orjson.dumps(obj))

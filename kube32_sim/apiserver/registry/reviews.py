@@ -1,7 +1,4 @@
-"""Handle access reviews, token reviews and token requests, none of which are stored.
-
-The functions are pure: time and randomness are passed as arguments.
-"""
+"""Handle access reviews, token reviews and token requests, none of which are stored."""
 
 from __future__ import annotations
 

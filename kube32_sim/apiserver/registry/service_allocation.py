@@ -164,7 +164,10 @@ class ServiceAllocators:
             self._users.pop(cidr, None)
 
     def range_of(self, text: str) -> AddressRange | None:
-        """Return the range whose network contains an address, even if the address is not usable."""
+        """Return the first range whose network contains an IP address, or None if there is none.
+
+        The network and broadcast addresses also match, although they cannot be allocated.
+        """
         address = parse_ip(text)
         same_family = (
             ip_range
@@ -212,7 +215,7 @@ class ServiceAllocators:
         return self._node_ports.has(port - self.ports[0])
 
     def find_free_address(self) -> str | None:
-        """Return a free address from the first range that has one."""
+        """Return a free cluster IP without allocating it, or None if all ranges are full."""
         free = (ip_range.find_free(self._taken.__contains__) for ip_range in self._ranges.values())
         return next((text for text in free if text is not None), None)
 
@@ -288,7 +291,11 @@ def _init_ip_families(spec: JsonObject, old_spec: JsonObject | None, allocators:
 
 
 def _downgrade_families(spec: JsonObject, old_spec: JsonObject, policy: str) -> list[FieldError]:
-    """Drop the secondary IP and family for SingleStack, and reject their removal under any other policy."""
+    """Handle an update from dual-stack to single-stack, and return any field errors.
+
+    With the SingleStack policy, unchanged clusterIPs and ipFamilies lists are truncated to their first entry. With any
+    other policy, removing the second entry is an error.
+    """
     errors: list[FieldError] = []
     for field, label in (("clusterIPs", "cluster IP"), ("ipFamilies", "IP family")):
         new_values, old_values = spec.get(field) or [], old_spec.get(field) or []
@@ -312,7 +319,10 @@ def _validate_family_policy(spec: JsonObject, policy: str) -> list[FieldError]:
 
 
 def _infer_families(spec: JsonObject, families: list[str], allocators: ServiceAllocators) -> list[FieldError]:
-    """Append the families of the cluster IPs that have no entry in `families` yet."""
+    """Append the IP family of each cluster IP that has no entry in `families` yet.
+
+    Return field errors for addresses whose family is not configured on the cluster.
+    """
     errors: list[FieldError] = []
     for index, address in enumerate(spec.get("clusterIPs") or ()):
         if address == CLUSTER_IP_NONE:
@@ -329,7 +339,10 @@ def _infer_families(spec: JsonObject, families: list[str], allocators: ServiceAl
 
 
 def _complete_headless_families(families: list[str], policy: str) -> list[str]:
-    """Add the second family to a selectorless headless Service, whose endpoints can be of either family."""
+    """Return the IP families of a headless Service without a selector.
+
+    Unless the policy is SingleStack, both families are included, because the endpoints can be of either family.
+    """
     if len(families) == 2 or policy == "SingleStack":
         return families
     return [*families, "IPv6" if families[0] == "IPv4" else "IPv4"]
@@ -338,7 +351,10 @@ def _complete_headless_families(families: list[str], policy: str) -> list[str]:
 def _allocate_cluster_ips(
     spec: JsonObject, old_spec: JsonObject | None, allocators: ServiceAllocators
 ) -> list[FieldError]:
-    """Allocate a cluster IP if the Service is new or was of type ExternalName."""
+    """Assign a free cluster IP or check that the requested IPs are available, and return any field errors.
+
+    This applies only to non-headless Services that are new or were previously of type ExternalName.
+    """
     if is_headless(spec) or (old_spec is not None and old_spec.get("type") != "ExternalName"):
         return []
     requested = spec.get("clusterIPs") or []
@@ -386,7 +402,10 @@ def _allocate_node_ports(
 def _init_node_ports(
     spec: JsonObject, taken: dict[int, str], free: Iterator[int], allocators: ServiceAllocators
 ) -> list[FieldError]:
-    """Allocate a new Service's node ports. Only entries with the same port, such as TCP and UDP DNS, share one."""
+    """Assign node ports to a new Service and return any field errors.
+
+    Entries can share a node port only if they have the same Service port, such as 53/TCP and 53/UDP.
+    """
     ports = spec.get("ports") or []
     requested = {port.get("port", 0): port["nodePort"] for port in reversed(ports) if port.get("nodePort")}
     assigned: dict[int, int] = {}
@@ -450,7 +469,10 @@ def _allocate_health_check_port(
     free: Iterator[int],
     allocators: ServiceAllocators,
 ) -> list[FieldError]:
-    """Allocate the health check node port. Failure is a field error here, whereas upstream returns a 500."""
+    """Assign or validate the health check node port if the Service did not need one before but does now.
+
+    Return a field error on failure. Upstream returns a 500 instead.
+    """
     if not needs_health_check(spec) or (old_spec is not None and needs_health_check(old_spec)):
         return []
     path, number = "spec.healthCheckNodePort", spec.get("healthCheckNodePort", 0)

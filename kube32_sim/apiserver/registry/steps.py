@@ -37,7 +37,7 @@ The result must not share any part with the stored object that defaulting or all
 
 @dataclass(frozen=True, slots=True)
 class UpdateMode:
-    """Whether an update is a patch, and whether its managedFields are already up to date."""
+    """Flags that indicate whether an update is a patch and whether its managedFields are already updated."""
 
     patch: bool
     managed: bool = False
@@ -226,9 +226,9 @@ def _wipe_system_fields(metadata: JsonObject) -> None:
 
 
 def _preserve_system_fields(metadata: JsonObject, old: JsonObject) -> None:
-    """Restore system-owned metadata that an update cannot overwrite or omit.
+    """Copy the system-managed metadata fields from `old` into the metadata of an updated object.
 
-    Validation rejects the remaining changes: a different uid or grace period, and a first deletionTimestamp.
+    A changed uid or grace period, or a newly added deletionTimestamp, is left in place for validation to reject.
     """
     for name in ("generation", "selfLink", "creationTimestamp"):
         if name not in old:

@@ -50,7 +50,10 @@ async def create(registry: Registry, request: WriteRequest, body: JsonObject) ->
 
 
 async def activate(registry: Registry, request: WriteRequest) -> JsonObject:
-    """Record a use of a Device. The time is stored, so that it reaches the leader and any forks."""
+    """Set a Device's `status.lastUsedAt` to the current time and return a success Status.
+
+    The time is persisted so that the leader and any forks can see it.
+    """
     used = {"lastUsedAt": rfc3339_micro(registry.clock.now())}
     await registry.update_without_strategy(request, lambda device: device | {"status": device["status"] | used})
     return SUCCESS | {"code": 200}
@@ -68,7 +71,7 @@ async def _admit(registry: Registry, request: WriteRequest, body: JsonObject) ->
 
 
 async def update(registry: Registry, request: WriteRequest, body: JsonObject) -> JsonObject:
-    """Handle a PUT to a subresource, and return the response with apiVersion and kind."""
+    """Handle a PUT to a subresource and return the resulting object."""
     if request.subresource == "scale":
         return await put_scale(registry, request, lambda _: body)
     if request.subresource == "recreate":  # Like `unbind`, this is available only in process.

@@ -69,7 +69,10 @@ class BearerTokenAuthenticator:
         return AuthenticationResult(None, failure=failure) if failure else result
 
     def _find_static_user(self, token: str) -> User | None:
-        """Look up a static token by its keyed digest, so that timing reveals nothing about valid tokens."""
+        """Return the user of a static token, or None if the token is unknown.
+
+        Tokens are looked up by HMAC digest to prevent timing attacks.
+        """
         return self._users.get(self._digest(token.encode("utf-8", "surrogateescape")))
 
     def _digest(self, token: bytes) -> bytes:

@@ -66,7 +66,7 @@ class UpdatableResource(VirtualResource, Protocol):
 
 
 ObjectSource = Callable[[str, str], Iterable[JsonObject]]
-"""Like `VirtualResource.objects`, but takes a namespace and a name, and may skip objects that have others."""
+"""Returns a virtual resource's objects, given a namespace and name. It may omit objects that do not match."""
 
 PostHandler = Callable[[WriteRequest, JsonObject], Awaitable[JsonObject]]
 """Takes a POST request and its body. Returns the response with apiVersion and kind, or raises ApiError."""
@@ -159,7 +159,10 @@ class VirtualRegistry:
         return resource
 
     def _generate_name(self, request: WriteRequest, prefix: str, pending: Collection[str]) -> str:
-        """Append the lowest number to `prefix` that gives a name neither in use nor pending."""
+        """Return `prefix` followed by the lowest positive integer that makes the name unique.
+
+        Names in `pending` count as used.
+        """
         used = {stored.name for stored in self._iter_objects(request.resource_type)} | set(pending)
         return next(name for number in count(1) if (name := f"{prefix}{number}") not in used)
 

@@ -55,7 +55,7 @@ def generate_key() -> bytes:
 
 
 def create_ca_certificate(key: bytes, now: float) -> bytes:
-    """Create a ten-year CA certificate in PEM. Certificates with the same key verify the same servers."""
+    """Create a self-signed, PEM-encoded CA certificate for `key` that is valid for ten years."""
     ca_key = _load_private_key(key)
     certificate = (
         _create_builder(CA_COMMON_NAME, ca_key.public_key(), now, CA_VALIDITY_DAYS)

@@ -142,7 +142,10 @@ class Connection(web.RequestHandler):
     def handle_error(
         self, request: web.BaseRequest, status: int = 500, exc: BaseException | None = None, message: str | None = None
     ) -> web.StreamResponse:
-        """Respond to a malformed request with a Status."""
+        """Return a Status response for a malformed HTTP request.
+
+        Server errors, and errors that occur after the response has started, are delegated to aiohttp.
+        """
         if request.writer.output_size > 0 or status >= 500:
             return super().handle_error(request, status, exc, message)
         error = self._to_api_error(exc, message)

@@ -47,7 +47,10 @@ from kube32_sim.storage.watch import WatchBroadcaster
 
 
 def log_internal_error(log: logging.Logger, request: web.BaseRequest) -> None:
-    """Log the current exception. For Secret and token requests, omit its message, which may quote them."""
+    """Log the exception that is being handled, with its traceback.
+
+    For Secret and token requests, the exception message is omitted because it may contain secret data.
+    """
     summary = f"{request.method} {request.rel_url.raw_path} failed"
     error_type, _, trace = sys.exc_info()
     if error_type is None or not is_sensitive_path(request.path):
@@ -217,7 +220,11 @@ class ApiHandler:
         return response
 
     async def _handle_resource(self, context: RequestContext, accept: str) -> web.StreamResponse:
-        """Run the verb and wait until its result is durable. Repeat a read that saw a rolled-back write."""
+        """Handle a resource request and return the response once the state that it exposes is durable.
+
+        A read is retried if it saw a write that was later rolled back. The outcome is reported to the audit sink, if
+        enabled.
+        """
         while True:
             try:
                 response = await self._resource_handler(context, accept)

@@ -92,7 +92,7 @@ SERVER_LOOKUP_HELP = (
 
 
 def duration(text: str) -> float:
-    """Convert a Go duration or a number of seconds to seconds."""
+    """Parse a duration argument such as `1m30s` and return it in seconds. A bare number means seconds."""
     try:
         return parse_duration(text)
     except ValueError:
@@ -102,7 +102,11 @@ def duration(text: str) -> float:
 
 
 def duration_or_milliseconds(text: str) -> float:
-    """Convert a Go duration or, as on kube32's own flags, a number of milliseconds to seconds."""
+    """Parse a duration argument such as `1m30s` and return it in seconds.
+
+    A bare number means milliseconds, as in kube32's flags. Nonzero bare numbers below 100 are rejected because they
+    were probably meant as seconds.
+    """
     try:
         value = parse_duration(text)
     except ValueError:
@@ -174,7 +178,10 @@ def add_context(parser: argparse.ArgumentParser) -> None:
 
 
 def add_server(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGroup:
-    """Add the options that select one server, and return their mutually exclusive group."""
+    """Add `--context`, `--server` and `--kubeconfig` to a parser.
+
+    Return the mutually exclusive group that contains `--server` and `--kubeconfig`.
+    """
     add_context(parser)
     group = parser.add_mutually_exclusive_group()
     group.add_argument("--server", default="", metavar="URL", help="URL of the API server.")
@@ -183,7 +190,7 @@ def add_server(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGr
 
 
 def add_servers(parser: argparse.ArgumentParser) -> None:
-    """Add repeatable options that select the replicas of one cluster."""
+    """Add `--context`, and `--server` and `--kubeconfig` options that can be repeated for each replica."""
     add_context(parser)
     group = parser.add_mutually_exclusive_group()
     group.add_argument(

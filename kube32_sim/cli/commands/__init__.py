@@ -1,1 +1,4 @@
-"""One module per command, imported on demand. Its `run` takes the parsed arguments and returns the exit code."""
+"""Implement the CLI commands, with one module per command that is imported on demand.
+
+Each module's `run` function takes the parsed arguments and returns the exit code.
+"""

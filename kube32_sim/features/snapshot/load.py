@@ -90,7 +90,7 @@ class _Part(NamedTuple):
 
 
 def _split_parts(objects: SnapshotContents, options: LoadOptions) -> Iterator[_Part]:
-    """Split a snapshot lazily into at least one part."""
+    """Yield the parts in which a snapshot is uploaded. An empty snapshot has one empty part."""
     ends = _iter_part_boundaries(objects.lines)
     start, end = 0, next(ends)
     for number in count():
@@ -137,7 +137,7 @@ async def _result_or_error(request: Awaitable[JsonObject]) -> JsonObject | ApiEr
 
 
 def _format_errors(error: ApiError, objects: SnapshotContents) -> Iterator[str]:
-    """Yield a message for each cause of an error, prefixed with the object's source location."""
+    """Yield a message for each cause of an error, prefixed with a source location if it names an object."""
     for cause in (error.details or {}).get("causes") or ():
         match = _LINE_PATH_PATTERN.fullmatch(cause.get("field", ""))
         message = cause.get("message", "")

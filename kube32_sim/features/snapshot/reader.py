@@ -134,7 +134,7 @@ class _SnapshotParser:
         entries = self._crds + self._objects
         if len(self._headers) == file_count == 1:
             header = self._headers[0]
-        else:  # Only the latest time applies to a combination of snapshots.
+        else:  # Combined snapshots keep only the latest time and the common profile.
             times = [spec["time"] for spec in self._headers if spec.get("time")]
             header = {"time": max(times)} if times else {}
             profiles = sorted(set(map(_get_profile, self._headers)) - {""})

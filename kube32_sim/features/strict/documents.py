@@ -69,7 +69,7 @@ def _build_version() -> JsonObject:
 
 
 def _build_patch(entry: ResourceType) -> JsonObject:
-    """Build the operation from which kubectl learns that the server validates fields."""
+    """Build the OpenAPI PATCH operation from which kubectl detects server-side field validation."""
     return {
         "x-kubernetes-group-version-kind": {"group": entry.group, "version": entry.version, "kind": entry.kind},
         "parameters": [{"name": "fieldValidation", "in": "query", "schema": {"type": "string"}}],

@@ -17,7 +17,10 @@ from kube32_sim.features.strict.watches import StreamLimiter
 
 
 class StrictFilter:
-    """The `RequestFilter` of `--strict`. `documents` serves the requests that are exempt from it."""
+    """The request filter for `--strict`, which rejects requests that real kube32 does not accept.
+
+    `documents` serves the health and metrics endpoints, and the non-resource requests that are exempt from the filter.
+    """
 
     def __init__(self, registry: Registry, documents: NonResourceHandler) -> None:
         self._full_documents = documents

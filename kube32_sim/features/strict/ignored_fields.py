@@ -62,7 +62,10 @@ _MAX_LISTED = 5
 
 
 def describe_ignored(group_resource: GroupResource, body: Any) -> list[str]:
-    """Describe the ignored fields and the unquoted quantities of an object, a merge patch or a JSON Patch."""
+    """Return warnings about fields that kube32 ignores and unquoted quantities that it counts as 0.
+
+    `body` is an object, a merge patch or a JSON Patch.
+    """
     fields: list[str] = []
     numbers: list[str] = []
     for obj in map(_expand_operation, body) if isinstance(body, list) else (body,):
@@ -114,7 +117,7 @@ def _is_scheduling_taint(taint: Any) -> bool:
 
 
 def _expand_operation(operation: Any) -> Any:
-    """Convert a JSON Patch operation into the partial object that it sets."""
+    """Return the partial object that a JSON Patch `add` or `replace` sets, or None for other operations."""
     if lookup(operation, "op") not in ("add", "replace"):
         return None
     value = operation.get("value")

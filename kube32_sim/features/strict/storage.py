@@ -32,7 +32,7 @@ def limit_storage(registry: Registry, hooks: WriteHooks) -> None:
 
 
 class FlashUsage:
-    """The number of bytes that a store's objects and the inline modules that they refer to would occupy on a board."""
+    """Tracker of the flash space that the stored objects and their inline Wasm modules would use on a board."""
 
     def __init__(self, store: Store) -> None:
         self._sizes: dict[tuple[GroupResource, str], int] = {}
@@ -58,7 +58,11 @@ class FlashUsage:
             self._modules[key] = module
 
     def check(self, request: WriteRequest, obj: JsonObject) -> None:
-        """Raise kube32's 500 if a client's write, or an object that a controller creates, does not fit."""
+        """Raise ApiError 500, as kube32 does, if a write exceeds the object size limit or the store's capacity.
+
+        Only strict client requests and objects that controllers create are checked. A write that needs no additional
+        space always passes.
+        """
         group_resource = request.resource_type.group_resource
         old_size = self._sizes.get((group_resource, request.key), 0)
         from_controller = not old_size and request.user.name.startswith(_CONTROLLER_USER_PREFIX)

@@ -33,7 +33,7 @@ _READ_ONLY = ("get", "list")
 
 
 class ServedResource(NamedTuple):
-    """The way in which kube32 serves a resource.
+    """The verbs, subresources, encodings and persistence that kube32 supports for a resource.
 
     Attributes:
         protobuf: Request bodies can be in protobuf.
@@ -77,7 +77,10 @@ PERSISTED = frozenset(group_resource for group_resource, served in SERVED.items(
 
 
 def is_exempt(request: web.BaseRequest, info: RequestInfo) -> bool:
-    """Return whether a request is for the simulator's API group, or comes from its commands or web page."""
+    """Return whether a request is exempt from the checks against real kube32.
+
+    Requests for the simulator's own API group, and requests from its CLI or web page, are exempt.
+    """
     headers = request.headers
     return (
         info.group == sim.GROUP
@@ -161,7 +164,7 @@ def lookup(value: Any, *path: str) -> Any:
 
 
 def check_body(info: RequestInfo, body: Any) -> ApiError | None:
-    """Return kube32's error for the result of `parse_body`, if any."""
+    """Return the error with which kube32 would reject a parsed request body, or None if it is accepted."""
     if body is None:
         return errors.bad_request("kube32 requires the request body to be valid JSON")
     if info.verb != "create":
@@ -174,7 +177,11 @@ def check_body(info: RequestInfo, body: Any) -> ApiError | None:
 
 
 def stored_size(obj: JsonObject) -> int:
-    """Return the size of an object without managedFields, which kube32 lacks, and the variable resourceVersion."""
+    """Return the approximate number of bytes that kube32 would need to store an object.
+
+    This is the size of its JSON without managedFields, which kube32 lacks, and without resourceVersion, whose length
+    varies.
+    """
     metadata = {
         name: value for name, value in obj["metadata"].items() if name not in ("managedFields", "resourceVersion")
     }

@@ -87,7 +87,10 @@ def _find_wasm_mistakes(blobs: BlobStore, result: bytes, dry_run: bool) -> Itera
 
 
 def _add_warning(response: web.Response, messages: list[str]) -> None:
-    """Add the warning, and merge into it the one about a kind that the simulator only stores."""
+    """Add one Warning header that joins `messages` and suggests the kubernetes profile.
+
+    An existing warning that the kind is stored but not reconciled is merged into the new header.
+    """
     messages.append("use --profile kubernetes to simulate Kubernetes")
     for header in response.headers.popall("Warning", ()):
         text = header.partition('"')[2][:-1]

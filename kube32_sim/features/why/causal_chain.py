@@ -121,7 +121,7 @@ def format_placement(placement: Placement) -> str:
 
 
 def format_score(placement: Placement) -> str:
-    """Compare the selected node's score with the runner-up's. Return "" if the score is unknown."""
+    """Describe the selected node's score and how it compares with the runner-up. Return "" if it is unknown."""
     score, runner_up = placement.score, placement.runner_up
     if score is None:
         return ""
@@ -159,7 +159,7 @@ class CausalLink:
 
 
 class _LinkKey(NamedTuple):
-    """A journal position and its part: 0 for the write, 1 for the placement made during it."""
+    """The identity of a causal link: a journal position, and a `part` of 0 (write) or 1 (pod placement)."""
 
     position: int
     part: int

@@ -106,7 +106,7 @@ class JournalIndex:
         return self._by_name.get((RESOURCE_BY_KIND.get(reference.kind, PODS), reference.namespace, reference.name), ())
 
     def _find_trigger(self, cause: Cause, reference: ObjectRef, before: int) -> IndexedEntry | None:
-        """Return the write to `reference` that made a controller act."""
+        """Return the latest write to `reference` before position `before` that can explain `cause`, or None."""
         history, predicate = self._find_by_ref(reference), _PREDICATE_BY_REASON.get(cause.reason, _is_create_or_update)
         return self._find_last(history, before, predicate)
 
@@ -123,7 +123,7 @@ class JournalIndex:
         return sorted(item for item in candidates if item is not None)[-1:]
 
     def find_predecessor(self, write: IndexedEntry) -> IndexedEntry | None:
-        """Return the deletion of the pod that a new pod replaces: the oldest one not yet replaced."""
+        """Return the deletion of the pod that the pod created by `write` replaces, or None if there is none."""
         cause = write.entry.cause
         if cause is None or cause.trigger is None:
             return None
@@ -161,7 +161,10 @@ class JournalIndex:
 def _pop_predecessor(
     deletions: deque[IndexedEntry], new: IndexedEntry, scale_positions: Sequence[int]
 ) -> IndexedEntry | None:
-    """Remove and return the deletion that `new` replaces, discarding deletions followed by scaling."""
+    """Remove and return the oldest deletion of a pod that the pod `new` replaces, or return None.
+
+    A matching deletion is discarded if the owner was scaled between that deletion and the creation of `new`.
+    """
     cause = new.entry.cause
     if cause is None or cause.reason == "ScaledUp":
         return None

@@ -31,7 +31,10 @@ INITIAL_REASONS = ("Created", "Scheduled", "Bound")
 
 
 def links_from_pod(pod: JsonObject, scheduled: bool) -> Iterator[CausalLink]:
-    """Derive links from a pod's metadata and conditions. Omit the binding if `scheduled` already covers it."""
+    """Yield the causal links that can be inferred from a pod's metadata and conditions.
+
+    Pass `scheduled=True` to omit the link for the pod's binding, if another source already provides it.
+    """
     metadata, pod_ref = pod["metadata"], object_ref("Pod", pod)
     created = parse_optional_time(metadata.get("creationTimestamp"))
     manager = _first_manager(metadata)
@@ -80,9 +83,10 @@ def links_from_events(events: Iterable[JsonObject], pod_ref: ObjectRef) -> Itera
 
 
 def merge_chains(inferred: Sequence[CausalLink], recorded: Sequence[CausalLink]) -> list[CausalLink]:
-    """Prepend the inferred links that precede the first recorded link, in chronological order.
+    """Return the recorded links, preceded by the inferred links that are older than all of them.
 
-    Objects and Events have one-second precision. Within that link's second, only creation and binding are prepended.
+    Inferred times have a precision of one second. Of the inferred links in the same second as the first recorded link,
+    only the pod's creation and binding are included.
     """
     first = min((link.at for link in recorded), default=inf)
     first_second = floor(first) if recorded else inf

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class KubernetesFramework(Framework):
-    """A framework that runs the array-based plugins. Every `spec` must come from its cache's model."""
+    """A framework that runs kube-scheduler's default plugins. Every `spec` must be a `KubernetesPod`."""
 
     @cached_property
     def _evaluator(self) -> Evaluator:

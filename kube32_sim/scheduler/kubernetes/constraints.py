@@ -49,7 +49,7 @@ class SpreadConstraint(NamedTuple):
 
 @lru_cache(maxsize=4096)
 def shared_selector(*requirements: Requirement) -> LabelSelector:
-    """Return the same selector for equal requirements, so that it can be a cache key."""
+    """Return a cached selector for the requirements, so that equal selectors can share cache entries."""
     return LabelSelector(requirements)
 
 
@@ -60,7 +60,7 @@ def parse_node_term(term: JsonObject) -> NodeTerm:
 
 
 def parse_node_selector(selector: JsonObject | None) -> tuple[NodeTerm, ...] | None:
-    """Return the terms of which a node must match one, or None if there is no selector."""
+    """Parse a NodeSelector into its terms, or return None for None. A node must match at least one term."""
     return None if selector is None else tuple(map(parse_node_term, selector.get("nodeSelectorTerms") or ()))
 
 
@@ -75,7 +75,10 @@ def _parse_expressions(expressions: Iterable[JsonObject]) -> LabelSelector:
 
 
 def _parse_pod_selector(term: JsonObject, labels: Mapping[str, str]) -> LabelSelector:
-    """Parse `labelSelector`, and merge the label keys that an API server has not merged yet."""
+    """Parse a term's `labelSelector`, adding requirements for `matchLabelKeys` and `mismatchLabelKeys`.
+
+    Their values come from the pod's `labels`. Requirements that the API server has already added are not repeated.
+    """
     selector = label_selector(term.get("labelSelector"))
     if selector is NOTHING:
         return selector
@@ -90,7 +93,7 @@ def _parse_pod_selector(term: JsonObject, labels: Mapping[str, str]) -> LabelSel
 
 
 def parse_pod_term(term: JsonObject, namespace: str, labels: Mapping[str, str], weight: int) -> PodTerm:
-    """Parse a term of the pod that has this namespace and these labels."""
+    """Parse a PodAffinityTerm. `namespace` and `labels` belong to the pod that declares the term."""
     selector = label_selector(term.get("namespaceSelector"))
     return PodTerm(
         _parse_pod_selector(term, labels),

@@ -20,7 +20,10 @@ ScoredNode = tuple[int, str]
 
 
 class Evaluator:
-    """Evaluates pods against the current state of a cache. `runner_up` belongs to the last selection."""
+    """Evaluator of pods against the current state of a scheduler cache.
+
+    `runner_up` is the score and name of the second-best node in the last selection, or None.
+    """
 
     def __init__(self, cache: SchedulerCache) -> None:
         self.runner_up: ScoredNode | None = None
@@ -29,7 +32,10 @@ class Evaluator:
         self._position = -1
 
     def decide(self, spec: PodSpec, nominated: str) -> Decision:
-        """Run a full cycle. Replicas share the result until the cache changes."""
+        """Return the scheduling decision for a pod. `nominated` is the name of its nominated node, or "".
+
+        Decisions may be reused for identical pods until the scheduler cache changes.
+        """
         if nominated or self._cache.in_transaction:  # Positions are reused after a rollback.
             return self._decide(spec, nominated)
         if self._position != self._cache.position or len(self._decisions) > len(self._cache.waiting):
@@ -71,7 +77,7 @@ class Evaluator:
         return score, names[best]
 
     def rejections(self, spec: PodSpec, names: Iterable[str]) -> dict[str, str]:
-        """Return the comma-separated reasons of those of the named nodes that reject the pod."""
+        """Map each node in `names` that rejects the pod to its comma-separated rejection reasons."""
         diagnosis, rows = run_filters(self._start_cycle(spec)), self._snapshot.rows
         return {
             name: ", ".join(reason for nodes, reason, _ in diagnosis.rejections if nodes[rows[name]])

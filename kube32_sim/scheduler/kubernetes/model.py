@@ -131,7 +131,7 @@ def read_node(obj: JsonObject) -> KubernetesNode:
 
 
 def read_pod(obj: JsonObject, previous: PodInfo | None = None) -> Requirements:
-    """Extract the fields that affect scheduling, and parse them once for all pods in which they are equal."""
+    """Return a pod's scheduling requirements. Pods with equal scheduling fields share a cached result."""
     metadata, spec, status = obj["metadata"], obj.get("spec") or {}, obj.get("status") or {}
     fields = {field: spec[field] for field in _SPEC_FIELDS if field in spec}
     for field in ("containers", "initContainers"):

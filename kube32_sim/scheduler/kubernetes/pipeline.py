@@ -106,12 +106,15 @@ def run_filters(cycle: Cycle) -> Diagnosis:
 
 
 def refilter_node(cycle: Cycle, row: int) -> list[Rejection]:
-    """Return the rejections of one node that has passed `NODE_FILTERS`."""
+    """Rerun the capacity and topology filters for one node. Return its rejections, or [] if the pod fits.
+
+    The node must already have passed `NODE_FILTERS`.
+    """
     return _filter_with_nominated_pods(cycle, row) or _first_rejections(cycle, row)
 
 
 def _nominated_pods(cycle: Cycle, nodes: Iterable[str]) -> tuple[PodChange, ...]:
-    """Return the reservations that the pod must respect on these nodes."""
+    """Return changes that add the pods nominated to `nodes` whose priority is at least the incoming pod's."""
     return tuple(
         PodChange(cycle.snapshot.rows[node], pod, 1)
         for node in nodes

@@ -98,7 +98,10 @@ def _filter_without(cycle: Cycle, row: int, victims: Iterable[Victim]) -> list[R
 
 
 def _reprieve_victims(cycle: Cycle, row: int, victims: list[Victim]) -> Candidate:
-    """Put back every victim that leaves room for the pod: first those that a budget protects, then by importance."""
+    """Return a node's preemption candidate, after sparing the victims that need not be evicted.
+
+    Victims that a PodDisruptionBudget protects are considered first, then the others from highest to lowest priority.
+    """
     protected = _find_protected(cycle, victims)
     for spared in sorted(victims, key=lambda victim: victim.key not in protected):
         others = [victim for victim in victims if victim is not spared]

@@ -30,7 +30,11 @@ def pod_requests(spec: JsonObject, defaults: Mapping[str, str] | None = None) ->
 
 
 def resized_resources(container: JsonObject, status: JsonObject) -> JsonObject | None:
-    """Return a container's `resources`, raised to the amounts that it still holds during a resize."""
+    """Return a container's effective `resources`, taking an in-place resize into account.
+
+    During a resize, each request is the maximum of the actual, allocated and desired amounts. The desired amount is
+    ignored if the resize is infeasible.
+    """
     for entry in (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ())):
         if entry.get("name") != container.get("name") or entry.get("resources") is None:
             continue

@@ -89,7 +89,7 @@ class Snapshot:
         self._position = self._layout = -1
 
     def update(self) -> None:
-        """Read the nodes that have changed since the last call."""
+        """Update the snapshot with the nodes and pod assignments that have changed since the last call."""
         table = self.cache.table
         changed = table.changed_since(self._position)
         for name in {*self.nodes, *table.nodes} if changed is None else changed:

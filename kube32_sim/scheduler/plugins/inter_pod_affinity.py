@@ -17,7 +17,7 @@ def filter_inter_pod_affinity(state: CycleState, nodes: Collection[Node]) -> dic
 
 
 def check_topology(cache: SchedulerCache, pod: PodInfo) -> str:
-    """Reject a pod if affinity terms depend on missing zone labels or duplicate hostnames."""
+    """Return a rejection reason if affinity depends on missing zone labels or duplicate hostnames, else ""."""
     spec = pod.requirements.spec
     topologies = {term.topology for term in (*spec.affinity_terms, *spec.anti_terms)}
     if ZONE in topologies and (unlabeled := cache.topology_domains(ZONE_LABEL).get(None)):

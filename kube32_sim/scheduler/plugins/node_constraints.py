@@ -21,7 +21,7 @@ def filter_unschedulable(state: CycleState, nodes: Collection[Node]) -> dict[str
 
 
 def filter_node_name(state: CycleState, nodes: Collection[Node]) -> dict[str, str]:
-    """Reject all other nodes if the pod requires one by name."""
+    """Reject every node except the one that the pod requires by name, if it names one."""
     name = state.spec.request.node_name
     return {node.name: REASON_NODE_NAME for node in nodes if node.name != name} if name else {}
 

@@ -194,7 +194,10 @@ class WatchCache(MemoryStore):
         self._apply_committed()
 
     def record_commit(self, write: CommittedWrite, revision: int) -> None:
-        """Record our own committed write. Listeners run outside the writer's `contextvars` context."""
+        """Record a write that this process committed, and apply it now if no earlier revision is missing.
+
+        Listeners run outside the writer's `contextvars` context.
+        """
         if revision > self.revision:
             self._committed[revision] = write
             if revision == self.revision + 1:

@@ -37,7 +37,7 @@ _CURRENT_SCOPE: ContextVar[GuardScope | None] = ContextVar("guard_scope", defaul
 
 
 def current_scope() -> GuardScope | None:
-    """Return the active scope. Child tasks do not see a scope after it has closed."""
+    """Return the guard scope of the current context, or None if there is none or its block has exited."""
     scope = _CURRENT_SCOPE.get()
     return scope if scope is not None and scope.open else None
 
@@ -62,7 +62,10 @@ class GuardManager:
 
     @asynccontextmanager
     async def guard(self, subjects: Iterable[str]) -> AsyncIterator[None]:
-        """Implement `Store.guard`. Guards must not be nested, so pass all subjects at once."""
+        """Lock the subjects locally, and make enclosed writes conflict with other processes' writes to them.
+
+        This implements `Store.guard`. Guards must not be nested, so pass all subjects at once.
+        """
         async with AsyncExitStack() as stack:
             ordered = sorted(set(subjects))
             for subject in ordered:
@@ -80,7 +83,10 @@ class GuardManager:
 
     @asynccontextmanager
     async def invalidate_guards(self, subjects: Iterable[str]) -> AsyncIterator[None]:
-        """Implement `Store.invalidate_guards`, without taking any lock."""
+        """Make the enclosed writes update the subjects' guard keys, so that concurrent guarded writes conflict.
+
+        This implements `Store.invalidate_guards` and takes no lock.
+        """
         scope = GuardScope(dict.fromkeys(map(self._keys.guard, subjects), 0), conditional=False)
         token = _CURRENT_SCOPE.set(scope)
         try:

@@ -254,7 +254,10 @@ class EtcdStore(WatchCache):
         return
 
     async def _try_put(self, write: PendingWrite, current: StoredObject | None) -> bool:
-        """Create or update an object. On a conflict, let the cache catch up and return false."""
+        """Try to create or update an object, and return whether the write was committed.
+
+        After a conflict, wait for the cache to catch up before returning False.
+        """
         txn = Transaction().put(write.name, write.content)
         if term := ACQUIRING_TERM.get():
             txn.put(self.keys.leader, term.encode())

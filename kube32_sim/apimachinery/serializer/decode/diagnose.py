@@ -255,7 +255,10 @@ class DiagnosticDecoder:
 
 
 def _drop_zeroed_limits(resources: dict[str, Any], original: dict[str, Any]) -> None:
-    """Remove the limits that fell below their request by being replaced with 0, which kube32 treats as unset."""
+    """Remove each limit that has an unrecognized quantity suffix and a nonzero request.
+
+    Such a limit was decoded as 0, which kube32 treats as unset, and would fail validation for being below the request.
+    """
     limits = resources.get("limits", {})
     for name, request in resources.get("requests", {}).items():
         if request != "0" and name in limits and leniency.has_unknown_suffix(original["limits"][name]):

@@ -45,7 +45,10 @@ def read_object(api_version: str, kind: str, data: bytes) -> JsonObject:
 
 
 def reader_for(kind: str) -> Reader:
-    """Return the function that converts a scalar or message to JSON, or to None if JSON omits it."""
+    """Return a function that converts a protobuf value of type `kind` to JSON.
+
+    That function returns None for values that the JSON form omits.
+    """
     reader = _readers.get(kind)
     if reader is None:
         reader = _readers[kind] = _build_struct_reader(kind)
@@ -106,7 +109,7 @@ def _read_base64(value: bytes) -> str:
 
 
 def _to_datetime(value: Any) -> datetime | None:
-    """Convert a time message. Return None for an empty one, which is Go's zero time."""
+    """Convert a protobuf time message to a datetime. Return None if it is empty (Go's zero time)."""
     if not value.ListFields():
         return None
     try:

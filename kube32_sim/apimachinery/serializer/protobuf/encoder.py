@@ -17,7 +17,10 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def write(kind: str, message: Any, value: Any) -> None:
-    """Populate an empty message. Raise ValueError or TypeError if the value does not match its type."""
+    """Populate an empty protobuf message of type `kind` from a JSON value.
+
+    Raise ValueError, TypeError or AttributeError if the value does not match the message type.
+    """
     writer = _writers.get(kind)
     if writer is not None:
         writer(message, value)

@@ -73,7 +73,10 @@ class StructuralSchema:
         return result, unknown
 
     def default(self, obj: JsonObject) -> None:
-        """Apply defaults and drop disallowed nulls in place. Only the object's metadata may be shared.
+        """Apply the schema's defaults to `obj` and drop disallowed nulls, in place.
+
+        Nested values are modified too, so they must not be shared with another object. The metadata may be shared,
+        because it is copied before defaults are applied to it.
 
         Raises:
             DefaultingLimitError: The defaults would add more than `MAX_VALUES` values.

@@ -22,7 +22,7 @@ class CorrelatedObject:
         self._old_items: dict[tuple[Any, ...], Any] | None = None
 
     def field(self, name: str) -> CorrelatedObject | None:
-        """Correlate a field. Return None if either version lacks it or it has no schema."""
+        """Return the new and old values of a field, or None if either is missing or the field has no schema."""
         new, old = self.new, self.old
         if not isinstance(new, dict) or not isinstance(old, dict) or name not in new or name not in old:
             return None
@@ -30,7 +30,10 @@ class CorrelatedObject:
         return None if schema is None else CorrelatedObject(schema, new[name], old[name])
 
     def item(self, index: int) -> CorrelatedObject | None:
-        """Correlate a list item. Return None unless this is a map list with a matching old item."""
+        """Return the new list item at `index` paired with the old item that has the same key.
+
+        Return None if the list is not of type `map` or no old item matches.
+        """
         schema = items_schema(self._schema)
         if not self._is_map or schema is None or not isinstance(self.new, list) or not isinstance(self.old, list):
             return None

@@ -23,7 +23,7 @@ _ADDRESS = rf"{_MAIL_SPACE}(?:{_LOCAL}{_MAIL_SPACE}@{_MAIL_SPACE}{_DOMAIN}|{_PHR
 
 @cache
 def _address_pattern() -> re.Pattern[str]:
-    """Compile the email regex on first use, because it is slow to compile."""
+    """Return the email address regex, which is slow to compile and therefore compiled on first use."""
     return re.compile(_ADDRESS)
 
 
@@ -103,7 +103,7 @@ def _build_matcher(pattern: str) -> Callable[[str], bool]:
 
 
 def _is_hostname(text: str) -> bool:
-    """Check a hostname, accepting Unicode letters and symbols as well as ASCII letters and digits."""
+    """Return whether `text` is a valid hostname. Unicode letters and symbols are allowed."""
     if byte_length(text) > 255 or any(byte_length(part) > 63 for part in text.split(".")):
         return False
     return _HOSTNAME.fullmatch("".join(map(_char_class, text))) is not None
@@ -174,7 +174,7 @@ def _is_valid_date(text: str) -> bool:
 
 
 def _is_date_time(text: str) -> bool:
-    """Check for a date and a time with a zone, separated by a case-insensitive `T`."""
+    """Return whether `text` is a date and a time with a zone, separated by `T` or `t`."""
     parts = text.lower().split("t")
     if len(parts) < 2 or not _is_valid_date(parts[0]):
         return False
@@ -183,7 +183,7 @@ def _is_date_time(text: str) -> bool:
 
 
 def _is_duration(text: str) -> bool:
-    """Check for a Go duration (`1h30m`) or a duration with unit words (`3 days`)."""
+    """Return whether `text` is a Go duration (`1h30m`) or a duration with unit words (`3 days`)."""
     if _GO_DURATION.fullmatch(text):
         return True
     if not _DURATION.fullmatch(text):

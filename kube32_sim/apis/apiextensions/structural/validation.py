@@ -281,7 +281,10 @@ class ValidationResult:
 
 
 def validate_object(schema: JsonObject, value: JsonObject, old: JsonObject) -> ValidationResult:
-    """Validate an update of a whole object. Root errors are never ratcheted, as metadata counts as changed."""
+    """Validate an updated object against its schema, ignoring violations in fields that are unchanged.
+
+    Violations of the root schema itself and in the metadata are always reported.
+    """
     return _validate_value(schema, value, "", CorrelatedObject(schema, value, old))
 
 

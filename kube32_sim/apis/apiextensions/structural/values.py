@@ -157,7 +157,7 @@ def _key(value: Any) -> str:
 
 
 def get_enum(values: list[Any]) -> EnumValues:
-    """Return the index of an enum, cached because validating a list needs it for every item."""
+    """Return a cached `EnumValues` lookup for a schema's list of enum values."""
     enum = _cache.get(id(values))
     if enum is None or enum.values is not values:
         if len(_cache) >= _CACHE_SIZE:

@@ -65,7 +65,10 @@ def to_internal(spec: JsonObject) -> InternalSpec:
 
 
 def _find_shared_fields(versions: list[JsonObject]) -> JsonObject:
-    """Return the fields that are identical in all versions. selectableFields also needs a shared schema."""
+    """Return the schema, subresources, printer columns and selectable fields that all versions have in common.
+
+    Each is included only if it is identical in every version. selectableFields is omitted if the schemas differ.
+    """
     shared: JsonObject = {}
     for field in _HOISTABLE_FIELDS if versions else ():
         value = _get_field(versions[0], field)
@@ -247,7 +250,7 @@ class RatchetOptions(NamedTuple):
 
 
 def build_ratchet_options(spec: JsonObject) -> RatchetOptions:
-    """Return options for an update that disable the rules that the old `spec` already violates."""
+    """Return the validation options for a CRD update, disabling rules that the old `spec` already violates."""
     old = schemas_by_version(spec)
     return RatchetOptions(
         ValidationOptions(

@@ -32,7 +32,10 @@ _TOO_DEEP_MSG = f"must not be nested deeper than {MAX_DEPTH} levels"
 def validate_schema(
     schema: JsonObject, path: str, *, status: bool, options: ValidationOptions, old: JsonObject | None
 ) -> list[FieldError]:
-    """Validate a schema. `status` says whether that subresource is enabled; `old` is the previous schema."""
+    """Return the field errors of a CRD version's openAPIV3Schema.
+
+    `status` is true if the status subresource is enabled. `old` is the previous schema, if there is one.
+    """
     validator = OpenApiValidator(options)
     validator.visit(schema, path)
     if validator.too_deep:
@@ -77,7 +80,10 @@ def _validate_rules(schema: JsonObject, path: str, old: JsonObject | None) -> li
 
 @lru_cache(maxsize=64)
 def _check_encoded_rules(schema: bytes, path: str, old: bytes | None) -> tuple[FieldError, ...]:
-    """Validate the rules of a JSON-encoded schema, importing the slow-loading CEL runtime only now."""
+    """Return the field errors of the CEL rules in a JSON-encoded schema.
+
+    The CEL runtime is imported on first use, because it is slow to load.
+    """
     from kube32_sim.apis.apiextensions.validation.expressions import check_schema_rules
 
     return tuple(check_schema_rules(orjson.loads(schema), path, None if old is None else orjson.loads(old)))

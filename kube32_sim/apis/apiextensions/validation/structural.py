@@ -43,7 +43,10 @@ _MUST_BE_UNDEFINED = ("additionalProperties", "default", LIST_TYPE, MAP_TYPE)
 
 
 def validate_structural(schema: JsonObject, path: str) -> list[FieldError]:
-    """Return the structural errors of a convertible root schema, sorted by message as upstream does."""
+    """Return the errors that make a root schema non-structural, sorted by their text as upstream does.
+
+    The schema must not use constructs that `OpenApiValidator` reports as unconvertible, such as `$ref`.
+    """
     errors: list[FieldError] = []
     _validate_invariants(schema, path, _ROOT, errors)
     if not schema.keys().isdisjoint(_ALTERNATIVES):
@@ -144,7 +147,11 @@ _OMIT_EMPTY_FIELDS = frozenset(
 def _validate_values(
     schema: JsonObject, path: str, errors: list[FieldError], skip_any_of: bool, skip_first_any_of: bool
 ) -> None:
-    """Validate a pattern and combinators. The flags exempt the int-or-string anyOf here or in `allOf[0]`."""
+    """Validate a schema's `pattern`, allOf, anyOf, oneOf and not, appending any errors to `errors`.
+
+    `skip_any_of` skips the schema's own anyOf, and `skip_first_any_of` skips the anyOf in `allOf[0]`. Callers set them
+    when that anyOf is the standard int-or-string declaration.
+    """
     pattern = schema.get("pattern")
     if pattern and (reason := _pattern_error(pattern)):
         reason = f"must be a valid regular expression, but isn't: {reason}"

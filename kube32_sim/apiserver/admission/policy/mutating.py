@@ -206,7 +206,10 @@ def _format_failure(failure: PolicyFailure) -> str:
 
 
 def _denied_error(request: AdmissionRequest, failures: Sequence[tuple[str, str]]) -> ApiError:
-    """Build the error that denies a request. As in upstream, its code is 403 even if its reason is Invalid."""
+    """Build the ApiError that denies a request, from the (message, reason) pairs of the failed policies.
+
+    As in upstream, the status code is 403 even if the reason is Invalid.
+    """
     message, reason = failures[0]
     details = forbidden_error(request, message).details or {}
     details["causes"] = [{"message": message} for message, _ in failures]

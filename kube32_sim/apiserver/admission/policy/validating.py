@@ -119,8 +119,8 @@ def _denied_error(request: AdmissionRequest, policy: Policy, binding: Binding | 
 def _evaluate(policy: ValidatingPolicy, evaluation: Evaluation) -> tuple[list[Denial], list[Denial]]:
     """Return a policy's failed validations and its audit annotation errors.
 
-    Annotation errors deny the request regardless of validationActions. If the policy fails open, all evaluation errors
-    are dropped.
+    Annotation errors deny the request regardless of validationActions. If the failurePolicy is Ignore, errors from
+    evaluating validations and annotations are dropped.
     """
     try:
         if not policy.conditions.match(evaluation):
@@ -146,10 +146,10 @@ def _evaluate(policy: ValidatingPolicy, evaluation: Evaluation) -> tuple[list[De
 
 
 def _evaluate_message(validation: Validation, evaluation: Evaluation) -> str:
-    """Return the message for a failed validation by evaluating its messageExpression.
+    """Return the message for a failed validation.
 
-    The fallback message is used if the expression is missing or fails, or if its result is empty, multiline or too
-    long.
+    This is the result of the messageExpression. The fallback message is used if the expression is missing or fails, or
+    if its result is empty, multiline or too long.
     """
     result: Any = ""
     if validation.message is not None:

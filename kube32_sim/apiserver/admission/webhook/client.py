@@ -44,7 +44,11 @@ class WebhookTarget(NamedTuple):
 
 
 def resolve_target(client_config: JsonObject) -> WebhookTarget:
-    """Return the URL and TLS context for a clientConfig. Raise WebhookUnreachableError if its caBundle is invalid."""
+    """Return the URL and TLS context for a webhook's clientConfig.
+
+    Raises:
+        WebhookUnreachableError: The caBundle is invalid.
+    """
     context = _create_ssl_context(client_config.get("caBundle") or "")
     service = client_config.get("service")
     if service is None:
@@ -202,9 +206,9 @@ class WebhookClient:
         self._session: aiohttp.ClientSession | None = None
 
     def explain_simulated(self, client_config: JsonObject, store: Store) -> str:
-        """Return a message explaining that a webhook's Service is backed only by simulated pods.
+        """Explain that a webhook cannot be called because its Service is backed by simulated pods.
 
-        Return an empty string unless a call to the webhook would be routed to a ready simulated pod.
+        Return an empty string unless the call would be routed to a ready simulated pod.
         """
         reference = client_config.get("service")
         if reference is None:

@@ -47,7 +47,7 @@ class _ReinvocationContext:
     changes: int = 0
 
     def mark_changed(self) -> None:
-        """Schedule reinvocation of the IfNeeded webhooks that were called before the object changed."""
+        """Record that the object changed, so that the IfNeeded webhooks called so far are reinvoked."""
         self.to_reinvoke |= self.invoked
         self.invoked.clear()
 
@@ -175,10 +175,10 @@ class Dispatcher:
     async def _call_with_failure_policy(
         self, hook: Webhook, request: AdmissionRequest, resource_type: ResourceType, *, mutating: bool
     ) -> review.AdmissionResponse | None:
-        """Call a webhook and return its response, or None if the call fails and its failurePolicy is Ignore.
+        """Call a webhook and return its response, or None if the call fails and failurePolicy is Ignore.
 
-        With `skip_simulated`, a webhook backed by simulated pods is not called, and the request is allowed with a
-        warning.
+        With `skip_simulated`, a webhook that is backed by simulated pods is not called, and the response allows the
+        request with a warning.
         """
         if request.dry_run and not hook.dry_run:
             raise review.dry_run_unsupported_error(hook.name)

@@ -248,7 +248,10 @@ def _filter_required(schema: JsonObject, properties: Mapping[str, JsonObject]) -
 
 
 def _add_embedded(schema: JsonObject, openapi_version: OpenAPIVersion) -> None:
-    """Add apiVersion, kind and metadata to embedded resources, unless v2 must omit their properties."""
+    """Recursively add apiVersion, kind and metadata properties to the schemas of embedded resources.
+
+    In OpenAPI v2, schemas that preserve unknown fields are skipped.
+    """
     for part in schema.get("properties", {}).values():
         _add_embedded(part, openapi_version)
     for name in ("items", "additionalProperties"):

@@ -78,9 +78,9 @@ def _not_acceptable() -> OpenAPIResponse:
 
 
 def _negotiate(accept: str, offered: tuple[str, ...]) -> str | None:
-    """Return the offered media type that the client prefers, or None if none is acceptable.
+    """Return the offered media type that the client prefers, or None if it accepts none of them.
 
-    Ties are broken by order in the Accept header.
+    Ties are broken by the order in the Accept header.
     """
     clauses = []
     for text in accept.split(",") if accept else ("*/*",):

@@ -259,9 +259,9 @@ class _Converter:
         return REF_PREFIX[self._openapi_version] + target
 
     def _complete(self, converted: JsonObject, default: Any) -> JsonObject:
-        """Return a converted schema in its final form, which for OpenAPI v2 is unchanged.
+        """Add `default` to a converted schema, and wrap a `$ref` that has sibling keys in `allOf`.
 
-        For v3, add `default` unless it is None, and wrap a `$ref` that has sibling keys in `allOf`.
+        OpenAPI v2 schemas are returned unchanged.
         """
         if self._openapi_version == 2:
             return converted

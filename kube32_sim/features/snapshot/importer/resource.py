@@ -72,7 +72,11 @@ class _ImportSession:
         return self.object_bytes + self.index_bytes
 
     def add_part(self, data: bytes) -> list[FieldError]:
-        """Validate and stage a part. Errors have the path `spec.lines[N]`, counting across all parts."""
+        """Validate and stage one part of a snapshot, and return its field errors.
+
+        Error paths start with `spec.lines[N]`, where N counts the objects of all parts. Any error discards the staged
+        objects.
+        """
         field_errors: list[FieldError] = []
         for line in data.split(b"\n"):
             if not line.strip():
@@ -263,7 +267,10 @@ class SnapshotResource:
         return _build_response(request.name, "Loaded", result)
 
     async def _set_clock(self, time: float | None) -> list[str]:
-        """Move a virtual clock forward to the snapshot's time, so that ages and timeouts carry over."""
+        """Move a virtual clock forward to the snapshot's time, so that ages and timeouts carry over.
+
+        Return a note for the user, or an empty list if the clock was not changed.
+        """
         clock = self._registry.clock
         if time is None or not isinstance(clock, VirtualClock) or time <= clock.now():
             return []

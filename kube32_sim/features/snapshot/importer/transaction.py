@@ -123,7 +123,7 @@ class ImportResult:
 
 
 class ImportTransaction:
-    """A single import of validated objects. `run` consumes the `objects` list."""
+    """A single import of validated objects. `run` sorts the `objects` list in place."""
 
     def __init__(
         self,
@@ -274,7 +274,10 @@ class ImportTransaction:
         await self._hooks.after_write(validated.resource_type, stored)
 
     async def _put_all(self, namespaces: Sequence[str], objects: list[ValidatedObject]) -> None:
-        """Store the namespaces and objects. A local store drains `objects` to limit peak memory."""
+        """Delete the objects that are being replaced, then store the missing namespaces and the objects.
+
+        With the memory and SQLite stores, `objects` is emptied in the process to limit peak memory use.
+        """
         for group_resource, key in self._to_replace:
             with suppress(KeyNotFoundError):
                 await self._store.delete(group_resource, key, lambda current: None)
@@ -323,7 +326,11 @@ class ImportTransaction:
         await self._persist(validated, lambda: self._put(validated, orjson.loads(pristine)))
 
     async def _persist(self, validated: ValidatedObject, write: Callable[[], Awaitable[None]]) -> None:
-        """Call `write`, resolving the conflict again and retrying if another writer got there first."""
+        """Store an object by calling `write`, and retry if another client writes the object concurrently.
+
+        The conflict policy is applied before each attempt, so the object may be skipped. Raises ApiError 409 if the
+        policy rejects the conflict or all attempts fail.
+        """
         for _ in range(MAX_ATTEMPTS):
             if await self._try_write(validated, write):
                 return
@@ -370,7 +377,10 @@ class ImportTransaction:
         self._result.replaced += existing is not None or (group_resource, validated.key) in self._to_replace
 
     async def _create(self, validated: ValidatedObject, obj: JsonObject) -> None:
-        """Create an object, invalidating concurrent scheduling and quota decisions and reserving Service IPs."""
+        """Create an object in the store, reserving its cluster IPs first if it is a Service.
+
+        With etcd, the write also invalidates concurrent scheduling and quota decisions that it could affect.
+        """
         resource_type, store = validated.resource_type, self._store
         guard_keys = self._hooks.guard_keys(resource_type, validated.key.partition("/")[0]) if store.optimistic else ()
         if resource_type.group_resource != SERVICES:
@@ -386,7 +396,7 @@ class ImportTransaction:
                 raise
 
     async def _reserve(self, validated: ValidatedObject, service: JsonObject) -> None:
-        """Reserve a Service's cluster IPs, allocating one first if it has none."""
+        """Reserve a Service's cluster IPs, allocating an IP first if the Service needs one and has none."""
         spec = service.setdefault("spec", {})
         if not spec.get("clusterIP") and spec.get("type") != "ExternalName":
             namespace, _, name = validated.key.partition("/")
@@ -416,7 +426,11 @@ class ImportTransaction:
         return owner if uid is None else {**owner, "uid": uid}
 
     def _owner_exists(self, owner: JsonObject) -> bool:
-        """Return whether to keep an owner reference. A partial snapshot must not trigger garbage collection."""
+        """Return whether an owner exists or is assumed to exist, so that the reference to it is kept.
+
+        Owners are assumed to exist if the snapshot is complete or their kind is not served. Other dangling references
+        are dropped so that a partial snapshot does not trigger garbage collection.
+        """
         if self._options.complete or owner["uid"] in self._snapshot_uids or owner["uid"] in self._uids:
             return True
         group, _, version = owner["apiVersion"].rpartition("/")

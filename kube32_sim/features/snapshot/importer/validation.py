@@ -86,7 +86,12 @@ class SkippedObjectError(Exception):
 
 @dataclass(slots=True)
 class ImportValidator:
-    """Validator for one import. `now` is the default creationTimestamp; `computed` resources are skipped."""
+    """Validator for the objects of one snapshot import.
+
+    Attributes:
+        now: The creationTimestamp for objects that have none.
+        computed: Resources that the server derives from others. Their objects are skipped.
+    """
 
     table: ResourceTable
     cluster: ObjectReader
@@ -101,7 +106,7 @@ class ImportValidator:
     unknown_fields: dict[str, int] = field(default_factory=dict)  # occurrences of each dropped unknown field
 
     def validate(self, data: bytes, line: int) -> tuple[ValidatedObject, JsonObject]:
-        """Validate a JSON line and return it encoded and decoded.
+        """Validate one JSON line of a snapshot, and return the `ValidatedObject` and the decoded object.
 
         Raises:
             InvalidObjectError: The object is invalid.
@@ -153,7 +158,7 @@ class ImportValidator:
         return tuple(map(intern, read(obj)))
 
     def _intern_labels(self, labels: dict[str, str] | None) -> dict[str, str]:
-        """Return a shared dict for equal label sets, to save memory."""
+        """Return the labels as a dict that may be shared with other objects, to save memory."""
         if not labels or len(labels) > MAX_INTERNED_LABELS:
             return labels or NO_LABELS
         if len(self._interned_labels) > MAX_INTERNED_SETS:

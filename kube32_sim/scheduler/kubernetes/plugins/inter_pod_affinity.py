@@ -13,7 +13,11 @@ from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Cycle, Mask, Num
 
 
 def filter_affinity(cycle: Cycle) -> Iterator[Rejection]:
-    """Require, in the domain of each term, a pod that matches all terms."""
+    """Reject nodes that do not satisfy the incoming pod's required pod affinity.
+
+    For each term, the node's topology domain must contain a pod that matches all terms. If no domain has such a pod and
+    the incoming pod matches its own terms, any node with the topology labels passes.
+    """
     if not cycle.pod.affinity:
         return
     terms = [_resolve_namespaces(cycle, term) for term in cycle.pod.affinity]
@@ -26,14 +30,14 @@ def filter_affinity(cycle: Cycle) -> Iterator[Rejection]:
 
 
 def filter_anti_affinity(cycle: Cycle) -> Iterator[Rejection]:
-    """Reject the domains of the pods that the incoming pod avoids."""
+    """Reject nodes whose topology domain has a pod that matches the incoming pod's required anti-affinity."""
     if cycle.pod.anti_affinity:
         conflicts = sum((_count_matches(cycle, term) for term in cycle.pod.anti_affinity), cycle.snapshot.zeros()) > 0
         yield Rejection(conflicts, "node(s) didn't match pod anti-affinity rules", resolvable=True)
 
 
 def filter_existing_anti_affinity(cycle: Cycle) -> Iterator[Rejection]:
-    """Reject the domains of the pods that avoid the incoming pod."""
+    """Reject nodes whose topology domain has a pod whose required anti-affinity matches the incoming pod."""
     snapshot, pod = cycle.snapshot, cycle.pod
     terms = _terms_selecting_pod(cycle, snapshot.anti_affinity)
     # kube-scheduler skips the plugin, and so ignores nominated pods, unless it has another term to check.
@@ -49,7 +53,11 @@ def _find_conflicts(cycle: Cycle, terms: Iterable[PodTerm]) -> Mask:
 
 
 def score_inter_pod_affinity(cycle: Cycle, feasible: Mask) -> Numbers | None:
-    """Add up the weights of the pod's preferences, and of the terms of existing pods that select it."""
+    """Score nodes from 0 to 100 by inter-pod affinity, or return None if no term affects any node.
+
+    The score is the normalized sum of the weights of the incoming pod's preferred terms and of the existing pods' terms
+    that select the incoming pod.
+    """
     parts = [term.weight * _count_matches(cycle, term) for term in cycle.pod.preferred_pods]
     for term in _terms_selecting_pod(cycle, cycle.snapshot.scored_terms):
         parts.append(term.weight * _count_declarations(cycle, term))
@@ -85,7 +93,10 @@ def _matches(pod: KubernetesPod, *terms: PodTerm) -> bool:
 
 
 def _resolve_namespaces(cycle: Cycle, term: PodTerm) -> PodTerm:
-    """Add the namespaces that a term's namespace selector matches to its list."""
+    """Return the term with `namespaces` extended by the namespaces that its namespace selector matches.
+
+    A term whose namespace selector is absent or matches everything is returned unchanged.
+    """
     selector = term.namespace_selector
     if selector is NOTHING or selector.matches_all:
         return term

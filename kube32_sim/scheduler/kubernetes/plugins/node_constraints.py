@@ -78,7 +78,7 @@ def check_named_nodes(cycle: Cycle) -> str:
 
 
 def filter_named_nodes(cycle: Cycle) -> Iterator[Rejection]:
-    """Reject all other nodes if the node affinity lists nodes by name, as that of a DaemonSet's pod does."""
+    """Reject nodes that the required node affinity excludes by name, as it does for DaemonSet pods."""
     if names := named_nodes(cycle.pod.required_nodes):
         yield Rejection(_all_except(cycle.snapshot, names), "node(s) didn't satisfy plugin(s) [NodeAffinity]")
 
@@ -114,7 +114,10 @@ def _match_nodes(snapshot: Snapshot, selector: Labels, terms: tuple[NodeTerm, ..
 
 
 def score_node_affinity(cycle: Cycle, feasible: Mask) -> Numbers | None:
-    """Prefer nodes by the total weight of the preferred terms that they match."""
+    """Score nodes by the weights of the preferred node affinity terms that they match.
+
+    Return None if the pod has no such terms.
+    """
     terms = cycle.pod.preferred_nodes
     return _normalize(cycle.snapshot.map_nodes(_sum_weights, terms), feasible) if terms else None
 

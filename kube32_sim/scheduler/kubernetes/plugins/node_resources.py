@@ -28,7 +28,7 @@ def _uses_any_port(pod: KubernetesPod, ports: tuple[HostPort, ...]) -> bool:
 
 
 def filter_resources(cycle: Cycle) -> Iterator[Rejection]:
-    """Reject nodes for every resource that they have too little of."""
+    """Reject nodes that cannot fit the pod's requests, with a separate reason for each insufficient resource."""
     for resource, amount in cycle.pod.requests.items():
         allocatable = cycle.snapshot.map_nodes(_allocatable_amount, resource)
         insufficient = allocatable - cycle.sum_pods(_requested_amount, resource) < amount
@@ -41,7 +41,10 @@ def filter_resources(cycle: Cycle) -> Iterator[Rejection]:
 
 
 def score_least_allocated(cycle: Cycle, feasible: Mask) -> Numbers:
-    """Score the mean percentage of CPU and memory that stays free. A resource that a node lacks is left out."""
+    """Score nodes by the mean percentage of CPU and memory that would remain free after placing the pod.
+
+    A resource that a node does not have is excluded from the mean.
+    """
     total = cycle.snapshot.zeros()
     for resource in RESOURCES:
         allocatable = cycle.snapshot.map_nodes(_allocatable_amount, resource)
@@ -51,7 +54,10 @@ def score_least_allocated(cycle: Cycle, feasible: Mask) -> Numbers:
 
 
 def score_balanced_allocation(cycle: Cycle, feasible: Mask) -> Numbers | None:
-    """Prefer nodes on which equal fractions of CPU and memory would be requested."""
+    """Score nodes higher the closer their requested fractions of CPU and memory would be with the pod.
+
+    Return None if the pod requests neither resource.
+    """
     if not any(cycle.pod.request.amounts):
         return None
     fractions = []
@@ -82,7 +88,10 @@ def _scored_usage(pod: KubernetesPod, resource: str) -> int:
 
 
 def score_image_locality(cycle: Cycle, feasible: Mask) -> Numbers:
-    """Prefer nodes that have the pod's images. An image counts by its size and by the share of nodes that have it."""
+    """Score nodes higher if they already have the pod's images.
+
+    Each image is weighted by its size and by the fraction of nodes that have it.
+    """
     return cycle.snapshot.cached(_score_images, cycle.pod.images)
 
 

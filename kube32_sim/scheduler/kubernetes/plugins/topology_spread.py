@@ -40,7 +40,11 @@ def filter_topology_spread(cycle: Cycle) -> Iterator[Rejection]:
 
 
 def score_topology_spread(cycle: Cycle, feasible: Mask) -> Numbers | None:
-    """Prefer domains with fewer matching pods. A node that lacks the key of an explicit constraint scores 0."""
+    """Score nodes higher if their topology domains have fewer matching pods.
+
+    A node that lacks the topology key of an explicit constraint scores 0. Return None if no ScheduleAnyway or default
+    constraint applies.
+    """
     explicit = [constraint for constraint in cycle.pod.spread if not constraint.required]
     constraints = explicit if cycle.pod.spread else _default_constraints(cycle)
     if not constraints:
@@ -63,7 +67,10 @@ def score_topology_spread(cycle: Cycle, feasible: Mask) -> Numbers | None:
 
 
 def _default_constraints(cycle: Cycle) -> list[SpreadConstraint]:
-    """Spread the pods that have the same Services and controller over nodes and zones."""
+    """Return the default hostname and zone spread constraints for a pod that declares none.
+
+    They select pods with the same Services and controller. The list is empty if neither provides a selector.
+    """
     pod, cache = cycle.pod, cycle.snapshot.cache
     labels: dict[str, str] = {}
     requirements: tuple[Requirement, ...] = ()
@@ -92,7 +99,7 @@ def _labeled_nodes(cycle: Cycle, constraints: list[SpreadConstraint]) -> Mask:
 
 
 def _select_eligible_nodes(cycle: Cycle, constraint: SpreadConstraint, nodes: Mask) -> Mask:
-    """Apply `nodeAffinityPolicy` and `nodeTaintsPolicy` to the nodes whose pods count."""
+    """Return the subset of `nodes` that a constraint's `nodeAffinityPolicy` and `nodeTaintsPolicy` include."""
     if constraint.honors_affinity:
         nodes = nodes & selected_nodes(cycle)
     return nodes & ~untolerated_nodes(cycle) if constraint.honors_taints else nodes

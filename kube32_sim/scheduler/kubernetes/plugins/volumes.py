@@ -25,7 +25,7 @@ CLAIM_IN_USE = (
 
 
 def check_claims(cycle: Cycle) -> str:
-    """Reject a pod with a claim that no node can use."""
+    """Return the reason why one of the pod's PersistentVolumeClaims is unusable on every node, or ""."""
     return next(_iter_claim_errors(cycle), "") if cycle.pod.claims else ""
 
 
@@ -75,7 +75,10 @@ def filter_volume_binding(cycle: Cycle) -> Iterator[Rejection]:
 
 
 def select_volumes(cycle: Cycle, row: int) -> tuple[tuple[str, str], ...]:
-    """Return each unbound claim with the volume that it gets on a feasible node, or "" to provision one."""
+    """Return a (claim name, volume name) pair for each unbound claim if the pod runs on the node in `row`.
+
+    An empty volume name means that a new volume must be provisioned.
+    """
     return tuple(
         (claim, volume)
         for claim, options in _iter_binding_options(cycle)
@@ -85,7 +88,11 @@ def select_volumes(cycle: Cycle, row: int) -> tuple[tuple[str, str], ...]:
 
 
 def _iter_binding_options(cycle: Cycle) -> Iterator[tuple[str, dict[str, Mask]]]:
-    """Yield each unbound claim, smallest first, with the nodes on which it gets each volume ("" is a new one)."""
+    """Yield the name and binding options of each of the pod's unbound claims, smallest claim first.
+
+    The options map a volume name to the mask of nodes on which the claim would bind to that volume. The name "" stands
+    for a newly provisioned volume.
+    """
     unused: dict[str, Mask] = {}
     for claim in sorted((claim for claim in _get_claims(cycle) if not _is_bound(claim)), key=requested_bytes):
         remaining, options = cycle.snapshot.all_nodes(), {}
