@@ -420,19 +420,33 @@ class ServeOptions:
     nodes: int | str = 2
     """Number of nodes, or counts by node type such as `esp32-s3=20,esp32-c3=5`."""
     board: str | None = None
-    """Type of the first node, `generic` by default. Cannot be used when `nodes` lists node types."""
+    """Type of the first node. Defaults to `generic`, or to `linux` under the `kubernetes` profile.
+
+    Cannot be used when `nodes` lists node types.
+    """
     worker_board: str | None = None
-    """Type of the other nodes. Defaults to `board` if that is set, and otherwise to `cardputer`."""
+    """Type of the other nodes. Defaults to `board` if that is set, else to `cardputer` (`linux` under `kubernetes`)."""
     board_file: Path | None = None
     """TOML file that defines additional board types."""
     reconcile_interval: float = 1.0
     lease_check_interval: float = 0.5
     lease_interval: float | None = None
-    """Interval between Lease renewals: 5 by default, or a third of `node_lease_duration_seconds` if that is set."""
+    """Interval between Lease renewals.
+
+    Under `kube32`, the default is a third of the Lease duration, normally 5. Under `kubernetes`, it is a quarter,
+    normally 10, but at most a fifth of `not_ready_timeout`.
+    """
     not_ready_timeout: float | None = None
-    """Time until a node is marked Unknown: 50 under `kubernetes`. Under `kube32`, 15 unless its Lease sets one."""
+    """Time without a heartbeat until a node's Ready condition becomes Unknown.
+
+    Under `kube32`, the default is 15, and a duration in the node's Lease takes precedence. Under `kubernetes`, the
+    default is 1.25 Lease durations, normally 50.
+    """
     eviction_timeout: float | None = None
-    """Time until the NoExecute taint, including `not_ready_timeout`: 30, or no further delay under `kubernetes`."""
+    """Time without a heartbeat until a node gets the NoExecute taint.
+
+    Under `kube32`, the default is 30. Under `kubernetes`, the node is by default tainted as soon as it is not ready.
+    """
     default_toleration_seconds: int = 300
     controllers: str = "*"
     scheduler_profile: str | None = None
@@ -459,7 +473,7 @@ class ServeOptions:
     If empty, users are administrators, and RBAC applies only to ServiceAccounts and impersonated users.
     """
     node_lease_duration_seconds: int | None = None
-    """Duration of a node's Lease. The default is three renewal intervals, and at least 15."""
+    """Duration of a node's Lease. The default is three renewal intervals, and at least 15 (40 under `kubernetes`)."""
     node_status_update_frequency: float = 10.0
     service_cluster_ip_range: str = "10.96.0.0/16"
     service_node_port_range: str = "30000-32767"
