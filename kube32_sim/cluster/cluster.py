@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
@@ -160,61 +160,17 @@ class Cluster:
         )
         scheduler = await create_scheduler(options, self.profile, self.store, may_yield=fork_state is not None)
         self._metrics = ClusterMetrics(scheduler)
-        binder = None
-        if scheduler is not None and self.profile.api.bind_on_create and not scheduler.framework.plugins.event_driven:
-            binder = MeteredBinder(scheduler, self._metrics.scheduling)
-        low, high = options.node_ports.start, options.node_ports.stop - 1
-        allocators = ServiceAllocators(self.ids, str(options.service_network), (low, high))
-        record_events = self._record_scheduling_events if binder is not None else None
         self.journal = (
             Journal(self.clock, was_rolled_back=self.store.was_rolled_back)
             if fork_state is None
             else fork_state.journal
         )
-        hooks = WriteHooks(
-            allocators,
-            binder,
-            record_events,
-            self.ids,
-            [self.journal],
-            charges_quotas=self.profile.api.quota_in_admission,
-            allocates_addresses=not self.profile.api.strict,
-        )
-        self.hooks = hooks
-        computed = None
-        if self.profile.api.computed_endpoints:
-            broadcasters = {self.broadcaster, external_broadcaster}
-            computed = ComputedEndpoints(self.store, broadcasters, self.clock, self.ids)
-        self.registry = Registry(
-            table,
-            self.store,
-            self.clock,
-            self.ids,
-            admission_config(options),
-            hooks,
-            cascade_by_default=self.profile.api.cascade_by_default,
-            force_status_writes=scheduler is not None,
-            moves_evicted_pods=self.profile.api.kube32_group and scheduler is not None,
-            computed=computed,
-            authorizer=self._build_authorizer(),
-        )
-        store_config = options.store_config
-        self._forks = LazyForkResource(self._create_fork, self.registry, fork_state.quota if fork_state else None)
+        hooks = self.hooks = self._build_write_hooks(scheduler)
+        self.registry = self._build_registry(table, scheduler, {self.broadcaster, external_broadcaster})
         self.registry.signing_key = (
-            fork_state.credentials.key if fork_state else await ensure_signing_key(self.store, store_config)
+            fork_state.credentials.key if fork_state else await ensure_signing_key(self.store, options.store_config)
         )
-        self._recording_buffer = RecordingBuffer(
-            self.store, self.clock, self.registry.authorizer, lambda: placement_options(options)
-        )
-        self.faults = load_faults(options, self.clock)
-        components = options, self.registry, hooks, scheduler
-        virtual_resources = register_virtual_resources(
-            SimApiDependencies(
-                *components, self._run_exclusive, self._recording_buffer, self._forks, self.faults, self.journal
-            )
-        )
-        if self.profile.api.lenient or self.profile.controllers or options.boards:  # not a bare upstream API server
-            register_metrics_api(self.registry, uploads=self.profile.api.lenient)
+        virtual_resources = self._register_virtual_resources(scheduler)
         hooks.watch(self.store, self.clock)
         self._set_up_dynamic_admission(table)
         self.client = LocalClient(self.registry, self.broadcaster)
@@ -236,6 +192,62 @@ class Cluster:
         if options.kubeconfig is not None:
             write_kubeconfig(options.kubeconfig, self.access)
         self._ready = True
+
+    def _build_write_hooks(self, scheduler: Scheduler | None) -> WriteHooks:
+        options = self.options
+        binder = None
+        if scheduler is not None and self.profile.api.bind_on_create and not scheduler.framework.plugins.event_driven:
+            binder = MeteredBinder(scheduler, self._metrics.scheduling)
+        low, high = options.node_ports.start, options.node_ports.stop - 1
+        allocators = ServiceAllocators(self.ids, str(options.service_network), (low, high))
+        record_events = self._record_scheduling_events if binder is not None else None
+        return WriteHooks(
+            allocators,
+            binder,
+            record_events,
+            self.ids,
+            [self.journal],
+            charges_quotas=self.profile.api.quota_in_admission,
+            allocates_addresses=not self.profile.api.strict,
+        )
+
+    def _build_registry(
+        self, table: ResourceTable, scheduler: Scheduler | None, broadcasters: set[WatchBroadcaster]
+    ) -> Registry:
+        computed = None
+        if self.profile.api.computed_endpoints:
+            computed = ComputedEndpoints(self.store, broadcasters, self.clock, self.ids)
+        return Registry(
+            table,
+            self.store,
+            self.clock,
+            self.ids,
+            admission_config(self.options),
+            self.hooks,
+            cascade_by_default=self.profile.api.cascade_by_default,
+            force_status_writes=scheduler is not None,
+            moves_evicted_pods=self.profile.api.kube32_group and scheduler is not None,
+            computed=computed,
+            authorizer=self._build_authorizer(),
+        )
+
+    def _register_virtual_resources(self, scheduler: Scheduler | None) -> Sequence[Stoppable]:
+        """Register the simulator's API group and the metrics API, and return the resources that must be stopped."""
+        options, fork_state = self.options, self._fork_state
+        self._forks = LazyForkResource(self._create_fork, self.registry, fork_state.quota if fork_state else None)
+        self._recording_buffer = RecordingBuffer(
+            self.store, self.clock, self.registry.authorizer, lambda: placement_options(options)
+        )
+        self.faults = load_faults(options, self.clock)
+        components = options, self.registry, self.hooks, scheduler
+        virtual_resources = register_virtual_resources(
+            SimApiDependencies(
+                *components, self._run_exclusive, self._recording_buffer, self._forks, self.faults, self.journal
+            )
+        )
+        if self.profile.api.lenient or self.profile.controllers or options.boards:  # not a bare upstream API server
+            register_metrics_api(self.registry, uploads=self.profile.api.lenient)
+        return virtual_resources
 
     async def _bootstrap(self) -> None:
         """Create the default objects. A fork inherits them and only updates the server address."""
@@ -322,15 +334,7 @@ class Cluster:
             audit=RecordingSink(self._recording_buffer, self.registry),
         )
         self._streams = handler.streams
-        self._crd_controller = CRDController(self.registry, self._streams.stop_for_resource)
-        self.hooks.add_post_write_hook(CRD_RESOURCE, self._crd_controller.sync)
-        if self.store.optimistic:
-            self.store.subscribe(self._crd_controller.handle_event, [CRD_RESOURCE])
-        self._crd_recovery = CRDRecovery(self.store, self.clock, self._crd_controller.resume)
-        if self.store.deferred:
-            self.store.subscribe(self._crd_recovery.handle_event, [CRD_RESOURCE])
-        self._stop_stack.append(self._crd_recovery)
-        await self._crd_controller.start()
+        await self._start_crd_controller()
         server = self._server = (
             ApiServer(handler, self.clock, options.limits) if fork_state is None else fork_state.server
         )
@@ -346,6 +350,17 @@ class Cluster:
         self.url = f"{scheme}://{host}:{self.port}"
         non_resource_handler.discovery.address = f"{host}:{self.port}"
         self.access = Access(f"{scheme}://{client_host(options.host)}:{self.port}", self._token, ca)
+
+    async def _start_crd_controller(self) -> None:
+        self._crd_controller = CRDController(self.registry, self._streams.stop_for_resource)
+        self.hooks.add_post_write_hook(CRD_RESOURCE, self._crd_controller.sync)
+        if self.store.optimistic:
+            self.store.subscribe(self._crd_controller.handle_event, [CRD_RESOURCE])
+        self._crd_recovery = CRDRecovery(self.store, self.clock, self._crd_controller.resume)
+        if self.store.deferred:
+            self.store.subscribe(self._crd_recovery.handle_event, [CRD_RESOURCE])
+        self._stop_stack.append(self._crd_recovery)
+        await self._crd_controller.start()
 
     def _enable_strict_mode(self, documents: NonResourceHandler) -> RequestFilter:
         from kube32_sim.features.strict.filter import StrictFilter
