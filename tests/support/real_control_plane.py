@@ -154,8 +154,14 @@ def object_path(obj: JsonObject) -> str:
 
 
 @contextmanager
-def running_control_plane(directory: Path, disabled_admission: tuple[str, ...] = ()) -> Iterator[RealControlPlane]:
-    """Run etcd and kube-apiserver with their files in `directory`."""
+def running_control_plane(
+    directory: Path, disabled_admission: tuple[str, ...] = (), enabled_admission: tuple[str, ...] = ()
+) -> Iterator[RealControlPlane]:
+    """Run etcd and kube-apiserver with their files in `directory`.
+
+    The admission plugins in `NEED_CONTROLLERS` are disabled unless `enabled_admission` names them.
+    """
+    disabled = [plugin for plugin in NEED_CONTROLLERS + disabled_admission if plugin not in enabled_admission]
     ca, certificate, key = certificates_for("127.0.0.1")
     with running_etcd(directory) as etcd, closing(RealControlPlane(directory, ca)) as plane:
         flags = [
@@ -165,7 +171,7 @@ def running_control_plane(directory: Path, disabled_admission: tuple[str, ...] =
             "--endpoint-reconciler-type=none",
             "--service-cluster-ip-range=10.96.0.0/16",
             "--service-account-issuer=https://kubernetes.default.svc",
-            f"--disable-admission-plugins={','.join(NEED_CONTROLLERS + disabled_admission)}",
+            f"--disable-admission-plugins={','.join(disabled)}",
         ]
         files = {
             "tls-cert-file": certificate,

@@ -1,0 +1,45 @@
+"""List the accepted differences between kube-apiserver 1.34 and the simulator, which follows 1.36."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+
+from tests.conformance.apiserver.comparison import Difference, Exchange
+
+
+@dataclass(frozen=True)
+class KnownDifference:
+    """An accepted difference. All fields but `reason` are regular expressions, and all must be found.
+
+    Attributes:
+        reason: Why the servers differ, and the evidence.
+        request: Searched in the request's method, path, headers and JSON body.
+        path: Searched in `Difference.path`.
+        real: Searched in the real value, converted with `str`.
+        simulated: Searched in the simulated value, converted with `str`.
+    """
+
+    reason: str
+    request: str = ""
+    path: str = ""
+    real: str = ""
+    simulated: str = ""
+
+    def explains(self, exchange: Exchange, difference: Difference) -> bool:
+        patterns = self.path, self.real, self.simulated, self.request
+        values = difference.path, difference.real, difference.simulated, exchange.request
+        return all(re.search(pattern, str(value)) for pattern, value in zip(patterns, values, strict=True))
+
+
+INTENDED = (KnownDifference("Bad input gets a 4xx response, never a 500.", path="^code$", real="^500", simulated="^4"),)
+
+VERSION_CHANGES: tuple[KnownDifference, ...] = ()
+
+
+def unexplained_differences(exchange: Exchange) -> list[Difference]:
+    return [
+        difference
+        for difference in exchange.differences()
+        if not any(known.explains(exchange, difference) for known in INTENDED + VERSION_CHANGES)
+    ]
