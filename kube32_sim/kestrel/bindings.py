@@ -64,7 +64,8 @@ class Bindings:
 
     def drop_node(self, name: str) -> None:
         """Remove a node, which must have no pods."""
-        assert not self._pods_on.pop(name)
+        assert not self._pods_on[name]
+        del self._pods_on[name]
         self._sorted_pods.pop(name, None)
         self.table.drop(name)
 
