@@ -1,16 +1,18 @@
 """Benchmark Kestrel on replays and large clusters, and the simulator's node selection.
 
-CLI commands are timed as subprocesses. Everything else is measured as CPU time of this process.
+CLI commands and the import are measured as wall time of a subprocess. Everything else is measured as CPU time.
 """
 
 from __future__ import annotations
 
 import json
+import random
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Awaitable, Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -25,7 +27,16 @@ Operations = list[Any]
 Measure = Callable[[Bench], Awaitable[list[Measurement]]]
 
 GOLDEN = Path(__file__).parent.parent / "tests" / "unit" / "kestrel" / "golden" / "bulk"
-REPLAY = "replay-100n-1500p"
+REPLAYS = ((90, 1300, 5, 12), (110, 1400, 4, 8), (130, 1700, 3, 7))  # nodes, pods, zones, pod groups
+FIRST_CALL = """
+import json, sys, time
+from kube32_sim import kestrel
+operations = json.load(sys.stdin)
+before = time.process_time()
+results = kestrel.run(operations)
+json.dump([time.process_time() - before, results], sys.stdout)
+"""
+"""A program that prints the CPU time, including lazy imports, and the results of its first `run` call."""
 PRIORITIES = [0, 10, 100, 1000]
 CLUSTER_CAPACITY_RATES = {100: 750.0, 1000: 480.0}
 """Identical pods per second that cluster-capacity schedules on two cores, by node count, including startup."""
@@ -43,38 +54,55 @@ def best_cpu_time(work: Callable[[], object], runs: int) -> float:
     return min(cpu_time)
 
 
-def cluster(nodes: int, pods: int, *, cpu: int, mem: int, groups: int = 48) -> Operations:
-    """Build operations for nodes (4 cores, 8 GiB, 20 zones) and pods of up to `cpu` millicores and `mem` MiB."""
-    bulk = {"prefix": "p", "count": pods, "seed": 7, "groups": groups, "cpu": cpu, "mem": mem, "priorities": PRIORITIES}
+def cluster(
+    nodes: int, pods: int, *, cpu: int, mem: int, groups: int = 48, zones: int = 20, seed: int = 7
+) -> Operations:
+    """Build operations for nodes (4 cores, 8 GiB) and pods of up to `cpu` millicores and `mem` MiB."""
+    bulk = {
+        "prefix": "p",
+        "count": pods,
+        "seed": seed,
+        "groups": groups,
+        "cpu": cpu,
+        "mem": mem,
+        "priorities": PRIORITIES,
+    }
     return [
-        ["bulk_nodes", {"prefix": "n", "count": nodes, "zones": 20, "cpu": 4000, "mem": 8192}],
+        ["bulk_nodes", {"prefix": "n", "count": nodes, "zones": zones, "cpu": 4000, "mem": 8192}],
         ["bulk_submit", bulk],
     ]
 
 
 async def golden(bench: Bench) -> list[Measurement]:
-    """Measure the golden bulk cases, and compare one with the reference implementation."""
+    """Measure the golden bulk cases."""
+    cases = [json.loads(path.read_text())["ops"] for path in sorted(GOLDEN.glob("*.json"))]
+    cpu_time = sum(best_cpu_time(partial(run, operations), bench.runs) for operations in cases)
+    return [Measurement("golden", "replays with known results, all six", cpu_time, "s", 3, note="10,900 pods")]
+
+
+async def first_call(bench: Bench) -> list[Measurement]:
+    """Compare the first `run` call of a new process with the reference, on randomly seeded replays with preemption."""
     from tests.unit.kestrel.reference import run as reference
 
-    cases = {path.stem: json.loads(path.read_text()) for path in sorted(GOLDEN.glob("*.json"))}
-    cpu_time = {name: best_cpu_time(lambda case=case: run(case["ops"]), bench.runs) for name, case in cases.items()}  # type: ignore[misc]
-    slow = best_cpu_time(lambda: reference(cases[REPLAY]["ops"]), 1)
-    note = f"reference: {slow:.1f} s; here {1000 * cpu_time[REPLAY]:.0f} ms"
-    pods = "100 nodes, 1,500 pods"
-    return [
-        Measurement(
-            "golden", "replays with known results, all six", sum(cpu_time.values()), "s", 3, note="10,900 pods"
-        ),
-        Measurement(
-            "replay",
-            f"replay of {pods}: speedup over the reference",
-            slow / cpu_time[REPLAY],
-            "x",
-            100,
-            True,
-            note=note,
-        ),
-    ]
+    results = []
+    for nodes, pods, zones, groups in REPLAYS:
+        seed, count = random.randrange(10**6), bench.amount(pods)
+        operations = cluster(nodes, count, cpu=1000, mem=2000, groups=groups, zones=zones, seed=seed)
+        before = time.process_time()
+        expected = reference(operations)
+        slow = time.process_time() - before
+        fast = min(_time_first_call(operations, expected) for _ in range(bench.runs))
+        title = f"first call, {nodes} nodes, {count:,} pods: speedup over the reference"
+        note = f"{1000 * fast:.0f} ms; reference: {slow:.1f} s; seed {seed}, {expected[1]['evictions']} evicted"
+        results.append(Measurement(f"first-call-{nodes}", title, slow / fast, "x", 100, True, note=note))
+    return results
+
+
+def _time_first_call(operations: Operations, expected: list[Any]) -> float:
+    output = subprocess.check_output([sys.executable, "-c", FIRST_CALL], input=json.dumps(operations), text=True)
+    cpu_time, results = json.loads(output)
+    assert results == expected, f"Kestrel and the reference disagree on {operations}"
+    return float(cpu_time)
 
 
 def large(name: str, title: str, nodes: int, pods: int, size: int) -> Measure:
@@ -215,6 +243,7 @@ def _time_python(code: str) -> float:
 
 KESTREL: dict[str, Measure] = {
     "kestrel-golden": golden,
+    "kestrel-first-call": first_call,
     "kestrel-overload": large("overload", "1,000 nodes, 20,000 pods, 48 groups, overloaded", 1000, 20_000, 1000),
     "kestrel-large": large("large", "5,000 nodes, 50,000 pods", 5000, 50_000, 300),
     "kestrel-growth": growth,

@@ -56,6 +56,13 @@ class TopologyCounts:
         nodes = self.zones.get(node.zone)
         return nodes is not None and (topology == ZONE or node.name in nodes)
 
+    def select(self, topology: str, nodes: Iterable[Node], *, occupied: bool) -> list[Node]:
+        """Return the nodes for which `any_in_domain` equals `occupied`."""
+        zones = self.zones
+        if topology == ZONE:
+            return [node for node in nodes if (node.zone in zones) is occupied]
+        return [node for node in nodes if (node.name in zones.get(node.zone, ())) is occupied]
+
     def nodes(self) -> Iterator[str]:
         return chain.from_iterable(self.zones.values())
 
@@ -130,6 +137,14 @@ class AffinityFilter:
             if counts.any_in_domain(topology, node):
                 return reason
         return ""
+
+    def select(self, nodes: Iterable[Node]) -> Iterable[Node]:
+        """Return the nodes that pass."""
+        for topology, counts in self.required:
+            nodes = counts.select(topology, nodes, occupied=True)
+        for topology, counts, _ in self.blocked:
+            nodes = counts.select(topology, nodes, occupied=False)
+        return nodes
 
     def conflicts_with(self, other: PodAffinityInfo) -> bool:
         """Return whether either pod has an anti-affinity term that matches the other."""

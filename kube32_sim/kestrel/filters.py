@@ -1,4 +1,4 @@
-"""Filter and score a single node, using kube-scheduler's messages. See `affinity` for inter-pod rules."""
+"""Filter and score nodes in plain Python, using kube-scheduler's messages. See `affinity` for inter-pod rules."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 
 from kube32_sim.kestrel.models import Labels, Node, Request, Taint, Toleration
 from kube32_sim.kestrel.policies import SchedulingPolicy
-from kube32_sim.kestrel.score import mean, percent, percent_of_allocatable
+from kube32_sim.kestrel.score import mean, percent, percent_of_allocatable, rank_key
 
 REASON_NODE_NAME = "node(s) didn't match the requested node name"
 REASON_NODE_SELECTOR = "node(s) didn't match Pod's node affinity/selector"
@@ -76,6 +76,23 @@ def free_percentages(policy: SchedulingPolicy, request: Request, node: Node) -> 
         (percent_of_allocatable, node.allocatable) if policy.scores_by_allocatable else (percent, node.capacity)
     )
     return share(free[first] - requested[first], total[first]), share(free[second] - requested[second], total[second])
+
+
+def rank_fitting_nodes(policy: SchedulingPolicy, request: Request, nodes: Iterable[Node]) -> list[tuple[int, str]]:
+    """Return the `rank_key` of each node that has enough free resources. No other filter is applied."""
+    for index, minimum, _ in request.checks:
+        nodes = [node for node in nodes if node.free[index] >= minimum]
+    if policy.scores_by_allocatable:
+        return [rank_key(node.name, mean(*free_percentages(policy, request, node))) for node in nodes]
+    first, second = policy.scored_indexes
+    first_amount, second_amount = request.amounts[first], request.amounts[second]
+    keys = []
+    for node in nodes:  # The functions of `score` are inlined, because the calls cost more than the arithmetic.
+        free, capacity = node.free, node.capacity
+        first_share = (free[first] - first_amount) * 100 // capacity[first] if capacity[first] > 0 else 0
+        second_share = (free[second] - second_amount) * 100 // capacity[second] if capacity[second] > 0 else 0
+        keys.append((-((first_share + second_share) // 2), node.name))
+    return keys
 
 
 def format_fit_error(reasons: Mapping[str, int], nodes: int) -> str:

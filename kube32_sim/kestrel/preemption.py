@@ -88,20 +88,23 @@ class PreemptionEvaluator:
             self._candidates = CandidateIndex(self._bindings, columns)
         if columns is not None and self._candidates is not None and self._candidates.supports(pod):
             return self._candidates.lower_bounds(pod, rules, sensitive)
-        return sorted(self._iter_per_node_bounds(pod, rules, sensitive))
+        return self._iter_per_node_bounds(pod, rules, sensitive)
 
     def _iter_per_node_bounds(
         self, pod: Pod, rules: AffinityFilter | None, sensitive: set[str]
     ) -> Iterable[PreemptionCost]:
-        """Yield a lower bound for each candidate node: the cost of evicting only its lowest-priority pod."""
-        for name, node in self._bindings.table.nodes.items():
-            pods = self._bindings.lowest_priority_first(name)
-            if not pods or pods[0].spec.priority >= pod.spec.priority:
-                continue
-            if rules is not None and name not in sensitive and rules.reason(node):
-                continue
-            if static_ok(self._policy, pod.spec.request, node):
-                yield PreemptionCost(pods[0].spec.priority, 1, name)
+        """Yield the cost of evicting only the lowest-priority pod of each candidate node, in ascending order."""
+        nodes, priority = self._bindings.table.nodes, pod.spec.priority
+        names = nodes if rules is None else sensitive | {node.name for node in rules.select(nodes.values())}
+        candidates = [
+            (pods[0].spec.priority, name)
+            for name in names
+            if (pods := self._bindings.lowest_priority_first(name)) and pods[0].spec.priority < priority
+        ]
+        for lowest, name in sorted(candidates):
+            if static_ok(self._policy, pod.spec.request, nodes[name]):
+                self._picker.record_avoidable_work(len(self._bindings.pods_on(name)))
+                yield PreemptionCost(lowest, 1, name)
 
     def _tighten_bound(
         self, pod: Pod, conflicts_with: Callable[[PodAffinityInfo], bool], bound: PreemptionCost
@@ -123,19 +126,16 @@ class PreemptionEvaluator:
 
     def _breaks_affinity(self, pod: Pod, name: str) -> bool:
         """Return whether freeing enough resources would evict the last pod that an affinity term requires."""
-        node, preemptible = self._bindings.table.nodes[name], self._lower_priority_pods(pod, name)
-        pods = self._bindings.lowest_priority_first(name)
+        node, pods = self._bindings.table.nodes[name], self._bindings.lowest_priority_first(name)
         for term in pod.affinity_info.affinity_terms:
             if term.matches_self or not term.depends_only_on(node):
                 continue
             needed = [
                 index for index, other in enumerate(pods) if term.selected in other.affinity_info.label_set.selected_by
             ]
-            if needed[-1] >= len(preemptible):
+            if pods[needed[-1]].spec.priority >= pod.spec.priority:
                 continue  # A required pod cannot be preempted, so the term stays satisfied.
-            sums = map(
-                sum, zip(node.free, *(other.spec.request.amounts for other in preemptible[: needed[-1]]), strict=True)
-            )
+            sums = map(sum, zip(node.free, *(other.spec.request.amounts for other in pods[: needed[-1]]), strict=True))
             if not fits(pod.spec.request, tuple(sums)):
                 return True
         return False

@@ -1,7 +1,7 @@
 """Select the best node for a request.
 
-Three strategies give identical results: a scan for few nodes (`filters`), an incremental heap for repeated requests
-(`ranking`), and vectorized evaluation otherwise (`columns`). NumPy is imported only once it pays off.
+Three strategies give identical results: a scan for small clusters (`filters`), an incremental heap for repeated
+requests (`ranking`), and vectorized evaluation otherwise (`columns`). NumPy is imported only once it pays off.
 """
 
 from __future__ import annotations
@@ -9,25 +9,24 @@ from __future__ import annotations
 import sys
 from collections import Counter
 from collections.abc import Iterable
+from heapq import heapify, heappop
 from typing import TYPE_CHECKING
 
 from kube32_sim.kestrel.affinity import AffinityFilter
-from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR, evaluate
+from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR, evaluate, rank_fitting_nodes, static_ok
 from kube32_sim.kestrel.models import Node, Request
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.ranking import Ranking
-from kube32_sim.kestrel.score import rank_key
 
 if TYPE_CHECKING:
     from kube32_sim.kestrel.columns import NodeColumns
 
-MAX_SCAN_NODES = 12  # scanning is faster up to this many nodes
-NUMPY_IMPORT_THRESHOLD = 24_000  # node evaluations that take about as long as importing NumPy
+MAX_SCAN_NODES = 12  # up to this many nodes are never vectorized
+VECTOR_OVERHEAD = 160  # nodes that a scan covers in the time of one vectorized evaluation
+NUMPY_IMPORT_THRESHOLD = 150_000  # nodes and pods that scans cover in the time of importing NumPy
 MAX_TRACKED_REQUESTS = 1024
 MAX_RANKINGS, MAX_RANKING_ENTRIES = 256, 250_000  # cached rankings, and node results in all of them
 MAX_RANKING_LAG = 16  # discard a ranking this many changes behind, or 1/64 of the node count if larger
-
-RankKey = tuple[int, str]  # result of `score.rank_key`; the smallest is best
 
 
 def numpy_loaded() -> bool:
@@ -52,10 +51,10 @@ class NodePicker:
         self._table = table
         self._policy = table.policy
         self._stats: dict[Request, RequestStats] = {}
-        self._evaluations = 0
+        self._avoidable_work = 0
         self._columns: NodeColumns | None = None
         self._last_backend: Ranking | NodeColumns | None = None
-        self._runner_up: RankKey | None = None
+        self._runner_up: tuple[int, str] | None = None
 
     def choose(self, request: Request, affinity: AffinityFilter | None = None) -> tuple[int, Node] | None:
         """Return the highest score and its node, or None if no node is feasible."""
@@ -77,11 +76,11 @@ class NodePicker:
     def runner_up(self) -> tuple[int, str] | None:
         """Return the second-best score and its node's name, or None if only one node was feasible.
 
-        Call this only directly after a successful `choose`.
+        Call this at most once, directly after a successful `choose`.
         """
         if self._last_backend is not None:
             return self._last_backend.runner_up()
-        return None if self._runner_up is None else (-self._runner_up[0], self._runner_up[1])
+        return self._runner_up
 
     def reasons(self, request: Request, affinity: AffinityFilter | None = None) -> Counter[str]:
         """Count the rejected nodes by the reason of their first failing filter."""
@@ -109,19 +108,15 @@ class NodePicker:
     def _scan(
         self, nodes: Iterable[Node], request: Request, affinity: AffinityFilter | None
     ) -> tuple[int, Node] | None:
-        best: tuple[RankKey, Node] | None = None
-        second: RankKey | None = None
-        for node in nodes:
-            value = evaluate(self._policy, request, node)
-            if isinstance(value, str) or (affinity is not None and affinity.reason(node)):
-                continue
-            ranked = rank_key(node.name, value)
-            if best is None or ranked < best[0]:
-                best, second = (ranked, node), best[0] if best is not None else None
-            elif second is None or ranked < second:
-                second = ranked
-        self._last_backend, self._runner_up = None, second
-        return None if best is None else (-best[0][0], best[1])
+        table = self._table
+        keys = rank_fitting_nodes(self._policy, request, nodes if affinity is None else affinity.select(nodes))
+        heapify(keys)
+        ranked = (heappop(keys) for _ in range(len(keys)))
+        # The static filters run last, and only until two nodes have passed.
+        feasible = ((-negated, name) for negated, name in ranked if static_ok(self._policy, request, table.nodes[name]))
+        best = next(feasible, None)
+        self._last_backend, self._runner_up = None, next(feasible, None)
+        return None if best is None else (best[0], table.nodes[best[1]])
 
     def _count_reasons(self, nodes: Iterable[Node], request: Request, affinity: AffinityFilter | None) -> Counter[str]:
         reasons: Counter[str] = Counter()
@@ -151,14 +146,19 @@ class NodePicker:
         reasons[REASON_NODE_SELECTOR] += len(nodes) - len(candidates) - unschedulable.total()
         return +reasons
 
+    def record_avoidable_work(self, count: int) -> None:
+        """Count scanned nodes or pods that vectorization would have saved toward `NUMPY_IMPORT_THRESHOLD`."""
+        self._avoidable_work += count
+
     def columns(self, request: Request) -> NodeColumns | None:
         """Return up-to-date node columns, or None if scanning is faster or 64-bit integers could overflow."""
         count = len(self._table.nodes)
         if count <= MAX_SCAN_NODES:
             return None
         if self._columns is None:
-            self._evaluations += count
-            if self._evaluations < NUMPY_IMPORT_THRESHOLD and not numpy_loaded():
+            saving = max(0, count - VECTOR_OVERHEAD)
+            self.record_avoidable_work(saving)
+            if self._avoidable_work < NUMPY_IMPORT_THRESHOLD and not (saving and numpy_loaded()):
                 return None
             from kube32_sim.kestrel.columns import NodeColumns
 

@@ -1,12 +1,13 @@
 """Compare Kestrel with the reference implementation on random operation sequences."""
 
 import json
+from unittest.mock import patch
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube32_sim.kestrel import run
+from kube32_sim.kestrel import run, selection
 from tests.support.seeds import seeds
 from tests.unit.kestrel import reference
 from tests.unit.kestrel.golden import first_difference
@@ -27,11 +28,13 @@ def difference(operations) -> str:
 
 
 def assert_matches_reference(preset: str, seed: int) -> None:
+    """Compare one sequence with the reference. Even seeds vectorize as early as possible, and odd seeds scan."""
     operations = sequence(preset, seed)
-    if mismatch := difference(operations):
-        minimal = shrink(operations, lambda subset: bool(difference(subset)))
-        lines = "\n".join(json.dumps(operation) for operation in minimal)
-        pytest.fail(f"preset {preset!r}, seed {seed}, {mismatch}\nminimized:\n{lines}\n{difference(minimal)}")
+    with patch.object(selection, "NUMPY_IMPORT_THRESHOLD", 10**9 if seed % 2 else 0):
+        if mismatch := difference(operations):
+            minimal = shrink(operations, lambda subset: bool(difference(subset)))
+            lines = "\n".join(json.dumps(operation) for operation in minimal)
+            pytest.fail(f"preset {preset!r}, seed {seed}, {mismatch}\nminimized:\n{lines}\n{difference(minimal)}")
 
 
 @pytest.mark.parametrize("preset", PRESETS)

@@ -227,3 +227,18 @@ def test_adding_node_does_not_rebuild_indexes(monkeypatch):
         cluster.add_node(Node(f"m-{number}", "zone-9", {}, (), (10, 10), (10, 10)))
         assert cluster.submit(f"into-{number}", spec(10)).node.name == f"m-{number}"
         assert cluster.submit(f"high-{number}", spec(10, 1)) is not None
+
+
+def test_medium_replay_with_preemption_does_not_use_numpy(monkeypatch):
+    monkeypatch.setattr(columns, "NodeColumns", lambda _: pytest.fail("the replay was vectorized"))
+    nodes = {"prefix": "n", "count": 120, "zones": 4, "cpu": 4000, "mem": 8192}
+    pods = {"prefix": "p", "count": 1600, "seed": 3, "groups": 8, "cpu": 1000, "mem": 2000, "priorities": [0, 1, 2]}
+    assert run([["bulk_nodes", nodes], ["bulk_submit", pods]])[1]["evictions"] > 100
+
+
+def test_expensive_preemption_switches_small_cluster_to_numpy(monkeypatch):
+    monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", 40)
+    cluster, too_large = full_cluster(40), spec(11, 1)
+    assert cluster.picker.columns(too_large.request) is None
+    assert cluster.submit("high", too_large) is None
+    assert cluster.picker.columns(too_large.request) is not None

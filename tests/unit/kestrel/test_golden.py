@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kube32_sim.kestrel import run
+from kube32_sim.kestrel import run, selection
 from tests.unit.kestrel import golden, reference
 
 
@@ -25,7 +25,9 @@ def test_case_matches_golden_result(name):
 
 
 @pytest.mark.parametrize("name", golden.names("bulk"))
-def test_bulk_case_matches_golden_result(name):
+@pytest.mark.parametrize("threshold", [0, selection.NUMPY_IMPORT_THRESHOLD], ids=["vectorized", "default"])
+def test_bulk_case_matches_golden_result(name, threshold, monkeypatch):
+    monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", threshold)
     check_case(golden.load("bulk", name), run)
 
 

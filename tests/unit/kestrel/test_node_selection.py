@@ -122,13 +122,13 @@ def place(table, picker, request):
 
 def test_numpy_is_used_only_after_evaluation_threshold(monkeypatch):
     monkeypatch.setattr(selection, "numpy_loaded", lambda: False)
-    table = table_of(100)
+    monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", 1000)
+    table = table_of(selection.VECTOR_OVERHEAD + 100)
     picker = NodePicker(table)
-    for number in range(selection.NUMPY_IMPORT_THRESHOLD // 100 - 1):
-        place(table, picker, request_for(number % 7 + 1, number % 5))
-    assert picker._columns is None
-    for number in range(20):
+    for number in range(9):
         place(table, picker, request_for(1, number))
+    assert picker._columns is None
+    place(table, picker, request_for(2, 2))
     assert isinstance(picker._columns, columns.NodeColumns)
 
 
