@@ -155,7 +155,10 @@ def object_path(obj: JsonObject) -> str:
 
 @contextmanager
 def running_control_plane(
-    directory: Path, disabled_admission: tuple[str, ...] = (), enabled_admission: tuple[str, ...] = ()
+    directory: Path,
+    disabled_admission: tuple[str, ...] = (),
+    enabled_admission: tuple[str, ...] = (),
+    extra_flags: tuple[str, ...] = (),
 ) -> Iterator[RealControlPlane]:
     """Run etcd and kube-apiserver with their files in `directory`.
 
@@ -172,6 +175,7 @@ def running_control_plane(
             "--service-cluster-ip-range=10.96.0.0/16",
             "--service-account-issuer=https://kubernetes.default.svc",
             f"--disable-admission-plugins={','.join(disabled)}",
+            *extra_flags,
         ]
         files = {
             "tls-cert-file": certificate,

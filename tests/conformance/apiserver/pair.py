@@ -20,6 +20,27 @@ from tests.support.waiting import WAIT_TIMEOUT
 
 TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
 ENABLED_ADMISSION = ("TaintNodesByCondition", "StorageObjectInUseProtection")
+FEATURE_GATES = (
+    "ClearingNominatedNodeNameAfterBinding",
+    "ContainerRestartRules",
+    "DRAConsumableCapacity",
+    "DRADeviceBindingConditions",
+    "DRADeviceTaints",
+    "DRAExtendedResource",
+    "DRAPartitionableDevices",
+    "DeploymentReplicaSetTerminatingReplicas",
+    "EnvFiles",
+    "HPAConfigurableTolerance",
+    "HostnameOverride",
+    "ImageVolume",
+    "MutableCSINodeAllocatableCount",
+    "PodTopologyLabelsAdmission",
+    "RelaxedServiceNameValidation",
+    "ResourceHealthStatus",
+    "StrictIPCIDRValidation",
+)
+"""API features that are off by default in 1.34 and on in 1.36."""
+FLAGS = ("--allow-privileged", *(f"--feature-gates={gate}=true" for gate in FEATURE_GATES))
 
 
 class Connection:
@@ -101,7 +122,7 @@ def running_pair(directory: Path) -> Iterator[ServerPair]:
     """Run both servers with their files in `directory`."""
     (directory / "simulator").mkdir()
     with (
-        running_control_plane(directory, enabled_admission=ENABLED_ADMISSION) as plane,
+        running_control_plane(directory, enabled_admission=ENABLED_ADMISSION, extra_flags=FLAGS) as plane,
         closing(Connection(f"https://127.0.0.1:{plane.port}", plane.token, plane.tls)) as real,
         running_simulator(directory / "simulator") as simulated,
     ):
