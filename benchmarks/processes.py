@@ -14,7 +14,7 @@ import time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-START_SECONDS = 30.0
+START_SECONDS = 300.0  # enough to register 5,000 nodes on a busy machine
 ADDRESS = re.compile(rb"https?://127\.0\.0\.1:(\d+)")
 
 
@@ -37,6 +37,10 @@ class Process:
         text = Path(f"/proc/{self._child.pid}/smaps_rollup").read_text()
         sizes = dict(re.findall(r"^(Rss|Pss): +(\d+) kB", text, re.MULTILINE))
         return int(sizes["Rss"]) / 1024, int(sizes["Pss"]) / 1024
+
+    def peak_memory(self) -> float:
+        """Return the highest RSS so far in megabytes."""
+        return int(Path(f"/proc/{self._child.pid}/status").read_text().partition("VmHWM:")[2].split()[0]) / 1024
 
     async def wait_for_address(self) -> None:
         """Wait until the process prints its address, and set `port`."""
@@ -65,22 +69,27 @@ class Process:
 
 
 class Processes:
-    """The running child processes and a temporary directory for their files."""
+    """The running child processes and a temporary directory for their files.
 
-    def __init__(self) -> None:
+    Args:
+        root: The checkout whose code the processes run.
+    """
+
+    def __init__(self, root: Path = ROOT) -> None:
+        self._root = root
         self._folder = tempfile.TemporaryDirectory(prefix="benchmarks-")
         self._running: list[Process] = []
 
     async def start(self, *arguments: str, address: bool = True) -> Process:
         """Run `python -m ARGUMENTS`. If `address` is true, wait until it is listening."""
         log = Path(self._folder.name) / f"{len(os.listdir(self._folder.name))}.log"
-        paths = [str(ROOT), str(ROOT / "controllers"), os.environ.get("PYTHONPATH", "")]
+        paths = [str(self._root), str(self._root / "controllers"), os.environ.get("PYTHONPATH", "")]
         environment = {**os.environ, "PYTHONPATH": os.pathsep.join(path for path in paths if path)}
         environment.pop("PYTHONDONTWRITEBYTECODE", None)  # measure startup with cached bytecode
         started = time.perf_counter()
         with log.open("wb") as stderr:
             child = await asyncio.create_subprocess_exec(
-                sys.executable, "-m", *arguments, stdout=asyncio.subprocess.PIPE, stderr=stderr, env=environment
+                sys.executable, "-P", "-m", *arguments, stdout=asyncio.subprocess.PIPE, stderr=stderr, env=environment
             )
         process = Process(child, log, started)
         self._running.append(process)
