@@ -22,6 +22,7 @@ from kube32_sim.scheduler.kubernetes.model import KubernetesNode, KubernetesPod
 
 Mask = NDArray[np.bool_]
 Numbers = NDArray[np.int64]
+Rows = Numbers | slice
 T = TypeVar("T")
 
 MAX_SCORE = 100
@@ -84,8 +85,9 @@ class Snapshot:
         self.scored_terms: Counter[PodTerm] = Counter()
         self._replicas: dict[KubernetesPod, Counter[str]] = {}
         self._node_results: dict[Hashable, Any] = {}
-        self._pod_sums: dict[Hashable, tuple[Numbers, int]] = {}  # with the number of log entries included
+        self._pod_sums: dict[Hashable, tuple[Numbers, int]] = {}  # with the log position that they include
         self._log: list[tuple[str, KubernetesPod, int]] = []
+        self._log_start = 0  # position of the first entry that has not been trimmed
         self._position = self._layout = -1
 
     def update(self) -> None:
@@ -94,10 +96,13 @@ class Snapshot:
         changed = table.changed_since(self._position)
         for name in {*self.nodes, *table.nodes} if changed is None else changed:
             self._update_node(name)
-        if self._layout != table.layout or len(self._log) > MAX_LOG_LENGTH:
+        if self._layout != table.layout:
             self.names = sorted(self.nodes)
             self.rows = {name: row for row, name in enumerate(self.names)}
             self._node_results, self._pod_sums, self._log = {}, {}, []
+        if len(self._log) > MAX_LOG_LENGTH:
+            trimmed = len(self._log) - MAX_LOG_LENGTH // 2
+            self._log, self._log_start = self._log[trimmed:], self._log_start + trimmed
         self._position, self._layout = table.position, table.layout
 
     def _update_node(self, name: str) -> None:
@@ -151,18 +156,34 @@ class Snapshot:
         """Return the sum of `function(pod, *args)` over the bound pods of each node."""
         key = function, args
         sums, position = self._pod_sums.pop(key, (None, 0))
-        if sums is None:
+        if sums is None or position < self._log_start:
             sums = self.zeros()
             for pod, nodes in self._replicas.items():
                 if value := function(pod, *args):
                     for name, count in nodes.items():
                         sums[self.rows[name]] += value * count
         else:
-            for name, pod, sign in self._log[position:]:
+            for name, pod, sign in self._log[position - self._log_start :]:
                 if value := function(pod, *args):
                     sums[self.rows[name]] += value * sign
-        _put_in_cache(self._pod_sums, key, (sums, len(self._log)))
+        _put_in_cache(self._pod_sums, key, (sums, self._log_start + len(self._log)))
         return sums
+
+    def map_rows(self, compute: Callable[..., Numbers], *args: Hashable) -> Numbers:
+        """Return `compute(snapshot, rows, *args)` for all rows, recomputing only those whose pods have changed.
+
+        The value in a row must depend only on that row's node and its bound pods.
+        """
+        key = compute, args
+        values: Numbers | None
+        values, position = self._node_results.pop(key, (None, 0))
+        if values is None or position < self._log_start:
+            values = compute(self, slice(None), *args)
+        elif changes := self._log[position - self._log_start :]:
+            rows = np.array([self.rows[name] for name, _, _ in changes])
+            values[rows] = compute(self, rows, *args)
+        _put_in_cache(self._node_results, key, (values, self._log_start + len(self._log)))
+        return values
 
     def zeros(self) -> Numbers:
         return np.zeros(len(self.names), np.int64)

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import numpy as np
 
 from kube32_sim.scheduler.kubernetes.model import ANY_ADDRESS, RESOURCES, HostPort, KubernetesNode, KubernetesPod
-from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Cycle, Mask, Numbers, Rejection, Snapshot
+from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Cycle, Mask, Numbers, Rejection, Rows, Snapshot
 
 MIN_IMAGE_BYTES, MAX_IMAGE_BYTES = 23 * 2**20, 1000 * 2**20
 
@@ -45,12 +45,17 @@ def score_least_allocated(cycle: Cycle, feasible: Mask) -> Numbers:
 
     A resource that a node does not have is excluded from the mean.
     """
-    total = cycle.snapshot.zeros()
-    for resource in RESOURCES:
-        allocatable = cycle.snapshot.map_nodes(_allocatable_amount, resource)
-        free = allocatable - cycle.sum_pods(_scored_usage, resource) - cycle.pod.scored_requests.get(resource, 0)
-        total += np.maximum(free, 0) * MAX_SCORE // np.maximum(allocatable, 1)
-    return np.where(cycle.snapshot.select_nodes(_has_cpu_and_memory), total // 2, total)
+    return cycle.snapshot.map_rows(_score_free_share, *[cycle.pod.scored_requests.get(name, 0) for name in RESOURCES])
+
+
+def _score_free_share(snapshot: Snapshot, rows: Rows, *requests: int) -> Numbers:
+    shares = []
+    for resource, request in zip(RESOURCES, requests, strict=True):
+        allocatable = snapshot.map_nodes(_allocatable_amount, resource)[rows]
+        free = allocatable - snapshot.sum_pods(_scored_usage, resource)[rows] - request
+        shares.append(np.maximum(free, 0) * MAX_SCORE // np.maximum(allocatable, 1))
+    total = shares[0] + shares[1]
+    return np.where(snapshot.select_nodes(_has_cpu_and_memory)[rows], total // 2, total)
 
 
 def score_balanced_allocation(cycle: Cycle, feasible: Mask) -> Numbers | None:
@@ -60,13 +65,16 @@ def score_balanced_allocation(cycle: Cycle, feasible: Mask) -> Numbers | None:
     """
     if not any(cycle.pod.request.amounts):
         return None
+    return cycle.snapshot.map_rows(_score_balance, *[cycle.pod.requests.get(name, 0) for name in RESOURCES])
+
+
+def _score_balance(snapshot: Snapshot, rows: Rows, *requests: int) -> Numbers:
     fractions = []
-    for resource in RESOURCES:
-        requested = cycle.sum_pods(_requested_amount, resource) + cycle.pod.requests.get(resource, 0)
-        fractions.append(
-            np.minimum(requested / np.maximum(cycle.snapshot.map_nodes(_allocatable_amount, resource), 1), 1)
-        )
-    deviation = np.abs(fractions[0] - fractions[1]) / 2 * cycle.snapshot.select_nodes(_has_cpu_and_memory)
+    for resource, request in zip(RESOURCES, requests, strict=True):
+        requested = snapshot.sum_pods(_requested_amount, resource)[rows] + request
+        allocatable = snapshot.map_nodes(_allocatable_amount, resource)[rows]
+        fractions.append(np.minimum(requested / np.maximum(allocatable, 1), 1))
+    deviation = np.abs(fractions[0] - fractions[1]) / 2 * snapshot.select_nodes(_has_cpu_and_memory)[rows]
     return np.asarray((1 - deviation) * MAX_SCORE, np.int64)
 
 

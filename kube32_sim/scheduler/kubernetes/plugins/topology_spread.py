@@ -54,7 +54,10 @@ def score_topology_spread(cycle: Cycle, feasible: Mask) -> Numbers | None:
     if not scored.any():
         return cycle.snapshot.zeros()
     for constraint in constraints:
-        topology, counts = cycle.snapshot.topology(constraint.topology_key), _count_pods(cycle, constraint)
+        topology = cycle.snapshot.topology(constraint.topology_key)
+        if not np.count_nonzero(topology.labeled):
+            continue
+        counts = _count_pods(cycle, constraint)
         if constraint.topology_key == HOSTNAME_LABEL:
             domains = int(np.count_nonzero(scored))
         else:
@@ -62,7 +65,8 @@ def score_topology_spread(cycle: Cycle, feasible: Mask) -> Numbers | None:
             counts = topology.totals(counts * _select_eligible_nodes(cycle, constraint, labeled))
         crowding += (counts * log(domains + 2) + (constraint.max_skew - 1)) * topology.labeled
     rounded = (crowding + 0.5).astype(np.int64)
-    lowest, highest = int(rounded[scored].min()), int(rounded[scored].max())
+    candidates = rounded[scored]
+    lowest, highest = int(candidates.min()), int(candidates.max())
     return np.where(scored, MAX_SCORE * (highest + lowest - rounded) // highest if highest else MAX_SCORE, 0)
 
 
