@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from math import ceil
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_optional_time
@@ -13,35 +14,49 @@ from kube32_sim.client.runtime.recorder import TTL
 
 def last_observed_time(event: JsonObject) -> float:
     """Return the latest valid timestamp of an event as Unix time, or 0 if it has none."""
-    times = (
+    times = {
         event.get("lastTimestamp"),
         event.get("eventTime"),
         (event.get("series") or {}).get("lastObservedTime"),
         event["metadata"].get("creationTimestamp"),
-    )
-    return max(0.0, *(parse_optional_time(text) or 0.0 for text in times))
+    }
+    return max([0.0] + [parse_optional_time(text) or 0.0 for text in times if text])
 
 
 class EventTTLController(Controller):
-    """Deletes each Event `ttl` seconds after it was last observed."""
+    """Deletes each Event `ttl` seconds after it was last observed.
+
+    Events outnumber all other objects, so those that expire in the same second share a key: `NAMESPACE/UNIX_TIME`.
+    """
 
     name = "event-ttl"
     watches: tuple[Resource, ...] = (EVENTS,)
 
     def __init__(self, ttl: float = TTL) -> None:
         self._ttl = ttl
+        self._expiring: dict[str, dict[str, str]] = {}  # key -> Event name -> UID
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        metadata = obj["metadata"]
-        return (f"{metadata.get('namespace', '')}/{metadata['name']}",)
+        key, name = self._expiry_key(obj), obj["metadata"]["name"]
+        events = self._expiring.setdefault(key, {})
+        current = lister.get(EVENTS, obj["metadata"].get("namespace", ""), name)
+        if current is not None and (current is obj or self._expiry_key(current) == key):
+            events[name] = current["metadata"].get("uid", "")
+        else:
+            events.pop(name, None)
+            if not events:
+                del self._expiring[key]
+        return (key,)
+
+    def _expiry_key(self, event: JsonObject) -> str:
+        return f"{event['metadata'].get('namespace', '')}/{ceil(last_observed_time(event) + self._ttl)}"
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, _, name = key.partition("/")
-        event = lister.get(EVENTS, namespace, name)
-        if event is None:
-            return ReconcileResult()
-        # Treat a future timestamp as clock skew when computing the next check.
-        due = min(last_observed_time(event), now) + self._ttl
-        if now < due:
-            return ReconcileResult(requeue_at=due)
-        return ReconcileResult((Delete(EVENTS, namespace, name, event["metadata"].get("uid", "")),))
+        namespace, _, expiry = key.partition("/")
+        events = self._expiring.get(key, {})
+        if events and now < int(expiry):
+            # Treat a future timestamp as clock skew when computing the next check.
+            return ReconcileResult(requeue_at=min(int(expiry), now + self._ttl))
+        return ReconcileResult(
+            tuple(Delete(EVENTS, namespace, name, uid, continue_on_error=True) for name, uid in events.items())
+        )

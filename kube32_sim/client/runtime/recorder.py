@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections import OrderedDict, deque
+from collections import OrderedDict
 from collections.abc import Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
@@ -37,13 +37,11 @@ class _Entry:
     """Cached state of one Event object. Times are Unix timestamps."""
 
     key: EventKey
-    emit: Emit
     first_seen: float
     last_seen: float
     name: str = ""
     count: int = 1
     stored: bool = False
-    queued: bool = False
 
 
 def _event_key(emit: Emit) -> EventKey:
@@ -98,7 +96,7 @@ class EventRecorder:
         self._clock = clock
         self._host = host
         self._entries: OrderedDict[EventKey, _Entry] = OrderedDict()
-        self._queue: deque[_Entry] = deque()
+        self._queue: OrderedDict[_Entry, Emit] = OrderedDict()
         self._signal = clock.signal()
         self._last_suffix = 0
         self._dropped = 0
@@ -124,10 +122,10 @@ class EventRecorder:
             entry.count += 1
             entry.last_seen = now
         else:
-            entry = self._entries[key] = _Entry(key, emit, now, now)
+            entry = self._entries[key] = _Entry(key, now, now)
         self._entries.move_to_end(key)
         self._evict_old(now)
-        self._enqueue(entry)
+        self._enqueue(entry, emit)
 
     def _evict_old(self, now: float) -> None:
         """Evict expired and excess entries, least recently used first."""
@@ -141,16 +139,15 @@ class EventRecorder:
         suffix = f".{self._last_suffix:x}"
         return str(emit.about.get("name", ""))[: MAX_NAME_LENGTH - len(suffix)].rstrip(".-") + suffix
 
-    def _enqueue(self, entry: _Entry) -> None:
-        if entry.queued:
+    def _enqueue(self, entry: _Entry, emit: Emit) -> None:
+        if entry in self._queue:
             return
         if len(self._queue) >= MAX_QUEUED_EVENTS:
             self._dropped += 1
             if not entry.stored:
                 self._forget(entry)
             return
-        entry.queued = True
-        self._queue.append(entry)
+        self._queue[entry] = emit
         if len(self._queue) == 1:
             self._signal.set()
 
@@ -162,9 +159,7 @@ class EventRecorder:
         while True:
             written = 0
             while self._queue:
-                entry = self._queue.popleft()
-                entry.queued = False
-                await self._write(entry)
+                await self._write(*self._queue.popitem(last=False))
                 written += 1
                 if written % YIELD_EVERY == 0:
                     await yield_to_loop()
@@ -173,27 +168,27 @@ class EventRecorder:
                 self._dropped = 0
             await self._signal.wait()
 
-    async def _write(self, entry: _Entry) -> None:
+    async def _write(self, entry: _Entry, emit: Emit) -> None:
         try:
-            if entry.stored and await self._increment_count(entry):
+            if entry.stored and await self._increment_count(entry, emit):
                 return
-            await self._create(entry)
+            await self._create(entry, emit)
             entry.stored = True
             self._log_lost()
         except StoreUnavailableError as error:  # the store logs its own outages
-            log.debug("failed to write event %s (%s): %s", entry.emit.reason, entry.name, error.message)
+            log.debug("failed to write event %s (%s): %s", emit.reason, entry.name, error.message)
             self._lost += 1
             self._forget(entry)
         except ApiError as error:
             # Forbidden and NotFound are expected while a namespace is being deleted.
             level = logging.DEBUG if error.reason in ("Forbidden", "NotFound") else logging.WARNING
-            log.log(level, "event %s (%s) was rejected: %s", entry.emit.reason, entry.name, error.message)
+            log.log(level, "event %s (%s) was rejected: %s", emit.reason, entry.name, error.message)
             self._forget(entry)
         except UnreachableError as error:
-            log.info("failed to write event %s (%s): %s", entry.emit.reason, entry.name, error)
+            log.info("failed to write event %s (%s): %s", emit.reason, entry.name, error)
             self._forget(entry)
         except Exception:
-            log.exception("failed to write event %s (%s)", entry.emit.reason, entry.name)
+            log.exception("failed to write event %s (%s)", emit.reason, entry.name)
             self._forget(entry)
 
     def _log_lost(self) -> None:
@@ -201,27 +196,27 @@ class EventRecorder:
             log.warning("%d events were lost while the store was unavailable", self._lost)
             self._lost = 0
 
-    def _client_for(self, entry: _Entry) -> Client:
-        return self._component_clients.get(entry.emit.component, self._client)
+    def _client_for(self, emit: Emit) -> Client:
+        return self._component_clients.get(emit.component, self._client)
 
-    async def _create(self, entry: _Entry) -> None:
+    async def _create(self, entry: _Entry, emit: Emit) -> None:
         """Create the Event, retrying with a new name on a collision, which is common on a virtual clock."""
         while True:
             # Name it only now, so that a retry does not make it sort after events that were recorded later.
-            entry.name = self._generate_name(entry.emit, entry.first_seen)
-            obj = build_event(entry.emit, entry.name, entry.first_seen, entry.last_seen, entry.count, self._host)
+            entry.name = self._generate_name(emit, entry.first_seen)
+            obj = build_event(emit, entry.name, entry.first_seen, entry.last_seen, entry.count, self._host)
             try:
-                await self._client_for(entry).create(EVENTS, _event_namespace(entry.emit), obj)
+                await self._client_for(emit).create(EVENTS, _event_namespace(emit), obj)
                 return
             except ApiError as error:
                 if error.reason != "AlreadyExists":
                     raise
 
-    async def _increment_count(self, entry: _Entry) -> bool:
+    async def _increment_count(self, entry: _Entry, emit: Emit) -> bool:
         """Patch the count of the stored Event. Return False if the Event no longer exists."""
         patch = {"count": entry.count, "lastTimestamp": rfc3339(entry.last_seen)}
         try:
-            await self._client_for(entry).patch(EVENTS, _event_namespace(entry.emit), entry.name, patch)
+            await self._client_for(emit).patch(EVENTS, _event_namespace(emit), entry.name, patch)
         except ApiError as error:
             if error.reason != "NotFound":
                 raise

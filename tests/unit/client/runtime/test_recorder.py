@@ -212,13 +212,20 @@ def test_last_observed_time_uses_latest_valid_timestamp():
 
 
 def test_event_is_deleted_one_hour_after_last_observation():
-    lister = SingleEventLister(event(lastTimestamp="2026-01-01T00:00:05Z"))
-    controller = EventTTLController()
-    assert controller.reconcile("d/e", lister, EPOCH + 3604) == ReconcileResult(requeue_at=EPOCH + 3605)
-    assert controller.reconcile("d/e", lister, EPOCH + 3605) == ReconcileResult((Delete(EVENTS, "d", "e", "u"),))
-    assert controller.reconcile("d/e", SingleEventLister(None), EPOCH) == ReconcileResult()
+    old, repeated = event(), event(lastTimestamp="2026-01-01T00:00:05Z")
+    controller, lister = EventTTLController(), SingleEventLister(repeated)
+    controller.keys(EVENTS, old, SingleEventLister(old))
+    (old_key,), (key,) = controller.keys(EVENTS, old, lister), controller.keys(EVENTS, repeated, lister)
+    assert controller.reconcile(old_key, lister, EPOCH + 3604) == ReconcileResult()
+    assert controller.reconcile(key, lister, EPOCH + 3604) == ReconcileResult(requeue_at=EPOCH + 3605)
+    deletion = Delete(EVENTS, "d", "e", "u", continue_on_error=True)
+    assert controller.reconcile(key, lister, EPOCH + 3605) == ReconcileResult((deletion,))
+    assert controller.keys(EVENTS, repeated, SingleEventLister(None)) == (key,)
+    assert controller.reconcile(key, SingleEventLister(None), EPOCH) == ReconcileResult()
 
 
 def test_future_event_is_requeued_one_hour_from_now():
-    lister = SingleEventLister(event(lastTimestamp="2036-01-01T00:00:00Z"))
-    assert EventTTLController().reconcile("d/e", lister, EPOCH) == ReconcileResult(requeue_at=EPOCH + 3600)
+    future = event(lastTimestamp="2036-01-01T00:00:00Z")
+    controller, lister = EventTTLController(), SingleEventLister(future)
+    (key,) = controller.keys(EVENTS, future, lister)
+    assert controller.reconcile(key, lister, EPOCH) == ReconcileResult(requeue_at=EPOCH + 3600)
