@@ -100,5 +100,10 @@ def annotations_of(obj: JsonObject) -> JsonObject:
     return obj["metadata"].get("annotations") or {}
 
 
+def without_managed_fields(obj: JsonObject) -> JsonObject:
+    """Return a shallow copy of an object, with a new metadata dict that has no managedFields."""
+    return {**obj, "metadata": {key: value for key, value in obj["metadata"].items() if key != "managedFields"}}
+
+
 def managed_fields_of(obj: JsonObject | None) -> Any:
     return ((obj or {}).get("metadata") or {}).get("managedFields")

@@ -1,6 +1,6 @@
 """An in-process `client.Client` for controllers and kubelets that calls the registry without HTTP.
 
-Input is decoded like a request body, and results are copies. Errors and watch termination behave as they do over HTTP.
+Input is decoded like a request body. Errors and watch termination behave as they do over HTTP.
 """
 
 from __future__ import annotations
@@ -65,7 +65,11 @@ def _parse_selection(resource_type: ResourceType, namespace: str, labels: str, f
 
 
 class LocalClient(HeartbeatClient):
-    """In-process API client. Writes go through admission as `user`, but authorization is skipped."""
+    """In-process API client. Writes go through admission as `user`, but authorization is skipped.
+
+    Results are private copies. With `shared_results`, they share their contents with the store instead, like the
+    objects in an informer's cache, and must not be modified.
+    """
 
     def __init__(
         self,
@@ -75,16 +79,27 @@ class LocalClient(HeartbeatClient):
         field_manager: str = "kube32-sim",
         *,
         strict: bool = False,
+        shared_results: bool = False,
     ) -> None:
         self._registry = registry
         self._broadcaster = broadcaster
         self._user = user
         self._strict = strict
+        self._shared_results = shared_results
         self._field_manager = field_manager
 
-    def with_identity(self, field_manager: str, user: User | None = None, *, strict: bool = False) -> LocalClient:
+    def with_identity(
+        self, field_manager: str, user: User | None = None, *, strict: bool = False, shared_results: bool = False
+    ) -> LocalClient:
         """Return a client with a different field manager and, optionally, user. See `WriteRequest` for `strict`."""
-        return LocalClient(self._registry, self._broadcaster, user or self._user, field_manager, strict=strict)
+        return LocalClient(
+            self._registry,
+            self._broadcaster,
+            user or self._user,
+            field_manager,
+            strict=strict,
+            shared_results=shared_results,
+        )
 
     def _resolve_type(self, resource: Resource, verb: str = "") -> ResourceType:
         """Look up a resource type. Raise 404 if it is unknown, or 405 if it is virtual and lacks `verb`."""
@@ -105,13 +120,16 @@ class LocalClient(HeartbeatClient):
 
     @staticmethod
     def _to_version(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
-        """Convert a private copy of a stored object to the requested version, with apiVersion and kind."""
+        """Convert a stored object to the requested version, with apiVersion and kind."""
         converted = conversion.from_storage_version(resource_type, obj)
         return {"kind": resource_type.kind, "apiVersion": resource_type.api_version, **converted}
 
-    def _copy(self, resource_type: ResourceType, result: WriteResult) -> JsonObject:
+    def _read(self, resource_type: ResourceType, stored: StoredObject) -> JsonObject:
+        return self._to_version(resource_type, stored.object() if self._shared_results else stored.copy())
+
+    def _read_result(self, resource_type: ResourceType, result: WriteResult) -> JsonObject:
         if result.stored is not None:
-            return self._to_version(resource_type, result.stored.copy())
+            return self._read(resource_type, result.stored)
         return self._to_version(resource_type, orjson.loads(orjson.dumps(result.object())))
 
     @staticmethod
@@ -136,7 +154,7 @@ class LocalClient(HeartbeatClient):
         stored = self._registry.get(self._build_request(resource_type, namespace, name))
         if resource_type.converter is not None:
             stored = await convert_stored(resource_type, stored)
-        return self._to_version(resource_type, stored.copy())
+        return self._read(resource_type, stored)
 
     async def list(
         self,
@@ -158,7 +176,7 @@ class LocalClient(HeartbeatClient):
             page = list_page(self._registry.store, resource_type, selection, revision=revision)
         if resource_type.converter is not None:
             page = await convert_page(resource_type, selection, page)
-        return ListResult([self._to_version(resource_type, stored.copy()) for stored in page.items], str(page.revision))
+        return ListResult([self._read(resource_type, stored) for stored in page.items], str(page.revision))
 
     async def _wait_for_revision(self, revision: int | None) -> None:
         store = self._registry.store
@@ -222,7 +240,7 @@ class LocalClient(HeartbeatClient):
                             yield WatchEvent("ERROR", error.status())
                             return
                     if entry is not None:
-                        yield WatchEvent(entry[0], self._to_version(resource_type, entry[1].copy()))
+                        yield WatchEvent(entry[0], self._read(resource_type, entry[1]), entry[1].raw)
                 await signal.wait()
 
         try:
@@ -248,7 +266,7 @@ class LocalClient(HeartbeatClient):
             return await subresources.create(self._registry, request, obj)
         decoded = self._decode(resource_type, obj)
         if not resource_type.stored and "get" in resource_type.verbs:
-            return self._copy(resource_type, await self._registry.virtual.create(request, decoded))
+            return self._read_result(resource_type, await self._registry.virtual.create(request, decoded))
         if not resource_type.stored:
             registry = self._registry
             handler = registry.virtual.get_post_handler(resource_type)
@@ -258,7 +276,7 @@ class LocalClient(HeartbeatClient):
             tokens = BearerTokenAuthenticator(None, registry.clock.now, registry.lookup, registry.signing_key)
             context = reviews.ReviewContext(self._user, registry.clock.timestamp(), registry.authorizer, tokens)
             return reviews.review(resource_type, decoded, context)
-        return self._copy(resource_type, await self._registry.create(request, decoded))
+        return self._read_result(resource_type, await self._registry.create(request, decoded))
 
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
         resource_type = self._resolve_type(resource, "update")
@@ -266,7 +284,9 @@ class LocalClient(HeartbeatClient):
         if not resource_type.stored and not subresource:
             return await self._update_virtual(request, self._decode(resource_type, obj))
         if subresource in ("", "status"):
-            return self._copy(resource_type, await self._registry.update(request, self._decode(resource_type, obj)))
+            return self._read_result(
+                resource_type, await self._registry.update(request, self._decode(resource_type, obj))
+            )
         return await subresources.update(self._registry, request, obj)
 
     async def _update_virtual(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
@@ -317,7 +337,7 @@ class LocalClient(HeartbeatClient):
                 resource_type, apply_patch(conversion.from_storage_version(resource_type, current))
             ),
         )
-        return self._copy(resource_type, result)
+        return self._read_result(resource_type, result)
 
     async def delete(
         self, resource: Resource, namespace: str, name: str, *, options: Mapping[str, Any] | None = None
@@ -328,4 +348,4 @@ class LocalClient(HeartbeatClient):
         result = await backend.delete(self._build_request(resource_type, namespace, name), delete_options)
         if result.removed and not resource_type.strategy.returns_deleted:
             return success_status(resource_type, name, result.object())
-        return self._copy(resource_type, result)
+        return self._read_result(resource_type, result)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Mapping
 from contextlib import AbstractAsyncContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -96,10 +96,14 @@ class ListResult:
 
 @dataclass(frozen=True, slots=True)
 class WatchEvent:
-    """An event of type ADDED, MODIFIED, DELETED, BOOKMARK or ERROR. For ERROR, `object` is a Status."""
+    """An event of type ADDED, MODIFIED, DELETED, BOOKMARK or ERROR. For ERROR, `object` is a Status.
+
+    The in-process client sets `stored_json` to the store's own encoding of the object, without apiVersion and kind.
+    """
 
     type: str
     object: JsonObject
+    stored_json: bytes = field(default=b"", compare=False, repr=False)
 
 
 PATCHES = {"merge": "application/merge-patch+json", "strategic": "application/strategic-merge-patch+json"}

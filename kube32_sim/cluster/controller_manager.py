@@ -112,7 +112,7 @@ async def create_scheduler(
 def create_recorder(client: LocalClient, clock: Clock) -> EventRecorder:
     """Create the shared event recorder, which writes as kube-controller-manager or kube-scheduler."""
     clients = {
-        component: client.with_identity(component, _system_user(component))
+        component: client.with_identity(component, _system_user(component), shared_results=True)
         for component in (CONTROLLER_MANAGER, SCHEDULER)
     }
     return EventRecorder(
@@ -182,7 +182,9 @@ class ControllerManager:
 
         def runner(controller: Controller, interval: float | None, source: Informer = lister) -> ControllerRunner:
             writer = client.with_identity(
-                SCHEDULER if controller is scheduler else CONTROLLER_MANAGER, controller_user(controller.name)
+                SCHEDULER if controller is scheduler else CONTROLLER_MANAGER,
+                controller_user(controller.name),
+                shared_results=True,
             )
             metrics = cluster_metrics.controllers.get(controller.name)
             if metrics is None:

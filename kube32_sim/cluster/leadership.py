@@ -98,7 +98,7 @@ class LocalKubelets:
             options, client = self._options, self._client
             nodes, node_types = local_nodes(options, self._store), self._profile.load_node_types()
             self._kubelets = KubeletGroup(
-                lambda name: client.with_identity(KUBELET, node_user(name)),
+                lambda name: client.with_identity(KUBELET, node_user(name), shared_results=True),
                 self._clock,
                 self._ids,
                 nodes,

@@ -223,8 +223,8 @@ class Kubelet:
             self._wake.set()
 
         def on_event(event: WatchEvent) -> None:
-            self._pods.on_event(event)
-            self._wake.set()
+            if self._pods.on_event(event):
+                self._wake.set()
 
         await list_and_watch(self._client, self._clock, PODS, self._pod_selector, on_list, on_event)
 
@@ -290,6 +290,7 @@ class Kubelet:
         else:
             entry.requeue(self._clock.now() + entry.backoff)
             entry.backoff = min(MAX_RETRY_DELAY, entry.backoff * 2)
+        entry.cached.compact()
 
     async def _report(self) -> None:
         free, now = self._pods.allocatable(), self._clock.now()

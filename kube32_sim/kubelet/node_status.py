@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError, already_exists
-from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.meta import annotations_of, without_managed_fields
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, parse_time, rfc3339, rfc3339_micro
 from kube32_sim.apis.core.pod.requests import Amounts
@@ -64,7 +64,7 @@ class NodeStatusManager:
         self._on_change = on_change
         self._lease_seconds = lease_seconds
         self._last_revision = 0  # of the last watch event
-        self._lease: JsonObject | None = None  # private copy, as last written
+        self._lease: JsonObject | None = None  # as last written, with private metadata
         self.fault = NO_FAULT  # from the Node's annotation
         self.report_deferred = False  # some used resources are not reported yet
         self.booting = False  # nothing is sent while booting
@@ -206,7 +206,7 @@ class NodeStatusManager:
 
     def _set_lease(self, lease: JsonObject | None) -> None:
         """Cache the Lease and prepare its heartbeat writer."""
-        self._lease, self._lease_heartbeat = lease, None
+        self._lease, self._lease_heartbeat = lease and without_managed_fields(lease), None
         if lease is not None and self._heartbeats:
             heartbeat = Heartbeat("renewTime", lease["spec"]["renewTime"])
             version = lease["metadata"]["resourceVersion"]
@@ -297,7 +297,7 @@ class NodeStatusManager:
 
     def _set_node(self, node: JsonObject | None) -> None:
         """Cache the Node and its fault, and prepare its heartbeat writer."""
-        self.node = node
+        self.node = node and without_managed_fields(node)
         self.fault = get_node_fault(node) if node is not None else NO_FAULT
         self._node_heartbeat = None
         if node is None or self.reported is None or not self._heartbeats:

@@ -16,6 +16,7 @@ from kube32_sim.client.runtime.controller import Emit, object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet import addresses
 from kube32_sim.kubelet.admission import Grant, Rejection, check_image, create_ledger, restore_order
+from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.environment import check_environment, check_volumes
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.pod_lifecycle import (
@@ -55,7 +56,7 @@ class PodEntry:
         backoff: Seconds to wait before retrying a failed sync.
     """
 
-    pod: JsonObject
+    cached: CachedPod
     grant: Grant | None = None
     published: object = None
     due: float | None = 0.0
@@ -65,6 +66,11 @@ class PodEntry:
     warnings: list[str] = field(default_factory=list)
     deleted: bool = False
     backoff: float = INITIAL_RETRY_DELAY
+
+    @property
+    def pod(self) -> JsonObject:
+        """The latest known revision of the pod."""
+        return self.cached.object()
 
     def requeue(self, at: float | None) -> None:
         """Schedule a sync at `at`, unless an earlier one is already scheduled."""
@@ -96,9 +102,7 @@ class PodManager:
         A board subtracts only pods whose stored phase is Running, because the scheduler accounts for the other pods.
         """
         return self._ledger.allocatable(
-            entry.grant
-            for entry in self._entries.values()
-            if entry.grant is not None and (entry.pod.get("status") or {}).get("phase") == "Running"
+            entry.grant for entry in self._entries.values() if entry.grant is not None and entry.cached.running
         )
 
     def next_due(self) -> float | None:
@@ -114,7 +118,7 @@ class PodManager:
         for key in self._entries.keys() - {_key(pod) for pod in pods}:
             self._forget(key)
         for pod in pods:
-            self._observe(pod)
+            self._observe(CachedPod(pod))
             self._entries[_key(pod)].published = None
 
     def resume_all(self) -> None:
@@ -163,22 +167,28 @@ class PodManager:
                     self._set_grant(entry, None)
                 entry.pending_events.extend(events)
 
-    def on_event(self, event: WatchEvent) -> None:
+    def on_event(self, event: WatchEvent) -> bool:
+        """Handle a pod event. Return False if the pod's revision was already known."""
         pod = event.object
         entry = self._entries.get(_key(pod))
         if event.type == "DELETED":
             if entry is not None and _uid(entry.pod) == _uid(pod):
                 self._forget(_key(pod))
-        elif entry is None or _revision(entry.pod) != _revision(pod):  # Skip the kubelet's own writes.
-            self._observe(pod)
+        elif entry is not None and entry.cached.resource_version == pod["metadata"]["resourceVersion"]:
+            entry.cached.encoded = event.stored_json or entry.cached.encoded  # The kubelet's own write needs no sync.
+            return False
+        else:
+            self._observe(CachedPod(pod, event.stored_json))
+        return True
 
-    def _observe(self, pod: JsonObject) -> None:
+    def _observe(self, cached: CachedPod) -> None:
+        pod = cached.object()
         entry = self._entries.get(_key(pod))
         if entry is not None and _uid(entry.pod) != _uid(pod):
             self._forget(_key(pod))
             entry = None
         if entry is None:
-            entry = self._entries[_key(pod)] = PodEntry(pod)
+            entry = self._entries[_key(pod)] = PodEntry(cached)
         elif is_finished(pod) and entry.state is not None and not entry.state.is_terminal:
             entry.state = None  # Another client finished the pod. The next sync adopts its status.
             self._set_grant(entry, None)
@@ -186,7 +196,7 @@ class PodManager:
             self._set_grant(entry, self._ledger.restore(pod))  # The pod may have been resized.
         if entry.state is not None and annotations_of(entry.pod) != annotations_of(pod):
             self._advance(entry, entry.state)  # The old annotations apply up to now.
-        entry.pod, entry.due = pod, 0.0
+        entry.cached, entry.due = cached, 0.0
 
     def _effective_pod(self, entry: PodEntry) -> JsonObject:
         return board_view(entry.pod) if self._on_board else entry.pod
@@ -306,7 +316,7 @@ class PodManager:
         patch = {"metadata": {"uid": meta["uid"], "resourceVersion": meta["resourceVersion"]}, "status": changes}
         written = await self._client.patch(PODS, meta["namespace"], meta["name"], patch, subresource="status")
         if entry.pod is pod:
-            entry.pod = written
+            entry.cached = CachedPod(written)
 
     async def _remove(self, entry: PodEntry) -> None:
         """Delete a stopped pod without a grace period. Finalizers may still retain it."""
@@ -339,7 +349,3 @@ def _key(pod: JsonObject) -> PodKey:
 
 def _uid(pod: JsonObject) -> str:
     return str(pod["metadata"]["uid"])
-
-
-def _revision(pod: JsonObject) -> str:
-    return str(pod["metadata"]["resourceVersion"])

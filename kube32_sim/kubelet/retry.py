@@ -39,6 +39,7 @@ async def list_and_watch(
                 result = await client.list(resource, field_selector=field_selector)
                 await on_list(result.items)
                 revision = result.resource_version
+                del result  # Do not retain the decoded objects for the duration of the watch.
             started = clock.now()
             stream = client.watch(
                 resource, resource_version=revision, field_selector=field_selector, heartbeats=heartbeats
@@ -71,6 +72,7 @@ async def _watch(
             revision = event.object["metadata"]["resourceVersion"]
             if event.type != "BOOKMARK":
                 on_event(event)
+            del event  # Do not retain the decoded object until the next event.
     return revision
 
 

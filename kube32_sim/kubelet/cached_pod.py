@@ -1,0 +1,36 @@
+"""Hold the kubelet's copy of a pod in little memory."""
+
+from __future__ import annotations
+
+import orjson
+
+from kube32_sim.apimachinery.types import JsonObject
+
+
+class CachedPod:
+    """One revision of a pod that can be reduced to its JSON, which takes about a fifth of the memory.
+
+    Attributes:
+        encoded: The pod's JSON, or b"" if it is not known yet. An in-process kubelet shares these bytes with the store.
+        running: The pod's phase is Running.
+    """
+
+    __slots__ = ("_decoded", "encoded", "resource_version", "running")
+
+    def __init__(self, pod: JsonObject, encoded: bytes = b"") -> None:
+        self._decoded: JsonObject | None = pod
+        self.encoded = encoded
+        self.resource_version: str = pod["metadata"]["resourceVersion"]
+        self.running = (pod.get("status") or {}).get("phase") == "Running"
+
+    def object(self) -> JsonObject:
+        """Return the decoded pod, which must not be modified."""
+        if self._decoded is None:
+            self._decoded = orjson.loads(self.encoded)
+        return self._decoded
+
+    def compact(self) -> None:
+        """Release the decoded pod until the next call of `object`."""
+        if not self.encoded:
+            self.encoded = bytes(memoryview(orjson.dumps(self._decoded)))  # The copy drops orjson's spare capacity.
+        self._decoded = None
