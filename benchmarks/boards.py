@@ -26,7 +26,7 @@ async def boards(bench: Bench) -> list[Measurement]:
     p99 = 1000 * latencies[int(0.99 * len(latencies))]
     note = f"all registered after {registered:.1f} s; concurrent GET: p99 {p99:.1f} ms; resident {memory:.0f} MB"
     title = f"{count:,} idle boards: CPU use of one core"
-    return [Measurement("boards", title, cpu_percent, "%", 40, reference="66 %", note=note)]
+    return [Measurement("boards", title, cpu_percent, "%", 40, note=note)]
 
 
 async def sample_load(server: Process, seconds: float) -> tuple[float, list[float]]:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import re
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import orjson
 
-from benchmarks.load import request
+from benchmarks.load import Source, request
 
 PODS = "/api/v1/namespaces/default/pods"
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
@@ -17,6 +18,7 @@ APPS = "/apis/apps/v1/namespaces/default/deployments"
 MERGE = "application/merge-patch+json"
 APPLY = "application/apply-patch+yaml"
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
+VERSION = re.compile(rb'"resourceVersion":"(\d+)"')
 
 
 def container(name: str) -> dict[str, Any]:
@@ -95,6 +97,27 @@ def lease(name: str, second: int, version: str = "") -> bytes:
         "renewTime": f"2026-01-01T00:{minutes:02}:{seconds:02}.000000Z",
     }
     return orjson.dumps({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": spec})
+
+
+def renewals(versions: dict[str, str], names: list[str], seconds: Sequence[int]) -> Source:
+    """Return a request source that creates Leases and renews them with the latest resourceVersion."""
+    steps = iter([(name, second) for second in seconds for name in names])
+    in_flight: list[str] = []
+
+    def source(body: bytes) -> bytes | None:
+        if in_flight:
+            match = VERSION.search(body)
+            assert match is not None, body
+            versions[in_flight.pop()] = match[1].decode()
+        name, second = next(steps, ("", 0))
+        if not name:
+            return None
+        in_flight.append(name)
+        if name not in versions:
+            return request("POST", LEASES, lease(name, second))
+        return request("PUT", f"{LEASES}/{name}", lease(name, second, versions[name]))
+
+    return source
 
 
 def application(name: str, version: str) -> dict[str, Any]:

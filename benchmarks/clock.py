@@ -51,7 +51,7 @@ async def day(bench: Bench) -> list[Measurement]:
         writes = seconds * 100 * (1 / 5 + 1 / 10)
         note = f"{1e6 * (server.cpu() - before) / writes:.1f} µs CPU/heartbeat; resident {server.memory()[0]:.0f} MB"
     title = "a simulated day of 100 boards and 500 pods"
-    return [Measurement("day", title, elapsed, "s", 60 * seconds / DAY, reference="24 h", note=note)]
+    return [Measurement("day", title, elapsed, "s", 60 * seconds / DAY, note=note)]
 
 
 async def failure(bench: Bench) -> list[Measurement]:
@@ -74,4 +74,4 @@ async def failure(bench: Bench) -> list[Measurement]:
             times.append(elapsed)
     title = "node failure to pod eviction, 10 boards"
     note = f"median of {len(times)}: {sorted(times)[len(times) // 2]:.2f} s"
-    return [Measurement("failure", title, min(times), "s", 1.0, reference="330 s", note=note)]
+    return [Measurement("failure", title, min(times), "s", 1.0, note=note)]

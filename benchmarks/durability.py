@@ -12,11 +12,10 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from benchmarks.bodies import CONFIG_MAPS, MERGE, PODS, config_map, create, create_nodes, pod, status_patch
+from benchmarks.bodies import CONFIG_MAPS, MERGE, PODS, config_map, create, create_nodes, pod, renewals, status_patch
 from benchmarks.load import Load, connect, drive, request, send_request
 from benchmarks.measurement import BARE, Bench, Cost, Measurement, cost
 from benchmarks.processes import Process
-from benchmarks.requests import renewals
 
 OBJECTS = 100_000
 WRITERS = 32

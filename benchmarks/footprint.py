@@ -30,7 +30,7 @@ async def start(bench: Bench) -> list[Measurement]:
         await bench.processes.stop(process)
     note = f"median {statistics.median(times):.2f} s of {len(times)}, {min(cpu_times):.2f} s CPU"
     title = "startup to first list response, two boards"
-    return [Measurement("start", title, min(times), "s", 0.7, baseline=min(baselines), reference="1.6 s", note=note)]
+    return [Measurement("start", title, min(times), "s", 0.7, baseline=min(baselines), note=note)]
 
 
 async def memory(bench: Bench) -> list[Measurement]:
@@ -49,7 +49,6 @@ async def memory(bench: Bench) -> list[Measurement]:
             "MB",
             90,
             baseline=baseline,
-            reference="335 MB",
             note=note,
         )
     ]
@@ -77,8 +76,4 @@ async def pod_memory(bench: Bench) -> list[Measurement]:
         added = 1024 * (server.memory()[0] - before) / count
     note = f"{count:,} pods of {STORED_POD_BYTES / 1000} KB"
     baseline = STORED_POD_BYTES / 1024
-    return [
-        Measurement(
-            "pod-memory", "memory per stored pod", added, "KB", 14, baseline=baseline, reference="55 KB", note=note
-        )
-    ]
+    return [Measurement("pod-memory", "memory per stored pod", added, "KB", 14, baseline=baseline, note=note)]

@@ -154,13 +154,8 @@ async def equal(bench: Bench) -> list[Measurement]:
             file.flush()
             wall_time = best_wall_time("preview", "--operations", file.name, runs=2 * bench.runs)
         title = f"1,500 equal pods, {nodes:,} nodes"
-        note = f"the command, start included: {1500 / wall_time:,.0f} pods/s ({1500 / wall_time / peer:.0f} x)"
-        reference = f"{peer:,.0f} pods/s"
-        results.append(
-            Measurement(
-                f"equal-{nodes}", title, 1500 / cpu_time, "pods/s", 20 * peer, True, reference=reference, note=note
-            )
-        )
+        note = f"the command, start included: {1500 / wall_time:,.0f} pods/s"
+        results.append(Measurement(f"equal-{nodes}", title, 1500 / cpu_time, "pods/s", 20 * peer, True, note=note))
     return results
 
 

@@ -10,18 +10,12 @@ from ssl import SSLContext
 from typing import Any
 
 from benchmarks.bodies import NODES, PODS, create, node, pod
-from benchmarks.load import drive, request, send_request
+from benchmarks.load import drive, request, send_request, with_token
 from benchmarks.measurement import BARE, Bench, Measurement
 
 HOSTNAME, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 APPS, ZONES = 20, 10
 TIMEOUT = 600.0
-CREDENTIAL_FILES = {
-    "--tls-cert": "tls-cert-file",
-    "--tls-key": "tls-private-key-file",
-    "--token-file": "token-auth-file",
-}
-"""The simulator reuses these files of kube-apiserver, so that both pay for TLS and authentication."""
 
 
 def _node(number: int) -> dict[str, Any]:
@@ -49,15 +43,12 @@ def _pod(number: int, constrained: bool) -> dict[str, Any]:
 async def _measure(bench: Bench, constrained: bool, port: int, tls: SSLContext, token: str) -> float:
     """Return the pods per second from the first create request until no pod is pending."""
 
-    def authorize(raw: bytes) -> bytes:
-        return raw.replace(b"\r\n", f"\r\nAuthorization: Bearer {token}\r\n".encode(), 1)
-
     async def get(path: str) -> bytes:
-        return await send_request(port, authorize(request("GET", path)), tls)
+        return await send_request(port, with_token(request("GET", path), token), tls)
 
-    await drive(port, [authorize(create(NODES, _node(number))) for number in range(bench.amount(1000))], 8, tls)
+    await drive(port, [with_token(create(NODES, _node(number)), token) for number in range(bench.amount(1000))], 8, tls)
     await bench.settle(2.0)
-    creates = [authorize(create(PODS, _pod(number, constrained))) for number in range(bench.amount(2000))]
+    creates = [with_token(create(PODS, _pod(number, constrained)), token) for number in range(bench.amount(2000))]
     last, pending = f"{PODS}/pod-{len(creates) - 1}", f"{PODS}?fieldSelector=spec.nodeName%3D"
     start = time.perf_counter()
     await drive(port, creates, 32, tls)
@@ -78,12 +69,9 @@ async def compare(bench: Bench) -> list[Measurement]:
         with tempfile.TemporaryDirectory(prefix="benchmarks-kubernetes-", dir="/dev/shm") as directory:
             with running_control_plane(Path(directory)) as plane, plane.running_scheduler():
                 real = await _measure(bench, bool(constraints), plane.port, plane.tls, plane.token)
-            credentials = [f"{option}={directory}/{file}" for option, file in CREDENTIAL_FILES.items()]
-            async with bench.server(*BARE, "--profile", "kubernetes", *credentials) as server:
+            async with bench.server(*BARE, "--profile", "kubernetes", *plane.simulator_flags()) as server:
                 rate = await _measure(bench, bool(constraints), server.port, plane.tls, plane.token)
         title = f"{bench.amount(2000):,} pods on {bench.amount(1000):,} nodes, profile kubernetes{constraints}"
-        reference, note = f"{real:,.0f}/s in this run", f"{rate / real:.1f} times as fast"
-        results.append(
-            Measurement(f"schedule-{name}", title, rate, "pods/s", 2 * real, True, reference=reference, note=note)
-        )
+        note = f"{rate / real:.1f} times the real control plane's {real:,.0f} pods/s"
+        results.append(Measurement(f"schedule-{name}", title, rate, "pods/s", 2 * real, True, note=note))
     return results

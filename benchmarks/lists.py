@@ -21,17 +21,16 @@ class Listing:
     title: str
     query: str
     goal: float
-    reference: str
     count: int
     accept: str = ""
 
 
 LISTINGS = (
-    Listing("list", "list 5,000 pods as JSON", "", 15, "320 ms", 4),
-    Listing("list-page", "the same, limit=500", "?limit=500", 2, "27 ms", 40),
-    Listing("list-label", "the same, label selector of 1 %", "?labelSelector=group%3Dg7", 1, "6.8 ms", 100),
-    Listing("list-field", "the same, spec.nodeName", "?fieldSelector=spec.nodeName%3Dnode-0007", 0.2, "5 ms", 400),
-    Listing("list-table", "list 5,000 pods as Table", "", 40, "283 ms", 3, TABLE),
+    Listing("list", "list 5,000 pods as JSON", "", 15, 4),
+    Listing("list-page", "the same, limit=500", "?limit=500", 2, 40),
+    Listing("list-label", "the same, label selector of 1 %", "?labelSelector=group%3Dg7", 1, 100),
+    Listing("list-field", "the same, spec.nodeName", "?fieldSelector=spec.nodeName%3Dnode-0007", 0.2, 400),
+    Listing("list-table", "list 5,000 pods as Table", "", 40, 3, TABLE),
 )
 
 
@@ -68,6 +67,5 @@ async def measure_listing(bench: Bench, server: Process, listing: Listing) -> Me
         "ms",
         listing.goal,
         baseline=baseline,
-        reference=listing.reference + " CPU",
         note=best.note,
     )

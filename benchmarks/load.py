@@ -9,7 +9,7 @@ import asyncio
 import gc
 import re
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from ssl import SSLContext
 from typing import cast
@@ -18,6 +18,7 @@ Source = Callable[[bytes], bytes | None]
 """Maps the previous response body (initially empty) to the next request, or None to stop."""
 
 MAX_BODY_BYTES = 8 << 20  # larger bodies are counted but discarded
+LAST_CHUNK = b"0\r\n\r\n"
 LENGTH = re.compile(rb"\r\ncontent-length: *(\d+)", re.IGNORECASE)
 CHUNKED = re.compile(rb"\r\ntransfer-encoding: *chunked", re.IGNORECASE)
 
@@ -34,6 +35,11 @@ def request(
     return "\r\n".join(lines).encode() + b"\r\n\r\n" + body
 
 
+def with_token(raw_request: bytes, token: str) -> bytes:
+    """Add a bearer token to an encoded request."""
+    return raw_request.replace(b"\r\n", f"\r\nAuthorization: Bearer {token}\r\n".encode(), 1)
+
+
 def shared_source(requests: Iterable[bytes]) -> Source:
     """Return a source that several connections can share."""
     remaining = iter(requests)
@@ -48,7 +54,7 @@ class Connection(asyncio.Protocol):
         self._on_done = ended
         self._transport: asyncio.Transport | None = None
         self._parts: list[bytes] = []
-        self._head = b""
+        self._head = self._tail = b""
         self._remaining: int | None = None
         self._chunked = False
         self._keep_body = True
@@ -90,7 +96,8 @@ class Connection(asyncio.Protocol):
         if self._keep_body:
             self._parts.append(data)
         self._remaining -= len(data)
-        if data.endswith(b"0\r\n\r\n") if self._chunked else self._remaining <= 0:
+        self._tail = (self._tail + data[-len(LAST_CHUNK) :])[-len(LAST_CHUNK) :]  # The last chunk can span two reads.
+        if self._tail == LAST_CHUNK if self._chunked else self._remaining <= 0:
             self._complete(b"".join(self._parts))
 
     def _read_head(self, data: bytes) -> bytes:
@@ -99,7 +106,7 @@ class Connection(asyncio.Protocol):
         head, found, rest = self._head.partition(b"\r\n\r\n")
         if not found:
             return b""
-        self._head = b""
+        self._head = self._tail = b""
         length = LENGTH.search(head)
         self._chunked = length is None and CHUNKED.search(head) is not None
         self._remaining = int(length[1]) if length is not None else 0
@@ -143,8 +150,8 @@ class Connections:
         self._connections = connections
         self._all_ended = ended
 
-    async def run(self) -> Load:
-        """Run until all sources are exhausted. Raise `RuntimeError` if any request failed."""
+    async def run(self, until: Callable[[], Awaitable[None]] | None = None) -> Load:
+        """Run until all sources are exhausted and `until` has returned. Raise `RuntimeError` if any request failed."""
         gc.collect()
         gc.disable()
         try:
@@ -152,6 +159,8 @@ class Connections:
             for connection in self._connections:
                 connection.start()
             await self._all_ended.wait()
+            if until is not None:
+                await until()
             seconds = time.perf_counter() - start
         finally:
             gc.enable()

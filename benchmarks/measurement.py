@@ -12,7 +12,6 @@ from benchmarks.processes import Process, Processes
 
 BARE = ("--nodes", "0", "--not-ready-timeout", "24h")
 """Options for a server with all controllers and no kubelets, whose nodes stay Ready without heartbeats."""
-POD_BYTES = 2500
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,7 +21,6 @@ class Measurement:
     Attributes:
         goal: The worst acceptable value, or None.
         baseline: The baseline's value, in the same unit.
-        reference: The result of a real control plane, as text.
         note: Other observations, such as throughput and latency.
     """
 
@@ -33,7 +31,6 @@ class Measurement:
     goal: float | None = None
     higher_is_better: bool = False
     baseline: float | None = None
-    reference: str = ""
     note: str = ""
 
     @property
@@ -120,10 +117,10 @@ class Bench:
         """Return the baseline's CPU milliseconds for sending `size` precomputed bytes."""
         return await self._baseline_cost(request("GET", f"/bytes/{size}"), count, connections)
 
-    async def baseline_post(self, size: int = POD_BYTES, *, connections: int = 32) -> float:
+    async def baseline_post(self, size: int) -> float:
         """Return the baseline's CPU milliseconds for decoding and echoing a JSON body of about `size` bytes."""
         body = b'{"items":[' + b",".join([b'{"name":"x","value":"0123456789"}'] * (size // 34)) + b"]}"
-        return await self._baseline_cost(request("POST", "/json", body), 2000, connections)
+        return await self._baseline_cost(request("POST", "/json", body), 2000, 32)
 
     async def repeated(
         self, server: Process, requests: Callable[[int], Iterable[bytes]], connections: int = 32

@@ -18,6 +18,11 @@ START_SECONDS = 300.0  # enough to register 5,000 nodes on a busy machine
 ADDRESS = re.compile(rb"https?://127\.0\.0\.1:(\d+)")
 
 
+def cpu_seconds(pid: int) -> float:
+    """Return the CPU time that a process has used so far."""
+    return time.clock_gettime((~pid << 3) | 2)  # the ID of the process's CPU clock (CPUCLOCK_SCHED)
+
+
 class Process:
     """A child process whose stderr goes to a log file. `port` is 0 until it prints its address."""
 
@@ -26,11 +31,11 @@ class Process:
         self._log = log
         self.started = started
         self.port = 0
-        self._clock = (~child.pid << 3) | 2  # the ID of the process's CPU clock (CPUCLOCK_SCHED)
+        self.pid = child.pid
 
     def cpu(self) -> float:
         """Return the CPU seconds used so far."""
-        return time.clock_gettime(self._clock)
+        return cpu_seconds(self.pid)
 
     def memory(self) -> tuple[float, float]:
         """Return the RSS and PSS in megabytes."""

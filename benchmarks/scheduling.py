@@ -14,7 +14,6 @@ from benchmarks.processes import Process
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 BOARDS = 40
 REPLICAS = 200
-REAL = {100: "272/s", 1000: "242/s", 5000: "170/s"}
 
 
 def schedule(nodes: int, profile: str = "") -> Callable[[Bench], Awaitable[list[Measurement]]]:
@@ -39,8 +38,8 @@ def schedule(nodes: int, profile: str = "") -> Callable[[Bench], Awaitable[list[
         suffix = f", profile {profile}" if profile else ""
         title = f"{count:,} pods created and scheduled, {nodes:,} nodes{suffix}"
         note = f"{best.cpu_per_op:.2f} ms CPU per pod; {best.note}"
-        name, reference = (f"schedule-{profile}", "") if profile else (f"schedule-{nodes}", REAL[nodes])
-        return [Measurement(name, title, best.load.rate, "pods/s", goal, True, reference=reference, note=note)]
+        name = f"schedule-{profile or nodes}"
+        return [Measurement(name, title, best.load.rate, "pods/s", goal, True, note=note)]
 
     return measure_all
 
@@ -86,7 +85,6 @@ async def deployment(bench: Bench) -> list[Measurement]:
             times.append(time.perf_counter() - start)
         await bench.processes.stop(boards)
     note = f"available after {min(times):.1f} s"
-    reference = "2.2 s with limits lifted"
     return [
         Measurement(
             "deployment",
@@ -94,7 +92,6 @@ async def deployment(bench: Bench) -> list[Measurement]:
             min(used),
             "ms",
             1.5,
-            reference=reference,
             note=note,
         )
     ]

@@ -9,7 +9,7 @@ import orjson
 
 from benchmarks.measurement import Measurement
 
-HEADERS = ("benchmark", "measured", "goal", "", "baseline", "ratio", "reference", "notes")
+HEADERS = ("benchmark", "measured", "goal", "", "baseline", "ratio", "notes")
 MARKS = {True: "met", False: "MISSED", None: ""}
 
 
@@ -37,7 +37,6 @@ def format_cells(measurement: Measurement) -> tuple[str, ...]:
         MARKS[measurement.goal_met],
         format_value(measurement.baseline, measurement.unit),
         ratio,
-        measurement.reference,
         measurement.note,
     )
 

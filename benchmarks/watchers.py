@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from ssl import SSLContext
 from typing import cast
 
 MARK = b"~"
@@ -52,12 +53,12 @@ class WatcherGroup:
         self._opened = 0
         self._total = 0
 
-    async def open(self, port: int, requests: Sequence[bytes]) -> None:
+    async def open(self, port: int, requests: Sequence[bytes], tls: SSLContext | None = None) -> None:
         loop = asyncio.get_running_loop()
         self._total = len(requests)
         for raw_request in requests:
             watcher = Watcher(raw_request, self)
-            await loop.create_connection(lambda watcher=watcher: watcher, "127.0.0.1", port)  # type: ignore[misc]
+            await loop.create_connection(lambda watcher=watcher: watcher, "127.0.0.1", port, ssl=tls)  # type: ignore[misc]
             self.watchers.append(watcher)
         await asyncio.wait_for(self._all_open.wait(), 60.0)
 
@@ -74,8 +75,10 @@ class WatcherGroup:
         self.all_seen.clear()
 
     async def wait(self) -> None:
-        """Wait until all expected events have arrived or a stream has closed."""
+        """Wait for the expected events. Raise `RuntimeError` if a stream closes or the count is wrong."""
         await asyncio.wait_for(self.all_seen.wait(), 120.0)
+        if self.cut or self.marks != self.expected:
+            raise RuntimeError(f"{self.cut} streams were dropped, {self.marks} of {self.expected} events arrived")
 
     @property
     def cut(self) -> int:

@@ -28,8 +28,7 @@ def test_quick_benchmarks_print_a_table(tmp_path: Path) -> None:
         "--json",
         str(output),
         "--only",
-        "get",
-        "lease",
+        "delete",
         "watch-all",
         "kestrel-choose",
     ]
@@ -37,10 +36,10 @@ def test_quick_benchmarks_print_a_table(tmp_path: Path) -> None:
     assert process.returncode == 0, process.stderr
     results = {result["name"]: result for result in json.loads(output.read_bytes())}
     assert list(results) == [
-        *("get", "lease", "watch-all", "watch-all-1", "watch-rate"),
+        *("delete", "watch-all", "watch-all-1", "watch-rate"),
         *("choose-1000", "choose-5000"),
     ]
-    assert all(results[name]["value"] > 0 and results[name]["baseline"] > 0 for name in ("get", "lease", "watch-rate"))
+    assert all(results[name]["value"] > 0 and results[name]["baseline"] > 0 for name in ("delete", "watch-rate"))
     head, rule, *rows = process.stdout.splitlines()
     assert "measured" in head
     assert "ratio" in head

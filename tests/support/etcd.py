@@ -22,11 +22,17 @@ if TYPE_CHECKING:
 
 
 class Etcd:
-    """An etcd process that can be killed and restarted with the same data. `tls` holds its TLS flags."""
+    """An etcd process that can be killed and restarted with the same data.
 
-    def __init__(self, directory: Path, tls: Sequence[str] = ()) -> None:
+    Args:
+        tls: The TLS flags.
+        executable: The etcd to run instead of the pinned version.
+        fsync: Flush each commit to disk.
+    """
+
+    def __init__(self, directory: Path, tls: Sequence[str] = (), *, executable: str = "", fsync: bool = True) -> None:
         self.directory = directory
-        self._tls = tls
+        self._tls, self._executable, self._fsync = tls, executable, fsync
         self.port, self._peer, self._health = reserve_port(), reserve_port(), reserve_port()
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -44,7 +50,8 @@ class Etcd:
         with (self.directory / "etcd.log").open("ab") as log:
             self._process = subprocess.Popen(
                 [
-                    ETCD.path(),
+                    self._executable or ETCD.path(),
+                    f"--unsafe-no-fsync={not self._fsync}",
                     *("--data-dir", str(self.directory / "data")),
                     *("--listen-client-urls", client, "--advertise-client-urls", client),
                     *("--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer),
@@ -91,8 +98,10 @@ class Etcd:
 
 
 @contextmanager
-def running_etcd(directory: Path, tls: Sequence[str] = ()) -> Iterator[Etcd]:
-    etcd = Etcd(directory, tls)
+def running_etcd(
+    directory: Path, tls: Sequence[str] = (), *, executable: str = "", fsync: bool = True
+) -> Iterator[Etcd]:
+    etcd = Etcd(directory, tls, executable=executable, fsync=fsync)
     try:
         etcd.start()
         yield etcd

@@ -32,6 +32,7 @@ class Component:
         self._path = directory / f"{program.executable}.log"
         with self._path.open("wb") as log:
             self._process = subprocess.Popen([program.path(), *flags], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self.pid = self._process.pid
         self._log, self._unread = self._path.open(errors="replace"), ""
 
     def check_running(self) -> None:
@@ -66,6 +67,7 @@ class RealControlPlane:
     def __init__(self, directory: Path, ca: bytes) -> None:
         self.directory, self.port, self.token = directory, reserve_port(), secrets.token_hex()
         self.tls = ssl.create_default_context(cadata=ca.decode())
+        self.pids: list[int] = []  # of etcd and kube-apiserver
         self.kubeconfig = directory / "kubeconfig"
         self._connection = HTTPSConnection("127.0.0.1", self.port, timeout=WAIT_TIMEOUT, context=self.tls)
         (directory / "ca.crt").write_bytes(ca)
@@ -103,6 +105,11 @@ class RealControlPlane:
         """Return the flags that make a component serve HTTPS on a port from `reserve_port`."""
         files = (f"--{flag}={self.directory / flag}" for flag in ("tls-cert-file", "tls-private-key-file"))
         return ["--bind-address=127.0.0.1", f"--secure-port={port}", "--permit-address-sharing", *files]
+
+    def simulator_flags(self) -> list[str]:
+        """Return the flags that give `kube32-sim serve` the same certificate and token as kube-apiserver."""
+        files = {"--tls-cert": "tls-cert-file", "--tls-key": "tls-private-key-file", "--token-file": "token-auth-file"}
+        return [f"{flag}={self.directory / name}" for flag, name in files.items()]
 
     def wait_until_ready(self, component: Component, port: int, path: str = "/readyz") -> None:
         def is_ready() -> bool:
@@ -159,14 +166,18 @@ def running_control_plane(
     disabled_admission: tuple[str, ...] = (),
     enabled_admission: tuple[str, ...] = (),
     extra_flags: tuple[str, ...] = (),
+    etcd_executable: str = "",
 ) -> Iterator[RealControlPlane]:
-    """Run etcd and kube-apiserver with their files in `directory`.
+    """Run etcd, without fsync, and kube-apiserver with their files in `directory`.
 
     The admission plugins in `NEED_CONTROLLERS` are disabled unless `enabled_admission` names them.
     """
     disabled = [plugin for plugin in NEED_CONTROLLERS + disabled_admission if plugin not in enabled_admission]
     ca, certificate, key = certificates_for("127.0.0.1")
-    with running_etcd(directory) as etcd, closing(RealControlPlane(directory, ca)) as plane:
+    with (
+        running_etcd(directory, executable=etcd_executable, fsync=False) as etcd,
+        closing(RealControlPlane(directory, ca)) as plane,
+    ):
         flags = [
             f"--etcd-servers=http://127.0.0.1:{etcd.port}",
             *plane.serving_flags(plane.port),
@@ -190,4 +201,5 @@ def running_control_plane(
         with closing(Component(KUBE_APISERVER, directory, *flags)) as server:
             plane.wait_until_ready(server, plane.port)
             plane.wait_until_ready(server, plane.port, "/api/v1/namespaces/default")
+            plane.pids = [etcd.pid, server.pid]
             yield plane
