@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.errors import aggregate, go_value
@@ -71,7 +71,7 @@ class ResolvedRules(NamedTuple):
 class RuleResolver(Protocol):
     """Interface for looking up the rules that RBAC roles and bindings grant."""
 
-    def rules_for(self, user: User, namespace: str) -> Iterator[ResolvedRules]:
+    def rules_for(self, user: User, namespace: str) -> Iterable[ResolvedRules]:
         """Yield the rules of each binding of the user: ClusterRoleBindings by name, then RoleBindings."""
 
     def role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:
@@ -93,7 +93,7 @@ class Authorizer(Protocol):
 class EmptyRuleResolver:
     """Rule resolver for authorizers that do not use roles."""
 
-    def rules_for(self, user: User, namespace: str) -> Iterator[ResolvedRules]:
+    def rules_for(self, user: User, namespace: str) -> Iterable[ResolvedRules]:
         return iter(())
 
     def role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:

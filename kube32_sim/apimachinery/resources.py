@@ -245,4 +245,5 @@ class ResourceTable:
         return [r for r in self if (group is None or r.group == group) and (version is None or r.version == version)]
 
     def __iter__(self) -> Iterator[ResourceType]:
-        return (resource_type for resource_type in self._by_path.values() if not resource_type.unlisted)
+        resource_types = list(self._by_path.values())  # The table can change while an offloaded step iterates.
+        return (resource_type for resource_type in resource_types if not resource_type.unlisted)

@@ -84,6 +84,8 @@ class Strategy:
     orphans_by_default = False
     # The warning for a DELETE that orphans dependents by default.
     orphan_warning = ""
+    # Validation compiles or evaluates CEL, which can be slow even for a small object.
+    uses_cel = False
     # A 422 that concerns only this field has a message but no details.
     message_only_field: str | None = None
 

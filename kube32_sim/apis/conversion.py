@@ -18,6 +18,7 @@ import orjson
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType, WebhookConverter
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.offload import run_step
 from kube32_sim.apis.autoscaling.conversion import hpa_v1_to_v2, hpa_v2_to_v1
 
 Conversion = Callable[[JsonObject], JsonObject]
@@ -109,8 +110,8 @@ def convert_by_webhook(obj: JsonObject, source: ResourceType | None, target: Res
     return converted
 
 
-async def run_with_conversions(step: Callable[..., T], *args: Any) -> T:
-    """Return `step(*args)`, making any conversion webhook calls that the step needs.
+async def run_with_conversions(step: Callable[..., T], *args: Any, size: int = 0) -> T:
+    """Run a step with `run_step`, making any conversion webhook calls that the step needs.
 
     The step is restarted each time `convert_by_webhook` needs a new call, so it must be safe to repeat.
     """
@@ -118,7 +119,7 @@ async def run_with_conversions(step: Callable[..., T], *args: Any) -> T:
     while len(results) < MAX_CONVERSIONS:
         token = _RESULTS.set(results)
         try:
-            return step(*args)
+            return await run_step(step, *args, size=size)
         except _ConversionPendingError as pending:
             key: _CallKey = pending.args[0]
         finally:

@@ -198,15 +198,22 @@ async def _wait_in(waiters: list[asyncio.Future[None]]) -> None:
 
 
 class _TaskActivity:
-    """The number of external calls in progress for a spawned task and its child tasks."""
+    """The number of external calls in progress for a spawned task and its child tasks, and their clock."""
 
-    __slots__ = ("external_calls",)
+    __slots__ = ("clock", "external_calls")
 
-    def __init__(self) -> None:
+    def __init__(self, clock: Clock) -> None:
+        self.clock = clock
         self.external_calls = 0
 
 
 _CURRENT_ACTIVITY: ContextVar[_TaskActivity | None] = ContextVar("current_activity", default=None)
+
+
+def is_tracked_by_virtual_clock() -> bool:
+    """Return whether the current task, or one of its ancestors, was started with a virtual clock's `spawn`."""
+    activity = _CURRENT_ACTIVITY.get()
+    return activity is not None and isinstance(activity.clock, VirtualClock)
 
 
 class Signal:
@@ -295,7 +302,7 @@ class Clock(ABC):
         """Start a task that the clock tracks for idleness. Use this for every task that waits on the clock."""
         self.task_counter.increment()
         context = copy_context()
-        context.run(_CURRENT_ACTIVITY.set, _TaskActivity())
+        context.run(_CURRENT_ACTIVITY.set, _TaskActivity(self))
         task = asyncio.get_running_loop().create_task(work, name=name, context=context)
         task.add_done_callback(lambda _: self.task_counter.decrement())
         return task

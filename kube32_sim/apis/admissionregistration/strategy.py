@@ -43,6 +43,7 @@ _GROUP = "admissionregistration.k8s.io"
 class WebhookConfigurationStrategy(Strategy):
     """Strategy for ValidatingWebhookConfiguration and MutatingWebhookConfiguration."""
 
+    uses_cel = True
     unconditional_update = False
 
     def __init__(self, *, mutating: bool) -> None:
@@ -61,6 +62,7 @@ class WebhookConfigurationStrategy(Strategy):
 class AdmissionPolicyStrategy(SpecStrategy):
     """Strategy for ValidatingAdmissionPolicy and MutatingAdmissionPolicy."""
 
+    uses_cel = True
     unconditional_update = False
     status_reset_metadata = ALL_METADATA
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from decimal import Decimal
+from functools import cached_property
 from typing import Any
 
 import orjson
@@ -131,6 +132,10 @@ class CustomResourceStrategy(Strategy):
 
     def __init__(self, version: CustomVersion) -> None:
         self._version = version
+
+    @cached_property
+    def uses_cel(self) -> bool:  # type: ignore[override]
+        return self._version.rules is not None
 
     def default(self, obj: JsonObject) -> None:
         self._version.apply_defaults(obj)

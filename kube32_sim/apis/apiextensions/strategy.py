@@ -17,6 +17,7 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
     """Strategy for CRDs. As upstream, a write to the status subresource can also change metadata."""
 
     returns_deleted = True
+    uses_cel = True
     deletion_bumps_generation = False
 
     def default(self, obj: JsonObject) -> None:

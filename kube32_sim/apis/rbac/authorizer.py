@@ -6,13 +6,14 @@ and cached until any role or binding changes.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.authorization import NO_OPINION, Attributes, Decision, ResolvedRules, SubjectRules
 from kube32_sim.apimachinery.errors import aggregate, go_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User
+from kube32_sim.apimachinery.util.offload import on_event_loop
 
 MAX_RULE_EXPANSION = 4096  # rules with more verb, group and resource combinations are scanned, not indexed
 
@@ -215,6 +216,7 @@ class RbacAuthorizer:
                 del self._bindings[namespace], self._by_subject[namespace]
         self._grants.clear()
 
+    @on_event_loop
     def decide(self, user: User, attributes: Attributes) -> Decision:
         """Authorize a request. RBAC either allows it or has no opinion."""
         key = (user.name, user.groups, attributes.namespace)
@@ -240,8 +242,10 @@ class RbacAuthorizer:
                 grants.add(resolved.source, resolved.rules)
         return grants
 
-    def rules_for(self, user: User, namespace: str) -> Iterator[ResolvedRules]:
-        """Yield the rules of every binding that applies to the user, cluster-wide bindings first."""
+    @on_event_loop
+    def rules_for(self, user: User, namespace: str) -> list[ResolvedRules]:
+        """Return the rules of every binding that applies to the user, cluster-wide bindings first."""
+        resolved = []
         keys = [f"User {user.name}", *(f"Group {group}" for group in user.groups)]
         for scope in ("", namespace) if namespace else ("",):
             by_subject = self._by_subject.get(scope, {})
@@ -252,7 +256,8 @@ class RbacAuthorizer:
                 kind, role = binding.role
                 rules, error = self.role_rules(kind, scope, role)
                 role_namespace = scope if kind == "Role" else ""
-                yield ResolvedRules(binding.title + subject, (kind, role_namespace, role), rules, error)
+                resolved.append(ResolvedRules(binding.title + subject, (kind, role_namespace, role), rules, error))
+        return resolved
 
     def role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:
         """Return a role's rules and an error message, which is empty if the role was found."""

@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.selectors import LabelSelector, label_selector
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.offload import on_event_loop
 from kube32_sim.apiserver.admission.request import NAMESPACES
 
 EXEMPT_RESOURCES = frozenset(
@@ -66,6 +67,7 @@ class EquivalentResourceMapper:
         self._table_version = -1
         self._cache: dict[tuple[str, str], list[ResourceType]] = {}
 
+    @on_event_loop
     def find(self, resource_type: ResourceType, subresource: str) -> Sequence[ResourceType]:
         """Return the other resource types that share this type's storage and have the given subresource."""
         if self._table_version != self._table.generation:

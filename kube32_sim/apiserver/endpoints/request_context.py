@@ -33,6 +33,7 @@ class RequestContext:
     Attributes:
         accepted: The negotiated response format.
         warnings: Warnings to send even if the request is later rejected.
+        input_size: The value for `WriteRequest.size`, set when the body is read.
         observed_revision: The newest revision that the response exposes, or 0 for the store's current revision.
         stale_reason: Why the data read may be out of date, if it is.
         stream: A factory that replaces `WatchStream` for this request, if set.
@@ -42,6 +43,7 @@ class RequestContext:
     __slots__ = (
         "accepted",
         "info",
+        "input_size",
         "observed_revision",
         "query",
         "request",
@@ -69,6 +71,7 @@ class RequestContext:
         self.observed_revision = 0
         self.stale_reason = ""
         self.strict = False
+        self.input_size = 0
         self.stream: Callable[..., WatchStream] | None = None
 
     def build_stream_headers(self) -> CIMultiDict[str]:
@@ -90,6 +93,7 @@ class RequestContext:
             manager,
             write_options,
             strict=self.strict,
+            size=self.input_size,
         )
 
 

@@ -19,6 +19,7 @@ from kube32_sim.apimachinery.serializer.field_validation import STRICT
 from kube32_sim.apimachinery.serializer.negotiation import NegotiatedFormat
 from kube32_sim.apimachinery.tables import parse_include
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, run_step
 from kube32_sim.apis.printers import columns_for
 from kube32_sim.apiserver.endpoints import board_requests, bodies, reviews
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
@@ -260,7 +261,10 @@ class ResourceHandler:
         )
         if not context.resource_type.stored and "update" in context.resource_type.verbs:
             validation = STRICT  # nothing is stored, so an ignored field would go unnoticed
-        obj, warnings = bodies.decode_body(data, kind, resource_type or context.resource_type, validation)
+        context.input_size = len(data)
+        obj, warnings = await run_step(
+            bodies.decode_body, data, kind, resource_type or context.resource_type, validation, size=len(data)
+        )
         context.warnings.extend(warnings)
         return obj, warnings
 
@@ -324,7 +328,7 @@ class ResourceHandler:
                 f"server-side apply of {context.resource_type.plural} is not supported: use PUT"
             )
         request = context.to_write_request(opts)
-        obj, warnings = patcher.apply(self._registry.get(request).object(), STRICT, "")
+        obj, warnings = await run_step(patcher.apply, self._registry.get(request).object(), STRICT, size=request.size)
         return self._respond_with_object(context, await self._registry.virtual.update(request, obj), 200, warnings)
 
     async def _read_patch(
@@ -332,17 +336,21 @@ class ResourceHandler:
     ) -> tuple[bodies.Patcher | ApplyConfiguration, options.WriteOptions]:
         data = await read_body(context.request)
         patcher = bodies.create_patcher(data, board_requests.patch_content_type(context), resource_type)
+        # A few copy operations can produce a large object.
+        context.input_size = LARGE_INPUT_BYTES if patcher.kind == "json" and b'"copy"' in data else len(data)
         if patcher.kind != "apply":
             return patcher, options.parse_patch_options(context.query)
         opts = options.parse_patch_options(context.query, apply=True)
-        return ApplyConfiguration(data, resource_type, opts.field_validation), opts
+        return await run_step(ApplyConfiguration, data, resource_type, opts.field_validation, size=len(data)), opts
 
     async def _delete_options(self, context: RequestContext) -> options.DeleteOptions:
         data = await read_body(context.request)
         if not data:
             return options.parse_delete_options(context.query)
         kind = negotiation.body_encoding(context.request.headers.get("Content-Type", ""))
-        return options.parse_delete_options(context.query, bodies.decode_untyped(data, kind))
+        return options.parse_delete_options(
+            context.query, await run_step(bodies.decode_untyped, data, kind, size=len(data))
+        )
 
     async def _delete(self, context: RequestContext) -> web.StreamResponse:
         opts = await self._delete_options(context)

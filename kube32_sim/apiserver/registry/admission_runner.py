@@ -1,7 +1,7 @@
 """Run admission webhooks and policies before a write is stored.
 
-Other writes continue while webhooks are called, so a result is valid for only one revision of the object. If the object
-changes in the meantime, the write is retried, as in upstream.
+Other writes continue while webhooks are called or steps are offloaded, so a result is valid for only one revision of
+the object. If the object changes in the meantime, the write is retried, as in upstream.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.offload import run_step
 from kube32_sim.apis.conversion import run_with_conversions
 from kube32_sim.apiserver.admission.request import CREATE, DELETE, UPDATE
 from kube32_sim.apiserver.registry.deletion import check_preconditions
@@ -95,11 +96,12 @@ class DynamicAdmissionRunner:
             obj = transform(old) if update.patch else orjson.loads(orjson.dumps(transform({})))  # copied for retries
             return obj, pipeline.begin_update(request, obj, old, update)
 
-        obj, warnings = await run_with_conversions(begin)
+        obj, warnings = await run_with_conversions(begin, size=request.size)
         options = encode_write_options("PatchOptions" if update.patch else "UpdateOptions", request.options)
         attempt = self._dynamic.create_attempt(request, UPDATE, obj, old, options, view=view)
         warnings += await attempt.mutate(lambda changed: pipeline.mutate_update(request, changed, old))
-        pipeline.validate_update(request, attempt.obj, old, update, defer_quota=True)
+        validate = partial(pipeline.validate_update, defer_quota=True)
+        await run_step(validate, request, attempt.obj, old, update, size=request.size)
         warnings += await attempt.validate(request.name, attempt.obj)
         if converter is None:
             return AdmissionResult(attempt.obj, old, current.revision, warnings)

@@ -118,7 +118,7 @@ class DynamicAdmission:
             old=old_body,
             body=view.body if view is not None else body,
         )
-        return AdmissionAttempt(self, request, obj, view)
+        return AdmissionAttempt(self, request, obj, view, write.size)
 
 
 class AdmissionAttempt:
@@ -128,8 +128,14 @@ class AdmissionAttempt:
     """
 
     def __init__(
-        self, dynamic: DynamicAdmission, request: AdmissionRequest, obj: JsonObject | None, view: SubresourceView | None
+        self,
+        dynamic: DynamicAdmission,
+        request: AdmissionRequest,
+        obj: JsonObject | None,
+        view: SubresourceView | None,
+        size: int,
     ) -> None:
+        self._size = size
         self._dynamic = dynamic
         self._request = request
         self._view = view
@@ -174,7 +180,9 @@ class AdmissionAttempt:
         request, webhooks = self._request, self._dynamic.webhooks
         for policies in self._dynamic.policies:
             if policies.active:
-                warnings += await run_with_conversions(self._apply_policies, policies, request.obj, reinvocation)
+                warnings += await run_with_conversions(
+                    self._apply_policies, policies, request.obj, reinvocation, size=self._size
+                )
         if webhooks is not None and webhooks.active:
             warnings += await webhooks.mutate(request, reinvocation=reinvocation)
 
@@ -186,7 +194,7 @@ class AdmissionAttempt:
         request, webhooks = self._request, self._dynamic.webhooks
         for policies in self._dynamic.policies:
             if policies.active:
-                warnings += await run_with_conversions(policies.validate, request)
+                warnings += await run_with_conversions(policies.validate, request, size=self._size)
         if webhooks is not None and webhooks.active:
             warnings += await webhooks.validate(request)
 

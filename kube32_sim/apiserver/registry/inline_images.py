@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.offload import on_event_loop
 from kube32_sim.apis import sim
 from kube32_sim.apis.kube32 import WASM_BASE64, WASM_SHA256, WASM_SIZE, is_sha256
 from kube32_sim.apiserver.registry.field_manager import LAST_APPLIED
@@ -52,6 +53,7 @@ class BlobStore:
     def __init__(self, store: Store, clock: Clock, ids: IdGenerator) -> None:
         self._store, self._clock, self._ids = store, clock, ids
 
+    @on_event_loop
     def read(self, name: str) -> bytes:
         """Return a Blob's data, which is empty if the Blob does not exist."""
         stored = self._store.get(BLOBS, name)

@@ -28,6 +28,7 @@ class WriteRequest(NamedTuple):
     options: WriteOptions = DEFAULT_WRITE_OPTIONS  # as sent by the client, for admission
     with_status: bool = False  # an update of the main resource also stores the status
     strict: bool = False  # `--strict` applies: the last write wins, and a board's capacity is enforced
+    size: int = 0  # bytes of input that the write processes; the steps of a large write are offloaded
 
     @property
     def key(self) -> str:

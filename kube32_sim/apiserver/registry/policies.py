@@ -6,12 +6,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
+from functools import cache, partial
+from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apiserver.admission.matching import EquivalentResourceMapper
+from kube32_sim.apimachinery.util.offload import on_event_loop, run_step
+from kube32_sim.apiserver.admission.matching import EquivalentResourceMapper, RequestMatcher, build_policy_matcher
 from kube32_sim.apiserver.admission.request import DELETE, AdmissionRequest
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -34,6 +36,16 @@ _EXEMPT_RESOURCES = frozenset((*_VALIDATING, *_MUTATING))  # so that a broken po
 _RequestKey = tuple[ResourceType, str, str]
 
 
+class _LazyPolicy(NamedTuple):
+    """A policy's matcher, and a memoized function that compiles the policy. Compiling can be slow."""
+
+    matcher: RequestMatcher
+    compile: Callable[[], Policy]
+
+
+_BoundPolicies = tuple[tuple[_LazyPolicy, Sequence["Binding"]], ...]
+
+
 class _PolicySource:
     """Cache of the compiled policies and bindings of one kind.
 
@@ -50,10 +62,10 @@ class _PolicySource:
         self._store = store
         self._policies, self._bindings = group_resources
         self._compile_policy = compile_policy
-        self._compiled: dict[tuple[GroupResource, str], tuple[int, Policy | Binding]] = {}
-        self._match_cache: dict[_RequestKey, tuple[PolicyWithBindings, ...]] = {}
+        self._compiled: dict[tuple[GroupResource, str], tuple[int, _LazyPolicy | Binding]] = {}
+        self._match_cache: dict[_RequestKey, _BoundPolicies] = {}
         self._table_version = -1
-        self._bound: tuple[PolicyWithBindings, ...] | None = None
+        self._bound: _BoundPolicies | None = None
         self.active = self._has_policies()
         store.subscribe(self._invalidate, group_resources)
 
@@ -65,6 +77,7 @@ class _PolicySource:
         self._bound = None
         self._match_cache.clear()
 
+    @on_event_loop
     def find_matching(
         self,
         resource_type: ResourceType,
@@ -72,7 +85,7 @@ class _PolicySource:
         operation: str,
         table: ResourceTable,
         equivalents: EquivalentResourceMapper,
-    ) -> tuple[PolicyWithBindings, ...]:
+    ) -> _BoundPolicies:
         """Return the policies that could match an operation on a resource, with their bindings."""
         if self._table_version != table.generation:
             self._table_version = table.generation
@@ -90,8 +103,8 @@ class _PolicySource:
             self._match_cache[key] = policies
         return policies
 
-    def _compile_all(self) -> tuple[PolicyWithBindings, ...]:
-        from kube32_sim.apiserver.admission.policy.compiled import Binding, Policy, compile_binding
+    def _compile_all(self) -> _BoundPolicies:
+        from kube32_sim.apiserver.admission.policy.compiled import Binding, compile_binding
 
         old_cache, self._compiled = self._compiled, {}
         bindings: dict[str, list[Binding]] = {}
@@ -99,20 +112,24 @@ class _PolicySource:
             binding = self._compile_cached(stored, compile_binding, old_cache)
             assert isinstance(binding, Binding)
             bindings.setdefault(binding.policy, []).append(binding)
-        policies: list[PolicyWithBindings] = []
+        policies = []
         for stored in self._store.list(self._policies):
             if stored.name in bindings:
-                policy = self._compile_cached(stored, self._compile_policy, old_cache)
-                assert isinstance(policy, Policy)
+                policy = self._compile_cached(stored, self._prepare_policy, old_cache)
+                assert isinstance(policy, _LazyPolicy)
                 policies.append((policy, bindings[stored.name]))
         return tuple(policies)
+
+    def _prepare_policy(self, obj: JsonObject) -> _LazyPolicy:
+        matcher = build_policy_matcher(obj["spec"]["matchConstraints"])
+        return _LazyPolicy(matcher, cache(partial(self._compile_policy, obj)))
 
     def _compile_cached(
         self,
         stored: StoredObject,
-        compile_object: Callable[[JsonObject], Policy | Binding],
-        old_cache: dict[tuple[GroupResource, str], tuple[int, Policy | Binding]],
-    ) -> Policy | Binding:
+        compile_object: Callable[[JsonObject], _LazyPolicy | Binding],
+        old_cache: dict[tuple[GroupResource, str], tuple[int, _LazyPolicy | Binding]],
+    ) -> _LazyPolicy | Binding:
         key = (stored.group_resource, stored.uid)
         revision, compiled = old_cache.get(key, (0, None))
         if compiled is None or revision != stored.revision:
@@ -170,14 +187,15 @@ class AdmissionPolicies:
 
         return validate(bound, request, self._equivalents, self._authorizer)
 
-    def _find_for_request(self, source: _PolicySource, request: AdmissionRequest) -> tuple[PolicyWithBindings, ...]:
+    def _find_for_request(self, source: _PolicySource, request: AdmissionRequest) -> Sequence[PolicyWithBindings]:
         if request.resource_type.group_resource in _EXEMPT_RESOURCES or not request.resource_type.stored:
             return ()
-        return self._find_matching(source, request.resource_type, request.subresource, request.operation)
+        matching = self._find_matching(source, request.resource_type, request.subresource, request.operation)
+        return [(policy.compile(), bindings) for policy, bindings in matching]
 
     def _find_matching(
         self, source: _PolicySource, resource_type: ResourceType, subresource: str, operation: str
-    ) -> tuple[PolicyWithBindings, ...]:
+    ) -> _BoundPolicies:
         if not source.active:
             return ()
         return source.find_matching(resource_type, subresource, operation, self._table, self._equivalents)
@@ -215,13 +233,15 @@ def create_status_updater(registry: Registry) -> Callable[[StoredObject], Awaita
             registry.table.by_group_resource(POLICIES), "", stored.name, subresource="status", manager=MANAGER
         )
 
-        warnings = type_warnings(current.object(), registry.table)
+        warnings = await run_step(type_warnings, current.object(), registry.table)
         type_checking = {"expressionWarnings": warnings} if warnings else {}
 
         def set_status(obj: JsonObject) -> JsonObject:
             status = {"observedGeneration": generation, "typeChecking": type_checking}
             return {**obj, "metadata": dict(obj["metadata"]), "status": {**(obj.get("status") or {}), **status}}
 
-        await registry.patch(request, set_status)
+        latest = registry.store.get(POLICIES, stored.key)  # The policy can change while type checking is offloaded.
+        if latest and latest.uid == current.uid and latest.object()["metadata"].get("generation") == generation:
+            await registry.patch(request, set_status)
 
     return update_status

@@ -2,17 +2,20 @@
 
 The registry is independent of HTTP. It takes decoded objects, returns a `WriteResult` and raises `ApiError`.
 
-A write that matches webhooks or policies (see `dynamic_admission`) can yield between steps. Checks that depend on
-cluster state are then repeated just before storing, and an update is retried if the object has changed meanwhile.
+A write can yield between steps if it matches webhooks or policies (see `dynamic_admission`), or if it is expensive and
+its steps are offloaded to a worker thread. Checks that depend on cluster state are then repeated just before storing,
+and an update is retried if the object has changed meanwhile.
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Container, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING
+from weakref import WeakValueDictionary
 
 import orjson
 
@@ -24,6 +27,7 @@ from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, on_event_loop, run_step
 from kube32_sim.apis import conversion
 from kube32_sim.apis.core import service_account_tokens
 from kube32_sim.apiserver.admission import plugins
@@ -89,12 +93,18 @@ class StoreLookup:
     def __init__(self, store: Store) -> None:
         self._store = store
 
+    @on_event_loop
     def get(self, group_resource: GroupResource, namespace: str, name: str) -> JsonObject | None:
         stored = self._store.get(group_resource, f"{namespace}/{name}" if namespace else name)
         return stored.object() if stored is not None else None
 
+    @on_event_loop
     def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[JsonObject]:
         return [stored.object() for stored in self._store.list(group_resource, namespace)]
+
+
+def _may_offload(request: WriteRequest) -> bool:
+    return request.size >= LARGE_INPUT_BYTES or request.resource_type.strategy.uses_cel
 
 
 YIELD_EVERY = 100  # deletions between yields to the event loop
@@ -148,12 +158,14 @@ class Registry:
         self.metrics: ResourceMetrics | None = None
         self.authorizer = authorizer
         self.signing_key = service_account_tokens.PROCESS_SIGNING_KEY
-        self.pipeline = WritePipeline(table, clock, ids, self.lookup, config, hooks, authorizer)
+        self.pipeline = WritePipeline(table, clock, self.lookup, config, hooks, authorizer)
         self.fields = self.pipeline.fields
         self.dynamic_admission = DynamicAdmission(table, self.lookup)
         self._admission_runner = DynamicAdmissionRunner(store, self.pipeline, self.dynamic_admission)
         self.webhook_client: WebhookClient | None = None
         self._hooks = hooks
+        # By UID. Offloaded updates of one object run one at a time, because they would invalidate each other's work.
+        self._update_locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self.check_fit = hooks.check_fit
         self._cascade_by_default = cascade_by_default
         self._force_status_writes = force_status_writes
@@ -202,14 +214,17 @@ class Registry:
         identity.ensure_namespace_matches(request, metadata)
         if request.name and "name" in metadata:
             identity.check_name(metadata, request.name)
-        request = request._replace(name=metadata.get("name", "") or request.name)
+        request = request._replace(name=metadata.get("name", "") or request.name, size=len(orjson.dumps(obj)))
         modules = modules or {}
         self._images.extract(request, obj, modules)
         converter, converted = resource_type.converter, None
         if converter is None:
-            warnings = self.pipeline.begin_create(request, obj, managed=managed)
+            begin = partial(self.pipeline.begin_create, managed=managed)
+            warnings = await run_step(begin, request, obj, size=request.size)
         else:
-            obj, warnings = await conversion.run_with_conversions(self._begin_create_on_copy, request, obj, managed)
+            obj, warnings = await conversion.run_with_conversions(
+                self._begin_create_on_copy, request, obj, managed, size=request.size
+            )
         attempt = None
         if self.dynamic_admission.handles(resource_type, request.subresource, CREATE):
             attempt, new_warnings = await self._admission_runner.mutate_create(request, obj)
@@ -218,9 +233,12 @@ class Registry:
         if not obj["metadata"].get("name") and obj["metadata"].get("generateName"):
             request = request._replace(name=identity.generate_unique_name(request, obj, self.ids, self.store))
             obj["metadata"]["name"] = request.name
-        self.pipeline.validate_create(request, obj, defer_quota=attempt is not None)
+        obj["metadata"]["uid"] = self.ids.uid()
+        may_yield = attempt is not None or _may_offload(request)
+        await run_step(partial(self.pipeline.validate_create, defer_quota=may_yield), request, obj, size=request.size)
         if attempt is not None:
             warnings += await attempt.validate(request.name, obj)
+        if may_yield:
             self.pipeline.readmit(request, obj, None)
         identity.check_unversioned(request, obj["metadata"])
         if converter is not None:
@@ -313,12 +331,13 @@ class Registry:
             merged = configuration.decode(self.fields.apply(writer, config, current, force=force))
             return conversion.to_storage_version(request.resource_type, merged)
 
+        update = partial(self._update, request, transform, UpdateMode(patch=True, managed=True), modules=modules)
         try:
-            return await self._update(request, transform, UpdateMode(patch=True, managed=True), modules=modules)
+            return await update()
         except errors.ApiError as error:
             if error.code != 404 or request.subresource or self.store.get(group_resource, request.key) is not None:
                 raise
-        obj = transform(None)
+        obj = await run_step(transform, None, size=request.size)
         metadata = obj["metadata"]
         identity.check_name(metadata, request.name)
         if metadata.get("uid"):
@@ -326,7 +345,12 @@ class Registry:
                 f"uid mismatch: the provided object specified uid {metadata['uid']}, and no existing object was found"
             )
             raise errors.conflict(request.resource_type.group, request.resource_type.plural, request.name, reason)
-        return await self.create(request, identity.prepare_upsert(request, obj), managed=True, modules=modules)
+        try:
+            return await self.create(request, identity.prepare_upsert(request, obj), managed=True, modules=modules)
+        except errors.ApiError as error:
+            if error.reason != "AlreadyExists":
+                raise
+        return await update()  # Another request created the object in the meantime.
 
     async def _update(
         self,
@@ -340,6 +364,9 @@ class Registry:
         self.reject_if_computed(resource_type, "patch" if mode.patch else "update")
         subresource = view.subresource if view is not None else request.subresource
         modules = modules or {}
+        existing = self.store.get(resource_type.group_resource, request.key)
+        if existing is not None and existing.size >= LARGE_INPUT_BYTES:
+            request = request._replace(size=request.size + existing.size)
 
         def transform(current: JsonObject) -> JsonObject:
             obj = build(current)
@@ -381,10 +408,13 @@ class Registry:
             )
 
         try:
-            needs_admission = resource_type.converter or self.dynamic_admission.handles(
-                resource_type, subresource, UPDATE
-            )
-            stored = await (retry_on_conflict(request, admit_and_write) if needs_admission else write(updater))
+            if resource_type.converter or self.dynamic_admission.handles(resource_type, subresource, UPDATE):
+                stored = await retry_on_conflict(request, admit_and_write)
+            elif existing is not None and _may_offload(request):
+                async with self._update_locks.setdefault(existing.uid, asyncio.Lock()):
+                    stored = await retry_on_conflict(request, admit_and_write)
+            else:
+                stored = await write(updater)
         except KeyNotFoundError:
             expected_uid = "" if mode.patch else transform({})["metadata"].get("uid", "")
             if expected_uid and (resource_type.strategy.create_on_update or not request.dry_run):

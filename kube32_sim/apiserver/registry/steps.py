@@ -1,7 +1,7 @@
 """Implement the individual steps of a write. The registry defines their order.
 
-Every step is synchronous and sees the current cluster state. If a write had to wait for dynamic admission, `readmit`
-repeats the state-dependent checks just before it is stored.
+Every step is synchronous and sees the current cluster state. If a write was offloaded or had to wait for dynamic
+admission, `readmit` repeats the state-dependent checks just before it is stored.
 """
 
 from __future__ import annotations
@@ -19,7 +19,6 @@ from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.validation.meta import validate_metadata, validate_metadata_update
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import lifecycle
@@ -53,7 +52,6 @@ class WritePipeline:
         self,
         table: ResourceTable,
         clock: Clock,
-        ids: IdGenerator,
         lookup: ObjectReader,
         config: plugins.AdmissionConfig,
         hooks: RegistryHooks,
@@ -61,7 +59,6 @@ class WritePipeline:
     ) -> None:
         self._table = table
         self._clock = clock
-        self._ids = ids
         self._lookup = lookup
         self._config = config
         self._config_without_quota = replace(config, resource_quota=False)
@@ -106,10 +103,9 @@ class WritePipeline:
         return list(plugins.mutate("create", obj, None, self.context(request), self._config))
 
     def validate_create(self, request: WriteRequest, obj: JsonObject, *, defer_quota: bool) -> None:
-        """Prepare and validate a new object. `defer_quota` leaves the quota check until after dynamic admission."""
+        """Prepare and validate a new object that has a UID. `defer_quota` leaves the quota check to `readmit`."""
         resource_type, metadata, context = request.resource_type, obj["metadata"], self.context(request)
         _wipe_system_fields(metadata)
-        metadata["uid"] = self._ids.uid()
         metadata["creationTimestamp"] = context.now
         resource_type.strategy.prepare_create(obj, context)
         strategy = resource_type.strategy
@@ -211,7 +207,7 @@ class WritePipeline:
             obj.update(migrated)
 
     def readmit(self, request: WriteRequest, obj: JsonObject, old: JsonObject | None) -> None:
-        """Repeat the built-in admission checks, since the cluster may have changed during dynamic admission."""
+        """Repeat the built-in admission checks, since the cluster may have changed while the write was suspended."""
         context, verb = self.context(request), "create" if old is None else "update"
         lifecycle.check_namespace(verb, obj, context, required=self._config.require_namespace)
         plugins.validate(verb, obj, old, context, self._config)

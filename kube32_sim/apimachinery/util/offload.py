@@ -1,0 +1,101 @@
+"""Run expensive synchronous steps in a worker thread, so that the event loop can keep serving other requests.
+
+An offloaded step may use only its own data, immutable data and functions decorated with `on_event_loop`. The cluster
+can change while it runs, so the caller must check that the result is still valid before storing it.
+
+Tasks that a virtual clock tracks, such as controllers, never offload, because their order must be reproducible.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextvars import ContextVar, copy_context
+from dataclasses import dataclass
+from functools import wraps
+from typing import Any, ParamSpec, TypeVar
+
+from kube32_sim.apimachinery.util.clock import is_tracked_by_virtual_clock
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+LARGE_INPUT_BYTES = 32 << 10
+MAX_INLINE_WORK = 50_000  # in the units of `report_work`
+
+
+class _StepInterruptedError(Exception):
+    """A step is too expensive for the event loop, or its caller was cancelled."""
+
+
+@dataclass(slots=True)
+class _Step:
+    """The state of a running step. `loop` is the caller's event loop if the step runs in a worker thread."""
+
+    remaining_work: float
+    loop: asyncio.AbstractEventLoop | None = None
+
+
+_CURRENT_STEP: ContextVar[_Step | None] = ContextVar("current_step", default=None)
+
+
+async def run_step(step: Callable[..., T], *args: Any, size: int = 0) -> T:
+    """Return `step(*args)`, offloading it if `size`, the length of its input in bytes, is large.
+
+    A step that exceeds `MAX_INLINE_WORK` on the event loop is interrupted and restarted in a worker thread, so a step
+    that calls `report_work` must be safe to repeat.
+    """
+    if size < LARGE_INPUT_BYTES:
+        token = _CURRENT_STEP.set(_Step(MAX_INLINE_WORK))
+        try:
+            return step(*args)
+        except _StepInterruptedError:
+            pass
+        finally:
+            _CURRENT_STEP.reset(token)
+    return await offload(step, *args)
+
+
+async def offload(step: Callable[..., T], *args: Any) -> T:
+    """Return `step(*args)`, computed in a worker thread unless a virtual clock tracks the calling task.
+
+    If the caller is cancelled, the step stops at its next call to `report_work`.
+    """
+    if is_tracked_by_virtual_clock():
+        return step(*args)
+    loop, context = asyncio.get_running_loop(), copy_context()
+    state = _Step(float("inf"), loop)
+    context.run(_CURRENT_STEP.set, state)
+    try:
+        return await loop.run_in_executor(None, lambda: context.run(step, *args))
+    finally:
+        state.remaining_work = -1
+
+
+def report_work(units: int) -> None:
+    """Count work that the input size does not predict, which may interrupt the step. A unit is about a microsecond."""
+    state = _CURRENT_STEP.get()
+    if state is None:
+        return
+    if state.loop is None:
+        state.remaining_work -= units
+    if state.remaining_work < 0:
+        raise _StepInterruptedError
+
+
+def on_event_loop(function: Callable[P, T]) -> Callable[P, T]:
+    """Decorate a function that uses mutable cluster state, so that calls from offloaded steps run on the event loop."""
+
+    async def call(*args: P.args, **kwargs: P.kwargs) -> T:
+        _CURRENT_STEP.set(None)
+        return function(*args, **kwargs)
+
+    @wraps(function)
+    def dispatch(*args: P.args, **kwargs: P.kwargs) -> T:
+        state = _CURRENT_STEP.get()
+        if state is None or state.loop is None:
+            return function(*args, **kwargs)
+        report_work(0)  # The loop of a cancelled caller may have stopped.
+        return asyncio.run_coroutine_threadsafe(call(*args, **kwargs), state.loop).result()
+
+    return dispatch
