@@ -66,15 +66,17 @@ class RecordingClient:
 
     async def finish(self) -> None:
         """Write the remaining entries and the end marker, and stop the recording."""
-        status = await self._poll(end=True)
+        await self._poll()
+        status = await self._request(end=True)
+        self._write_page(status)
         self._write(_sim_object(END_KIND, {"end": status["now"], "lost": self.stats.lost}))
 
-    async def _poll(self, *, end: bool = False) -> JsonObject:
+    async def _poll(self) -> None:
         while True:
             status = await self._request()
             self._write_page(status)
             if not status.get("more"):
-                return await self._request(end=True) if end else status
+                return
 
     def _write_page(self, status: JsonObject) -> None:
         self._cursor = status["next"]

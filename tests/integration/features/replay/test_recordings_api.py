@@ -131,6 +131,21 @@ async def test_unicode_line_separators_are_preserved(cluster: Cluster) -> None:
     assert [line["requestObject"]["data"] for line in lines if line.get("verb") == "create"] == [data]
 
 
+async def test_write_after_the_last_poll_is_recorded(cluster: Cluster) -> None:
+    class LateWriter(HttpClient):
+        async def request(self, *args: Any, **kwargs: Any) -> Any:
+            if (kwargs.get("body") or {}).get("spec", {}).get("end"):
+                await self.create(MAPS, "default", config_map("late"))
+            return await super().request(*args, **kwargs)
+
+    lines: list[JsonObject] = []
+    async with LateWriter(cluster.access, program="somebody") as client:
+        recorder = RecordingClient(client, "test", lines.append)
+        await recorder.start()
+        await recorder.finish()
+    assert [line["requestObject"]["metadata"]["name"] for line in lines if line.get("verb") == "create"] == ["late"]
+
+
 @pytest.mark.parametrize("after", [-1, 2, 2**31 - 1])
 async def test_out_of_range_after_is_rejected(wire: RawConnection, after: int) -> None:
     await post(wire)
