@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -68,12 +69,56 @@ class Exchange:
     def succeeded(self) -> bool:
         return self.real.code < 300 and self.simulated.code < 300
 
-    def differences(self) -> list[Difference]:
-        """Compare the normalized responses. If the codes differ, report only the codes and error messages."""
+    def differences(self, reword: Callable[[str], str] = str) -> list[Difference]:
+        """Compare the normalized responses. If the codes differ, report only the errors.
+
+        Warnings and the field errors of a 422 are compared one by one, as described in `_compare_messages`.
+
+        Args:
+            reword: Rewrites each field error of both servers before the comparison.
+        """
         real, simulated = normalize(self.real), normalize(self.simulated)
-        if real["code"] != simulated["code"]:
+        same_code = real["code"] == simulated["code"]
+        if not same_code and (self.succeeded or not all(r["code"] < 300 or _causes(r) for r in (real, simulated))):
             return [Difference("code", _summarize(real), _summarize(simulated))]
-        return list(compare(real, simulated))
+        errors = [[reword(error) for error in _pop_field_errors(response)] for response in (real, simulated)]
+        differences = _compare_messages("errors", *errors)
+        if same_code:
+            differences += _compare_messages("warnings", real.pop("warnings"), simulated.pop("warnings"))
+            differences += compare(real, simulated)
+        return differences
+
+
+def _causes(response: dict[str, Any]) -> list[dict[str, str]]:
+    return response["body"].get("details", {}).get("causes", []) if response["code"] == 422 else []
+
+
+def _pop_field_errors(response: dict[str, Any]) -> list[str]:
+    """Remove the field errors from a response's details and message, and return them as `reason field: message`."""
+    causes, body = _causes(response), response["body"]
+    texts = [f"{cause.get('field', '')}: {cause.get('message', '')}" for cause in causes]
+    if causes:
+        del body["details"]["causes"]
+        joined = ", ".join(dict.fromkeys(texts))
+        body["message"] = body["message"].removesuffix(f"[{joined}]" if len(set(texts)) > 1 else joined)
+    return [f"{cause.get('reason')} {text}" for cause, text in zip(causes, texts, strict=True)]
+
+
+def _compare_messages(path: str, real: list[str], simulated: list[str]) -> list[Difference]:
+    """Compare two lists of messages.
+
+    A message that only one server sent is reported at `path`, and one that a server sent more often at `path.repeated`.
+    If both lists have the same messages, the first two that are out of order are reported at `path.order`.
+    """
+    differences = [
+        Difference(f"{path}.repeated" if text in simulated else path, text, None)
+        for text in Counter(real) - Counter(simulated)
+    ] + [
+        Difference(f"{path}.repeated" if text in real else path, None, text)
+        for text in Counter(simulated) - Counter(real)
+    ]
+    pairs = zip(real, simulated, strict=False)
+    return differences or [Difference(f"{path}.order", *texts) for texts in pairs if texts[0] != texts[1]][:1]
 
 
 def _summarize(response: dict[str, Any]) -> str:

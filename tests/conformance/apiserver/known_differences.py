@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from pathlib import Path
+
+import yaml
 
 from tests.conformance.apiserver.comparison import Difference, Exchange
 
@@ -36,10 +39,19 @@ INTENDED = (KnownDifference("Bad input gets a 4xx response, never a 500.", path=
 
 VERSION_CHANGES: tuple[KnownDifference, ...] = ()
 
+_OBJECTS = yaml.safe_load(Path(__file__).with_name("object_differences.yaml").read_text())
+OBJECT_DIFFERENCES = tuple(KnownDifference(**entry) for entry in _OBJECTS["differences"])
+
+
+def _reword(error: str) -> str:
+    for entry in _OBJECTS["rewordings"]:
+        error = re.sub(entry["pattern"], entry["replacement"], error, flags=re.DOTALL)
+    return error
+
 
 def unexplained_differences(exchange: Exchange) -> list[Difference]:
     return [
         difference
-        for difference in exchange.differences()
-        if not any(known.explains(exchange, difference) for known in INTENDED + VERSION_CHANGES)
+        for difference in exchange.differences(_reword)
+        if not any(known.explains(exchange, difference) for known in INTENDED + VERSION_CHANGES + OBJECT_DIFFERENCES)
     ]
