@@ -13,7 +13,7 @@ from kube32_controllers.util.source import AllResourcesSource, resource_of
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
 from kube32_sim.client import NAMESPACES, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -134,8 +134,15 @@ class NamespaceController(SweepingController):
     name = "namespace"
     watches: tuple[Resource, ...] = ()
 
-    def __init__(self, store: Store, table: ResourceTable, computed: Iterable[tuple[str, str]] = ()) -> None:
-        """Create the controller. It ignores the `computed` types, which are read-only."""
+    def __init__(
+        self, store: Store, table: ResourceTable, computed: Iterable[tuple[str, str]] = (), delay: float = 0
+    ) -> None:
+        """Create the controller.
+
+        It ignores the `computed` types, which are read-only, and starts to empty a namespace `delay` seconds after
+        its deletion timestamp.
+        """
+        self._delay = delay
         self._computed = frozenset(computed)
         self._store = store
         self._table = table
@@ -163,6 +170,9 @@ class NamespaceController(SweepingController):
         namespace = lister.get(NAMESPACES, "", key)
         if namespace is None:
             return ReconcileResult()
+        deleted = namespace["metadata"].get("deletionTimestamp")
+        if self._delay and deleted and now < (start := parse_time(deleted) + self._delay):
+            return ReconcileResult(requeue_at=start)
         return reconcile_namespace(namespace, self._list_remaining(key), now)
 
     def _list_remaining(self, namespace: str) -> list[RemainingObjects]:

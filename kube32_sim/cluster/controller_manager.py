@@ -204,7 +204,9 @@ class ControllerManager:
         factories: dict[str, Callable[[], ControllerRunner]] = {
             "serviceaccount": lambda: runner(ServiceAccountController(), immediate),
             "pod-garbage-collector": lambda: runner(PodGarbageCollector(), CHECK_PERIOD),
-            "namespace": lambda: sweeping_runner(NamespaceController(store, table, computed)),
+            "namespace": lambda: sweeping_runner(
+                NamespaceController(store, table, computed, profile.controller_rules.namespace_deletion_delay)
+            ),
             "garbage-collector": lambda: sweeping_runner(GarbageCollector(store, table, computed)),
         }
         self._runners: list[ControllerRunner | OnDemandControllers] = [runner(EventTTLController(), EVENT_TTL_INTERVAL)]

@@ -65,12 +65,14 @@ class ControllerRules:
     Attributes:
         load_workloads: Imports and creates the workload controllers.
         replica_sets: Deployments own their pods through ReplicaSets.
+        namespace_deletion_delay: Seconds before the objects in a deleted namespace are deleted.
         on_demand: Controllers that are imported and started on first use, by name.
     """
 
     load_workloads: Callable[[], tuple[Controller, ...]]
     load_node_lifecycle: Callable[[Callable[[], float], NodeTimeouts], tuple[Controller, ...]]
     replica_sets: bool = False
+    namespace_deletion_delay: float = 0
     on_demand: Mapping[str, LazyController] = field(default_factory=dict)
 
 
@@ -162,7 +164,11 @@ KUBE32 = Profile(
 KUBERNETES = Profile(
     name="kubernetes",
     controller_rules=ControllerRules(
-        _load_upstream_workloads, _load_upstream_node_lifecycle, replica_sets=True, on_demand=UPSTREAM_ON_DEMAND
+        _load_upstream_workloads,
+        _load_upstream_node_lifecycle,
+        replica_sets=True,
+        namespace_deletion_delay=5,
+        on_demand=UPSTREAM_ON_DEMAND,
     ),
     api=ApiRules(
         skip_simulated_webhooks=True,
