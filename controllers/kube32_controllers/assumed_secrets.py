@@ -1,21 +1,23 @@
-"""Annotate namespaces whose pods may create Secrets, so that kubelets do not wait for missing Secrets.
+"""Record which installations may create their own Secrets, so that kubelets do not wait for those Secrets.
 
-Simulated containers never run, so they cannot create the Secrets. The annotation stays on the namespace, because Helm
-deletes a hook's Job and Role before it creates the pods that need the Secret.
+Simulated containers never run, so they cannot create the Secrets. The record is an annotation on the namespace,
+because Helm deletes a hook's Job and Role before it creates the pods that need the Secret.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from kube32_sim.apimachinery.meta import annotations_of
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.annotations import ASSUME_SECRETS
-from kube32_sim.client import NAMESPACES, PODS, Resource
+from kube32_sim.apis.sim.annotations import ASSUME_SECRETS_FOR, installation_of
+from kube32_sim.client import JOBS, NAMESPACES, PODS, SERVICE_ACCOUNTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
 
 ROLES = Resource("rbac.authorization.k8s.io", "v1", "roles")
 ROLE_BINDINGS = Resource("rbac.authorization.k8s.io", "v1", "rolebindings")
+CLUSTER_ROLES = Resource("rbac.authorization.k8s.io", "v1", "clusterroles")
+CLUSTER_ROLE_BINDINGS = Resource("rbac.authorization.k8s.io", "v1", "clusterrolebindings")
 _CREATE_SECRETS = {"apiGroups": "", "resources": "secrets", "verbs": "create"}
 
 
@@ -26,28 +28,59 @@ def _allows_creating_secrets(role: JsonObject | None) -> bool:
     )
 
 
+def _iter_secret_creators(lister: Lister, namespace: str, bindings: Iterable[JsonObject]) -> Iterator[str]:
+    """Yield the names of the namespace's ServiceAccounts that `bindings` allow to create Secrets."""
+    for binding in bindings:
+        role = binding["roleRef"]
+        scope = (ROLES, namespace) if role["kind"] == "Role" else (CLUSTER_ROLES, "")
+        for subject in binding.get("subjects") or ():
+            local = subject["kind"] == "ServiceAccount" and (subject.get("namespace") or namespace) == namespace
+            if local and _allows_creating_secrets(lister.get(*scope, role["name"])):
+                yield subject["name"]
+
+
+def _get_account_name(pod: JsonObject) -> str:
+    return str(pod["spec"].get("serviceAccountName") or "default")
+
+
 class AssumedSecretsController(Controller):
-    """Annotates a namespace once it has a pod whose ServiceAccount has a Role that allows creating Secrets."""
+    """Adds a pod's installation to its namespace's annotation if the pod's ServiceAccount may create Secrets.
+
+    The default ServiceAccount is ignored. ClusterRoles count only for the pods of Jobs, because most operators
+    need cluster-wide access to Secrets for other purposes.
+    """
 
     name = "serviceaccount"
     watches = (PODS, ROLES, ROLE_BINDINGS)
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        started = resource == PODS and "startTime" in (obj.get("status") or ())
-        return () if started else (obj["metadata"]["namespace"],)
+        if resource == PODS and (_get_account_name(obj) == "default" or "startTime" in (obj.get("status") or ())):
+            return ()
+        return (obj["metadata"]["namespace"],)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace = lister.get(NAMESPACES, "", key)
-        if namespace is None or ASSUME_SECRETS in annotations_of(namespace):
+        if namespace is None:
             return ReconcileResult()
-        accounts = {
-            subject["name"]
-            for binding in lister.list(ROLE_BINDINGS, key)
-            if binding["roleRef"]["kind"] == "Role"
-            and _allows_creating_secrets(lister.get(ROLES, key, binding["roleRef"]["name"]))
-            for subject in binding.get("subjects") or ()
-            if subject["kind"] == "ServiceAccount" and (subject.get("namespace") or key) == key
+        recorded = set(annotations_of(namespace).get(ASSUME_SECRETS_FOR, "").split(",")) - {""}
+        found = {
+            installation_of(pod, lister.get(SERVICE_ACCOUNTS, key, name))
+            for pod in self._list_creating_pods(key, lister)
+            if (name := _get_account_name(pod)) != "default"
         }
-        if not accounts or not any(pod["spec"].get("serviceAccountName") in accounts for pod in lister.list(PODS, key)):
+        if found <= recorded:
             return ReconcileResult()
-        return ReconcileResult((Patch(NAMESPACES, "", key, {"metadata": {"annotations": {ASSUME_SECRETS: "true"}}}),))
+        annotations = {ASSUME_SECRETS_FOR: ",".join(sorted(recorded | found))}
+        return ReconcileResult((Patch(NAMESPACES, "", key, {"metadata": {"annotations": annotations}}),))
+
+    def _list_creating_pods(self, namespace: str, lister: Lister) -> list[JsonObject]:
+        pods: list[JsonObject] = []
+        bindings = lister.list(ROLE_BINDINGS, namespace)
+        to_roles = (binding for binding in bindings if binding["roleRef"]["kind"] == "Role")
+        if accounts := set(_iter_secret_creators(lister, namespace, to_roles)):
+            pods += (pod for pod in lister.list(PODS, namespace) if _get_account_name(pod) in accounts)
+        if accounts := set(_iter_secret_creators(lister, namespace, (*bindings, *lister.list(CLUSTER_ROLE_BINDINGS)))):
+            for job in lister.list(JOBS, namespace):
+                if _get_account_name(job["spec"]["template"]) in accounts:
+                    pods += lister.owned(PODS, job["metadata"]["uid"])
+        return pods

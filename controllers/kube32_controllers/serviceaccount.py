@@ -7,10 +7,9 @@ from collections.abc import Iterable
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.service_account_tokens import PROCESS_SIGNING_KEY, SigningKey, legacy_claims, sign_token
-from kube32_sim.client import NAMESPACES, Resource
+from kube32_sim.client import NAMESPACES, SERVICE_ACCOUNTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Create, Delete, Lister, Patch, ReconcileResult
 
-SERVICE_ACCOUNTS = Resource("", "v1", "serviceaccounts")
 DEFAULT_ACCOUNT = "default"
 
 

@@ -50,7 +50,7 @@ UPSTREAM_ON_DEMAND = {
     ),
     "serviceaccount": LazyController(
         "kube32_controllers.assumed_secrets:AssumedSecretsController",
-        {("rbac.authorization.k8s.io", "roles"): (b'"secrets"', b'"*"')},
+        {("rbac.authorization.k8s.io", "roles"): (b'"secrets"', b'"*"'), ("batch", "jobs"): (b'"serviceAccountName"',)},
     ),
     "statefulset": LazyController(
         "kube32_controllers.statefulset.controller:StatefulSetController", {("apps", "statefulsets"): ()}

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.meta import annotations_of, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.annotations import ASSUME_SECRETS
-from kube32_sim.client import NAMESPACES, Client, Resource
+from kube32_sim.apis.sim.annotations import ASSUME_SECRETS, ASSUME_SECRETS_FOR, installation_of
+from kube32_sim.client import NAMESPACES, SERVICE_ACCOUNTS, Client, Resource
 from kube32_sim.kubelet.admission import CONFIG_ERROR, FAILED_MOUNT, Rejection
 
+CERTIFICATES = Resource("cert-manager.io", "v1", "certificates")
 _KINDS = {
     "configMapRef": "ConfigMap",
     "configMapKeyRef": "ConfigMap",
@@ -29,18 +30,30 @@ async def check_environment(client: Client, pod: JsonObject) -> Rejection | None
             try:
                 objects[kind, name] = await client.get(Resource("", "v1", f"{kind.lower()}s"), namespace, name)
             except ApiError as error:
-                if kind == "Secret" and await _assumes_secrets(client, namespace):
+                if kind == "Secret" and await _is_assumed_secret(client, pod, name):
                     continue
                 message = f'{kind.lower()} "{name}" not found' if error.code == 404 else error.message
                 return Rejection(CONFIG_ERROR, message, container)
         if key is not None and key not in (objects[kind, name].get("data") or ()):
+            if kind == "Secret" and await _is_assumed_secret(client, pod, name):
+                continue
             return Rejection(CONFIG_ERROR, f"couldn't find key {key} in {kind} {namespace}/{name}", container)
     return None
 
 
-async def _assumes_secrets(client: Client, namespace: str) -> bool:
+async def _is_assumed_secret(client: Client, pod: JsonObject, name: str) -> bool:
+    """Return whether a pod starts without a Secret, because a simulated container would have written it."""
+    namespace = pod["metadata"]["namespace"]
     try:
-        return annotations_of(await client.get(NAMESPACES, "", namespace)).get(ASSUME_SECRETS) == "true"
+        annotations = annotations_of(await client.get(NAMESPACES, "", namespace))
+        if ASSUME_SECRETS in annotations:
+            return bool(annotations[ASSUME_SECRETS] == "true")
+        if installations := annotations.get(ASSUME_SECRETS_FOR):
+            account = await client.get(SERVICE_ACCOUNTS, namespace, pod["spec"].get("serviceAccountName", "default"))
+            if installation_of(pod, account) in installations.split(","):
+                return True
+        certificates = await client.list(CERTIFICATES, namespace)  # 404 unless cert-manager is installed
+        return any(get_nested(certificate, "spec.secretName") == name for certificate in certificates.items)
     except ApiError:
         return False
 
@@ -61,7 +74,7 @@ async def check_volumes(client: Client, pod: JsonObject) -> Rejection | None:
             return Rejection(FAILED_MOUNT, f"{message}: {problem}")
         for source in (volume, *((volume.get("projected") or {}).get("sources") or ())):
             for kind in ("configMap", "secret"):
-                if source.get(kind) and (problem := await _check_source(client, namespace, kind.lower(), source[kind])):
+                if source.get(kind) and (problem := await _check_source(client, pod, kind.lower(), source[kind])):
                     return Rejection(
                         FAILED_MOUNT, f'MountVolume.SetUp failed for volume "{volume["name"]}" : {problem}'
                     )
@@ -76,13 +89,13 @@ async def _check_claim(client: Client, namespace: str, name: str) -> str:
     return "" if (claim.get("status") or {}).get("phase") == "Bound" else "PVC is not bound"
 
 
-async def _check_source(client: Client, namespace: str, kind: str, source: JsonObject) -> str:
+async def _check_source(client: Client, pod: JsonObject, kind: str, source: JsonObject) -> str:
     """Return why a ConfigMap or Secret cannot be mounted, or ""."""
     name = source.get("secretName") or source.get("name", "")
     if source.get("optional"):
         return ""
     try:
-        obj = await client.get(Resource("", "v1", f"{kind}s"), namespace, name)
+        obj = await client.get(Resource("", "v1", f"{kind}s"), pod["metadata"]["namespace"], name)
     except ApiError as error:
         problem = f'{kind} "{name}" not found' if error.code == 404 else error.message
     else:
@@ -91,7 +104,7 @@ async def _check_source(client: Client, namespace: str, kind: str, source: JsonO
         problem = next(
             (f"{prefix} key: {item['key']}" for item in source.get("items") or () if item["key"] not in keys), ""
         )
-    return "" if problem and kind == "secret" and await _assumes_secrets(client, namespace) else problem
+    return "" if problem and kind == "secret" and await _is_assumed_secret(client, pod, name) else problem
 
 
 def _iter_required_references(spec: JsonObject) -> Iterator[tuple[str, str, JsonObject]]:

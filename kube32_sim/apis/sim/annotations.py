@@ -24,6 +24,7 @@ FAULT = PREFIX + "fault"
 BOARD_DEFINITION = PREFIX + "board-definition"  # fields of a user-defined board type, as JSON
 RUNS_AS = PREFIX + "runs-as"  # node type used to simulate an imported node (see `kubelet/imported_nodes`)
 ASSUME_SECRETS = PREFIX + "assume-secrets"  # on a Namespace: its pods do not wait for missing Secrets
+ASSUME_SECRETS_FOR = PREFIX + "assume-secrets-for"  # the same, but only for these comma-separated installations
 
 FOREVER = "forever"  # value of `run-seconds`
 
@@ -36,6 +37,18 @@ def is_task(metadata: Mapping[str, Any]) -> bool:
     if "helm.sh/hook" in (metadata.get("annotations") or ()):
         return True
     return any(owner.get("kind") == "Job" for owner in metadata.get("ownerReferences") or ())
+
+
+def installation_of(pod: Mapping[str, Any], account: Mapping[str, Any] | None) -> str:
+    """Return the name of the installation, such as a Helm release, that a pod belongs to.
+
+    This is the `app.kubernetes.io/instance` label of the pod, or else of its ServiceAccount `account`. Without that
+    label, it is "" for a pod that uses the default ServiceAccount, and "unlabeled" for any other pod.
+    """
+    for obj in (pod, account):
+        if obj and (instance := (obj["metadata"].get("labels") or {}).get("app.kubernetes.io/instance")):
+            return str(instance)
+    return "" if pod["spec"].get("serviceAccountName", "default") == "default" else "unlabeled"
 
 
 class NodeFault(NamedTuple):

@@ -7,13 +7,14 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
-from kube32_controllers.assumed_secrets import ROLE_BINDINGS, ROLES
+from kube32_controllers.assumed_secrets import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, ROLE_BINDINGS, ROLES
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS
-from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS, Resource
+from kube32_sim.apis.sim.annotations import ASSUME_SECRETS, FAULT, RUNS_AS
+from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, NAMESPACES, NODES, PODS, SERVICE_ACCOUNTS, Resource
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import config_map, container, deployment, node, pod
+from kube32_sim.kubelet.environment import CERTIFICATES
+from tests.support.objects import config_map, container, deployment, job, node, pod, pod_template
 
 
 @pytest_asyncio.fixture
@@ -37,9 +38,12 @@ async def pods(cluster: Cluster, selector: str = "") -> dict[str, JsonObject]:
     return {item["metadata"]["name"]: item for item in (await cluster.client.list(PODS, field_selector=selector)).items}
 
 
-async def start_with_volume(cluster: Cluster, volume: JsonObject, name: str = "p") -> JsonObject:
+async def start_with_volume(
+    cluster: Cluster, volume: JsonObject, name: str = "p", account: str = "default"
+) -> JsonObject:
     spec = {
         "nodeName": "linux-0",
+        "serviceAccountName": account,
         "volumes": [{"name": "v", **volume}],
         "containers": [container(volumeMounts=[{"name": "v", "mountPath": "/v"}])],
     }
@@ -146,19 +150,57 @@ async def test_pod_waits_for_required_volume_sources(cluster: Cluster) -> None:
         assert set(await pods(fork, "status.phase!=Running")) == {"p1", "p2"}
 
 
-@pytest.mark.parametrize(("verb", "phase"), [("create", "Running"), ("get", "Pending")])
-async def test_secret_is_assumed_after_hook_that_could_create_it(cluster: Cluster, verb: str, phase: str) -> None:
-    hook: dict[Resource, JsonObject] = {
-        ROLES: {"rules": [{"apiGroups": [""], "resources": ["secrets"], "verbs": [verb]}]},
-        ROLE_BINDINGS: {
-            "roleRef": {"kind": "Role", "name": "hook"},
-            "subjects": [{"kind": "ServiceAccount", "name": "default"}],
+@pytest.mark.parametrize(
+    ("verb", "kind", "workload", "creator", "running"),
+    [
+        ("create", "Role", PODS, "a1", {"a2"}),
+        ("create", "Role", PODS, "plain", {"plain"}),
+        ("create", "ClusterRole", JOBS, "a1", {"a2"}),
+        ("create", "ClusterRole", PODS, "a1", set()),
+        ("get", "Role", PODS, "a1", set()),
+    ],
+)
+async def test_secret_is_assumed_only_for_the_installation_that_could_create_it(
+    cluster: Cluster, verb: str, kind: str, workload: Resource, creator: str, running: set[str]
+) -> None:
+    for name, instance in {"a1": "a", "a2": "a", "b1": "b", "plain": ""}.items():
+        metadata = {"name": name, "labels": {"app.kubernetes.io/instance": instance}}
+        await cluster.client.create(SERVICE_ACCOUNTS, "default", {"metadata": metadata})
+    roles, bindings, scope = (
+        (ROLES, ROLE_BINDINGS, "default") if kind == "Role" else (CLUSTER_ROLES, CLUSTER_ROLE_BINDINGS, "")
+    )
+    template = pod_template("hook", serviceAccountName=creator, restartPolicy="Never")
+    hook: dict[tuple[Resource, str], JsonObject] = {
+        (roles, scope): {"rules": [{"apiGroups": [""], "resources": ["secrets"], "verbs": [verb]}]},
+        (bindings, scope): {
+            "roleRef": {"kind": kind, "name": "hook"},
+            "subjects": [{"kind": "ServiceAccount", "name": creator, "namespace": "default"}],
         },
-        PODS: pod(),
+        (workload, "default"): job("hook", template) if workload == JOBS else template,
     }
-    for resource, body in hook.items():
-        await cluster.client.create(resource, "default", {**body, "metadata": {"name": "hook"}})
+    for collection, body in hook.items():
+        await cluster.client.create(*collection, {**body, "metadata": {"name": "hook"}})
         await cluster.settle()
-    for resource in hook:
-        await cluster.client.delete(resource, "default", "hook")
-    assert (await start_with_volume(cluster, {"secret": {"secretName": "s"}}))["phase"] == phase
+    for collection in hook:
+        await cluster.client.delete(*collection, "hook")
+    for account in ("a2", "b1", "plain", "default"):
+        await start_with_volume(cluster, {"secret": {"secretName": "s"}}, account, account)
+    assert set(await pods(cluster, "status.phase=Running")) == running
+
+
+async def test_secret_of_certificate_is_assumed_unless_the_namespace_overrides_it(cluster: Cluster) -> None:
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    spec = {
+        "group": "cert-manager.io",
+        "scope": "Namespaced",
+        "names": {"plural": "certificates", "kind": "Certificate"},
+        "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],
+    }
+    crds = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
+    await cluster.client.create(crds, "", {"metadata": {"name": "certificates.cert-manager.io"}, "spec": spec})
+    certificate = {"apiVersion": "cert-manager.io/v1", "kind": "Certificate", "spec": {"secretName": "tls"}}
+    await cluster.client.create(CERTIFICATES, "default", {**certificate, "metadata": {"name": "c"}})
+    cases = [(None, "tls", "Running"), (None, "s", "Pending"), ("false", "tls", "Pending"), ("true", "s", "Running")]
+    for number, (override, secret, phase) in enumerate(cases):
+        await cluster.client.patch(NAMESPACES, "", "default", {"metadata": {"annotations": {ASSUME_SECRETS: override}}})
+        assert (await start_with_volume(cluster, {"secret": {"secretName": secret}}, f"p{number}"))["phase"] == phase
