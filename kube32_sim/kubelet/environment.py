@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import annotations_of, get_nested
+from kube32_sim.apimachinery.meta import annotations_of, get_nested, name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import ASSUME_SECRETS, ASSUME_SECRETS_FOR, installation_of
 from kube32_sim.client import NAMESPACES, SERVICE_ACCOUNTS, Client, Resource
@@ -67,10 +67,12 @@ async def check_volumes(client: Client, pod: JsonObject) -> Rejection | None:
         for mount in (*(container.get("volumeMounts") or ()), *(container.get("volumeDevices") or ()))
     }
     for volume in (volume for volume in spec.get("volumes") or () if volume["name"] in used):
-        if (claim := volume.get("persistentVolumeClaim")) and (
-            problem := await _check_claim(client, namespace, claim["claimName"])
-        ):
-            message = f"Unable to attach or mount volumes: error processing PVC {namespace}/{claim['claimName']}"
+        ephemeral = "ephemeral" in volume
+        claim = (
+            f"{name_of(pod)}-{volume['name']}" if ephemeral else get_nested(volume, "persistentVolumeClaim.claimName")
+        )
+        if claim and (problem := await _check_claim(client, pod, claim, ephemeral=ephemeral)):
+            message = f"Unable to attach or mount volumes: error processing PVC {namespace}/{claim}"
             return Rejection(FAILED_MOUNT, f"{message}: {problem}")
         for source in (volume, *((volume.get("projected") or {}).get("sources") or ())):
             for kind in ("configMap", "secret"):
@@ -81,11 +83,18 @@ async def check_volumes(client: Client, pod: JsonObject) -> Rejection | None:
     return None
 
 
-async def _check_claim(client: Client, namespace: str, name: str) -> str:
+async def _check_claim(client: Client, pod: JsonObject, name: str, *, ephemeral: bool) -> str:
+    """Return why a PersistentVolumeClaim cannot be mounted, or "". The pod must own an `ephemeral` claim."""
+    namespace = pod["metadata"]["namespace"]
     try:
         claim = await client.get(Resource("", "v1", "persistentvolumeclaims"), namespace, name)
     except ApiError as error:
         return f"failed to fetch PVC from API server: {error.message}"
+    if "deletionTimestamp" in claim["metadata"]:
+        return "PVC is being deleted"
+    owners = claim["metadata"].get("ownerReferences") or ()
+    if ephemeral and not any(owner.get("controller") and owner["uid"] == pod["metadata"]["uid"] for owner in owners):
+        return f"PVC {namespace}/{name} was not created for pod {namespace}/{name_of(pod)} (pod is not owner)"
     return "" if (claim.get("status") or {}).get("phase") == "Bound" else "PVC is not bound"
 
 

@@ -49,6 +49,8 @@ def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: 
         status["conditions"] = _merge_conditions(
             pod, old.get("conditions") or [], _build_conditions(pod, state, behavior), state.updated_at
         )
+    if state.blocked is not None and not state.on_board:
+        status |= {"hostIP": host_ip, "hostIPs": [{"ip": host_ip}]}
     if rejection is not None or not _has_started(state):
         return _with_generation(pod, status)
     status |= {"hostIP": host_ip, "hostIPs": [{"ip": host_ip}], "podIP": pod_ip, "podIPs": [{"ip": pod_ip}]}

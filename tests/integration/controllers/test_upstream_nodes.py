@@ -14,7 +14,7 @@ from kube32_sim.apis.sim.annotations import ASSUME_SECRETS, FAULT, RUNS_AS
 from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, NAMESPACES, NODES, PODS, SERVICE_ACCOUNTS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.environment import CERTIFICATES
-from tests.support.objects import config_map, container, deployment, job, node, pod, pod_template
+from tests.support.objects import claim_manifest, config_map, container, deployment, job, node, pod, pod_template
 
 
 @pytest_asyncio.fixture
@@ -204,3 +204,16 @@ async def test_secret_of_certificate_is_assumed_unless_the_namespace_overrides_i
     for number, (override, secret, phase) in enumerate(cases):
         await cluster.client.patch(NAMESPACES, "", "default", {"metadata": {"annotations": {ASSUME_SECRETS: override}}})
         assert (await start_with_volume(cluster, {"secret": {"secretName": secret}}, f"p{number}"))["phase"] == phase
+
+
+async def test_pod_waits_for_its_own_bound_ephemeral_claim(cluster: Cluster) -> None:
+    claims, claim = Resource("", "v1", "persistentvolumeclaims"), claim_manifest("foreign-v", storageClassName="none")
+    await cluster.client.create(claims, "default", claim)
+    held = {"name": "deleted-v", "finalizers": ["example.com/hold"]}
+    await cluster.client.create(claims, "default", claim | {"metadata": held})
+    await cluster.client.delete(claims, "default", "deleted-v")
+    for name, message in {"own": "is not bound", "foreign": "(pod is not owner)", "deleted": "being deleted"}.items():
+        status = await start_with_volume(cluster, {"ephemeral": {"volumeClaimTemplate": {"spec": claim["spec"]}}}, name)
+        assert (status["phase"], "hostIP" in status, "podIP" in status) == ("Pending", True, False)
+        events = await cluster.client.list(EVENTS, field_selector=f"reason=FailedMount,involvedObject.name={name}")
+        assert events.items[-1]["message"].endswith(message)
