@@ -643,11 +643,13 @@ class KubeletRules(NamedTuple):
         wasm_only: A board fails pods whose image is neither `wasm://` nor inline.
         waits_for_volumes: Pods on Linux nodes wait for the sources of their volumes.
         survives_power_loss: A Linux node restarts its containers after a power loss, instead of deleting its pods.
+        checks_placement: A Linux node also checks CPU, ephemeral storage, the pod limit, node affinity and host ports.
     """
 
     wasm_only: bool = False
     waits_for_volumes: bool = False
     survives_power_loss: bool = False
+    checks_placement: bool = False
 
 
 DEFAULT_KUBELET_RULES = KubeletRules()

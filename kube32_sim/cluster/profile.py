@@ -182,7 +182,7 @@ KUBERNETES = Profile(
     ),
     controllers=frozenset(CONTROLLER_NAMES),
     scheduler="kubernetes",
-    kubelet=KubeletRules(waits_for_volumes=True, survives_power_loss=True),
+    kubelet=KubeletRules(waits_for_volumes=True, survives_power_loss=True, checks_placement=True),
     load_node_types=_load_builtin_node_types,
 )
 
@@ -204,6 +204,8 @@ def resolve_profile(options: ServeOptions) -> Profile:
     if base is KUBERNETES and options.scheduler_profile in ("kube32", "kestrel"):
         on_demand = {**base.controller_rules.on_demand, "daemonset": SELF_BINDING_DAEMONSETS}
         base = replace(base, controller_rules=replace(base.controller_rules, on_demand=on_demand))
+        # These schedulers bind pods that the upstream kubelet would reject.
+        base = replace(base, kubelet=base.kubelet._replace(checks_placement=False))
     if options.board_file is not None:
         from kube32_sim.kubelet.node_types import load_node_types
 

@@ -5,9 +5,9 @@ Kubelets and `preview` share this code. Boards follow kube32, and other nodes fo
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_sim.apimachinery.meta import annotations_of
 from kube32_sim.apimachinery.types import JsonObject
@@ -15,7 +15,10 @@ from kube32_sim.apis.core.pod.requests import Amounts, container_requests_or_lim
 from kube32_sim.kubelet.firewall import Claims, FirewallError, Unit, UnitAllocator, parse_amount, read_claims
 from kube32_sim.kubelet.node_types import KIB, PSRAM, SD, NodeType
 
-IGNORED_RESOURCES = ("cpu", "ephemeral-storage", "pods")  # never cause a rejection
+if TYPE_CHECKING:
+    from kube32_sim.scheduler.kubernetes.model import HostPort
+
+IGNORED_RESOURCES = ("cpu", "ephemeral-storage", "pods")  # checked only by `PredicateLedger`
 WASM_PAGE = 64 * KIB  # linear memory of a pod that declares none
 
 CAPABILITY_FAILURE = "CapabilityAdmissionFailed"
@@ -50,9 +53,10 @@ class Grant(NamedTuple):
     `namespace/name`.
     """
 
-    amounts: Amounts
+    amounts: Mapping[str, int]
     units: tuple[Unit, ...] = ()
     owner: str = ""
+    host_ports: tuple[HostPort, ...] = ()
 
 
 class ResourceLedger:
@@ -91,7 +95,7 @@ class ResourceLedger:
                 used = self._used.get(name, 0)
                 capacity = self._total[name] if name in self._total else _advertised_amount(node or {}, name)
                 if requested + used > capacity:
-                    return _build_out_of_resource_rejection(name, requested, used, capacity)
+                    return build_out_of_resource_rejection(name, requested, used, capacity)
         return grant
 
     def allocatable(self, grants: Iterable[Grant]) -> Amounts:
@@ -112,7 +116,7 @@ class BoardLedger(ResourceLedger):
         memory = self._compute_memory_usage(pod["spec"])
         for name, needed in memory.items():
             if needed > self._total.get(name, 0):
-                return _build_out_of_resource_rejection(
+                return build_out_of_resource_rejection(
                     "memory", needed, self._used.get(name, 0), self._total.get(name, 0)
                 )
         for name, needed in memory.items():
@@ -228,6 +232,6 @@ def _advertised_amount(node: JsonObject, name: str) -> int:
     return parse_amount((status.get("allocatable") or {}).get(name) or (status.get("capacity") or {}).get(name))
 
 
-def _build_out_of_resource_rejection(name: str, requested: int, used: int, capacity: int) -> Rejection:
+def build_out_of_resource_rejection(name: str, requested: int, used: int, capacity: int) -> Rejection:
     numbers = f"requested: {requested}, used: {used}, capacity: {capacity}"
     return Rejection(f"OutOf{name}", f"Pod was rejected: Node didn't have enough resource: {name}, {numbers}")

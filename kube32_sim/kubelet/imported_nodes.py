@@ -25,7 +25,7 @@ from kube32_sim.kubelet.node_types import PSRAM, NodeType, builtin_node_types, n
 class ImportedNodeType(NodeType):
     """A node type derived from an imported Node's status.
 
-    `allocatable_amounts` omits the resources that kubelet admission ignores, so status reports leave them unchanged.
+    `allocatable_amounts` omits CPU, ephemeral storage and the pod limit, so status reports leave them unchanged.
     """
 
     total: Mapping[str, int] = field(default_factory=dict)

@@ -37,7 +37,7 @@ PSRAM = "esp32.io/psram"
 HARDWARE_PREFIX = "hardware.kube32.io/"
 SD = HARDWARE_PREFIX + "sd"
 MAX_PIN = 63  # kube32 tracks pins in a 64-bit mask
-MAX_PODS = 110  # the kubelet's default; reported but not enforced
+MAX_PODS = 110  # the kubelet's default
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,7 @@ from kube32_sim.client import PODS, Client, WatchEvent
 from kube32_sim.client.runtime.controller import Emit, object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.admission import Grant, Rejection, check_image, create_ledger, restore_order
+from kube32_sim.kubelet.admission import Grant, Rejection, ResourceLedger, check_image, create_ledger, restore_order
 from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.environment import check_environment, check_volumes
 from kube32_sim.kubelet.node_types import NodeType
@@ -87,7 +87,7 @@ class PodManager:
         self._client = client
         self._clock = clock
         self._recorder = recorder
-        self._ledger = create_ledger(node_type)
+        self._ledger = _create_ledger(node_type, rules)
         self._on_board = node_type.reports_free
         self._rules = rules
         self._wasm_only = rules.wasm_only and self._on_board
@@ -328,6 +328,14 @@ class PodManager:
             if error.code != 404:
                 raise
         entry.deleted = True
+
+
+def _create_ledger(node_type: NodeType, rules: KubeletRules) -> ResourceLedger:
+    if node_type.reports_free or not rules.checks_placement:
+        return create_ledger(node_type)
+    from kube32_sim.kubelet.predicates import PredicateLedger  # Only the `kubernetes` profile needs it.
+
+    return PredicateLedger(node_type)
 
 
 def _holds_resources(state: PodState) -> bool:

@@ -217,3 +217,38 @@ async def test_pod_waits_for_its_own_bound_ephemeral_claim(cluster: Cluster) -> 
         assert (status["phase"], "hostIP" in status, "podIP" in status) == ("Pending", True, False)
         events = await cluster.client.list(EVENTS, field_selector=f"reason=FailedMount,involvedObject.name={name}")
         assert events.items[-1]["message"].endswith(message)
+
+
+@pytest.mark.parametrize(
+    ("fields", "reason"),
+    [
+        ({"resources": {"requests": {"cpu": "2001m"}}}, "OutOfcpu"),
+        ({"resources": {"requests": {"ephemeral-storage": "51Gi"}}}, "OutOfephemeral-storage"),
+        ({"ports": [{"containerPort": 80, "hostPort": 80}]}, "NodePorts"),
+    ],
+)
+async def test_kubelet_rejects_pod_while_another_holds_its_resources(
+    cluster: Cluster, fields: JsonObject, reason: str
+) -> None:
+    spec = {"nodeName": "linux-0", "containers": [container(**fields)]}
+    for name in ("a", "b"):
+        await cluster.client.create(PODS, "default", pod(name, spec=spec))
+    await cluster.settle()
+    await cluster.client.delete(PODS, "default", "a")
+    await cluster.client.create(PODS, "default", pod("c", spec=spec))
+    await cluster.settle()
+    statuses = [item["status"] for item in (await pods(cluster)).values()]
+    assert [(status["phase"], status.get("reason")) for status in statuses] == [("Failed", reason), ("Running", None)]
+
+
+async def test_kubelet_enforces_node_affinity_and_pod_limit(cluster: Cluster) -> None:
+    metadata = {"name": "n", "annotations": {RUNS_AS: "{}"}}
+    await cluster.client.create(NODES, "", {"metadata": metadata, "status": {"capacity": {"pods": "1"}}})
+    terms = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "k", "operator": "Exists"}]}]}
+    affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
+    specs: list[JsonObject] = [{"nodeSelector": {"k": "v"}}, {"affinity": affinity}, {}, {}]
+    for number, spec in enumerate(specs):
+        await cluster.client.create(PODS, "default", pod(f"p{number}", spec={"nodeName": "n", **spec}))
+        await cluster.advance(1)
+    reasons = [item["status"].get("reason") for item in (await pods(cluster)).values()]
+    assert reasons == ["NodeAffinity", "NodeAffinity", None, "OutOfpods"]

@@ -1,0 +1,85 @@
+"""Repeat the scheduler's placement checks at admission, as the upstream kubelet does.
+
+These checks matter for pods that bypass the scheduler by setting `spec.nodeName`.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from kube32_sim.apimachinery.meta import get_nested, name_of
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.kubelet.admission import (
+    IGNORED_RESOURCES,
+    Grant,
+    Rejection,
+    ResourceLedger,
+    build_out_of_resource_rejection,
+)
+from kube32_sim.kubelet.node_types import NodeType
+from kube32_sim.scheduler.kubernetes.model import ANY_ADDRESS, HostPort, KubernetesPod, read_pod
+from kube32_sim.scheduler.kubernetes.requests import parse_amounts
+
+
+class PredicateLedger(ResourceLedger):
+    """A ledger that also checks CPU, ephemeral storage, the pod limit, node affinity and host ports.
+
+    CPU is counted in millicores.
+    """
+
+    def __init__(self, node_type: NodeType) -> None:
+        super().__init__(node_type)
+        self._ports: Counter[HostPort] = Counter()
+
+    def add(self, grant: Grant) -> None:
+        super().add(grant)
+        self._ports.update(grant.host_ports)
+
+    def remove(self, grant: Grant) -> None:
+        super().remove(grant)
+        self._ports.subtract(grant.host_ports)
+
+    def restore(self, pod: JsonObject) -> Grant:
+        constraints = _read_constraints(pod)
+        return Grant(constraints.requests, host_ports=constraints.host_ports)
+
+    def check(self, pod: JsonObject, node: JsonObject | None = None) -> Grant | Rejection:
+        grant = super().check(pod, node)
+        if node is None or isinstance(grant, Rejection):
+            return grant
+        allocatable = get_nested(node, "status.allocatable") or {}
+        limits = {
+            name: allocatable[name] for name in IGNORED_RESOURCES if name in grant.amounts and name in allocatable
+        }
+        for name, capacity in parse_amounts(limits).items():
+            requested, used = grant.amounts[name], self._used.get(name, 0)
+            if requested + used > capacity:
+                return build_out_of_resource_rejection(name, requested, used, capacity)
+        if not _matches_node(pod, node):
+            return _build_rejection("NodeAffinity", "node(s) didn't match Pod's node affinity/selector")
+        if any(_ports_conflict(wanted, used) for wanted in grant.host_ports for used in self._ports.elements()):
+            return _build_rejection("NodePorts", "node(s) didn't have free ports for the requested pod ports")
+        return grant
+
+
+def _read_constraints(pod: JsonObject) -> KubernetesPod:
+    constraints = read_pod(pod).spec
+    assert isinstance(constraints, KubernetesPod)
+    return constraints
+
+
+def _matches_node(pod: JsonObject, node: JsonObject) -> bool:
+    spec, labels = pod["spec"], node["metadata"].get("labels") or {}
+    if not (spec.get("nodeSelector") or {}).items() <= labels.items():
+        return False
+    terms = _read_constraints(pod).required_nodes if "affinity" in spec else None
+    return terms is None or any(term.matches(name_of(node), labels) for term in terms)
+
+
+def _ports_conflict(first: HostPort, second: HostPort) -> bool:
+    same_address = first.address == second.address or ANY_ADDRESS in (first.address, second.address)
+    return same_address and (first.port, first.protocol) == (second.port, second.protocol)
+
+
+def _build_rejection(predicate: str, reason: str) -> Rejection:
+    return Rejection(predicate, f"Pod was rejected: Predicate {predicate} failed: {reason}")
