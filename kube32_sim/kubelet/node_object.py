@@ -161,6 +161,23 @@ def build_heartbeat_patch(
     }
 
 
+def extended_capacity_changes(old: JsonObject, new: JsonObject) -> dict[str, str | None]:
+    """Return the new capacity of each extended resource whose capacity changed while its allocatable amount did not.
+
+    A resource that was removed maps to None.
+    """
+    capacity_before, allocatable_before, capacity, allocatable = (
+        (node.get("status") or {}).get(field) or {} for node in (old, new) for field in _RESOURCE_FIELDS
+    )
+    return {
+        name: capacity.get(name)
+        for name in capacity_before | capacity
+        if "/" in name
+        and capacity.get(name) != capacity_before.get(name)
+        and allocatable.get(name) == allocatable_before.get(name)
+    }
+
+
 def last_report_time(node: JsonObject, node_type: NodeType, free: Mapping[str, int]) -> str:
     """Return the Node's last heartbeat timestamp, or "" if it has none or its status is outdated.
 

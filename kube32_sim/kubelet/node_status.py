@@ -24,6 +24,7 @@ from kube32_sim.kubelet.node_object import (
     build_heartbeat_patch,
     build_lease,
     build_node,
+    extended_capacity_changes,
     heartbeat_conditions,
     last_report_time,
     lease_spec,
@@ -72,6 +73,7 @@ class NodeStatusManager:
         self._node_heartbeat: HeartbeatWriter | None = None
         self._lease_heartbeat: HeartbeatWriter | None = None
         self._warnings: list[str] = []  # annotation problems already reported
+        self._capacity_changes: dict[str, str | None] = {}  # extended resources to copy to allocatable
 
     async def register(self, free: Amounts) -> None:
         """Create or adopt the Node, then renew its Lease. A fault on an existing Node stays in effect."""
@@ -225,6 +227,8 @@ class NodeStatusManager:
             if self.reported is None
             else build_heartbeat_patch(self.node_type, free, self.node, now)
         )
+        changes = self._capacity_changes
+        status["allocatable"] |= changes
         try:
             node = await self._client.patch(
                 NODES, "", self.name, {"status": status}, subresource="status", kind="strategic"
@@ -235,7 +239,8 @@ class NodeStatusManager:
             log.info("node %s was deleted", self.name)
             self._set_node(None)
         else:
-            self.reported = free
+            if changes is self._capacity_changes:  # Otherwise, the capacity changed again during the request.
+                self.reported, self._capacity_changes = free, {}
             self._observe(node)
             self._record_reboot(node)
 
@@ -282,6 +287,9 @@ class NodeStatusManager:
             return  # The watch already delivered a newer version.
         if self.report_deferred and _revision(node) > _revision(self.node):
             self.reported = None  # The scheduler treats any write as a status report, so report now.
+            self._on_change()
+        if not self.node_type.reports_free and (changes := extended_capacity_changes(self.node or node, node)):
+            self.reported, self._capacity_changes = None, self._capacity_changes | changes
             self._on_change()
         fault = self.fault
         if annotations_of(node).get(FIRMWARE_TARGET) != annotations_of(self.node or node).get(FIRMWARE_TARGET):

@@ -252,3 +252,15 @@ async def test_kubelet_enforces_node_affinity_and_pod_limit(cluster: Cluster) ->
         await cluster.advance(1)
     reasons = [item["status"].get("reason") for item in (await pods(cluster)).values()]
     assert reasons == ["NodeAffinity", "NodeAffinity", None, "OutOfpods"]
+
+
+async def test_allocatable_follows_extended_resource_in_capacity(cluster: Cluster) -> None:
+    spec = {"containers": [container(resources={"limits": {"example.com/gpu": "1", "memory": "1Gi"}})]}
+    for name in ("a", "b", "c"):
+        await cluster.client.create(PODS, "default", pod(name, spec=spec))
+    for amount, running in (("1", 1), ("2", 2), (None, 2)):
+        await patch_node(cluster, status={"capacity": {"example.com/gpu": amount}})
+        await cluster.advance(15)
+        allocatable = (await cluster.client.get(NODES, "", "linux-0"))["status"]["allocatable"]
+        assert (allocatable.get("example.com/gpu"), allocatable["memory"]) == (amount, "15Gi")
+        assert len(await pods(cluster, "status.phase=Running")) == running
