@@ -52,6 +52,10 @@ UPSTREAM_ON_DEMAND = {
         "kube32_controllers.assumed_secrets:AssumedSecretsController",
         {("rbac.authorization.k8s.io", "roles"): (b'"secrets"', b'"*"'), ("batch", "jobs"): (b'"serviceAccountName"',)},
     ),
+    "horizontalpodautoscaling": LazyController(
+        "kube32_controllers.metrics_api_service:MetricsApiServiceController",
+        {("apiregistration.k8s.io", "apiservices"): (b'"metrics.k8s.io"',)},
+    ),
     "statefulset": LazyController(
         "kube32_controllers.statefulset.controller:StatefulSetController", {("apps", "statefulsets"): ()}
     ),

@@ -1,0 +1,32 @@
+"""Report the APIService that metrics-server or a similar adapter registers as available."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from kube32_sim.apimachinery.meta import conditions_of, name_of
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.client import Resource
+from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
+
+API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")
+METRICS_API = "v1beta1.metrics.k8s.io"
+_AVAILABLE = {"type": "Available", "status": "True", "reason": "Passed", "message": "kube32-sim serves this API itself"}
+
+
+class MetricsApiServiceController(Controller):
+    """Replaces the initial NotForwarded condition, because the built-in Metrics API needs no forwarding."""
+
+    name = "horizontalpodautoscaling"
+    watches = (API_SERVICES,)
+
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        return (METRICS_API,) if name_of(obj) == METRICS_API else ()
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        service = lister.get(API_SERVICES, "", key)
+        if service is None or all(condition.get("reason") != "NotForwarded" for condition in conditions_of(service)):
+            return ReconcileResult()
+        status = {"conditions": [_AVAILABLE | {"lastTransitionTime": rfc3339(now)}]}
+        return ReconcileResult((Patch(API_SERVICES, "", key, {"status": status}, "status"),))
