@@ -1,0 +1,137 @@
+"""Test manifests from bug reports and popular charts under the `kubernetes` profile.
+
+Each file in `manifests/` is named after the problem that it once reproduced.
+"""
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import yaml
+
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.cli import main
+from kube32_sim.cluster.sync.handle import BlockingCluster
+from tests.support.objects import manifest, pod, with_kind
+
+
+@pytest.fixture
+def cluster() -> Iterator[BlockingCluster]:
+    with Cluster(profile="kubernetes", clock="virtual") as started:
+        yield started
+
+
+def find_case(number: int) -> Path:
+    (path,) = (Path(__file__).parent / "manifests").glob(f"{number:02}-*.yaml")
+    return path
+
+
+def apply_case(cluster: BlockingCluster, number: int) -> None:
+    cluster.apply(find_case(number))
+    cluster.advance(5)
+
+
+def list_running(cluster: BlockingCluster) -> dict[str, str]:
+    """Return the node of each running pod, by pod name."""
+    pods = cluster.list("pods", fields="status.phase=Running")
+    return {item["metadata"]["name"]: item["spec"]["nodeName"] for item in pods}
+
+
+@pytest.mark.parametrize(
+    ("number", "name", "condition"), [(1, "job/setup", "Complete"), (11, "crd/gadgets.example.com", "Established")]
+)
+def test_object_reaches_its_condition(cluster: BlockingCluster, number: int, name: str, condition: str) -> None:
+    apply_case(cluster, number)
+    cluster.wait_for(name, f"condition={condition}", timeout=1)
+
+
+def test_deployment_keeps_and_reuses_its_old_replica_set(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 2)
+    for image, expected in (("shop:2", {"1": 0, "2": 2}), ("shop:1", {"1": 2, "2": 0})):
+        cluster.apply(find_case(2).read_text().replace("shop:1", image))
+        cluster.advance(5)
+        specs = [item["spec"] for item in cluster.list("replicasets")]
+        replicas = [(spec["template"]["spec"]["containers"][0]["image"][-1], spec["replicas"]) for spec in specs]
+        assert sorted(replicas) == list(expected.items())
+
+
+def test_stateful_set_runs_its_pods(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 3)
+    assert list(list_running(cluster)) == ["cache-0", "cache-1"]
+    cluster.assert_object("statefulset/cache", {"status": {"readyReplicas": 2, "updatedReplicas": 2}})
+
+
+def test_claim_binds_to_matching_volume(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 4)
+    cluster.assert_object("pv/disk-a", {"status": {"phase": "Bound"}})
+    status = {"phase": "Bound", "capacity": {"storage": "2Gi"}}
+    cluster.assert_object("pvc/files", {"spec": {"volumeName": "disk-a"}, "status": status})
+
+
+@pytest.mark.parametrize(
+    ("number", "per_node", "reason"),
+    [
+        (5, 0, "Insufficient cpu"),
+        (6, 1, ""),
+        (7, 2, ""),
+        (8, 1, "node(s) didn't have free ports for the requested pod ports"),
+    ],
+)
+def test_scheduler_and_preview_place_pods_as_upstream_does(
+    cluster: BlockingCluster, capsys: pytest.CaptureFixture[str], number: int, per_node: int, reason: str
+) -> None:
+    assert main.run(["preview", "-f", str(find_case(number)), "--kubeconfig", str(cluster.kubeconfig)]) == bool(reason)
+    preview = capsys.readouterr().out
+    assert reason in preview
+    predicted = re.findall(r"^.*?(linux-\d)", preview, re.MULTILINE)  # Tied nodes follow the selected one.
+    apply_case(cluster, number)
+    assert sorted(list_running(cluster).values()) == sorted(predicted) == sorted(["linux-0", "linux-1"] * per_node)
+    pending = cluster.list("pods", fields="status.phase=Pending")
+    messages = [item["status"]["conditions"][0]["message"].partition(".")[0] for item in pending]
+    assert messages == ([f"0/2 nodes are available: 2 {reason}"] if reason else [])
+
+
+def test_pod_runs_on_node_that_advertises_its_extended_resource(cluster: BlockingCluster) -> None:
+    gpu = {"example.com/gpu": "1"}
+    cluster.patch("node/linux-1", {"status": {"capacity": gpu, "allocatable": gpu}}, subresource="status")
+    apply_case(cluster, 9)
+    assert list_running(cluster) == {"trainer": "linux-1"}
+
+
+def test_preview_counts_running_pods(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    new = tmp_path / "new.yaml"
+    new.write_text(yaml.safe_dump(with_kind("Pod", pod("new", requests={"memory": "24Gi"}))))
+    assert main.run(["preview", "-f", str(new), "--nodes", str(find_case(10)), "--verify"]) == 1
+    assert "1 Insufficient memory" in capsys.readouterr().out
+
+
+def test_metrics_api_reports_nodes_and_pods(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 12)
+    assert len(cluster.list("nodes.metrics.k8s.io")) == 2
+    (metrics,) = cluster.list("pods.metrics.k8s.io")
+    assert metrics["containers"] == [{"name": "main", "usage": {"cpu": "100000000n", "memory": "65536Ki"}}]
+
+
+def test_cron_job_starts_job_at_next_full_minute(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 13)
+    cluster.advance(60)
+    assert [job["metadata"]["name"] for job in cluster.list("jobs")] == [f"report-{int(cluster.now.timestamp()) // 60}"]
+    assert cluster.get("cronjob/report")["status"]["lastScheduleTime"] == "2026-01-01T00:01:00Z"
+
+
+def test_patch_cannot_set_deletion_timestamp(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 14)
+    with pytest.raises(ApiError, match=r"metadata\.deletionTimestamp: .*field is immutable") as error:
+        cluster.patch("configmap/guarded", {"metadata": {"deletionTimestamp": "2020-01-01T00:00:00Z"}})
+    assert error.value.code == 422
+
+
+def test_namespace_keeps_its_objects_for_five_seconds_after_deletion(cluster: BlockingCluster) -> None:
+    cluster.apply([manifest("Namespace", "shop"), manifest("Secret", "s")], "shop")
+    cluster.delete("namespace/shop")
+    cluster.advance(4)
+    assert len(cluster.list("secrets", "shop")) == 1
+    cluster.advance(1)
+    assert cluster.list("namespaces", fields="metadata.name=shop") == []
