@@ -30,11 +30,13 @@ FOREVER = "forever"  # value of `run-seconds`
 
 
 def is_task(metadata: Mapping[str, Any]) -> bool:
-    """Return whether a pod belongs to a Job or is a Helm hook.
+    """Return whether a pod belongs to a Job, was orphaned by one, or is a Helm hook.
 
     Such pods exit on their own, even without the `run-seconds` annotation.
     """
     if "helm.sh/hook" in (metadata.get("annotations") or ()):
+        return True
+    if "batch.kubernetes.io/controller-uid" in (metadata.get("labels") or ()):
         return True
     return any(owner.get("kind") == "Job" for owner in metadata.get("ownerReferences") or ())
 

@@ -264,3 +264,11 @@ async def test_allocatable_follows_extended_resource_in_capacity(cluster: Cluste
         allocatable = (await cluster.client.get(NODES, "", "linux-0"))["status"]["allocatable"]
         assert (allocatable.get("example.com/gpu"), allocatable["memory"]) == (amount, "15Gi")
         assert len(await pods(cluster, "status.phase=Running")) == running
+
+
+async def test_pod_of_deleted_job_still_finishes(cluster: Cluster) -> None:
+    await cluster.client.create(JOBS, "default", job("j", pod_template("j", restartPolicy="Never")))
+    await cluster.settle()
+    await cluster.client.delete(JOBS, "default", "j", options={"propagationPolicy": "Orphan"})
+    await cluster.advance(2)
+    assert len(await pods(cluster, "status.phase=Succeeded")) == 1
