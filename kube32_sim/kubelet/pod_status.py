@@ -23,6 +23,7 @@ from kube32_sim.kubelet.pod_lifecycle import (
     backoff_message,
     is_sidecar,
 )
+from kube32_sim.version import PROVIDER
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,12 +58,12 @@ def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: 
     if specs:
         status["initContainerStatuses"] = [
             _build_container_status(
-                pod, spec, container, container.terminated is not None or container.running_since is not None
+                pod, state, spec, container, container.terminated is not None or container.running_since is not None
             )
             for spec, container in zip(specs, state.init, strict=True)
         ]
     status["containerStatuses"] = [
-        _build_container_status(pod, spec, container, _is_ready(container, behavior, state))
+        _build_container_status(pod, state, spec, container, _is_ready(container, behavior, state))
         for spec, container in zip(spec["containers"], state.containers, strict=True)
     ]
     status["conditions"] = _merge_conditions(
@@ -88,13 +89,13 @@ def _build_rejected_container_statuses(pod: JsonObject, state: PodState, rejecti
     reached = False
     for kind, containers in (("initContainer", state.init), ("container", state.containers)):
         for spec, container in zip(pod["spec"].get(f"{kind}s") or (), containers, strict=True):
-            status = _build_container_status(pod, spec, container, False) | {"imageID": "", "state": waiting}
+            status = _build_container_status(pod, state, spec, container, False) | {"imageID": "", "state": waiting}
             del status["containerID"]
             if rejection.container in ("", container.name):
                 status["state"], reached = cause, True
             elif kind == "initContainer" and not reached:
                 done = replace(container, terminated=TerminatedState(0, state.started, state.started))
-                status = _build_container_status(pod, spec, done, True)
+                status = _build_container_status(pod, state, spec, done, True)
             lists.setdefault(f"{kind}Statuses", []).append(status)
     return lists
 
@@ -225,7 +226,9 @@ def _with_generation(pod: JsonObject, status: JsonObject) -> JsonObject:
     return status
 
 
-def _build_container_status(pod: JsonObject, spec: JsonObject, container: ContainerState, ready: bool) -> JsonObject:
+def _build_container_status(
+    pod: JsonObject, state: PodState, spec: JsonObject, container: ContainerState, ready: bool
+) -> JsonObject:
     image = container.image or spec.get("image", "")
     status: JsonObject = {
         "name": container.name,
@@ -234,39 +237,42 @@ def _build_container_status(pod: JsonObject, spec: JsonObject, container: Contai
         "ready": ready,
         "restartCount": container.restarts,
         "started": container.running_since is not None,
-        "state": _build_container_state(pod, container, container.restarts),
+        "state": _build_container_state(pod, state, container, container.restarts),
         "lastState": {},
-        "containerID": _container_id(pod, container.name, container.restarts),
+        "containerID": _container_id(pod, state, container.name, container.restarts),
     }
     if container.last_terminated is not None:
         attempt = container.restarts if container.waiting_until is not None else container.restarts - 1
         status["lastState"] = {
-            "terminated": _build_terminated_status(pod, container.name, container.last_terminated, attempt)
+            "terminated": _build_terminated_status(pod, state, container.name, container.last_terminated, attempt)
         }
     return status
 
 
-def _build_container_state(pod: JsonObject, container: ContainerState, attempt: int) -> JsonObject:
+def _build_container_state(pod: JsonObject, state: PodState, container: ContainerState, attempt: int) -> JsonObject:
     if container.running_since is not None:
         return {"running": {"startedAt": rfc3339(container.running_since)}}
     if container.terminated is not None:
-        return {"terminated": _build_terminated_status(pod, container.name, container.terminated, attempt)}
+        return {"terminated": _build_terminated_status(pod, state, container.name, container.terminated, attempt)}
     return {"waiting": {"reason": "CrashLoopBackOff", "message": backoff_message(pod, container)}}
 
 
-def _build_terminated_status(pod: JsonObject, name: str, terminated: TerminatedState, attempt: int) -> JsonObject:
+def _build_terminated_status(
+    pod: JsonObject, state: PodState, name: str, terminated: TerminatedState, attempt: int
+) -> JsonObject:
     return {
         "exitCode": terminated.code,
         "reason": terminated.reason or ("Completed" if terminated.code == 0 else "Error"),
         **({"message": terminated.message} if terminated.message else {}),
         "startedAt": rfc3339(terminated.started),
         "finishedAt": rfc3339(terminated.finished),
-        "containerID": _container_id(pod, name, attempt),
+        "containerID": _container_id(pod, state, name, attempt),
     }
 
 
-def _container_id(pod: JsonObject, name: str, attempt: int) -> str:
-    return f"kube32://{_digest(pod['metadata'].get('uid', ''), name, str(attempt))}"
+def _container_id(pod: JsonObject, state: PodState, name: str, attempt: int) -> str:
+    runtime = "kube32://" if state.on_board else PROVIDER
+    return f"{runtime}{_digest(pod['metadata'].get('uid', ''), name, str(attempt))}"
 
 
 def _digest(*parts: str) -> str:

@@ -31,7 +31,7 @@ def test_running_pod_has_complete_status() -> None:
     obj["status"] |= {"qosClass": "BestEffort", "conditions": [scheduled]}
     status = status_of(obj, simulate(obj, 1).state)
     (container,) = status.pop("containerStatuses")
-    assert re.fullmatch("kube32://[0-9a-f]{64}", container.pop("containerID"))
+    assert re.fullmatch("kube32-sim://[0-9a-f]{64}", container.pop("containerID"))
     assert container.pop("imageID").startswith("app:1@sha256:")
     assert container == {
         "name": "app",
