@@ -102,7 +102,9 @@ def annotations_of(obj: JsonObject) -> JsonObject:
 
 def without_managed_fields(obj: JsonObject) -> JsonObject:
     """Return a shallow copy of an object, with a new metadata dict that has no managedFields."""
-    return {**obj, "metadata": {key: value for key, value in obj["metadata"].items() if key != "managedFields"}}
+    metadata = obj["metadata"].copy()
+    metadata.pop("managedFields", None)
+    return {**obj, "metadata": metadata}
 
 
 def managed_fields_of(obj: JsonObject | None) -> Any:

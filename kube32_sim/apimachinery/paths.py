@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 from urllib.parse import unquote, unquote_plus
 
@@ -31,7 +32,8 @@ _FALSE = frozenset(("0", "false"))
 _INVALID_ESCAPE = re.compile("%(?![0-9a-fA-F]{2})").search
 
 
-class RequestInfo(NamedTuple):
+@dataclass(slots=True)
+class RequestInfo:
     """The attributes of a request, derived from its method and URL.
 
     Attributes:

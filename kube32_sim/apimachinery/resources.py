@@ -137,18 +137,18 @@ class ResourceType:
     lenient: bool = False
     upload_subresource: str | None = None
     api_version: str = field(init=False)
+    stored: bool = field(init=False)
+    _subresources_by_name: dict[str, Subresource] = field(init=False, repr=False)
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "api_version", f"{self.group}/{self.version}" if self.group else self.version)
+        object.__setattr__(self, "stored", bool(self.group_resource[1]))
+        object.__setattr__(self, "_subresources_by_name", {sub.name: sub for sub in self.subresources})
         if not self.list_kind:
             object.__setattr__(self, "list_kind", f"{self.kind}List")
 
-    @property
-    def stored(self) -> bool:
-        return bool(self.group_resource[1])
-
     def subresource(self, name: str) -> Subresource | None:
-        return next((sub for sub in self.subresources if sub.name == name), None)
+        return self._subresources_by_name.get(name)
 
 
 def _strip_schema(resource_type: ResourceType) -> ResourceType:

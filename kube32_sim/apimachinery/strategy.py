@@ -12,7 +12,8 @@ through `WriteContext.cluster`.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import NamedTuple, Protocol
+from dataclasses import dataclass
+from typing import Protocol
 
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
 from kube32_sim.apimachinery.errors import FieldError
@@ -51,7 +52,8 @@ class ResourceInfo(Protocol):
     def subresource(self, name: str) -> object | None: ...
 
 
-class WriteContext(NamedTuple):
+@dataclass(slots=True)
+class WriteContext:
     """Request details for strategies and admission plugins. `now` is an RFC 3339 time in whole seconds."""
 
     resource_type: ResourceInfo

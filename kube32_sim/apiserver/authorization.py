@@ -62,7 +62,8 @@ def authorize_create_on_update(registry: Registry, context: RequestContext) -> N
     creates = applies or (info.verb == "update" and resource_type.strategy.create_on_update)
     if not creates or info.subresource or not resource_type.stored:
         return
-    if registry.store.get(resource_type.group_resource, context.to_write_request().key) is not None:
+    key = f"{info.namespace}/{info.name}" if resource_type.namespaced else info.name
+    if registry.store.get(resource_type.group_resource, key) is not None:
         return
     attributes = Attributes("create", info.group, info.version, info.plural, "", info.namespace, info.name)
     decision = registry.authorizer.decide(context.user, attributes)

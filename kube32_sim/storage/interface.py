@@ -90,7 +90,7 @@ class ObjectRevision(Protocol):
         """Return a new decoded copy that the caller may mutate."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Change:
     """The result of a write. `changed` is false for a no-op update."""
 

@@ -6,6 +6,7 @@ or emptying an existing list or map affects only the children.
 
 from __future__ import annotations
 
+from itertools import filterfalse
 from typing import Any
 
 from kube32_sim.apimachinery.managedfields.fieldset import (
@@ -140,9 +141,8 @@ def _compare_maps(shape: Shape, old: JsonObject, new: JsonObject, changed: Field
             changed[element] = EMPTY_SET
         else:
             _compare(child, element, before, value, changed, removed)
-    for name, value in old.items():
-        if name not in new:
-            removed[field(name)] = collect_fields(child_shape(shape, name), value)
+    for name in filterfalse(new.__contains__, old):
+        removed[field(name)] = collect_fields(child_shape(shape, name), old[name])
 
 
 def _compare_lists(shape: Shape, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:
@@ -186,10 +186,12 @@ def _compare_repeated(shape: Shape, old: ItemIndex, new: ItemIndex, changed: Fie
 
 def _compare(shape: Shape, element: str, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:
     """Record the differences between two unequal values in `changed` and `removed`."""
-    kinds = {effective_kind(shape, value) for value in (old, new) if value is not None}
-    if len(kinds) != 1 or LEAF in kinds or not (old or new):
+    # A null has the kind of the other value.
+    old_kind = effective_kind(shape, new if old is None else old)
+    new_kind = old_kind if new is None else effective_kind(shape, new)
+    if old_kind != new_kind or new_kind == LEAF or not (old or new):
         changed[element] = EMPTY_SET
-        if len(kinds) == 2:
+        if old_kind != new_kind:
             _compare_type_change(shape, element, old, new, changed, removed)
         return
     changed_children, removed_children = compare_values(shape, old, new)

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from kube32_sim.apimachinery.managedfields.fieldset import EMPTY_SET, FieldSet, parse_fields_v1, sort_set, union
 from kube32_sim.apimachinery.managedfields.gotext import quote
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 
 APPLY, UPDATE = "Apply", "Update"
 MAX_MANAGER_LENGTH = 128
@@ -54,8 +55,11 @@ ManagedFields = dict[Manager, VersionedSet]
 
 def manager_name(field_manager: str, user_agent: str) -> str:
     """Return `field_manager` if it is set, or else the program name from the User-Agent header."""
-    if field_manager:
-        return field_manager
+    return field_manager or _program_name(user_agent)
+
+
+@memoize_short_strings
+def _program_name(user_agent: str) -> str:
     name = "".join(filter(str.isprintable, user_agent.partition("/")[0]))
     return name.encode("utf-8", "ignore")[:MAX_MANAGER_LENGTH].decode("utf-8", "ignore")
 
@@ -115,9 +119,9 @@ def sort_fields(owners: ManagedFields) -> ManagedFields:
 
 def cap_managers(owners: ManagedFields) -> ManagedFields:
     """Enforce `MAX_UPDATE_MANAGERS` by merging the oldest Update entries of each API version."""
-    updaters = [manager for manager in owners if manager.operation == UPDATE]
-    if len(updaters) <= MAX_UPDATE_MANAGERS:
+    if len(owners) <= MAX_UPDATE_MANAGERS:
         return owners
+    updaters = [manager for manager in owners if manager.operation == UPDATE]
     updaters.sort(key=lambda manager: (owners[manager].time, manager.identifier()))
     capped = dict(owners)
     first: dict[str, Manager] = {}

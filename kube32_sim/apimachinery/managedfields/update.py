@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from functools import cache
 from typing import NamedTuple, Protocol
 
@@ -156,7 +157,8 @@ class VersionConverter(Protocol):
     def convert(self, obj: JsonObject, source: str, target: str) -> JsonObject: ...
 
 
-class ManagedWrite(NamedTuple):
+@dataclass(slots=True)
+class ManagedWrite:
     """The context needed to record a write in managedFields. `version` is the request's apiVersion."""
 
     manager: str

@@ -257,7 +257,7 @@ class Clock(ABC):
         """Return the current Unix time in seconds."""
 
     def timestamp(self) -> str:
-        return rfc3339(self.now())
+        return _format_seconds(int(self.now()))
 
     def monotonic(self) -> float:
         """Return a time for measuring durations, unaffected by changes to the system clock."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import uuid
 from collections.abc import Callable
 from typing import Any
 
@@ -41,7 +40,10 @@ class IdGenerator:
         return child
 
     def uid(self) -> str:
-        return str(uuid.UUID(int=self._random.getrandbits(128), version=4))
+        """Return a version 4 UUID. Formatting it here is several times faster than `uuid.UUID`."""
+        digits = self._random.getrandbits(128).to_bytes(16).hex()
+        variant = "89ab"[int(digits[16], 16) % 4]
+        return f"{digits[:8]}-{digits[8:12]}-4{digits[13:16]}-{variant}{digits[17:20]}-{digits[20:]}"
 
     def suffix(self, length: int = 5, alphabet: str = ALPHABET) -> str:
         return "".join(self._random.choice(alphabet) for _ in range(length))

@@ -296,9 +296,8 @@ def validate_metadata_update(
     Upstream validates metadata in several passes, and each pass reports its own errors. This function reproduces those
     duplicates. Without `resource_type`, it runs a single pass.
     """
-    if all(new.get(key) == old.get(key) for key in _CHECKED_FIELDS) and new.get("generation", 0) >= old.get(
-        "generation", 0
-    ):
+    unchanged = list(map(new.get, _CHECKED_FIELDS)) == list(map(old.get, _CHECKED_FIELDS))
+    if unchanged and new.get("generation", 0) >= old.get("generation", 0):
         return []
     update_errors = _validate_changed(new, old, path)
     if resource_type is None:

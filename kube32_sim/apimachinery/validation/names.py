@@ -1,14 +1,17 @@
 """Validate the syntax of names, labels and keys.
 
 Each validator returns a list of messages from apimachinery's `util/validation` and `api/validate/content`, which is
-empty if the value is valid. With `prefix`, the value is a generateName and may end in a dash.
+empty if the value is valid. The lists can be shared, so callers must not modify them. With `prefix`, the value is a
+generateName and may end in a dash.
 """
 
 from __future__ import annotations
 
 import re
 
-NO_ERRORS: list[str] = []  # shared; callers must not modify it
+from kube32_sim.apimachinery.util.memoize import memoize_short_strings
+
+NO_ERRORS: list[str] = []
 
 _LABEL = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
 _SUBDOMAIN = rf"{_LABEL}(\.{_LABEL})*"
@@ -158,6 +161,7 @@ def validate_wildcard_subdomain(value: str) -> list[str]:
     return errors if _is_wildcard(value) else [*errors, _WILDCARD_MSG]
 
 
+@memoize_short_strings
 def validate_qualified_name(value: str) -> list[str]:
     """Validate a qualified name such as a label key: `name` or `dns-subdomain/name`."""
     if _is_plain_key(value):
@@ -206,6 +210,7 @@ def validate_port_number(value: int) -> list[str]:
     return NO_ERRORS if 1 <= value <= 65535 else [range_error(1, 65535)]
 
 
+@memoize_short_strings
 def validate_config_map_key(value: str) -> list[str]:
     errors = [max_len_error(253)] if byte_length(value) > 253 else NO_ERRORS
     if not _is_config_key(value):

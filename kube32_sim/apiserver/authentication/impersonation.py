@@ -17,6 +17,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import MASTERS_GROUP, UNAUTHENTICATED_GROUP, Attributes, Authorizer
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.users import ANONYMOUS, SERVICE_ACCOUNT_PREFIX, User, service_account_groups
+from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
 from kube32_sim.apiserver.authorization import authorize
 
@@ -28,7 +29,13 @@ NODE_NAME_KEY = "authentication.kubernetes.io/node-name"  # user extra: the node
 
 
 def is_requested(headers: CIMultiDictProxy[str]) -> bool:
-    return any(name[:12].lower() == "impersonate-" for name in headers)
+    """Return whether a request has an impersonation header."""
+    return any(map(_is_impersonation_header, headers))
+
+
+@memoize_short_strings
+def _is_impersonation_header(name: str) -> bool:
+    return name.lower().startswith("impersonate-")
 
 
 class ImpersonatedUser(NamedTuple):

@@ -71,7 +71,9 @@ async def update(registry: Registry, request: WriteRequest, obj: JsonObject) -> 
     """
     if is_board_lease(request):
         _default_renew_time(registry, obj)
-        return replace(await registry.update(request, obj), created=False)
+        result = await registry.update(request, obj)
+        result.created = False
+        return result
     if request.resource_type.kind == "Node" and obj["status"].keys() & {"conditions", "capacity", "allocatable"}:
         decision = registry.authorizer.decide(request.user, _build_attributes(request, "update", "status"))
         request = request._replace(
@@ -99,7 +101,8 @@ async def create(registry: Registry, request: WriteRequest, obj: JsonObject) -> 
 
 
 def _default_renew_time(registry: Registry, lease: JsonObject) -> None:
-    lease["spec"].setdefault("renewTime", rfc3339_micro(registry.clock.now()))
+    if "renewTime" not in lease["spec"]:
+        lease["spec"]["renewTime"] = rfc3339_micro(registry.clock.now())
 
 
 def _build_attributes(request: WriteRequest, verb: str, subresource: str = "") -> Attributes:

@@ -14,12 +14,12 @@ from typing import Any, NamedTuple
 
 import orjson
 from aiohttp import web
-from multidict import CIMultiDict
 
 from kube32_sim.apimachinery import paths
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 
 _YAML_STRING_TAG = "tag:yaml.org,2002:str"
 _TIME = r"[0-9]{1,2}:[0-9]{1,2}:[0-9]{1,2}(?:[.,][0-9]+)?"
@@ -38,6 +38,7 @@ class LazyList(NamedTuple):
     items: Iterable[bytes]
 
 
+@memoize_short_strings
 def get_encoding(content_type: str) -> str:
     """Return `json`, `yaml` or `protobuf` for a content type, or an empty string for any other type."""
     return negotiation.ENCODINGS.get(content_type.partition(";")[0], "")
@@ -143,12 +144,14 @@ JSON_HEADERS = (("Content-Type", negotiation.JSON), ("Cache-Control", "no-cache,
 def build_response(
     body: bytes, status: int = 200, content_type: str = negotiation.JSON, warnings: Sequence[str] = (), extra: Any = ()
 ) -> web.Response:
-    headers: CIMultiDict[str] = CIMultiDict(extra)
+    """Build a response with the given warnings and `extra` headers. `encode_response` encodes its body later."""
+    response = web.Response(body=body, status=status, headers=extra or None)
+    headers = response.headers
     headers["Content-Type"] = content_type
     headers.setdefault("Cache-Control", "no-cache, private")
     for text in _truncate_warnings(warnings):
         headers.add(*warning_header(text))
-    return web.Response(body=body, status=status, headers=headers)
+    return response
 
 
 def _truncate_warnings(warnings: Sequence[str]) -> Sequence[str]:
@@ -166,6 +169,7 @@ def _truncate_warnings(warnings: Sequence[str]) -> Sequence[str]:
     return result
 
 
+@memoize_short_strings
 def warning_header(text: str) -> tuple[str, str]:
     """Build a Warning header with an RFC 7230 quoted string, dropping unprintable characters."""
     clean = "".join(c for c in text if c.isprintable()).replace("\\", "\\\\").replace('"', '\\"')

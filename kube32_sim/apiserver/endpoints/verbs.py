@@ -317,8 +317,9 @@ class ResourceHandler:
             result = await self._registry.patch(request, apply_patch)
         except ApiError as error:
             raise (redact_error_values(error) if patcher.may_expose_secrets else error) from None
-        result_warnings = [REDACTED] if patcher.may_expose_secrets and result.warnings else result.warnings
-        return self._respond_with_result(context, replace(result, warnings=[*warnings, *result_warnings]))
+        if patcher.may_expose_secrets and result.warnings:
+            result.warnings = [REDACTED]
+        return self._respond_with_result(context, _prepend_warnings(result, warnings))
 
     async def _patch_virtual(
         self, context: RequestContext, patcher: bodies.Patcher | ApplyConfiguration, opts: options.WriteOptions

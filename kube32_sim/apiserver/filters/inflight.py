@@ -15,6 +15,7 @@ from aiohttp import web
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.paths import Query
+from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
@@ -45,6 +46,14 @@ class WriteThrottle:
         waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._waiting.append(waiter)
         await waiter
+
+    async def wait_for_batch(self) -> None:
+        """Let the other writes of this iteration run, if any were admitted, before the caller sends its response.
+
+        Processing several writes and then sending their responses takes about 10% less CPU time than alternating.
+        """
+        if self._limit - self._remaining > 1:
+            await yield_to_loop()
 
     def _schedule_tick(self) -> None:
         self._ticking = True
@@ -256,9 +265,10 @@ class InflightLimiter:
             else:
                 await seats.wait()
             seated = True
-            if seats is self.writes:
-                await self.write_throttle.take()
-            return await handler(context, accept)
+            if seats is self.reads:
+                return await handler(context, accept)
+            await self.write_throttle.take()
+            response = await handler(context, accept)
         except asyncio.CancelledError:
             if deadline.expired:
                 raise deadline.timeout_error() from None
@@ -268,6 +278,8 @@ class InflightLimiter:
             self.body_budget.free += reserved
             if seated:
                 seats.release()
+        await self.write_throttle.wait_for_batch()
+        return response
 
     def _start_deadline(self, context: RequestContext) -> Deadline:
         seconds = parse_timeout(context.query) if "timeout" in context.query else 0.0

@@ -36,8 +36,8 @@ class RequestMetrics:
         if info is None:
             key: object = (method, code)
         else:
-            kind, verb, _, _, group, version, plural, namespace, name, subresource, _, _ = info
-            key = (code, verb, plural, subresource, not namespace, not name, group, version, kind)
+            scope = (not info.namespace, not info.name)
+            key = (code, info.kind, info.verb, info.group, info.version, info.plural, info.subresource, scope)
         series = self._series.get(key)
         if series is None:
             series = self._series[key] = self._create_series(info, method, code)

@@ -6,8 +6,9 @@ Unless stated otherwise, objects are in their storage version (see `conversion`)
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass, replace
 from functools import cache, lru_cache
-from typing import Any, NamedTuple
+from typing import Any
 
 import orjson
 
@@ -45,7 +46,7 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
 from kube32_sim.apimachinery.managedfields.shapes import LEAF, Shape, custom_shape, shape_of_definition
 from kube32_sim.apimachinery.managedfields.update import ManagedWrite, reconcile_with_schema, track_create, track_update
 from kube32_sim.apimachinery.managedfields.validation import validate_value
-from kube32_sim.apimachinery.meta import managed_fields_of
+from kube32_sim.apimachinery.meta import managed_fields_of, without_managed_fields
 from kube32_sim.apimachinery.redaction import SENSITIVE_KINDS, redact_message
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.schema import OBJECT_META
@@ -129,7 +130,8 @@ MAX_ANNOTATION_BYTES = 262144  # the last-applied annotation is dropped if it wo
 MAX_CACHED_FIELD_BYTES = 16384  # field sets of larger values are not cached
 
 
-class ManagerInfo(NamedTuple):
+@dataclass(slots=True)
+class ManagerInfo:
     """The field manager, target and RFC 3339 time of a write."""
 
     resource_type: ResourceType
@@ -261,14 +263,6 @@ def _new_object_field_set(resource_type: ResourceType, obj: JsonObject) -> Field
     return field_set
 
 
-def _strip_managed_fields(obj: JsonObject) -> JsonObject:
-    """Return the object without managedFields, leaving the original unmodified."""
-    metadata = obj.get("metadata") or {}
-    if "managedFields" not in metadata:
-        return obj
-    return {**obj, "metadata": {name: value for name, value in metadata.items() if name != "managedFields"}}
-
-
 def preserve_timestamps(obj: JsonObject, old: JsonObject) -> None:
     """Restore the old managedFields if a write changes nothing but their timestamps."""
     old_entries, new_entries = managed_fields_of(old), managed_fields_of(obj)
@@ -277,7 +271,7 @@ def preserve_timestamps(obj: JsonObject, old: JsonObject) -> None:
         and old_entries
         and new_entries != old_entries
         and _strip_timestamps(new_entries) == _strip_timestamps(old_entries)
-        and _strip_managed_fields(obj) == _strip_managed_fields(old)
+        and without_managed_fields(obj) == without_managed_fields(old)
     ):
         obj["metadata"]["managedFields"] = old_entries
 
@@ -354,9 +348,8 @@ class FieldManager:
             )
         if not owners:
             return
-        before, new = (
-            conversion.from_storage_version(resource_type, state) for state in (_strip_managed_fields(old), obj)
-        )
+        before = conversion.from_storage_version(resource_type, without_managed_fields(old))
+        new = conversion.from_storage_version(resource_type, obj)
         try:
             _set_managed_fields(obj, track_update(self._build_write(writer), owners, before, new))
         except conversion.ConversionFailedError:  # As upstream, the update succeeds without a change of ownership.
@@ -376,12 +369,12 @@ class FieldManager:
         live = (
             new_empty_object(resource_type)
             if old is None
-            else conversion.from_storage_version(resource_type, _strip_managed_fields(old))
+            else conversion.from_storage_version(resource_type, without_managed_fields(old))
         )
         owners = self._decode_owners(resource_type, managed_fields_of(old))
         if not owners:
             owners = track_update(
-                write._replace(manager=BEFORE_FIRST_APPLY, subresource=""), {}, new_empty_object(resource_type), live
+                replace(write, manager=BEFORE_FIRST_APPLY, subresource=""), {}, new_empty_object(resource_type), live
             )
         merged, new_owners = self._apply(write, owners, live, config, force=force)
         obj: JsonObject = orjson.loads(orjson.dumps(live if merged is None else merged))

@@ -35,7 +35,7 @@ class WriteRequest(NamedTuple):
         return f"{self.namespace}/{self.name}" if self.resource_type.namespaced else self.name
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class WriteResult:
     """The outcome of a write.
 

@@ -34,7 +34,7 @@ The result must not share any part with the stored object that defaulting or all
 """
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class UpdateMode:
     """Flags that indicate whether an update is a patch and whether its managedFields are already updated."""
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import hmac
 import secrets
 from collections.abc import Callable, Mapping, Sequence
@@ -71,12 +72,12 @@ class BearerTokenAuthenticator:
     def _find_static_user(self, token: str) -> User | None:
         """Return the user of a static token, or None if the token is unknown.
 
-        Tokens are looked up by HMAC digest to prevent timing attacks.
+        Tokens are looked up by keyed hash to prevent timing attacks.
         """
         return self._users.get(self._digest(token.encode("utf-8", "surrogateescape")))
 
     def _digest(self, token: bytes) -> bytes:
-        return hmac.digest(self._secret, token, "sha256")
+        return hashlib.blake2s(token, key=self._secret).digest()
 
     def _check_expiry(self, claims: JsonObject) -> str:
         return "service account token has expired" if self._now() >= claims.get("exp", float("inf")) else ""

@@ -7,17 +7,20 @@ import logging
 import sys
 import traceback
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Protocol
 
 from aiohttp import web
 
 from kube32_sim.apimachinery import errors, paths
+from kube32_sim.apimachinery.authorization import Attributes
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.redaction import is_sensitive_path
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.users import User
+from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apis.builtin import deprecation_warning
 from kube32_sim.apiserver.authentication import impersonation, openid
@@ -99,6 +102,16 @@ class _RequestInfoHolder:
         self.info: RequestInfo | None = None
 
 
+@memoize_short_strings
+def _parse_request_line(line: str) -> tuple[str, Query, RequestInfo, Attributes]:
+    """Parse `METHOD TARGET` into the raw path, the query, the request info and the authorization attributes."""
+    method, _, target = line.partition(" ")
+    path, _, raw_query = target.partition("?")
+    query = paths.parse_query(raw_query)
+    info = paths.parse(method, path, query)
+    return path, query, info, build_attributes(info, query)
+
+
 def body_too_large(maximum: int) -> ApiError:
     """Build upstream's 413 for an oversized body, naming the option if the limit is not the default."""
     option = flag_name("max_request_body_bytes")
@@ -174,17 +187,14 @@ class ApiHandler:
         return build_response(status_body(error), error.code, response_format.content_type, (), error.headers)
 
     async def _dispatch(self, request: web.BaseRequest, accept: str, holder: _RequestInfoHolder) -> web.StreamResponse:
-        target = request.rel_url.raw_path_qs
-        path, _, raw_query = target.partition("?")
-        query = paths.parse_query(raw_query)
-        info = paths.parse(request.method, path, query)
+        path, query, info, attributes = _parse_request_line(f"{request.method} {request.rel_url.raw_path_qs}")
         if info.kind == "other" and is_ui_path(path):
             self._authenticator.check_origin(request)
             return serve_file(request, path)
         user = self._authenticator.authenticate(request)
         if self._filter is not None:
             self._filter.check(request, info, user)
-        authorizer, attributes = self._registry.authorizer, build_attributes(info, query)
+        authorizer = self._registry.authorizer
         if impersonation.is_requested(request.headers):
             user = impersonation.impersonate(user, request.headers, authorizer, attributes)
         authorize(authorizer, user, attributes)
@@ -252,7 +262,7 @@ class ApiHandler:
         if request.method != "GET" and has_route(info):
             raise errors.method_not_allowed()
         documents = self._filter.select_documents(request, info) if self._filter else self._non_resource_handler
-        page = documents.handle(info._replace(verb="get"), query, accept, request.headers.get("If-None-Match", ""))
+        page = documents.handle(replace(info, verb="get"), query, accept, request.headers.get("If-None-Match", ""))
         if page is None:
             return plain_not_found()
         return build_response(page.body, page.status, page.content_type, (), page.headers)

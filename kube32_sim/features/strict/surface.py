@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from itertools import chain
 from typing import Any, NamedTuple
 
 import orjson
@@ -96,8 +97,7 @@ def _is_file_upload(info: RequestInfo) -> bool:
 def check_head(request: web.BaseRequest, info: RequestInfo) -> ApiError | None:
     """Return kube32's error for a request's size or framing, if any."""
     size = len(request.method) + len(request.raw_path) + len("  HTTP/1.1\r\n\r\n")
-    for name, value in request.raw_headers:
-        size += len(name) + len(value) + 4
+    size += len(b"".join(chain(*request.raw_headers))) + len(request.raw_headers) * len(": \r\n")
     if size > MAX_HEAD_BYTES:
         return ApiError(
             431, "RequestHeaderFieldsTooLarge", f"kube32 limits the request line and headers to {MAX_HEAD_BYTES} bytes"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Iterator
-from functools import lru_cache
 
 import orjson
 from aiohttp import web
@@ -19,8 +18,6 @@ from kube32_sim.apiserver.filters.inflight import HandlerFunc
 from kube32_sim.apiserver.registry.inline_images import BlobStore
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.ignored_fields import IGNORED_FIELDS, describe_ignored
-
-_build_header = lru_cache(maxsize=64)(warning_header)
 
 
 def with_warnings(blobs: BlobStore, handler: HandlerFunc) -> HandlerFunc:
@@ -98,4 +95,4 @@ def _add_warning(response: web.Response, messages: list[str]) -> None:
             messages.append(text)
         else:
             response.headers.add("Warning", header)
-    response.headers.add(*_build_header("; ".join(messages)))
+    response.headers.add(*warning_header("; ".join(messages)))

@@ -7,11 +7,11 @@ caller can fall back to `diagnose`.
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import lru_cache
 from typing import Any
 
 from kube32_sim.apimachinery.serializer.decode import leaves
 from kube32_sim.apimachinery.serializer.decode.types import GoField, GoStruct, GoType, struct_for
+from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 
 Decoder = Callable[[Any], Any]
 
@@ -160,15 +160,14 @@ def _decode_int64(value: Any) -> Any:
     raise SlowPathRequiredError
 
 
-def _build_string_decoder(parse: Callable[[str], Any], cache_size: int = 0) -> Decoder:
-    """Build a decoder for a string-encoded scalar, optionally caching its results."""
-    parse_cached = lru_cache(cache_size)(parse) if cache_size else parse
+def _build_string_decoder(parse: Callable[[str], Any]) -> Decoder:
+    """Build a decoder for a string-encoded scalar."""
 
     def decode(value: Any) -> Any:
         if value.__class__ is not str:
             raise SlowPathRequiredError
         try:
-            return parse_cached(value) if len(value) < _MAX_CACHED_LENGTH else parse(value)
+            return parse(value)
         except leaves.InvalidScalarError:
             raise SlowPathRequiredError from None
 
@@ -202,14 +201,12 @@ def _decode_schema_or_bool(value: Any) -> Any:
     return value if value.__class__ is bool else _decode_schema(value)
 
 
-# Longer strings are not cached, so that memory use is bounded.
-_MAX_CACHED_LENGTH = 40
 _EXACT: dict[str, type] = {"string": str, "bool": bool}
 _INTS: dict[int, Decoder] = {32: _decode_int32, 64: _decode_int64}
 _LEAVES: dict[str, Decoder] = {
-    "quantity": _build_string_decoder(leaves.normalize_quantity, cache_size=4096),
+    "quantity": _build_string_decoder(memoize_short_strings(leaves.normalize_quantity)),
     "intorstring": _decode_int_or_string,
-    "time": _build_string_decoder(leaves.normalize_time, cache_size=4096),
+    "time": _build_string_decoder(memoize_short_strings(leaves.normalize_time)),
     "microtime": _build_string_decoder(leaves.normalize_microtime),
     "bytes": _build_string_decoder(leaves.normalize_base64),
     "float": _decode_float,

@@ -27,14 +27,14 @@ _EXEMPT_KINDS = frozenset(("LocalSubjectAccessReview", "Binding"))
 
 def check_namespace(verb: str, obj: JsonObject, context: WriteContext, *, required: bool = True) -> None:
     """Reject a create with 404 if the namespace is missing but `required`, or with 403 if it is terminating."""
-    if not context.resource_type.namespaced or context.resource_type.kind in _EXEMPT_KINDS:
+    if verb != "create" or not context.resource_type.namespaced or context.resource_type.kind in _EXEMPT_KINDS:
         return
     namespace = context.cluster.get(NAMESPACES, "", context.namespace)
     if namespace is None:
-        if verb == "create" and required:
+        if required:
             raise not_found("", "namespaces", context.namespace)
         return
-    if verb == "create" and namespace.get("status", {}).get("phase") == "Terminating":
+    if namespace.get("status", {}).get("phase") == "Terminating":
         name = context.namespace
         reason = f"unable to create new content in namespace {name} because it is being terminated"
         error = forbidden_error(context, obj, reason)

@@ -35,6 +35,20 @@ async def test_throttle_admits_limited_writes_per_iteration_in_order() -> None:
     assert started[-1] == 10, "an uncontended write must not wait"
 
 
+async def test_writes_admitted_together_are_all_processed_before_any_responds() -> None:
+    throttle, steps = WriteThrottle(3), []
+
+    async def write(number: int) -> None:
+        await throttle.take()
+        steps.append(f"process {number}")
+        await throttle.wait_for_batch()
+        steps.append(f"respond {number}")
+
+    await asyncio.gather(*map(write, range(6)))
+    assert steps[:2] == ["process 0", "respond 0"], "an uncontended write must not wait"
+    assert steps[6:] == ["process 3", "process 4", "process 5", "respond 3", "respond 4", "respond 5"]
+
+
 async def test_read_overtakes_queued_writes() -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster, AsyncExitStack() as stack:
         writers = [await stack.enter_async_context(connected(cluster.port)) for _ in range(WRITERS)]
