@@ -84,7 +84,9 @@ def build_full_status_patch(node: JsonObject, node_type: NodeType, free: Mapping
     before, status = node.get("status") or {}, build_node_status(node["metadata"]["name"], node_type, free, node, now)
     # Nodes in older stores have a label and a resource for each capability.
     capabilities = {key for key in node["metadata"].get("labels") or () if key.startswith(HARDWARE_PREFIX)}
-    for field in _RESOURCE_FIELDS:
+    # On a node that already ran Linux, board resources are extended resources that a client has added.
+    still_linux = not node_type.chip and (before.get("nodeInfo") or {}).get("osImage") == status["nodeInfo"]["osImage"]
+    for field in () if still_linux else _RESOURCE_FIELDS:
         stale = (name for name in before.get(field) or () if name in _OPTIONAL_RESOURCES or name in capabilities)
         status[field] = dict.fromkeys(stale) | status[field]
     status["nodeInfo"] = dict.fromkeys(before.get("nodeInfo") or ()) | status["nodeInfo"]

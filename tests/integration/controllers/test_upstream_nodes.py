@@ -254,15 +254,16 @@ async def test_kubelet_enforces_node_affinity_and_pod_limit(cluster: Cluster) ->
     assert reasons == ["NodeAffinity", "NodeAffinity", None, "OutOfpods"]
 
 
-async def test_allocatable_follows_extended_resource_in_capacity(cluster: Cluster) -> None:
-    spec = {"containers": [container(resources={"limits": {"example.com/gpu": "1", "memory": "1Gi"}})]}
+@pytest.mark.parametrize("resource", ["example.com/gpu", "esp32.io/uart"])
+async def test_allocatable_follows_extended_resource_in_capacity(cluster: Cluster, resource: str) -> None:
+    spec = {"containers": [container(resources={"limits": {resource: "1", "memory": "1Gi"}})]}
     for name in ("a", "b", "c"):
         await cluster.client.create(PODS, "default", pod(name, spec=spec))
     for amount, running in (("1", 1), ("2", 2), (None, 2)):
-        await patch_node(cluster, status={"capacity": {"example.com/gpu": amount}})
+        await patch_node(cluster, status={"capacity": {resource: amount}})
         await cluster.advance(15)
         allocatable = (await cluster.client.get(NODES, "", "linux-0"))["status"]["allocatable"]
-        assert (allocatable.get("example.com/gpu"), allocatable["memory"]) == (amount, "15Gi")
+        assert (allocatable.get(resource), allocatable["memory"]) == (amount, "15Gi")
         assert len(await pods(cluster, "status.phase=Running")) == running
 
 
