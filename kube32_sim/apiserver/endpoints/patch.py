@@ -9,6 +9,7 @@ import orjson
 from kube32_sim.apimachinery import errors, groupkinds
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.managedfields.gotext import format_value
+from kube32_sim.apimachinery.meta import get_nested, managed_fields_of, without_managed_fields
 from kube32_sim.apimachinery.patch import apply_json_patch, apply_merge_patch, apply_strategic
 from kube32_sim.apimachinery.patch.json import find_unknown_members, has_copy_or_move
 from kube32_sim.apimachinery.redaction import REDACTED, is_sensitive, redact_message, redact_patch_error
@@ -44,8 +45,9 @@ class Patcher:
     def apply(self, current: JsonObject, field_validation: str, subresource: str = "") -> tuple[JsonObject, list[str]]:
         """Return a patched and decoded copy of `current`, and any warnings. Raise ApiError on failure.
 
-        The result omits apiVersion and kind, but the patch can refer to them. For the `status` subresource, untouched
-        fields other than metadata and status are shared with `current` instead of being decoded again.
+        The result omits apiVersion and kind, but the patch can refer to them. Untouched managedFields are shared with
+        `current` instead of being decoded again. For the `status` subresource, so are untouched top-level fields other
+        than metadata and status.
         """
         resource_type = self._resource_type
         patch, parse_errors = self._parse(field_validation)
@@ -61,7 +63,13 @@ class Patcher:
         if subresource == "status":
             untouched = {n: v for n, v in patched.items() if v is current.get(n) and n not in ("metadata", "status")}
         warnings: list[str] = []
-        obj, unknown = self._decode({n: v for n, v in patched.items() if n not in untouched}, error_context, warnings)
+        touched = {name: value for name, value in patched.items() if name not in untouched}
+        entries = get_nested(patched, "metadata.managedFields")
+        if entries and entries is managed_fields_of(current):
+            obj, unknown = self._decode(without_managed_fields(touched), error_context, warnings)
+            obj["metadata"]["managedFields"] = entries
+        else:
+            obj, unknown = self._decode(touched, error_context, warnings)
         obj |= untouched
         strict_errors = [*parse_errors, *map(strictness.unknown_field, unknown)]
         if field_validation == strictness.IGNORE or not strict_errors:
