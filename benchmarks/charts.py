@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-import matplotlib
-from matplotlib.axes import Axes
-from matplotlib.figure import Figure
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
 
 PROFILE_COLORS = {"kube32": "#e69f00", "kubernetes": "#0072b2"}
 WIDTH_INCHES = 8.0
@@ -17,6 +17,9 @@ WIDTH_INCHES = 8.0
 @contextmanager
 def svg_chart(path: Path, *, panels: int = 1, height_inches: float = 3.5) -> Iterator[list[Axes]]:
     """Yield a row of panels to draw on, then save them to `path` below the legend of the first panel."""
+    import matplotlib  # Importing it is slow, and most runs draw no chart.
+    from matplotlib.figure import Figure
+
     figure = Figure(figsize=(WIDTH_INCHES, height_inches), layout="constrained")
     row = list(figure.subplots(1, panels, squeeze=False)[0])
     for axes in row:

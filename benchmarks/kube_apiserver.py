@@ -276,7 +276,8 @@ def main() -> None:
     )
     print(report)
     if options.update_docs:
-        PAGE.write_text(GENERATED_SECTION.sub(f"\n{report}\n\n", PAGE.read_text()))
+        image = f"![Bar chart of the throughput ratios in the table below.](../pictures/{CHART.name})"
+        PAGE.write_text(GENERATED_SECTION.sub(f"\n{image}\n\n{report}\n\n", PAGE.read_text()))
         draw_chart(results, CHART)
 
 

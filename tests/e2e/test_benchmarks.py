@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from benchmarks import kube_apiserver
+from benchmarks.kube_apiserver import Sample
 from benchmarks.measurement import Measurement
 from benchmarks.table import table
 from tests.support.waiting import WORKLOAD_TIMEOUT
@@ -45,6 +47,21 @@ def test_quick_benchmarks_print_a_table(tmp_path: Path) -> None:
     assert "ratio" in head
     assert len(rows) == len(results)
     assert {len(line) for line in (head, rule, *rows)} == {len(head)}
+
+
+def test_comparison_includes_lists_only_with_a_recent_etcd() -> None:
+    assert kube_apiserver.select_workloads("3.5.9") == kube_apiserver.OBJECT_WORKLOADS
+    assert kube_apiserver.select_workloads("3.5.13") == kube_apiserver.LIST_WORKLOADS + kube_apiserver.OBJECT_WORKLOADS
+
+
+@pytest.mark.slow
+def test_comparison_reports_throughput_relative_to_kube_apiserver(tmp_path: Path) -> None:
+    samples = {"kube-apiserver": Sample(1000, 2.0), "kube32": Sample(2500, 0.4), "kubernetes": Sample(3000, 0.3)}
+    row = kube_apiserver.format_table({"Create": samples}).splitlines()[-1]
+    assert row == "| Create | 1,000 | 2,500 (2.5x) | 3,000 (3.0x) | 2.00 / 0.40 / 0.30 |"
+    kube_apiserver.draw_chart({"Create": samples}, tmp_path / "chart.svg")
+    assert ">2.5x<" in (tmp_path / "chart.svg").read_text()
+    assert kube_apiserver.GENERATED_SECTION.search(kube_apiserver.PAGE.read_text())
 
 
 def test_table_marks_met_and_missed_goals() -> None:
