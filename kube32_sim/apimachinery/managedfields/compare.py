@@ -78,12 +78,9 @@ def _index_unique_items(shape: Shape, values: Any) -> dict[str, Any] | None:
 
 def effective_kind(shape: Shape, value: Any) -> int:
     """Return the shape kind to use when traversing `value`. A value of the wrong type is a LEAF."""
-    kind = shape.kind
-    if kind in (FREE, MAP):
-        return MAP if isinstance(value, dict) else LEAF
-    if kind in (KEYED, SET):
-        return kind if isinstance(value, list) else LEAF
-    return kind
+    if isinstance(value, dict):
+        return MAP if shape.kind in (FREE, MAP) else LEAF
+    return shape.kind if isinstance(value, list) and shape.kind in (KEYED, SET) else LEAF
 
 
 def child_shape(shape: Shape, name: str) -> Shape:
@@ -135,14 +132,15 @@ def _compare_maps(shape: Shape, old: JsonObject, new: JsonObject, changed: Field
         if before is value or before == value:
             continue
         element, child = fields.get(name) or ("f:" + name, child_shape(shape, name))
-        if before is _ABSENT:
-            changed[element] = collect_fields(child, value)
-        elif child.kind == LEAF:
+        if child.kind == LEAF:
             changed[element] = EMPTY_SET
+        elif before is _ABSENT:
+            changed[element] = collect_fields(child, value)
         else:
             _compare(child, element, before, value, changed, removed)
     for name in filterfalse(new.__contains__, old):
-        removed[field(name)] = collect_fields(child_shape(shape, name), old[name])
+        element, child = fields.get(name) or (field(name), child_shape(shape, name))
+        removed[element] = collect_fields(child, old[name])
 
 
 def _compare_lists(shape: Shape, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:

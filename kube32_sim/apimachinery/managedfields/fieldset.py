@@ -126,7 +126,7 @@ def _subtract_node(node: FieldSet, excluded: FieldSet) -> FieldSet | None:
 
 def recursive_difference(fields: FieldSet, other: FieldSet) -> FieldSet:
     """Return `fields` without the members of `other` and all of their children."""
-    if not other or not fields:
+    if fields.keys().isdisjoint(other):
         return fields
     result = {}
     for element, node in fields.items():

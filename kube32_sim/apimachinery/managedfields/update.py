@@ -33,7 +33,7 @@ from kube32_sim.apimachinery.types import JsonObject
 # A write never takes ownership of fields that the server sets or that the endpoint ignores. Upstream calls the latter
 # "reset fields": usually the status on the main resource, and the spec on the status subresource.
 
-_SERVER_SET_METADATA = (
+SERVER_SET_METADATA = (
     "name",
     "namespace",
     "creationTimestamp",
@@ -47,7 +47,7 @@ _SERVER_SET_METADATA = (
 STRIPPED_FIELDS: FieldSet = {
     field("apiVersion"): {},
     field("kind"): {},
-    field("metadata"): {field(name): {} for name in _SERVER_SET_METADATA},
+    field("metadata"): {field(name): {} for name in SERVER_SET_METADATA},
 }
 
 

@@ -9,7 +9,7 @@ import unicodedata
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from aiohttp import web
+from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.users import ADMIN, ANONYMOUS, User
@@ -150,7 +150,7 @@ class Authenticator:
             ApiError: 401 for invalid credentials, or 403 for a disallowed origin.
         """
         self.check_origin(request)
-        authorization = request.headers.get("Authorization")
+        authorization = request.headers.get(hdrs.AUTHORIZATION)
         if self._certificates is None:
             return self._authenticate_token(authorization)
         try:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from aiohttp import web
+from aiohttp import hdrs, web
 from multidict import CIMultiDict
 
 from kube32_sim.apimachinery import options, paths
@@ -82,7 +82,7 @@ class RequestContext:
 
     def to_write_request(self, write_options: options.WriteOptions = options.DEFAULT_WRITE_OPTIONS) -> WriteRequest:
         info = self.info
-        manager = manager_name(write_options.field_manager, self.request.headers.get("User-Agent", ""))
+        manager = manager_name(write_options.field_manager, self.request.headers.get(hdrs.USER_AGENT, ""))
         return WriteRequest(
             self.resource_type,
             info.namespace,

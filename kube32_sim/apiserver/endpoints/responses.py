@@ -13,7 +13,7 @@ from functools import cache
 from typing import Any, NamedTuple
 
 import orjson
-from aiohttp import web
+from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery import paths
 from kube32_sim.apimachinery.errors import ApiError
@@ -138,7 +138,7 @@ GZIP_THRESHOLD = 128 << 10  # as in upstream, only larger responses are compress
 OFFLOAD_THRESHOLD = 256 << 10  # larger bodies are encoded and compressed in a thread
 MAX_TOTAL_WARNING_LENGTH = 4096
 MAX_WARNING_LENGTH = 256  # applies only if the total is exceeded, as in upstream
-JSON_HEADERS = (("Content-Type", negotiation.JSON), ("Cache-Control", "no-cache, private"))
+JSON_HEADERS = ((hdrs.CONTENT_TYPE, negotiation.JSON), (hdrs.CACHE_CONTROL, "no-cache, private"))
 
 
 def build_response(
@@ -147,8 +147,8 @@ def build_response(
     """Build a response with the given warnings and `extra` headers. `encode_response` encodes its body later."""
     response = web.Response(body=body, status=status, headers=extra or None)
     headers = response.headers
-    headers["Content-Type"] = content_type
-    headers.setdefault("Cache-Control", "no-cache, private")
+    headers[hdrs.CONTENT_TYPE] = content_type
+    headers.setdefault(hdrs.CACHE_CONTROL, "no-cache, private")
     for text in _truncate_warnings(warnings):
         headers.add(*warning_header(text))
     return response
@@ -173,7 +173,7 @@ def _truncate_warnings(warnings: Sequence[str]) -> Sequence[str]:
 def warning_header(text: str) -> tuple[str, str]:
     """Build a Warning header with an RFC 7230 quoted string, dropping unprintable characters."""
     clean = "".join(c for c in text if c.isprintable()).replace("\\", "\\\\").replace('"', '\\"')
-    return "Warning", f'299 - "{clean}"'
+    return hdrs.WARNING, f'299 - "{clean}"'
 
 
 def status_body(error: ApiError) -> bytes:
@@ -201,7 +201,9 @@ def wants_pretty(request: web.BaseRequest) -> bool:
         if value:
             return value in _TRUE_VALUES
     headers = request.headers
-    return headers.get("User-Agent", "").startswith(_PRETTY_USER_AGENTS) or ";pretty=1" in headers.get("Accept", "")
+    return headers.get(hdrs.USER_AGENT, "").startswith(_PRETTY_USER_AGENTS) or ";pretty=1" in headers.get(
+        hdrs.ACCEPT, ""
+    )
 
 
 def accepts_gzip(request: web.BaseRequest) -> bool:
@@ -214,11 +216,11 @@ async def encode_response(request: web.BaseRequest, response: web.Response) -> N
     body = response.body
     if not isinstance(body, bytes) or not body:
         return
-    encoding = get_encoding(response.headers["Content-Type"])
+    encoding = get_encoding(response.headers[hdrs.CONTENT_TYPE])
     failed = response.status >= 400
     if encoding == "json" and (failed or request.rel_url.raw_path.startswith("/api")):
         # Only API objects pass through upstream's serializer; /version, OpenAPI and OpenID documents do not.
-        if wants_pretty(request) or (failed and not negotiation.accepts_status(request.headers.get("Accept", ""))):
+        if wants_pretty(request) or (failed and not negotiation.accepts_status(request.headers.get(hdrs.ACCEPT, ""))):
             encoding = "pretty"
         elif not body.endswith(b"\n"):  # Lists already have the newline, which saves copying them.
             body = response.body = body + b"\n"

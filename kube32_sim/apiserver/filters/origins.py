@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from urllib.parse import urlsplit
 
-from aiohttp import web
+from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery.errors import ApiError, bad_request
 from kube32_sim.apimachinery.util.hosts import DEFAULT_HOSTNAMES, is_loopback, normalize_host, parse_address, parse_host
@@ -35,13 +35,13 @@ class OriginFilter:
     def check(self, request: web.BaseRequest) -> None:
         """Raise a 403 ApiError for a disallowed host or origin, or a 400 for an invalid request target."""
         headers = request.headers
-        host = headers.get("Host")
+        host = headers.get(hdrs.HOST)
         if request.raw_path[:1] != "/" and request.raw_path != "*":
             host = _parse_authority(request.raw_path)
         if host not in self._accepted_hosts and not self._any_host:
             self._check_host(host or "")
-        if "Origin" in headers or "Sec-Fetch-Site" in headers:
-            for origin in headers.getall("Origin", [""]):  # if there are several, all must be allowed
+        if hdrs.ORIGIN in headers or "Sec-Fetch-Site" in headers:
+            for origin in headers.getall(hdrs.ORIGIN, [""]):  # if there are several, all must be allowed
                 self._check_origin(request, host or "", origin)
 
     def _check_host(self, host: str) -> None:

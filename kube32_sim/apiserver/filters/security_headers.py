@@ -5,19 +5,19 @@ The server deliberately sends no CORS headers, so pages from other origins canno
 
 from __future__ import annotations
 
-from multidict import CIMultiDict
+from aiohttp import hdrs
+from multidict import CIMultiDict, istr
 
 DENY_ALL_CSP = "default-src 'none'; frame-ancestors 'none'"
-_CSP_HEADER, _CACHE_CONTROL_HEADER = "Content-Security-Policy", "Cache-Control"
-_NOSNIFF_HEADER = "X-Content-Type-Options"
+# Like the names in `hdrs`, an istr is lowercased once rather than on every lookup.
+_CSP_HEADER = istr("Content-Security-Policy")
+_NOSNIFF_HEADER = istr("X-Content-Type-Options")
 NO_CACHE = "no-cache, private"
 
 
 def add_security_headers(headers: CIMultiDict[str]) -> None:
     """Add the default security headers, and remove the Server header, which reveals library versions."""
-    headers.pop("Server", None)
+    headers.pop(hdrs.SERVER, None)
     headers[_NOSNIFF_HEADER] = "nosniff"
-    if _CSP_HEADER not in headers:
-        headers[_CSP_HEADER] = DENY_ALL_CSP
-    if _CACHE_CONTROL_HEADER not in headers:
-        headers[_CACHE_CONTROL_HEADER] = NO_CACHE
+    headers.setdefault(_CSP_HEADER, DENY_ALL_CSP)
+    headers.setdefault(hdrs.CACHE_CONTROL, NO_CACHE)

@@ -120,7 +120,6 @@ def to_parent(owners: ManagedFields, scale_owners: ManagedFields, version: str, 
 
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _METADATA = field("metadata")
-_STRIPPED_METADATA = update.STRIPPED_FIELDS[_METADATA]
 _LABEL_SELECTOR = "io.k8s.apimachinery.pkg.apis.meta.v1.LabelSelector"
 KUBECTL_MANAGER = "kubectl"  # may take over the fields set by client-side apply without a conflict
 UNKNOWN_MANAGER = "unknown"
@@ -226,10 +225,8 @@ def _map_field_set(names: tuple[str, ...]) -> FieldSet:
 def _build_metadata_field_set(metadata: JsonObject) -> FieldSet:
     """Return the fields set in a new object's metadata, excluding those that the server manages."""
     field_set: FieldSet = {}
-    for name in sorted(metadata):
+    for name in sorted(metadata.keys() - update.SERVER_SET_METADATA):
         value, element = metadata[name], field(name)
-        if element in _STRIPPED_METADATA:
-            continue
         if value.__class__ is str:
             field_set[element] = EMPTY_SET
         elif value and name in ("labels", "annotations"):

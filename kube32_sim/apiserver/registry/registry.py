@@ -219,8 +219,7 @@ class Registry:
         self._images.extract(request, obj, modules)
         converter, converted = resource_type.converter, None
         if converter is None:
-            begin = partial(self.pipeline.begin_create, managed=managed)
-            warnings = await run_step(begin, request, obj, size=request.size)
+            warnings = await run_step(self.pipeline.begin_create, request, obj, managed, size=request.size)
         else:
             obj, warnings = await conversion.run_with_conversions(
                 self._begin_create_on_copy, request, obj, managed, size=request.size
@@ -235,7 +234,7 @@ class Registry:
             obj["metadata"]["name"] = request.name
         obj["metadata"]["uid"] = self.ids.uid()
         may_yield = attempt is not None or _may_offload(request)
-        await run_step(partial(self.pipeline.validate_create, defer_quota=may_yield), request, obj, size=request.size)
+        await run_step(self.pipeline.validate_create, request, obj, may_yield, size=request.size)
         if attempt is not None:
             warnings += await attempt.validate(request.name, obj)
         if may_yield:

@@ -91,7 +91,7 @@ class WritePipeline:
             return errors.ApiError(error.code, error.reason, error.message)
         return error
 
-    def begin_create(self, request: WriteRequest, obj: JsonObject, *, managed: bool) -> list[str]:
+    def begin_create(self, request: WriteRequest, obj: JsonObject, managed: bool) -> list[str]:
         """Apply defaults, set managedFields and run the built-in mutating plugins."""
         request.resource_type.strategy.default(obj)
         if not managed:
@@ -102,7 +102,7 @@ class WritePipeline:
     def mutate_create(self, request: WriteRequest, obj: JsonObject) -> list[str]:
         return list(plugins.mutate("create", obj, None, self.context(request), self._config))
 
-    def validate_create(self, request: WriteRequest, obj: JsonObject, *, defer_quota: bool) -> None:
+    def validate_create(self, request: WriteRequest, obj: JsonObject, defer_quota: bool) -> None:
         """Prepare and validate a new object that has a UID. `defer_quota` leaves the quota check to `readmit`."""
         resource_type, metadata, context = request.resource_type, obj["metadata"], self.context(request)
         _wipe_system_fields(metadata)
@@ -217,8 +217,9 @@ class WritePipeline:
 
 
 def _wipe_system_fields(metadata: JsonObject) -> None:
-    for name in ("deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"):
-        metadata.pop(name, None)
+    metadata.pop("deletionTimestamp", None)
+    metadata.pop("deletionGracePeriodSeconds", None)
+    metadata.pop("selfLink", None)
 
 
 def _preserve_system_fields(metadata: JsonObject, old: JsonObject) -> None:
@@ -227,11 +228,12 @@ def _preserve_system_fields(metadata: JsonObject, old: JsonObject) -> None:
     A changed uid or grace period, or a newly added deletionTimestamp, is left in place for validation to reject.
     """
     for name in ("generation", "selfLink", "creationTimestamp"):
-        if name not in old:
-            metadata.pop(name, None)
-    for name in ("generation", "selfLink", "creationTimestamp", "deletionTimestamp"):
         if name in old:
             metadata[name] = old[name]
+        else:
+            metadata.pop(name, None)
+    if "deletionTimestamp" in old:
+        metadata["deletionTimestamp"] = old["deletionTimestamp"]
     for name in ("uid", "deletionGracePeriodSeconds"):
         if name in old:
             metadata.setdefault(name, old[name])

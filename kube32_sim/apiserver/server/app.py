@@ -14,7 +14,7 @@ from email.utils import formatdate
 from functools import lru_cache
 from typing import Any, Protocol
 
-from aiohttp import web
+from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apiserver.endpoints.watch import StreamTracker
@@ -55,7 +55,7 @@ def request_factory(clock: Clock, max_body_bytes: int) -> Callable[..., web.Base
 
     class Request(web.BaseRequest):
         async def _prepare_hook(self, response: web.StreamResponse) -> None:
-            response.headers["Date"] = http_date(int(clock.now()))
+            response.headers[hdrs.DATE] = http_date(int(clock.now()))
             add_security_headers(response.headers)
 
     def create_request(

@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Protocol
 
-from aiohttp import web
+from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery import errors, paths
 from kube32_sim.apimachinery.authorization import Attributes
@@ -155,7 +155,7 @@ class ApiHandler:
             self._chain = wrap(self._chain)
 
     async def __call__(self, request: web.BaseRequest) -> web.StreamResponse:
-        accept, holder, started = request.headers.get("Accept", ""), _RequestInfoHolder(), stopwatch()
+        accept, holder, started = request.headers.get(hdrs.ACCEPT, ""), _RequestInfoHolder(), stopwatch()
         try:
             try:
                 response = await self._dispatch(request, accept, holder)
@@ -166,7 +166,7 @@ class ApiHandler:
             except web.HTTPRequestEntityTooLarge:
                 response = self._error_response(body_too_large(self._max_body_bytes), accept)
             if type(response) is web.Response:
-                if "Warning" in response.headers:
+                if hdrs.WARNING in response.headers:
                     board_requests.limit_warnings(request, response)
                 await encode_response(request, response)
         except (ConnectionError, asyncio.CancelledError):

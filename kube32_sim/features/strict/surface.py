@@ -7,7 +7,7 @@ from itertools import chain
 from typing import Any, NamedTuple
 
 import orjson
-from aiohttp import web
+from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError
@@ -85,7 +85,7 @@ def is_exempt(request: web.BaseRequest, info: RequestInfo) -> bool:
     headers = request.headers
     return (
         info.group == sim.GROUP
-        or headers.get("User-Agent", "").endswith("(kube32-sim)")
+        or headers.get(hdrs.USER_AGENT, "").endswith("(kube32-sim)")
         or "Sim-Kube32-Client" in headers
     )
 
@@ -104,7 +104,7 @@ def check_head(request: web.BaseRequest, info: RequestInfo) -> ApiError | None:
         )
     if _is_file_upload(info):
         return None
-    if "Transfer-Encoding" in request.headers:
+    if hdrs.TRANSFER_ENCODING in request.headers:
         return ApiError(411, "LengthRequired", "kube32 requires Content-Length instead of a chunked body")
     if (request.content_length or 0) > MAX_BODY_BYTES:
         return errors.too_large(f"kube32 limits a request body to {MAX_BODY_BYTES} bytes")
@@ -131,7 +131,7 @@ def check_route(request: web.BaseRequest, info: RequestInfo) -> ApiError | None:
         return error
     if info.verb in BODY_VERBS:
         served = SERVED[info.group, info.plural]
-        content_type = request.headers.get("Content-Type", "").lower()
+        content_type = request.headers.get(hdrs.CONTENT_TYPE, "").lower()
         if "apply-patch" in content_type:
             return errors.unsupported_media_type("kube32 does not support server-side apply")
         if "protobuf" in content_type and (not served.protobuf or info.subresource == "scale"):

@@ -56,8 +56,7 @@ def qos_class(spec: JsonObject) -> str:
 def _positive_amounts(resources: JsonObject | None) -> dict[str, int]:
     if not resources:
         return {}
-    amounts = {name: parse(resources[name]).nanos for name in QOS_RESOURCES if name in resources}
-    return {name: amount for name, amount in amounts.items() if amount > 0}
+    return {name: nanos for name in QOS_RESOURCES if name in resources and (nanos := parse(resources[name]).nanos) > 0}
 
 
 def _sum_amounts(parts: list[dict[str, int]]) -> dict[str, int]:

@@ -7,7 +7,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import jsontext
-from kube32_sim.apiserver.endpoints.bodies import build_body_type, decode_body
+from kube32_sim.apiserver.endpoints.bodies import Patcher, build_body_type, decode_body
 
 
 def nested(depth: int) -> bytes:
@@ -33,6 +33,15 @@ def test_depth_limit_leaves_room_for_managed_fields_and_lists() -> None:
     managed = {"metadata": {"managedFields": [{"fieldsV1": orjson.loads(nested(deepest))}]}}
     listed = {"kind": "List", "items": [managed]}
     assert orjson.loads(orjson.dumps(listed)) == listed
+
+
+def test_untouched_managed_fields_do_not_count_toward_the_limits_of_a_patch() -> None:
+    entries = [{"manager": "m", "fieldsV1": orjson.loads(nested(245))}]
+    current = {"metadata": {"name": "c", "managedFields": entries}}
+    resource_type = build_body_type("", "v1", "ConfigMap")
+    patcher = Patcher(b'{"data":{"a":"b"}}', "application/merge-patch+json", resource_type)
+    assert not is_depth_allowed(245)
+    assert patcher.apply(current, "Strict") == ({**current, "data": {"a": "b"}}, [])
 
 
 def is_depth_allowed(depth: int) -> bool:

@@ -47,8 +47,8 @@ def validate_pod_status(new: JsonObject, old: JsonObject) -> list[FieldError]:
             errors.append(forbidden_field("status.nominatedNodeName", reason))
     errors += _validate_generation(status, "status")
     errors += validate_immutable(status.get("qosClass", ""), old_status.get("qosClass", ""), "status.qosClass")
-    for field, spec_field in zip(_STATUS_FIELDS[:2], _CONTAINER_FIELDS, strict=True):
-        if not can_restart_all(spec):
+    if not can_restart_all(spec):
+        for field, spec_field in zip(_STATUS_FIELDS[:2], _CONTAINER_FIELDS, strict=True):
             errors += _validate_transitions(status, old_status, field, spec, spec_field)
     errors += _validate_transitions(status, old_status, _STATUS_FIELDS[2], spec, "")
     errors += _validate_claims(status.get("resourceClaimStatuses") or (), spec)

@@ -27,6 +27,7 @@ _DEPRECATED_ANNOTATIONS = {
     "security.alpha.kubernetes.io/sysctls": 'non-functional in v1.11+; use the "sysctls" field instead',
     "security.alpha.kubernetes.io/unsafe-sysctls": 'non-functional in v1.11+; use the "sysctls" field instead',
 }
+_WARNED_ANNOTATION_PREFIXES = (*_DEPRECATED_ANNOTATIONS, APP_ARMOR, SECCOMP_POD, SECCOMP_CONTAINER)
 _DEPRECATED_VOLUMES = {
     "photonPersistentDisk": ("photonPersistentDisk", "deprecated in v1.11, non-functional in v1.16+"),
     "gitRepo": ("gitRepo", "deprecated in v1.11, and disabled by default in v1.33+"),
@@ -68,7 +69,7 @@ def pod_warnings(pod: JsonObject) -> list[str]:
     """Return the warnings for a new Pod."""
     metadata = pod["metadata"]
     annotations = metadata.get("annotations") or {}
-    if not any("kubernetes.io" in key for key in annotations):
+    if not any(key.startswith(_WARNED_ANNOTATION_PREFIXES) for key in annotations):
         return name_warning(metadata.get("name", "")) + list(_spec_warnings(orjson.dumps(pod["spec"])))
     return [
         *(
