@@ -1,6 +1,6 @@
 """Keep the status of ResourceQuotas up to date.
 
-The status is informational, because the quota admission plugin computes usage independently.
+Quota admission may increase the usage in the status, but only this controller lowers it.
 """
 
 from __future__ import annotations

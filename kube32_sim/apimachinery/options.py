@@ -31,6 +31,7 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector, parse_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apimachinery.util.integers import parse_clamped
 
 _INT = re.compile(r"[+-]?[0-9]+", re.ASCII).fullmatch
 _UINT = re.compile(r"[0-9]+", re.ASCII).fullmatch
@@ -121,7 +122,7 @@ def _parse_int_param(query: Query, key: str) -> int | None:
     text = values[0]
     if not _INT(text):
         raise bad_request(f"strconv.ParseInt: parsing {go_value(text)}: invalid syntax")
-    value = int(text) if len(text) < 25 else 2**64
+    value = parse_clamped(text)
     if not -(2**63) <= value < 2**63:
         raise bad_request(f"strconv.ParseInt: parsing {go_value(text)}: value out of range")
     return value
@@ -137,7 +138,7 @@ def parse_resource_version(text: str) -> int | None:
         return None
     if not _UINT(text):
         raise _invalid_version_error(text, "invalid syntax")
-    value = int(text) if len(text) < 25 else 2**64
+    value = parse_clamped(text)
     if value >= 2**64:
         raise _invalid_version_error(text, "value out of range")
     return value

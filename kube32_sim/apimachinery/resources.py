@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Protocol
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.integers import parse_clamped
 
 if TYPE_CHECKING:
     from kube32_sim.apimachinery.managedfields.shapes import Shape
@@ -30,7 +31,7 @@ def version_rank(version: str) -> tuple[int, int, int, str]:
     match = _VERSION(version)
     if match is None:
         return (1, 0, 0, version)
-    return (-_STAGES[match[2]], -int(match[1]), -int(match[3] or 0), version)
+    return (-_STAGES[match[2]], -parse_clamped(match[1]), -parse_clamped(match[3] or "0"), version)
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import FieldError, aggregate, bad_request, go_value
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
 
 Labels = Mapping[str, str]
@@ -44,7 +45,7 @@ def _parse_int(text: str) -> int | None:
     """Parse a decimal int64 like Go's ParseInt, returning None if it is invalid."""
     if not _INT(text):
         return None
-    value = int(text)
+    value = parse_clamped(text)
     return value if -_MAX_INT <= value < _MAX_INT else None
 
 
@@ -64,7 +65,7 @@ def _build_predicate(requirement: Requirement) -> Callable[[Labels], bool]:
     if operator == "!":
         return lambda labels: key not in labels
     if operator in (">", "<"):
-        return _compare(key, operator, int(values[0]))
+        return _compare(key, operator, parse_clamped(values[0]))
     if operator in ("!=", "notin"):
         excluded = frozenset(values)
         return lambda labels: labels.get(key) not in excluded

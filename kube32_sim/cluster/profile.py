@@ -33,14 +33,13 @@ class ApiRules:
         kube32_group: Serve `kube32.io`, store inline modules by digest, and move evicted Wasm pods.
         computed_endpoints: Compute Endpoints and EndpointSlices when they are read or watched.
         taint_new_nodes: Add the not-ready taint to a node on creation.
-        quota_in_admission: Admission, rather than a controller, updates the usage in a ResourceQuota's status.
+        quota_in_admission: Admission reads and increases the usage in a ResourceQuota's status.
         cascade_by_default: A deletion without a propagation policy deletes the dependents of every kind, even a Job.
         extra_namespaces: Initial namespaces in addition to upstream's.
         warn_about_boards: Warn about writes that real kube32 would reject or partly ignore.
         strict: Serve only kube32's API, with a board's limits, no Service addresses and no namespace checks.
         skip_simulated_webhooks: Skip, with a warning, admission webhooks that only ready simulated pods back.
-        replaces_controllers: The rules for new nodes and quotas only substitute for upstream's controllers,
-            so each reverts to that of a bare API server if its controller is disabled.
+        service_accounts: Run ServiceAccount admission.
     """
 
     lenient: bool
@@ -54,7 +53,7 @@ class ApiRules:
     warn_about_boards: bool = False
     strict: bool = False
     skip_simulated_webhooks: bool = False
-    replaces_controllers: bool = False
+    service_accounts: bool = True
     kube32_group: bool = False
 
 
@@ -172,11 +171,10 @@ KUBERNETES = Profile(
     ),
     api=ApiRules(
         skip_simulated_webhooks=True,
-        replaces_controllers=True,
         bind_on_create=True,
         computed_endpoints=False,
-        taint_new_nodes=False,
-        quota_in_admission=False,
+        taint_new_nodes=True,
+        quota_in_admission=True,
         lenient=False,
         pin_annotations=False,
     ),
@@ -194,13 +192,10 @@ def resolve_profile(options: ServeOptions) -> Profile:
     api = base.api
     if options.strict:
         base = replace(base, kubelet=KubeletRules(wasm_only=True))
-        api, controllers = replace(api, strict=True), controllers - {"serviceaccount"}
-    if api.replaces_controllers:
-        api = replace(
-            api,
-            taint_new_nodes="node-lifecycle" not in controllers,
-            quota_in_admission=not controllers,
-        )
+        api, controllers = replace(api, strict=True, service_accounts=False), controllers - {"serviceaccount"}
+    if base is KUBERNETES and not controllers:
+        # A standalone kube-apiserver, as in envtest, runs without this plugin because nothing creates the accounts.
+        api = replace(api, service_accounts=False)
     if base is KUBERNETES and options.scheduler_profile in ("kube32", "kestrel"):
         on_demand = {**base.controller_rules.on_demand, "daemonset": SELF_BINDING_DAEMONSETS}
         base = replace(base, controller_rules=replace(base.controller_rules, on_demand=on_demand))

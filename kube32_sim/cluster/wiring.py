@@ -82,11 +82,12 @@ def admission_config(options: ServeOptions) -> AdmissionConfig:
         pin_annotations=profile.api.pin_annotations,
         require_namespace=not profile.api.strict,
         resolve_classes=not profile.api.strict,
-        service_accounts="serviceaccount" in controllers,
+        service_accounts=profile.api.service_accounts,
         unreconciled_warnings=bool(controllers),
         controllers=controllers,
         annotation_warnings=bool(controllers),
         quota_by_status=profile.api.quota_in_admission,
+        quota_recount=options.store_config.kind == "etcd",
         max_object_bytes=options.limits.max_object_bytes,
     )
 

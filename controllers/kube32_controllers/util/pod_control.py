@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.ids import ALPHABET
+from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.core.pod.state import is_terminating, ready_condition
 from kube32_sim.client import NAMESPACES, PODS, Resource
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Lister, ReconcileResult
@@ -170,7 +171,7 @@ def newest_first(pods: Iterable[JsonObject]) -> list[JsonObject]:
 def int_or_percent(value: int | str, total: int, *, up: bool) -> int:
     """Resolve a value such as `3`, `"3"` or `"25%"` against a total, rounding up or down."""
     if isinstance(value, str):
-        number = int(value.removesuffix("%"))
+        number = parse_clamped(value.removesuffix("%"))
         if value.endswith("%"):
             return -(-number * total // 100) if up else number * total // 100
         return number

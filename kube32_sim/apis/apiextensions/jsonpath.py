@@ -10,6 +10,8 @@ from collections.abc import Callable, Iterator, Sequence
 from operator import eq, ge, gt, le, lt, ne
 from typing import Any
 
+from kube32_sim.apimachinery.util.integers import parse_clamped
+
 Step = Callable[[Any], Iterator[Any]]
 
 _FIELD = re.compile(r"\.((?:\\.|[^.\[\]\\ ])+)")
@@ -98,8 +100,8 @@ def _iter_descendants(value: Any) -> Iterator[Any]:
 def _parse_slice(match: re.Match[str]) -> Step:
     first, second, third = match.groups()
     if second is None and third is None:
-        return _build_index_step(int(first or 0))  # `[]` is the first item, as in client-go
-    part = slice(*(int(text) if text else None for text in (first, second, third)))
+        return _build_index_step(parse_clamped(first or "0"))  # `[]` is the first item, as in client-go
+    part = slice(*(parse_clamped(text) if text else None for text in (first, second, third)))
     if part.step == 0:
         raise PathError("step must be > 0")
 
@@ -159,7 +161,7 @@ def _parse_operand(text: str) -> Callable[[Any], Sequence[Any]]:
     if boolean is not None:
         literal: Any = boolean == "true"
     elif number is not None:
-        literal = float(number) if "." in number else int(number)
+        literal = float(number) if "." in number else parse_clamped(number)
     else:
         literal = single if single is not None else double
     return lambda item: (literal,)

@@ -11,6 +11,8 @@ import re
 from functools import cache
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.util.integers import parse_clamped
+
 _MONTHS = {
     name: n
     for n, name in enumerate(("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"), 1)
@@ -56,8 +58,10 @@ def expand_fields(schedule: str) -> list[CronField]:
             span, _, step = part.partition("/")
             star = span[0] in "*?"
             ends = [low, high] if star else [_parse_number(end, names)[0] for end in span.split("-")]
-            values.update(range(ends[0], (high if step and len(ends) == 1 else ends[-1]) + 1, int(step or 1)))
-            wildcard |= star and int(step or 1) == 1
+            values.update(
+                range(ends[0], (high if step and len(ends) == 1 else ends[-1]) + 1, parse_clamped(step or "1"))
+            )
+            wildcard |= star and parse_clamped(step or "1") == 1
         fields.append(CronField(values, wildcard))
     return fields
 
@@ -167,9 +171,9 @@ def _parse_number(text: str, names: dict[str, int]) -> tuple[int, str]:
     error_prefix = f"failed to parse int from {text}: strconv.Atoi: parsing {json.dumps(text, ensure_ascii=False)}"
     if not digits.isascii() or not digits.isdigit():
         return 0, f"{error_prefix}: invalid syntax"
-    if len(digits.lstrip("0")) > 19 or int(digits) > _MAX_INT64:
+    if parse_clamped(digits) > _MAX_INT64:
         return 0, f"{error_prefix}: value out of range"
-    number = -int(digits) if text.startswith("-") else int(digits)
+    number = -parse_clamped(digits) if text.startswith("-") else parse_clamped(digits)
     return number, f"negative number ({number}) not allowed: {text}" if number < 0 else ""
 
 

@@ -34,7 +34,7 @@ def group_resource_for(name: str) -> GroupResource | None:
         return SERVICES
     if name == "requests.storage" or _STORAGE_CLASS_SUFFIX in name:
         return CLAIMS
-    return PODS if name in _COMPUTE_RESOURCES or name.startswith(("requests.", "limits.")) else None
+    return PODS if name in _COMPUTE_RESOURCES or name.startswith(("requests.", "limits.", "hugepages-")) else None
 
 
 def hard_limits(quota: JsonObject) -> ResourceList:

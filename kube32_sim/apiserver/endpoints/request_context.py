@@ -94,6 +94,7 @@ class RequestContext:
             write_options,
             strict=self.strict,
             size=self.input_size,
+            warn=self.warnings.extend,
         )
 
 

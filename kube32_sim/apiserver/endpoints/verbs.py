@@ -277,7 +277,7 @@ class ResourceHandler:
             return self._respond_with_result(context, replace(result, warnings=warnings))
         if not context.resource_type.stored:
             review = await reviews.handle_review(self._registry, request, obj, context.user, self._tokens)
-            return self._respond_with_object(context, review, 201, warnings)
+            return self._respond_with_object(context, review, 201, context.warnings)
         if context.resource_type.lenient:
             result = await board_requests.create(self._registry, request, obj)
         else:
@@ -414,9 +414,9 @@ class ResourceHandler:
     async def _post_subresource(self, context: RequestContext, sub: Subresource) -> web.StreamResponse:
         opts = options.parse_create_options(context.query)
         resource_type = bodies.get_subresource_body_type(context.resource_type, sub, await read_body(context.request))
-        body, warnings = await self._decode_body(context, opts.field_validation, resource_type)
+        body, _ = await self._decode_body(context, opts.field_validation, resource_type)
         obj = await subresources.create(self._registry, context.to_write_request(opts), body)
-        return self._respond_with_object(context, obj, 201, warnings)
+        return self._respond_with_object(context, obj, 201, context.warnings)
 
     async def _handle_scale(self, context: RequestContext) -> web.StreamResponse:
         sub = context.subresource
@@ -432,9 +432,7 @@ class ResourceHandler:
             obj = await subresources.put_scale(self._registry, context.to_write_request(opts), lambda _: body)
         else:
             patcher, opts = await self._read_patch(context, expected)
-            obj = await subresources.patch_scale(
-                self._registry, context.to_write_request(opts), patcher, opts, context.warnings
-            )
+            obj = await subresources.patch_scale(self._registry, context.to_write_request(opts), patcher, opts)
         return self._respond_with_object(context, obj, 200, list(dict.fromkeys(context.warnings)))
 
 

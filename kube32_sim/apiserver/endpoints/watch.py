@@ -37,6 +37,7 @@ BACKLOG_LOW_WATERMARK = 0.75  # eviction reduces the total backlog to this fract
 WRITE_TIMEOUT = 60.0  # seconds for the client to read one batch of initial events
 TIMEOUT_JITTER_STEP = 0.618034  # the golden ratio spreads the timeouts of consecutive watches evenly
 BOOKMARK_SECONDS = 60.0
+LAST_BOOKMARK_SECONDS = 2.0  # time between the last periodic bookmark and the timeout, as in upstream
 INITIAL_EVENTS_END = "k8s.io/initial-events-end"
 TYPE_REMOVAL_GRACE_SECONDS = 1.0  # how long watches outlive their CRD, as in upstream
 
@@ -295,9 +296,7 @@ class WatchStream:
         timeout = self._options.timeout
         self._call_later(timeout, self._time_out)
         if self._options.bookmarks:
-            # As in upstream, send a bookmark every minute and shortly before the timeout.
-            first_at = min(self._bookmark_seconds, max(timeout - 2.0, 0.0))
-            self._call_later(first_at, self._send_bookmark)
+            self._schedule_bookmark(timeout - LAST_BOOKMARK_SECONDS)
         self._live = True
         if self._watcher is not None:
             self._watcher.go_live()
@@ -349,10 +348,16 @@ class WatchStream:
         if not self._unconverted:
             self._deliver(self._encoder.join([self._encode_bookmark(self._broadcaster.position)]))
 
-    def _send_bookmark(self) -> None:
+    def _schedule_bookmark(self, remaining: float) -> None:
+        """Schedule the next periodic bookmark. The last one is due in `remaining` seconds."""
+        if remaining > 0:
+            delay = min(self._bookmark_seconds, remaining)
+            self._call_later(delay, partial(self._send_bookmark, remaining - delay))
+
+    def _send_bookmark(self, remaining: float) -> None:
         self._bookmark_now()
         self._timers.pop()
-        self._call_later(self._bookmark_seconds, self._send_bookmark)
+        self._schedule_bookmark(remaining)
 
     def _call_later(self, seconds: float, callback: Callable[[], None]) -> None:
         self._timers.append(self._real_clock.call_at(self._real_clock.now() + seconds, callback))

@@ -127,8 +127,8 @@ class DynamicAdmissionRunner:
         """Admit a request body that is not stored, such as a Binding, and return it after mutation."""
         options = encode_write_options("CreateOptions", request.options) if operation == CREATE else None
         attempt = self._dynamic.create_attempt(request, operation, obj, None, options, body=body)
-        await attempt.mutate()
-        await attempt.validate(request.name, attempt.obj)
+        request.warn(await attempt.mutate())
+        request.warn(await attempt.validate(request.name, attempt.obj))
         return attempt.obj
 
     def _get_current(self, request: WriteRequest) -> StoredObject:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.paths import Query
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.ip_validation import parse_ip_sloppy
 from kube32_sim.apis.sim.annotations import RUN_SECONDS
 from kube32_sim.apiserver.admission.request import CONNECT
@@ -29,7 +30,7 @@ def _build_connect_options(kind: str, query: Query) -> JsonObject:
     first = {name: values[0] for name, values in query.items() if values}
     options: JsonObject = {name: True for name in _FLAGS if first.get(name, "").lower() in ("1", "t", "true")}
     if kind == "PodPortForwardOptions":
-        ports = [int(port) for values in query.get("ports", ()) for port in values.split(",") if port.isdecimal()]
+        ports = [_parse_port(port) for values in query.get("ports", ()) for port in values.split(",")]
         return {"ports": ports} if ports else {}
     for name in ("container", "path"):
         if first.get(name):
@@ -37,6 +38,14 @@ def _build_connect_options(kind: str, query: Query) -> JsonObject:
     if query.get("command"):
         options["command"] = list(query["command"])
     return options
+
+
+def _parse_port(text: str) -> int:
+    is_number = text.isascii() and text.isdecimal()
+    if is_number and (port := parse_clamped(text)) < 1 << 16:
+        return port
+    reason = "value out of range" if is_number else "invalid syntax"
+    raise errors.bad_request(f"cannot convert to []int32: strconv.ParseUint: parsing {errors.go_value(text)}: {reason}")
 
 
 async def connect_error(registry: Registry, request: WriteRequest, container: str = "") -> errors.ApiError:

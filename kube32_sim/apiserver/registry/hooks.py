@@ -58,7 +58,7 @@ class WriteHooks:
         binder: The scheduler, or None if it is disabled.
         on_pod_created: Called with each new pod, whether or not it was bound.
         ids: Generates UIDs for the IPAddress objects of Services.
-        charges_quotas: Add each new object's usage to the status of its namespace's ResourceQuotas.
+        charges_quotas: Add each write's increase in usage to the status of its namespace's ResourceQuotas.
         allocates_addresses: Give Services cluster IPs and node ports.
     """
 
@@ -174,8 +174,23 @@ class WriteHooks:
             observer.after_create(request, stored)
         if self._on_pod_created is not None and resource_type.group_resource == PODS:
             self._on_pod_created(stored.object())
-        if self._charges_quotas and resource_type.namespaced and self._store is not None:
-            await _charge_quotas(self._store, resource_type, stored)
+        await self.charge_quotas(request, stored, None)
+
+    async def charge_quotas(self, request: WriteRequest, stored: StoredObject, previous: StoredObject | None) -> None:
+        store, namespace = self._store, stored.namespace
+        if not (self._charges_quotas and namespace and store is not None and store.count_in(quota.QUOTAS, namespace)):
+            return
+        obj, old = stored.object(), None if previous is None else previous.object()
+        if old is not None and not quota.is_charged_update(stored.group_resource, request.subresource, obj, old):
+            return
+
+        def add_usage(current: StoredObject) -> JsonObject | None:
+            status = quota.add_usage(current.object(), stored.group_resource, obj, old)
+            return None if status is None else {**current.copy(), "status": status}
+
+        for resource_quota in store.list(quota.QUOTAS, namespace):
+            with suppress(KeyNotFoundError):
+                await store.update(quota.QUOTAS, resource_quota.key, add_usage)
 
     def changed(self, request: WriteRequest, change: Change, *, removed: bool) -> None:
         for observer in self._observers:
@@ -199,13 +214,3 @@ class WriteHooks:
         if group_resource in self._post_write_hooks:
             raise ValueError(f"a post-write hook is already registered for {group_resource[1]}")
         self._post_write_hooks[group_resource] = hook
-
-
-async def _charge_quotas(store: Store, resource_type: ResourceType, stored: StoredObject) -> None:
-    def add_usage(current: StoredObject) -> JsonObject | None:
-        status = quota.add_usage(current.object(), resource_type.group_resource, stored.object())
-        return None if status is None else {**current.copy(), "status": status}
-
-    for resource_quota in store.list(quota.QUOTAS, stored.namespace):
-        with suppress(KeyNotFoundError):
-            await store.update(quota.QUOTAS, resource_quota.key, add_usage)

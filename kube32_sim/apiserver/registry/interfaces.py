@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple, Protocol
 
@@ -29,6 +29,7 @@ class WriteRequest(NamedTuple):
     with_status: bool = False  # an update of the main resource also stores the status
     strict: bool = False  # `--strict` applies: the last write wins, and a board's capacity is enforced
     size: int = 0  # bytes of input that the write processes; the steps of a large write are offloaded
+    warn: Callable[[Sequence[str]], None] = lambda warnings: None  # takes warnings that no WriteResult carries
 
     @property
     def key(self) -> str:
@@ -97,6 +98,9 @@ class RegistryHooks(Protocol):
         """Release the allocations of an object whose creation failed."""
 
     async def after_create(self, request: WriteRequest, stored: StoredObject) -> None: ...
+
+    async def charge_quotas(self, request: WriteRequest, stored: StoredObject, previous: StoredObject | None) -> None:
+        """Add a write's increase in usage to the status of the ResourceQuotas that count the object."""
 
     def changed(self, request: WriteRequest, change: Change, *, removed: bool) -> None:
         """Handle an update or deletion. `removed` is true if the object is no longer stored."""

@@ -317,7 +317,9 @@ class Registry:
             managed: `transform` also updates managedFields.
             view: The subresource that webhooks and policies see instead of the object.
         """
-        return await self._update(request, transform, UpdateMode(patch=True, managed=managed), view)
+        return await self._update(
+            request, transform, UpdateMode(patch=True, managed=managed, indirect=view is not None), view
+        )
 
     async def apply(self, request: WriteRequest, configuration: ApplyConfiguration, *, force: bool) -> WriteResult:
         """Perform a server-side apply, creating the object if it does not exist."""
@@ -397,6 +399,8 @@ class Registry:
             if change.changed and change.previous is not None and not outcome.removed:
                 await self._hooks.reserve(resource_type, outcome.obj, change.previous.object(), self.clock.timestamp())
             self._hooks.changed(request, change, removed=outcome.removed)
+            if change.changed and not outcome.removed:
+                await self._hooks.charge_quotas(request, change.stored, change.previous)
             if modules and not request.dry_run:
                 await self._images.persist(modules)
             return change.stored

@@ -36,10 +36,16 @@ The result must not share any part with the stored object that defaulting or all
 
 @dataclass(slots=True)
 class UpdateMode:
-    """Flags that indicate whether an update is a patch and whether its managedFields are already updated."""
+    """The way in which an update is made.
+
+    Attributes:
+        managed: The object's managedFields are already updated.
+        indirect: The client wrote another kind, such as a Scale, so built-in mutating admission does not apply.
+    """
 
     patch: bool
     managed: bool = False
+    indirect: bool = False
 
 
 class WritePipeline:
@@ -143,7 +149,7 @@ class WritePipeline:
             request.resource_type.strategy.default(obj)
         if not mode.managed:
             self.fields.update(self.manager_info(request), obj, old)
-        return self.mutate_update(request, obj, old)
+        return [] if mode.indirect else self.mutate_update(request, obj, old)
 
     def mutate_update(self, request: WriteRequest, obj: JsonObject, old: JsonObject) -> list[str]:
         return list(plugins.mutate("update", obj, old, self.context(request), self._config))

@@ -110,18 +110,17 @@ async def patch_scale(
     request: WriteRequest,
     patch: Patcher | ApplyConfiguration,
     options: WriteOptions,
-    warnings: list[str],
 ) -> JsonObject:
-    """Patch or server-side apply an object's Scale, appending any warnings to `warnings`."""
+    """Patch or server-side apply an object's Scale."""
     if isinstance(patch, Patcher):
 
         def apply_patch(current: JsonObject) -> JsonObject:
             obj, patch_warnings = patch.apply(current, options.field_validation)
-            warnings.extend(patch_warnings)
+            request.warn(patch_warnings)
             return obj
 
         return await put_scale(registry, request, apply_patch)
-    warnings.extend(patch.warnings)
+    request.warn(patch.warnings)
     resource_type, writer = request.resource_type, registry.manager_info(request)
 
     def apply(shared: JsonObject) -> JsonObject:
@@ -145,6 +144,7 @@ async def _write_scale(registry: Registry, request: WriteRequest, apply: Transfo
         to_parent,
     )
     result = await registry.patch(request._replace(subresource=""), apply, managed=True, view=view)
+    request.warn(result.warnings)
     return scale.to_scale(request.resource_type, result.object(), 0)
 
 

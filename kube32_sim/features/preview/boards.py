@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.core.node_state import node_type_name, reports_free_resources, simulated_node_type
 from kube32_sim.apis.core.pod.state import is_finished, is_unsettled
 from kube32_sim.features.preview.placements import ClusterState
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 def revision_of(obj: JsonObject) -> int:
     """Return an object's resourceVersion as an integer, or 0 if it is missing or not numeric."""
     version = str(obj["metadata"].get("resourceVersion") or "")
-    return int(version) if version.isascii() and version.isdigit() else 0
+    return parse_clamped(version) if version.isascii() and version.isdigit() else 0
 
 
 def release_pods(state: ClusterState, pods: Iterable[JsonObject]) -> ClusterState:

@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.paths import RequestInfo, parse, parse_query
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339_micro
+from kube32_sim.apimachinery.util.integers import parse_clamped
 
 API_VERSION = "audit.k8s.io/v1"
 CONTENT_TYPE_ANNOTATION, REVISION_ANNOTATION, CREATED_NAME_ANNOTATION = (
@@ -140,7 +141,7 @@ def from_json(event: Mapping[str, Any]) -> AuditEntry | None:
         content_type=str(annotations.get(CONTENT_TYPE_ANNOTATION) or _guess_content_type(verb, uri, body)),
         code=code if isinstance(code, int) else 200,
         created_name=str(annotations.get(CREATED_NAME_ANNOTATION) or _created_name(event)),
-        revision=int(revision) if revision.isdecimal() else 0,
+        revision=parse_clamped(revision) if revision.isdecimal() else 0,
         uid=_get_str(event, "auditID"),
     )
 

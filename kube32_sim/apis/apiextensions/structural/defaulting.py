@@ -75,7 +75,7 @@ class Defaulter:
 
     def _apply_to_fields(self, value: JsonObject, budget: DefaultingBudget) -> None:
         if None in value.values():
-            self._replace_nulls(value)
+            self._replace_nulls(value, budget)
         before = len(value)
         for name, default in self._constants:
             if name not in value:
@@ -96,19 +96,21 @@ class Defaulter:
                 if name not in properties:
                     self._additional.apply(item, budget)
 
-    def _replace_nulls(self, value: JsonObject) -> None:
+    def _replace_nulls(self, value: JsonObject, budget: DefaultingBudget) -> None:
         """Replace each non-nullable null with its default, or drop it if there is none."""
         for name in [name for name, item in value.items() if item is None]:
             child = child_schema(self._schema, name)
             if should_drop_null(child):
                 del value[name]
             elif child is not None and not child.get("nullable"):
+                budget.spend(count_values(child["default"]))
                 value[name] = deep_copy(child["default"])
 
     def _apply_to_items(self, value: list[Any], budget: DefaultingBudget) -> None:
         items = items_schema(self._schema) or {}
         for index, item in enumerate(value):
             if item is None and _defaults_null(items):
+                budget.spend(count_values(items["default"]))
                 value[index] = deep_copy(items["default"])
             if self._items is not None:
                 self._items.apply(value[index], budget)

@@ -8,6 +8,7 @@ from collections.abc import Callable
 
 from kube32_sim.apimachinery.errors import go_value
 from kube32_sim.apimachinery.util.hosts import Address
+from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.cel.functions.declarations import CIDR, IP, OpaqueValue, Overload, can_parse, function, method
 from kube32_sim.apis.ip_validation import is_link_local_multicast
 
@@ -27,7 +28,7 @@ def _ipv4_error(text: str) -> str:
             return f"IPv4 field must have at least one digit (at {go_value(rest)})"
         if len(digits) > 1 and digits[0] == "0":
             return "IPv4 field has octet with leading zero"
-        if int(digits) > 255:
+        if parse_clamped(digits) > 255:
             return "IPv4 field has value >255"
     return "IPv4 address too short" if len(fields) < 4 else "IPv4 address too long"
 

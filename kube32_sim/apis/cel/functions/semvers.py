@@ -6,6 +6,7 @@ import re
 from functools import partial
 
 from kube32_sim.apimachinery.errors import go_value
+from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.cel.functions.declarations import SEMVER, OpaqueValue, Overload, can_parse, function, method
 
 _DIGITS, _WORD = re.compile(r"[0-9]+"), re.compile(r"[0-9A-Za-z-]+")
@@ -17,9 +18,9 @@ def _parse_number(text: str, part: str) -> int:
         raise ValueError(f"Invalid character(s) found in {part} number {go_value(text)}")
     if len(text) > 1 and text[0] == "0":
         raise ValueError(f"{part.capitalize()} number must not contain leading zeroes {go_value(text)}")
-    if int(text) > _MAX_UINT64:
+    if parse_clamped(text) > _MAX_UINT64:
         raise ValueError(f"strconv.ParseUint: parsing {go_value(text)}: value out of range")
-    return int(text)
+    return parse_clamped(text)
 
 
 def _parse_prerelease(text: str) -> str:

@@ -23,8 +23,8 @@ def _compute_total(spec: JsonObject, kind: str) -> ResourceList:
         if name in _POD_LEVEL or name.startswith("hugepages-"):
             total[name] = parse(text)
     for name, text in (spec.get("overhead") or {}).items():
-        amount = parse(text)
-        total[name] = add(total[name], amount) if name in total else amount
+        if kind == "requests" or (name in total and total[name].nanos):  # An unlimited resource stays unlimited.
+            total[name] = add(total[name], parse(text)) if name in total else parse(text)
     return total
 
 

@@ -90,6 +90,9 @@ def validate(
     if context.subresource:
         if group_resource == _PODS and context.subresource == "ephemeralcontainers":
             _check_security(obj, old, context)
+        if context.subresource == "resize":
+            limit_ranger.validate(verb, obj, context)
+            check_quota(obj, old, context, config)
         return
     if config.pin_annotations:
         pins.validate(obj, old, context)
@@ -111,7 +114,7 @@ def validate(
 def check_quota(obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:
     """Enforce ResourceQuotas. Callers repeat this step if other writes may have occurred since `validate`."""
     if config.resource_quota and context.resource_type.namespaced:
-        quota.check(obj, old, context, by_status=config.quota_by_status)
+        quota.check(obj, old, context, by_status=config.quota_by_status, recount=config.quota_recount)
 
 
 def _check_security(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:

@@ -23,6 +23,7 @@ class AdmissionConfig:
         annotation_warnings: Warn about invalid simulator annotations, and about containers that need one to exit.
         resource_quota: Enforce ResourceQuotas.
         quota_by_status: Read limits and usage from each quota's status instead of counting objects.
+        quota_recount: Count objects even with `quota_by_status`, because other replicas may not have charged theirs.
         max_object_bytes: Maximum size of a stored object.
     """
 
@@ -37,4 +38,5 @@ class AdmissionConfig:
     annotation_warnings: bool = False
     resource_quota: bool = True
     quota_by_status: bool = False
+    quota_recount: bool = False
     max_object_bytes: int = DEFAULT_LIMITS.max_object_bytes

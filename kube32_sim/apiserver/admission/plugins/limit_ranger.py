@@ -51,12 +51,12 @@ def _apply_defaults(container: JsonObject, limit: JsonObject, container_type: st
 
 
 def validate(verb: str, obj: JsonObject, context: WriteContext) -> None:
-    """Raise a 403 ApiError if a new pod, or a new or updated claim, violates a LimitRange.
+    """Raise a 403 ApiError if a new or resized pod, or a new or updated claim, violates a LimitRange.
 
     Only the first violated LimitRange is reported. Objects that are being deleted are not checked.
     """
     pods = context.resource_type.plural == "pods"
-    if "deletionTimestamp" in obj["metadata"] or (pods and verb != "create"):
+    if "deletionTimestamp" in obj["metadata"] or (pods and verb != "create" and context.subresource != "resize"):
         return
     for limit_range in context.cluster.list(LIMIT_RANGES, context.namespace):
         violations = _check_pod(limit_range, obj["spec"]) if pods else _check_claim(limit_range, obj["spec"])

@@ -14,6 +14,7 @@ from typing import Any
 from kube32_sim.apimachinery.errors import FieldError, invalid, invalid_value
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apiserver.admission.plugins.errors import forbidden_error
 from kube32_sim.apiserver.admission.request import NAMESPACES
 
@@ -293,7 +294,7 @@ def _select_checks(level: str, version: str) -> tuple[Check, ...]:
 
     If a restricted check is a stricter form of a baseline check, it replaces the baseline check.
     """
-    minor = _LATEST_MINOR if version == "latest" else min(int(version.removeprefix("v1.")), _LATEST_MINOR)
+    minor = _LATEST_MINOR if version == "latest" else min(parse_clamped(version.removeprefix("v1.")), _LATEST_MINOR)
     sysctls = frozenset[str]().union(*(names for since, names in _SAFE_SYSCTLS.items() if since <= minor))
     types = (*_SE_LINUX_TYPES, "container_engine_t") if minor >= 31 else _SE_LINUX_TYPES
     restricted = level == "restricted"

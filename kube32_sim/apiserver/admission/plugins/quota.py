@@ -1,16 +1,16 @@
 """ResourceQuota admission: reject writes that would exceed a namespace's quotas.
 
-Usage is normally counted from the existing objects on each write. With `by_status` (used when no controllers run), it
-is read from the quota's status instead. As in upstream, a quota without a status then allows everything.
+With `by_status`, limits and usage are read from the quota's status, as in upstream, so a quota without a status allows
+everything. Otherwise, limits are read from its spec and the existing objects are counted on each write.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from kube32_sim.apimachinery.quantity import add, parse_resource_list, sub
 from kube32_sim.apimachinery.strategy import WriteContext
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.pod.resources import ResourceList
 from kube32_sim.apis.core.quota_usage import (
     CLAIMS,
@@ -18,6 +18,7 @@ from kube32_sim.apis.core.quota_usage import (
     SERVICES,
     ZERO,
     find_missing_resources,
+    group_resource_for,
     hard_limits,
     matches_scopes,
     scoped_usage,
@@ -26,69 +27,73 @@ from kube32_sim.apis.core.quota_usage import (
 from kube32_sim.apiserver.admission.plugins.errors import forbidden_error
 
 QUOTAS = ("", "resourcequotas")
-_CHECKED_ON_UPDATE = (SERVICES, CLAIMS)  # an update can increase the usage of these resources
 
 
-def check(obj: JsonObject, old: JsonObject | None, context: WriteContext, *, by_status: bool) -> None:
-    """Raise a 403 ApiError if a create or update would exceed a quota in the object's namespace."""
+def check(
+    obj: JsonObject, old: JsonObject | None, context: WriteContext, *, by_status: bool, recount: bool = False
+) -> None:
+    """Raise a 403 ApiError if a create or update would exceed a quota in the object's namespace.
+
+    With `by_status` and `recount`, the write must fit both the reported and the counted usage.
+    """
     group_resource = context.resource_type.group_resource
-    if old is not None and group_resource not in _CHECKED_ON_UPDATE:
+    if old is not None and not is_charged_update(group_resource, context.subresource, obj, old):
         return
-    applicable: list[tuple[JsonObject, ResourceList, ResourceList]] = []
+    applicable: list[tuple[JsonObject, ResourceList]] = []
     for quota in context.cluster.list(QUOTAS, context.namespace):
-        hard = parse_resource_list((quota.get("status") or {}).get("hard")) if by_status else hard_limits(quota)
-        requested = scoped_usage(quota.get("spec") or {}, sorted(hard), group_resource, obj)
-        missing = _describe_missing_resources(quota, hard, obj, context)
-        if missing:
-            raise forbidden_error(context, obj, f"failed quota: {quota['metadata']['name']}: must specify {missing}")
-        if requested:
-            applicable.append((quota, hard, requested))
-    for quota, hard, requested in applicable:
-        _check_quota(
-            quota, hard, _compute_usage_delta(quota, requested, old, context), obj, context, by_status=by_status
-        )
+        name, status = quota["metadata"]["name"], quota.get("status") or {}
+        hard = parse_resource_list(status.get("hard")) if by_status else hard_limits(quota)
+        hard = {key: hard[key] for key in sorted(hard) if group_resource_for(key) == group_resource}
+        if not hard or not matches_scopes(quota.get("spec") or {}, group_resource, obj):
+            continue
+        if group_resource == PODS and (missing := find_missing_resources(hard, obj["spec"])):
+            details = "; ".join(f"{resource} for: {','.join(containers)}" for resource, containers in missing.items())
+            raise forbidden_error(context, obj, f"failed quota: {name}: must specify {details}")
+        if by_status and hard.keys() - (status.get("used") or {}):
+            raise forbidden_error(context, obj, f"status unknown for quota: {name}, resources: {','.join(hard)}")
+        applicable.append((quota, hard))
+    for quota, hard in applicable:
+        requested = _compute_increase(quota, hard, group_resource, obj, old)
+        if by_status:
+            _check_limits(quota, hard, requested, parse_resource_list(quota["status"]["used"]), obj, context)
+        if requested and (recount or not by_status):
+            objects = context.cluster.list(group_resource, context.namespace)
+            used = total_usage(quota.get("spec") or {}, requested, group_resource, objects)
+            _check_limits(quota, hard, requested, used, obj, context)
 
 
-def _describe_missing_resources(quota: JsonObject, hard: ResourceList, obj: JsonObject, context: WriteContext) -> str:
-    """Describe the requests and limits that the quota requires but the pod's containers omit."""
-    if context.resource_type.group_resource != PODS or not matches_scopes(quota.get("spec") or {}, PODS, obj):
-        return ""
-    missing = find_missing_resources(hard, obj["spec"])
-    return "; ".join(f"{resource} for: {','.join(containers)}" for resource, containers in missing.items())
+def is_charged_update(group_resource: GroupResource, subresource: str, obj: JsonObject, old: JsonObject) -> bool:
+    """Return whether quotas apply to an update. Giving a pod a deadline moves it into the Terminating scope."""
+    if subresource:
+        return subresource == "resize"
+    if group_resource == PODS:
+        return "activeDeadlineSeconds" in obj["spec"] and "activeDeadlineSeconds" not in old["spec"]
+    return group_resource in (SERVICES, CLAIMS)
 
 
-def _compute_usage_delta(
-    quota: JsonObject, requested: ResourceList, old: JsonObject | None, context: WriteContext
+def _compute_increase(
+    quota: JsonObject, names: Collection[str], group_resource: GroupResource, obj: JsonObject, old: JsonObject | None
 ) -> ResourceList:
     """Return the increase in usage over the old object, omitting resources that did not grow."""
-    group_resource = context.resource_type.group_resource
-    old_usage = {} if old is None else scoped_usage(quota.get("spec") or {}, requested, group_resource, old)
-    delta = {name: sub(amount, old_usage.get(name, ZERO)) for name, amount in requested.items()}
+    spec = quota.get("spec") or {}
+    usage = scoped_usage(spec, names, group_resource, obj)
+    old_usage = {} if old is None else scoped_usage(spec, names, group_resource, old)
+    delta = {name: sub(amount, old_usage.get(name, ZERO)) for name, amount in usage.items()}
     return {name: amount for name, amount in delta.items() if amount.nanos > 0}
 
 
-def _check_quota(
+def _check_limits(
     quota: JsonObject,
     hard: ResourceList,
     requested: ResourceList,
+    used: ResourceList,
     obj: JsonObject,
     context: WriteContext,
-    *,
-    by_status: bool,
 ) -> None:
-    group_resource, name = context.resource_type.group_resource, quota["metadata"]["name"]
-    if by_status:
-        used = parse_resource_list((quota.get("status") or {}).get("used"))
-        if unknown := [resource for resource in requested if resource not in used]:
-            raise forbidden_error(context, obj, f"status unknown for quota: {name}, resources: {','.join(unknown)}")
-    else:
-        used = total_usage(
-            quota["spec"], requested, group_resource, context.cluster.list(group_resource, context.namespace)
-        )
     exceeded = [name for name in requested if used[name].nanos + requested[name].nanos > hard[name].nanos]
     if exceeded:
         reason = (
-            f"exceeded quota: {name}, requested: {_format_amounts(exceeded, requested)}, "
+            f"exceeded quota: {quota['metadata']['name']}, requested: {_format_amounts(exceeded, requested)}, "
             f"used: {_format_amounts(exceeded, used)}, limited: {_format_amounts(exceeded, hard)}"
         )
         raise forbidden_error(context, obj, reason)
@@ -98,10 +103,12 @@ def _format_amounts(names: Iterable[str], amounts: ResourceList) -> str:
     return ",".join(f"{name}={amounts[name].text}" for name in names)
 
 
-def add_usage(quota: JsonObject, group_resource: tuple[str, str], obj: JsonObject) -> JsonObject | None:
-    """Return the quota's status with a new object's usage added, or None if the quota does not count it."""
+def add_usage(
+    quota: JsonObject, group_resource: GroupResource, obj: JsonObject, old: JsonObject | None
+) -> JsonObject | None:
+    """Return the quota's status with a write's increase in usage added, or None if there is no increase."""
     status = quota.get("status") or {}
-    usage = scoped_usage(quota.get("spec") or {}, sorted(status.get("hard") or ()), group_resource, obj)
+    usage = _compute_increase(quota, sorted(status.get("hard") or ()), group_resource, obj, old)
     if not usage:
         return None
     used = parse_resource_list(status.get("used"))

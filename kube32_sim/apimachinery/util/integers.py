@@ -1,0 +1,14 @@
+"""Parse decimal integers of untrusted length."""
+
+_MAX_DIGITS = 30
+
+
+def parse_clamped(text: str) -> int:
+    """Parse optionally signed decimal digits, clamping the magnitude to 10**30, which fits no Go integer type.
+
+    Use this for client input: `int()` raises ValueError for more than 4,300 digits, even if most are leading zeros.
+    """
+    if len(text) <= _MAX_DIGITS:
+        return int(text)
+    magnitude: int = min(int(text.lstrip("+-").lstrip("0")[: _MAX_DIGITS + 1] or 0), 10**_MAX_DIGITS)
+    return -magnitude if text[0] == "-" else magnitude
