@@ -225,7 +225,7 @@ class Cluster:
             admission_config(self.options),
             self.hooks,
             cascade_by_default=self.profile.api.cascade_by_default,
-            force_status_writes=scheduler is not None,
+            force_status_writes=scheduler is not None and not scheduler.framework.plugins.event_driven,
             moves_evicted_pods=self.profile.api.kube32_group and scheduler is not None,
             computed=computed,
             authorizer=self._build_authorizer(),

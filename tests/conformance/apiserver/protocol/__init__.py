@@ -1,0 +1,1 @@
+"""Seeded request sequences that exercise verbs, subresources, admission and custom resources."""
