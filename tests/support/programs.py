@@ -61,6 +61,7 @@ HELM = {3: Program("helm", "kubernetes-helm", "3.19.0"), 4: Program("helm", "kub
 ETCD = Program("etcd", "etcd", "3.4.16")
 KUBE_APISERVER = Program("kube-apiserver", "kubernetes-server", "1.34.3")
 KUBE_SCHEDULER = Program("kube-scheduler", KUBE_APISERVER.package, KUBE_APISERVER.version)
+KUBE_CONTROLLER_MANAGER = Program("kube-controller-manager", KUBE_APISERVER.package, KUBE_APISERVER.version)
 NODE = Program("node", "nodejs", "24.16.0")
 
 DEFAULT_SUITE = (DEFAULT_KUBECTL, HELM[4], ETCD)

@@ -1,4 +1,4 @@
-"""Run the real etcd, kube-apiserver and kube-scheduler on loopback, without controllers or kubelets."""
+"""Run the real etcd, kube-apiserver, kube-scheduler and kube-controller-manager on loopback, without kubelets."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from tests.support.certificates import certificates_for
 from tests.support.etcd import running_etcd
 from tests.support.ports import reserve_port
-from tests.support.programs import KUBE_APISERVER, KUBE_SCHEDULER, Program
+from tests.support.programs import KUBE_APISERVER, KUBE_CONTROLLER_MANAGER, KUBE_SCHEDULER, Program
 from tests.support.waiting import WAIT_TIMEOUT, until
 
 START_TIMEOUT = 300.0
@@ -150,6 +150,20 @@ class RealControlPlane:
         with closing(Component(KUBE_SCHEDULER, self.directory, *flags)) as scheduler:
             self.wait_until_ready(scheduler, port)
             yield scheduler
+
+    @contextmanager
+    def running_controller_manager(self, *flags: str) -> Iterator[Component]:
+        """Run kube-controller-manager without client rate limits, and wait until its controllers are working."""
+        flags = (
+            f"--kubeconfig={self.kubeconfig}",
+            f"--service-account-private-key-file={self.directory / 'service-account-signing-key-file'}",
+            f"--flex-volume-plugin-dir={self.directory / 'plugins'}",
+            *("--secure-port=0", "--leader-elect=false", "--kube-api-qps=100000", "--kube-api-burst=100000"),
+            *flags,
+        )
+        with closing(Component(KUBE_CONTROLLER_MANAGER, self.directory, *flags)) as manager:
+            self.wait_until_ready(manager, self.port, "/api/v1/namespaces/default/serviceaccounts/default")
+            yield manager
 
 
 def object_path(obj: JsonObject) -> str:

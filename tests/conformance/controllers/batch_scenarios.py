@@ -1,0 +1,147 @@
+"""Scenarios for the Job and CronJob controllers."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.util.clock import rfc3339
+from tests.conformance.controllers.lockstep import Lockstep, scenario
+from tests.support.objects import job, pod, pod_template
+
+TEMPLATE = pod_template("work", restartPolicy="Never")
+
+
+async def start_job(both: Lockstep, **spec) -> None:
+    await both.create("Job", job("work", TEMPLATE, **spec))
+    await both.run_pods()
+
+
+def on_exit_code(code: int, action: str):
+    return {"action": action, "onExitCodes": {"operator": "In", "values": [code]}}
+
+
+@scenario
+async def job_completion_and_ttl(both: Lockstep) -> None:
+    await start_job(both, completions=3, parallelism=2)
+    for code in (1, 0, 0, 0):
+        await both.exit_pod(code)
+        await both.run_pods()
+    await both.patch("Job", "work", wait=1, spec={"ttlSecondsAfterFinished": 1})
+
+
+@scenario
+async def job_work_queue(both: Lockstep) -> None:
+    await start_job(both, parallelism=2)
+    await both.exit_pod(0)
+    await both.exit_pod(1)
+    await both.delete("Job", "work")
+
+
+@scenario
+async def job_backoff_limit(both: Lockstep) -> None:
+    await start_job(both, parallelism=2, backoffLimit=0)
+    await both.exit_pod(1)
+    await both.run_pods()
+
+
+@scenario
+async def job_container_restarts(both: Lockstep) -> None:
+    await both.create("Job", job("work", pod_template("work", restartPolicy="OnFailure"), backoffLimit=2))
+    await both.run_pods()
+    for count in (1, 2):
+        await both.patch("Pod", "*", status={"containerStatuses": [{"name": "c", "restartCount": count}]})
+    await both.run_pods()
+
+
+@scenario
+async def job_suspension_and_deadline(both: Lockstep) -> None:
+    await start_job(both, suspend=True)
+    for suspend in (False, True, False):
+        await both.patch("Job", "work", spec={"suspend": suspend})
+        await both.run_pods()
+    await both.patch("Job", "work", wait=2, spec={"activeDeadlineSeconds": 1})
+    await both.run_pods()
+
+
+@scenario
+async def job_failure_policy(both: Lockstep) -> None:
+    rules = [on_exit_code(2, "Ignore"), on_exit_code(3, "FailJob")]
+    await start_job(both, parallelism=2, podFailurePolicy={"rules": rules})
+    await both.exit_pod(2)
+    await both.run_pods()
+    await both.exit_pod(3)
+    await both.exit_pod(0)
+
+
+@scenario
+async def job_backoff_per_index(both: Lockstep) -> None:
+    policy = {"rules": [on_exit_code(2, "Ignore"), on_exit_code(3, "FailIndex")]}
+    await start_job(
+        both, completionMode="Indexed", completions=3, parallelism=2, backoffLimitPerIndex=1, podFailurePolicy=policy
+    )
+    for index, code in ((0, 2), (0, 1), (0, 1), (1, 3), (2, 0)):
+        await both.exit_pod(code, f"work-{index}-*")
+        await both.run_pods()
+
+
+@scenario
+async def job_max_failed_indexes(both: Lockstep) -> None:
+    await start_job(
+        both, completionMode="Indexed", completions=3, parallelism=2, backoffLimitPerIndex=0, maxFailedIndexes=0
+    )
+    await both.exit_pod(1)
+    await both.run_pods()
+
+
+@scenario
+async def job_success_policy(both: Lockstep) -> None:
+    policy = {"rules": [{"succeededIndexes": "1"}]}
+    await start_job(both, completionMode="Indexed", completions=3, parallelism=3, successPolicy=policy)
+    await both.patch("Job", "work", spec={"completions": 2, "parallelism": 2})
+    await both.exit_pod(0, "work-1-*")
+    await both.run_pods()
+
+
+@scenario
+async def job_adoption_and_replacement(both: Lockstep) -> None:
+    await both.create("Pod", pod("stray", labels={"app": "work"}, spec=TEMPLATE["spec"]))
+    await both.run_pods()
+    await start_job(both, manualSelector=True, selector={"matchLabels": {"app": "work"}}, podReplacementPolicy="Failed")
+    await both.delete("Pod", "stray")
+    await both.exit_pod(137)
+    await both.run_pods()
+    await both.delete("Job", "work", propagationPolicy="Foreground")
+    await both.run_pods()
+
+
+async def miss_run(both: Lockstep, minutes_ago: int) -> None:
+    """Backdate the daily CronJob's last run, so that the next one was due some minutes ago."""
+    age = 86400 + 60 * minutes_ago
+    await both.patch("CronJob", "daily", status=lambda side: {"lastScheduleTime": rfc3339(side.now() - age)})
+
+
+async def create_cron_job(both: Lockstep, **spec) -> None:
+    template = {"metadata": {"labels": {"a": "b"}}, "spec": {"template": TEMPLATE, "backoffLimit": 0}}
+    await both.create(
+        "CronJob", {"metadata": {"name": "daily"}, "spec": {"schedule": "@every 24h", "jobTemplate": template, **spec}}
+    )
+
+
+@scenario
+async def cron_job_history(both: Lockstep) -> None:
+    await create_cron_job(both, timeZone="Asia/Tokyo", failedJobsHistoryLimit=0)
+    for minutes_ago, code in ((90, 0), (60, 1)):
+        await miss_run(both, minutes_ago)
+        await both.run_pods()
+        await both.exit_pod(code)
+    await both.patch("CronJob", "daily", spec={"startingDeadlineSeconds": 60})
+    await miss_run(both, 30)
+
+
+@scenario
+async def cron_job_concurrency(both: Lockstep) -> None:
+    await create_cron_job(both, concurrencyPolicy="Forbid", suspend=True)
+    await miss_run(both, 90)
+    await both.patch("CronJob", "daily", spec={"suspend": False})
+    await both.run_pods()
+    await miss_run(both, 60)
+    await both.patch("CronJob", "daily", spec={"concurrencyPolicy": "Replace"})
+    await both.delete("Job", "*", propagationPolicy="Background")

@@ -1,0 +1,284 @@
+"""Apply each step of a scenario to the simulator and to a real control plane, and compare the results.
+
+The simulator settles on its virtual clock, and the real cluster must then reach the same state. Neither runs a
+scheduler or kubelets: scenarios bind, start and stop pods explicitly.
+
+Scenarios share the real cluster, so each has its own namespace. In requests, `$NS` stands for that namespace, and the
+names of cluster-scoped objects must start with `$NS-`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from difflib import unified_diff
+from fnmatch import fnmatchcase
+from typing import Any
+
+import orjson
+from kube32_controllers.daemonset.pods import target_node
+from kube32_controllers.util.source import resource_of
+
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.client import PODS, Client
+from tests.conformance.controllers.normalization import Normalizer
+from tests.support.objects import node
+from tests.support.waiting import NEVER, WAIT_TIMEOUT
+
+_KINDS = {
+    ("", "v1"): "ConfigMap Endpoints Event Namespace Node PersistentVolume PersistentVolumeClaim Pod "
+    "ReplicationController ResourceQuota Secret Service ServiceAccount",
+    ("apps", "v1"): "ControllerRevision DaemonSet Deployment ReplicaSet StatefulSet",
+    ("autoscaling", "v2"): "HorizontalPodAutoscaler",
+    ("batch", "v1"): "CronJob Job",
+    ("discovery.k8s.io", "v1"): "EndpointSlice",
+    ("policy", "v1"): "PodDisruptionBudget",
+    ("rbac.authorization.k8s.io", "v1"): "ClusterRole",
+    ("storage.k8s.io", "v1"): "StorageClass VolumeAttributesClass",
+}
+TYPES = {item.kind: item for item in builtin_table() if item.kind in _KINDS.get((item.group, item.version), "").split()}
+
+
+def _scope_of(obj: JsonObject) -> str:
+    """Return the namespace of the scenario to which an object belongs."""
+    metadata = obj.get("involvedObject", obj["metadata"])
+    return metadata.get("namespace") or metadata["name"].partition("-")[0]
+
+
+class WatchCache:
+    """The real cluster's objects by scenario and UID, and an event per scenario that is set when they change."""
+
+    def __init__(self, client: Client) -> None:
+        self.client = client
+        self.objects: dict[str, dict[str, JsonObject]] = defaultdict(dict)
+        self.changed: dict[str, asyncio.Event] = defaultdict(asyncio.Event)
+
+    async def run(self) -> None:
+        """Watch all compared kinds until canceled."""
+        await asyncio.gather(*map(self._watch, TYPES))
+
+    async def _watch(self, kind: str) -> None:
+        resource, header = resource_of(TYPES[kind]), {"apiVersion": TYPES[kind].api_version, "kind": kind}
+        while True:  # The server ends a watch that falls behind, or that starts before its cache is ready.
+            listed = await self.client.list(resource)
+            for obj in [obj for scope in self.objects.values() for obj in scope.values() if obj["kind"] == kind]:
+                self._apply("DELETED", obj)
+            for obj in listed.items:
+                self._apply("ADDED", header | obj)
+            async with self.client.watch(resource, resource_version=listed.resource_version) as events:
+                async for event in events:
+                    if event.type not in ("BOOKMARK", "ERROR"):
+                        self._apply(event.type, event.object)
+
+    def _apply(self, event_type: str, obj: JsonObject) -> None:
+        scope, uid = _scope_of(obj), obj["metadata"]["uid"]
+        self.objects[scope][uid] = obj
+        if event_type == "DELETED":
+            del self.objects[scope][uid]
+        self.changed[scope].set()
+
+
+@dataclass
+class Side:
+    """One of the two clusters, with the scenario's objects as of the last comparison."""
+
+    client: Client
+    now: Callable[[], float]
+    objects: list[JsonObject] = field(default_factory=list)
+    normalizer: Normalizer = field(default_factory=Normalizer)
+
+    def find(self, kind: str, pattern: str) -> list[JsonObject]:
+        """Return the objects whose names match a glob pattern, in an order that is the same in both clusters."""
+        matches = (obj for obj in self.objects if obj["kind"] == kind and fnmatchcase(name_of(obj), pattern))
+        return sorted(matches, key=self.normalizer.format)
+
+
+Body = JsonObject | Callable[[Side], JsonObject]
+
+
+class Lockstep:
+    """The steps that a scenario can take. Each raises AssertionError if the clusters then differ.
+
+    `wait` advances the simulator's clock before the comparison, for results that depend on a timer.
+
+    Attributes:
+        ignored: Objects and Events whose text contains one of these strings are not compared.
+    """
+
+    def __init__(self, cluster: Cluster, cache: WatchCache, namespace: str) -> None:
+        self._cluster, self._cache, self.namespace = cluster, cache, namespace
+        self.simulated = Side(cluster.client, cluster.clock.now)
+        self.real = Side(cache.client, lambda: datetime.now(UTC).timestamp())
+        self.ignored: list[str] = []
+        self._started_pods = 0
+
+    async def create(self, kind: str, *bodies: Body, wait: float = 0) -> None:
+        """Create objects, comparing the clusters after each."""
+        for body in bodies:
+            for side in (self.simulated, self.real):
+                await side.client.create(*self._locate(kind), self._expand(body, side))
+            await self.compare(wait)
+
+    async def patch(self, kind: str, pattern: str, wait: float = 0, **patch: Body) -> None:
+        """Merge-patch the first object that matches the pattern, or its status if the patch has one."""
+        for side in (self.simulated, self.real):
+            body = {key: self._expand(value, side) for key, value in patch.items()}
+            name, subresource = self._find_name(side, kind, pattern), "status" if "status" in patch else ""
+            await side.client.patch(*self._locate(kind), name, body, subresource=subresource)
+        await self.compare(wait)
+
+    async def delete(self, kind: str, pattern: str, wait: float = 0, **options: Any) -> None:
+        """Delete the first object that matches the pattern."""
+        for side in (self.simulated, self.real):
+            await side.client.delete(*self._locate(kind), self._find_name(side, kind, pattern), options=options)
+        await self.compare(wait)
+
+    async def evict(self, pattern: str) -> None:
+        """Evict the first pod that matches the pattern."""
+        for side in (self.simulated, self.real):
+            name = self._find_name(side, "Pod", pattern)
+            body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
+            await side.client.create(PODS, self.namespace, body, subresource="eviction", name=name)
+        await self.compare()
+
+    async def add_node(self, suffix: str) -> None:
+        """Create a ready node. Its role excludes it from the zone sizes on which topology hints depend."""
+        labels = {"scenario": "$NS", "node-role.kubernetes.io/control-plane": ""}
+        await self.create("Node", node(f"$NS-{suffix}", metadata={"labels": labels}))
+
+    async def run_pods(self, limit: int = 100) -> None:
+        """Remove terminating pods and start pending ones, one at a time, until none remain or `limit` is reached."""
+        for _ in range(limit):
+            if not (await self._on_first_pod(_is_stopping, self._remove) or await self.start_pod()):
+                break
+
+    async def start_pod(self, wait: float = 0) -> bool:
+        """Bind a pending pod and report it as ready. Return whether there was one."""
+        self._started_pods += 1
+        return await self._on_first_pod(lambda pod: pod["status"]["phase"] == "Pending", self._start, wait)
+
+    async def exit_pod(self, code: int, pattern: str = "*", wait: float = 0) -> None:
+        """Report that a running pod exited an hour ago, so that a Job's backoff has already expired."""
+
+        async def report(side: Side, pod: JsonObject) -> None:
+            state = {"terminated": {"exitCode": code, "finishedAt": rfc3339(side.now() - 3600)}}
+            await self._report(side, pod, "Failed" if code else "Succeeded", state)
+
+        def is_running(pod: JsonObject) -> bool:
+            return pod["status"]["phase"] == "Running" and fnmatchcase(name_of(pod), pattern)
+
+        assert await self._on_first_pod(is_running, report, wait), f"no running pod matches {pattern}"
+
+    async def compare(self, wait: float = 0) -> None:
+        """Wait until the real cluster has the same state as the simulator."""
+        await (self._cluster.advance(wait) if wait else self._cluster.settle())
+        self.simulated.objects = [
+            {"apiVersion": item.api_version, "kind": kind, **stored.object()}
+            for kind, item in TYPES.items()
+            for stored in self._cluster.store.list((item.group, item.plural))
+            if self.namespace.encode() in stored.raw
+        ]
+        difference = await self._wait_for(self._format(self.simulated))
+        assert not difference, difference
+
+    async def _wait_for(self, expected: list[str]) -> str:
+        """Return "" once the real cluster has the expected state, or a diff after the timeout."""
+        changed = self._cache.changed[self.namespace]
+        with suppress(TimeoutError):
+            async with asyncio.timeout(WAIT_TIMEOUT):
+                while self._read_real() != expected:
+                    changed.clear()
+                    await changed.wait()
+                return ""
+        return "\n".join(unified_diff(self._read_real(), expected, "real", "simulated", n=0, lineterm=""))
+
+    def _read_real(self) -> list[str]:
+        self.real.objects = list(self._cache.objects[self.namespace].values())
+        return self._format(self.real)
+
+    def _format(self, side: Side) -> list[str]:
+        texts = side.normalizer.format_all(side.objects)
+        return "\n".join(text for text in texts if not any(part in text for part in self.ignored)).splitlines()
+
+    def _locate(self, kind: str) -> tuple[Any, str]:
+        return resource_of(TYPES[kind]), self.namespace if TYPES[kind].namespaced else ""
+
+    def _find_name(self, side: Side, kind: str, pattern: str) -> str:
+        return name_of(side.find(kind, pattern.replace("$NS", self.namespace))[0])
+
+    def _expand(self, body: Body, side: Side) -> JsonObject:
+        return orjson.loads(
+            orjson.dumps(body(side) if callable(body) else body).replace(b"$NS", self.namespace.encode())
+        )
+
+    async def _on_first_pod(
+        self, matches: Callable[[JsonObject], bool], act: Callable[[Side, JsonObject], Awaitable[None]], wait: float = 0
+    ) -> bool:
+        for side in (self.simulated, self.real):
+            if (pod := next(filter(matches, side.find("Pod", "*")), None)) is None:
+                return False
+            await act(side, pod)
+        await self.compare(wait)
+        return True
+
+    async def _start(self, side: Side, pod: JsonObject) -> None:
+        name, number = name_of(pod), self._started_pods
+        if "nodeName" not in pod["spec"]:
+            # Distinct costs keep a ReplicaSet's choice of pods to delete independent of timing and UIDs.
+            metadata = {"name": name, "annotations": {"controller.kubernetes.io/pod-deletion-cost": str(number)}}
+            target = {"name": target_node(pod) or f"{self.namespace}-a"}
+            binding = {"apiVersion": "v1", "kind": "Binding", "metadata": metadata, "target": target}
+            await side.client.create(PODS, self.namespace, binding, subresource="binding", name=name)
+        started = rfc3339(side.now() - 7200)
+        await self._report(side, pod, "Running", {"running": {}}, podIP=f"10.0.0.{number}", startTime=started)
+
+    async def _remove(self, side: Side, pod: JsonObject) -> None:
+        await side.client.delete(PODS, self.namespace, name_of(pod), options={"gracePeriodSeconds": 0})
+
+    async def _report(self, side: Side, pod: JsonObject, phase: str, state: JsonObject, **fields: str) -> None:
+        ready = phase == "Running"
+        status = {
+            "phase": phase,
+            "conditions": [{"type": "Ready", "status": str(ready), "lastTransitionTime": rfc3339(side.now())}],
+            "containerStatuses": [{"name": "c", "ready": ready, "state": state}],
+        }
+        patch = {"status": status | fields}
+        await side.client.patch(PODS, self.namespace, name_of(pod), patch, subresource="status", kind="strategic")
+
+
+def _is_stopping(pod: JsonObject) -> bool:
+    return bool(pod["metadata"].get("deletionGracePeriodSeconds"))
+
+
+Scenario = Callable[[Lockstep], Awaitable[None]]
+SCENARIOS: dict[str, Scenario] = {}
+
+
+def scenario(function: Scenario) -> Scenario:
+    """Register a scenario under its function's name."""
+    SCENARIOS[function.__name__] = function
+    return function
+
+
+@asynccontextmanager
+async def lockstep(cache: WatchCache, namespace: str) -> AsyncIterator[Lockstep]:
+    """Start a simulator, and create the namespace and the node `$NS-a` in both clusters."""
+    options = {"nodes": 0, "controllers": "*,-scheduler,-service-lb", "not_ready_timeout": NEVER}
+    async with Cluster(profile="kubernetes", clock="virtual", **options) as cluster:
+        await cluster.client.delete(resource_of(TYPES["StorageClass"]), "", "standard")
+        both = Lockstep(cluster, cache, namespace)
+        await both.create("Namespace", {"metadata": {"name": namespace}})
+        await both.add_node("a")
+        try:
+            yield both
+        finally:  # Nodes would affect a later attempt at the same scenario.
+            for obj in both.real.find("Node", "*"):
+                await cache.client.delete(resource_of(TYPES["Node"]), "", name_of(obj))

@@ -1,0 +1,92 @@
+"""Reduce objects to the text that must be equal in the simulator and in a real cluster."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+
+import orjson
+
+from kube32_sim.apimachinery.meta import get_nested, name_of
+from kube32_sim.apimachinery.types import JsonObject
+
+_VOLATILE_FIELDS = {
+    "resourceVersion",
+    "managedFields",
+    "creationTimestamp",
+    "clusterIP",
+    "clusterIPs",
+    "ca.crt",
+    "token",
+}
+INTENDED_DIFFERENCES = {
+    "terminatingReplicas": "Kubernetes 1.34 does not report it by default.",
+    "kubernetes.io/description": "The description of kube-root-ca.crt is in our own words.",
+    "endpoints.kubernetes.io/last-change-trigger-time": "It only serves kube-proxy's latency metric.",
+}
+"""Fields and annotations that are not compared, with the reason."""
+
+_UNORDERED_FIELDS = {"endpoints", "subsets", "addresses", "notReadyAddresses", "ports", "taints"}
+_HASH_LABELS = ("pod-template-hash", "controller.kubernetes.io/hash", "controller-revision-hash")
+_MASKS = {
+    r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}": "UID",
+    r"\d{4}-\d\d-\d\dT[\d:.]+": "TIME",
+    r"-[bcdfghjklmnpqrstvwxz2456789]{5}\b": "-RANDOM",
+    r"-\d{8}\b": "-MINUTE",
+}
+_STALE_CACHE_EVENTS = re.compile("the object has been modified|already exists|FailedToUpdateEndpoint")
+
+
+class Normalizer:
+    """Formats one cluster's objects, replacing each template hash with the template's image."""
+
+    def __init__(self) -> None:
+        self._images: dict[str, str] = {}
+
+    def format_all(self, objects: Iterable[JsonObject]) -> list[str]:
+        """Return the sorted texts of the objects. Equal Events appear once."""
+        events, others = [], []
+        for obj in objects:
+            (events if obj["kind"] == "Event" else others).append(obj)
+            self._record_hash(obj)
+        messages = {self._mask(_describe_event(event)) for event in events}
+        return sorted([*map(self.format, others), *(text for text in messages if not _STALE_CACHE_EVENTS.search(text))])
+
+    def format(self, obj: JsonObject) -> str:
+        """Return a line for each field of the object."""
+        kind = obj["kind"]
+        if kind == "EndpointSlice":  # The number of updates depends on timing.
+            obj = {**obj, "metadata": {**obj["metadata"], "generation": 0}}
+        if kind == "Deployment":  # So does the order of the conditions.
+            conditions = {item["type"]: item for item in obj["status"].get("conditions", ())}
+            obj = {**obj, "status": {**obj["status"], "conditions": conditions}}
+        return self._mask("\n".join(_flatten(obj, f"{kind}/{name_of(obj)} ")))
+
+    def _record_hash(self, obj: JsonObject) -> None:
+        if obj["kind"] in ("ReplicaSet", "ControllerRevision"):
+            image = get_nested(obj.get("data", obj), "spec.template.spec.containers")[0]["image"]
+            labels = obj["metadata"].get("labels", {})
+            self._images |= {labels[key]: image for key in _HASH_LABELS if key in labels}
+
+    def _mask(self, text: str) -> str:
+        for pattern, replacement in (self._images | _MASKS).items():
+            text = re.sub(pattern, replacement, text)
+        return text
+
+
+def _describe_event(event: JsonObject) -> str:
+    about, source = event["involvedObject"], event["source"].get("component")
+    return f"Event {about['kind']}/{about['name']} {source} {event['type']} {event['reason']}: {event['message']}"
+
+
+def _flatten(value: object, path: str) -> Iterable[str]:
+    if isinstance(value, dict) and value:
+        for key in sorted(value.keys() - _VOLATILE_FIELDS - INTENDED_DIFFERENCES.keys()):
+            yield from _flatten(value[key], f"{path}.{key}")
+    elif isinstance(value, list) and value:
+        if path.rpartition(".")[2] in _UNORDERED_FIELDS:
+            value = sorted(value, key=lambda item: list(_flatten(item, "")))
+        for index, item in enumerate(value):
+            yield from _flatten(item, f"{path}[{index}]")
+    else:
+        yield f"{path} = {orjson.dumps(value).decode()}"

@@ -1,0 +1,77 @@
+"""Scenarios for Endpoints, EndpointSlices and topology hints."""
+
+from __future__ import annotations
+
+from tests.conformance.controllers.lockstep import Lockstep, scenario
+from tests.support.objects import container, manifest, node, pod, service
+
+WEB = {"app": "web"}
+ZONE = "topology.kubernetes.io/zone"
+UNREADY = {"conditions": [{"type": "Ready", "status": "False"}]}
+
+
+@scenario
+async def endpoints_of_pods(both: Lockstep) -> None:
+    ports = [
+        {"name": "a", "port": 80, "targetPort": "http", "appProtocol": "http"},
+        {"name": "b", "port": 53, "protocol": "UDP"},
+    ]
+    await both.create("Service", service("web", WEB, ports=ports), service("named", WEB, ports=ports[:1]))
+    await both.create("Service", manifest("Service", "headless", spec={"selector": WEB, "clusterIP": "None"}))
+    spec = {
+        "hostname": "h",
+        "subdomain": "headless",
+        "containers": [container(ports=[{"name": "http", "containerPort": 8}])],
+    }
+    await both.create("Pod", pod("a", labels=WEB, spec=spec), pod("b", labels=WEB))
+    await both.run_pods()
+    await both.patch("Pod", "b", status=UNREADY)
+    await both.delete("Pod", "a")
+    await both.patch("Service", "web", metadata={"labels": {"a": "b"}}, spec={"publishNotReadyAddresses": True})
+    await both.exit_pod(0, "b")
+    await both.run_pods()
+    await both.delete("Service", "web")
+
+
+@scenario
+async def endpoints_mirroring(both: Lockstep) -> None:
+    subset = {
+        "addresses": [{"ip": "10.0.0.1", "hostname": "h"}],
+        "notReadyAddresses": [{"ip": "fd00::1"}],
+        "ports": [{"port": 1}],
+    }
+    await both.create("Service", service("web", None))
+    await both.create(
+        "Endpoints", manifest("Endpoints", "web", subsets=[subset, subset, {"addresses": [{"ip": "10.0.0.2"}]}])
+    )
+    await both.patch("Endpoints", "web", metadata={"labels": {"a": "b"}, "annotations": {"c": "d"}})
+    await both.patch("Service", "web", spec={"selector": WEB})
+    await both.create("Pod", pod("a", labels=WEB))
+    await both.run_pods()
+    await both.patch("Service", "web", spec={"selector": None})
+    await both.delete("Service", "web")
+    await both.create("Service", service("external", WEB, type="ExternalName", externalName="example.com"))
+
+
+@scenario
+async def traffic_distribution(both: Lockstep) -> None:
+    await both.patch("Node", "$NS-a", metadata={"labels": {ZONE: "east"}})
+    await both.add_node("b")
+    await both.create("Pod", pod("a", labels=WEB), pod("b", labels=WEB, spec={"nodeName": "$NS-b"}))
+    await both.run_pods()
+    await both.create("Service", service("web", WEB, trafficDistribution="PreferClose"))
+    for value in (None, "PreferSameZone", "PreferSameNode"):
+        await both.patch("Service", "web", spec={"trafficDistribution": value})
+    await both.patch("Pod", "a", status=UNREADY)
+
+
+@scenario
+async def topology_aware_hints(both: Lockstep) -> None:
+    for zone in ("east", "west"):
+        await both.create("Node", node(f"$NS-{zone}", metadata={"labels": {ZONE: zone}}, allocatable={"cpu": "4"}))
+    await both.create("Service", service("web", WEB, trafficDistribution="PreferSameNode"))
+    await both.patch("Service", "web", metadata={"annotations": {"service.kubernetes.io/topology-mode": "Auto"}})
+    for number, zone in enumerate(("east", "west") * 2):
+        await both.create("Pod", pod(f"p{number}", labels=WEB, spec={"nodeName": f"$NS-{zone}"}))
+        await both.run_pods()
+    await both.patch("Service", "web", metadata={"annotations": None})

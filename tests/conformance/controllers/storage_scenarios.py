@@ -1,0 +1,113 @@
+"""Scenarios for volume binding, reclaiming and protection."""
+
+from __future__ import annotations
+
+from tests.conformance.controllers.lockstep import Lockstep, scenario
+from tests.support.objects import claim_manifest, manifest, pod
+
+
+def volume(name: str, size: str = "1Gi", **spec):
+    defaults = {"accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/nonexistent"}, "storageClassName": "$NS-class"}
+    return manifest("PersistentVolume", f"$NS-{name}", spec={"capacity": {"storage": size}, **defaults, **spec})
+
+
+def claim(name: str, **spec):
+    return claim_manifest(name, **{"storageClassName": "$NS-class", **spec})
+
+
+def pod_with_claim(name: str, claim_name: str):
+    return pod(name, spec={"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": claim_name}}]})
+
+
+@scenario
+async def volume_binding_and_protection(both: Lockstep) -> None:
+    await both.create("PersistentVolume", volume("small", "1Mi"), volume("medium", "2Gi"), volume("large", "3Gi"))
+    await both.create("PersistentVolumeClaim", claim("a"), claim("b"), claim("c"))
+    await both.create("Pod", pod_with_claim("p", "a"))
+    await both.run_pods()
+    await both.delete("PersistentVolumeClaim", "a")
+    await both.exit_pod(0)
+    await both.delete("Pod", "p")
+    await both.patch("PersistentVolume", "$NS-medium", spec={"claimRef": None})
+    await both.delete("PersistentVolume", "$NS-large")
+    await both.delete("PersistentVolumeClaim", "b")
+    await both.delete("PersistentVolume", "$NS-medium")
+    await both.patch("PersistentVolume", "$NS-medium", metadata={"finalizers": None})
+
+
+@scenario
+async def volume_prebinding(both: Lockstep) -> None:
+    await both.create(
+        "PersistentVolume", volume("reserved", claimRef={"namespace": "$NS", "name": "b"}), volume("free")
+    )
+    await both.create("PersistentVolumeClaim", claim("a", volumeName="$NS-reserved"), claim("b"))
+    for name, spec in {
+        "size": {"resources": {"requests": {"storage": "2Gi"}}},
+        "class": {"storageClassName": "other"},
+        "access": {"accessModes": ["ReadWriteMany"]},
+        "mode": {"volumeMode": "Block"},
+    }.items():
+        await both.create("PersistentVolumeClaim", claim(name, volumeName="$NS-free", **spec))
+    await both.create("PersistentVolumeClaim", claim("fits", volumeName="$NS-free"))
+
+
+@scenario
+async def volume_deletion(both: Lockstep) -> None:
+    for name, source in {
+        "host": {},
+        "nfs": {"hostPath": None, "nfs": {"server": "s", "path": "/"}},
+        "csi": {"hostPath": None, "csi": {"driver": "example.com", "volumeHandle": "h"}},
+    }.items():
+        await both.create("PersistentVolume", volume(name, persistentVolumeReclaimPolicy="Delete", **source))
+        await both.create("PersistentVolumeClaim", claim(name))
+        await both.delete("PersistentVolumeClaim", name)
+
+
+@scenario
+async def volume_provisioning(both: Lockstep) -> None:
+    delayed = {
+        "metadata": {"name": "$NS-class"},
+        "provisioner": "example.com/p",
+        "volumeBindingMode": "WaitForFirstConsumer",
+    }
+    await both.create(
+        "StorageClass", delayed, {"metadata": {"name": "$NS-static"}, "provisioner": "kubernetes.io/no-provisioner"}
+    )
+    await both.create("PersistentVolume", volume("unused"))
+    await both.create("PersistentVolumeClaim", claim("a"), claim("b", storageClassName="$NS-static"))
+    await both.create("Pod", pod_with_claim("p", "a"), wait=15)
+    await both.patch(
+        "PersistentVolumeClaim", "a", metadata={"annotations": {"volume.kubernetes.io/selected-node": "$NS-a"}}
+    )
+
+
+@scenario
+async def ephemeral_volumes(both: Lockstep) -> None:
+    template = {"metadata": {"labels": {"a": "b"}}, "spec": claim("")["spec"]}
+    spec = {"volumes": [{"name": "v", "ephemeral": {"volumeClaimTemplate": template}}]}
+    await both.create("PersistentVolumeClaim", claim("taken-v"))
+    await both.create("Pod", pod("p", spec=spec), pod("taken", spec=spec))
+    await both.run_pods()
+    await both.delete("Pod", "p", propagationPolicy="Foreground")
+    await both.run_pods()
+    await both.delete("PersistentVolumeClaim", "taken-v")
+
+
+@scenario
+async def attributes_class_protection(both: Lockstep) -> None:
+    for name in ("old", "new"):
+        await both.create(
+            "VolumeAttributesClass", {"metadata": {"name": f"$NS-{name}"}, "driverName": "d", "parameters": {"a": "b"}}
+        )
+    await both.create("PersistentVolume", volume("v"))
+    await both.create("PersistentVolumeClaim", claim("a"))
+    modification = {"targetVolumeAttributesClassName": "$NS-new", "status": "InProgress"}
+    await both.patch(
+        "PersistentVolumeClaim",
+        "a",
+        status={"currentVolumeAttributesClassName": "$NS-old", "modifyVolumeStatus": modification},
+    )
+    await both.patch("PersistentVolumeClaim", "a", spec={"volumeAttributesClassName": "newest"})
+    await both.delete("VolumeAttributesClass", "$NS-old")
+    await both.delete("VolumeAttributesClass", "$NS-new")
+    await both.delete("PersistentVolumeClaim", "a")
