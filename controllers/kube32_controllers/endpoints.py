@@ -4,19 +4,45 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import product
 
-from kube32_sim.apimachinery.meta import annotations_of
+from kube32_controllers.topology_hints import (
+    ZONE_LABEL,
+    HintsUnavailableError,
+    allocate_to_zones,
+    is_topology_aware,
+    prefer_local,
+)
+from kube32_controllers.util.ownership import controller_reference
+from kube32_sim.apimachinery.meta import annotations_of, labels_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.apis.discovery.endpoint_slices import MANAGED_BY, MANAGER, SERVICE_LABEL, build_slices, generate_names
-from kube32_sim.apis.discovery.endpoints import PodEndpoint, build_endpoints, resolve_pod_endpoints, selects_pods
+from kube32_sim.apis.discovery.endpoints import (
+    PodEndpoint,
+    build_endpoints,
+    ip_families,
+    resolve_pod_endpoints,
+    selects_pods,
+)
 from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
-from kube32_sim.client.runtime.controller import Action, Controller, Create, Delete, Lister, ReconcileResult, Update
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Controller,
+    Create,
+    Delete,
+    Emit,
+    Lister,
+    ReconcileResult,
+    Update,
+    object_reference,
+)
 
 ENDPOINTS = Resource("", "v1", "endpoints")
 SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
 MIRRORING_MANAGER = "endpointslicemirroring-controller.k8s.io"
 MAX_ADDRESSES = 1000  # in an Endpoints object, and in a mirrored slice
+_HINTS_ENABLED, _HINTS_DISABLED = "Topology Aware Hints has been enabled", "Topology Aware Hints has been disabled"
 _OVER_CAPACITY = "endpoints.kubernetes.io/over-capacity"
 _UNMIRRORED_ANNOTATIONS = (
     "kubectl.kubernetes.io/last-applied-configuration",
@@ -28,15 +54,17 @@ _UNMIRRORED_ANNOTATIONS = (
 class _Selection:
     """A cache of one Service's endpoints, by pod name.
 
-    `changed` holds the names of the pods whose endpoints must be recomputed.
+    `changed` holds the names of the pods whose endpoints must be recomputed. `hint_states` holds the message of
+    the last Event about Topology Aware Routing, by IP family.
     """
 
     service: JsonObject
     changed: set[str] = field(default_factory=set)
     entries: dict[str, list[PodEndpoint]] = field(default_factory=dict)
+    hint_states: dict[str, str] = field(default_factory=dict)
 
     def matches(self, pod: JsonObject) -> bool:
-        return selects_pods(self.service) and self.service["spec"]["selector"].items() <= _labels(pod).items()
+        return selects_pods(self.service) and self.service["spec"]["selector"].items() <= labels_of(pod).items()
 
     def refresh(self, lister: Lister) -> list[PodEndpoint]:
         for name in self.changed:
@@ -47,6 +75,30 @@ class _Selection:
                 self.entries[name] = list(_build_entries(self.service, pod, lister))
         self.changed.clear()
         return [entry for entries in self.entries.values() for entry in entries]
+
+    def add_hints(
+        self, service: JsonObject, entries: list[PodEndpoint], lister: Lister
+    ) -> tuple[list[PodEndpoint], list[Action]]:
+        """Return the endpoints with their topology hints, and Events for changes to Topology Aware Routing."""
+        states = {family: _HINTS_DISABLED for family, state in self.hint_states.items() if state == _HINTS_ENABLED}
+        if is_topology_aware(service):
+            by_family = {family: [item for item in entries if item.family == family] for family in ip_families(service)}
+            for family, members in by_family.items():
+                try:
+                    by_family[family], states[family] = allocate_to_zones(members, lister.list(NODES)), _HINTS_ENABLED
+                except HintsUnavailableError as error:
+                    states[family] = str(error)
+            entries = [entry for members in by_family.values() for entry in members]
+        elif distribution := service["spec"].get("trafficDistribution"):
+            entries = [prefer_local(entry, distribution) if entry.serving else entry for entry in entries]
+        changes, self.hint_states = sorted(states.items() - self.hint_states.items()), states
+        return entries, [_build_hints_event(service, *change) for change in changes]
+
+
+def _build_hints_event(service: JsonObject, family: str, state: str) -> Emit:
+    event_type, suffix = ("Normal", "Enabled") if state == _HINTS_ENABLED else ("Warning", "Disabled")
+    reference, message = object_reference("v1", "Service", service), f"{state}, addressType: {family}"
+    return Emit(reference, event_type, f"TopologyAwareHints{suffix}", message, "endpoint-slice-controller")
 
 
 class EndpointsController(Controller):
@@ -67,8 +119,8 @@ class EndpointsController(Controller):
                     yield f"{namespace}/{service}"
         elif resource != SLICES:
             yield f"{namespace}/{name}"
-        elif _labels(obj).get(MANAGED_BY) in (MANAGER, MIRRORING_MANAGER):
-            yield f"{namespace}/{_labels(obj).get(SERVICE_LABEL, '')}"
+        elif labels_of(obj).get(MANAGED_BY) in (MANAGER, MIRRORING_MANAGER):
+            yield f"{namespace}/{labels_of(obj).get(SERVICE_LABEL, '')}"
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
@@ -79,17 +131,18 @@ class EndpointsController(Controller):
             if not selections:
                 self._selections.pop(namespace, None)
             if endpoints and (
-                existed or _labels(endpoints).get("endpoints.kubernetes.io/managed-by") == "endpoint-controller"
+                existed or labels_of(endpoints).get("endpoints.kubernetes.io/managed-by") == "endpoint-controller"
             ):
                 return ReconcileResult(tuple(_sync(ENDPOINTS, [endpoints], ())))
             return ReconcileResult()
-        entries = self._select(service, lister).refresh(lister)
+        selection = self._select(service, lister)
         actions: list[Action] = []
         if selects_pods(service):
 
             def is_taken(slice_name: str) -> bool:
                 return lister.get(SLICES, namespace, slice_name) is not None
 
+            entries, actions = selection.add_hints(service, selection.refresh(lister), lister)
             slices = _owned_slices(service, MANAGER, lister)
             actions += _sync(SLICES, slices, build_slices(service, entries, slices, is_taken))
             actions += _sync(
@@ -116,12 +169,8 @@ class EndpointsController(Controller):
         return selections[name]
 
 
-def _labels(obj: JsonObject) -> dict[str, str]:
-    return obj["metadata"].get("labels") or {}
-
-
 def _owned_slices(owner: JsonObject, manager: str, lister: Lister) -> list[JsonObject]:
-    return [obj for obj in lister.owned(SLICES, owner["metadata"]["uid"]) if _labels(obj).get(MANAGED_BY) == manager]
+    return [obj for obj in lister.owned(SLICES, owner["metadata"]["uid"]) if labels_of(obj).get(MANAGED_BY) == manager]
 
 
 def _build_entries(service: JsonObject, pod: JsonObject, lister: Lister) -> Iterator[PodEndpoint]:
@@ -129,7 +178,7 @@ def _build_entries(service: JsonObject, pod: JsonObject, lister: Lister) -> Iter
     ready = bool(service["spec"].get("publishNotReadyAddresses")) or (serving and not terminating)
     fields: JsonObject = {"conditions": {"ready": ready, "serving": serving, "terminating": terminating}}
     node = lister.get(NODES, "", pod["spec"].get("nodeName", ""))
-    if node is not None and (zone := _labels(node).get("topology.kubernetes.io/zone")):
+    if node is not None and (zone := labels_of(node).get(ZONE_LABEL)):
         fields["zone"] = zone
     for entry in resolve_pod_endpoints(service, pod):
         yield replace(entry, serving=ready, endpoint=entry.endpoint | fields)
@@ -143,7 +192,27 @@ def _build_endpoints(service: JsonObject, entries: Iterable[PodEndpoint], old: J
         annotations[_OVER_CAPACITY] = "truncated"
     obj = build_endpoints(service, listed)
     obj["metadata"]["annotations"] = annotations
-    return {"subsets": [], **obj}
+    return {**obj, "subsets": _repack(obj.get("subsets", []))}
+
+
+def _repack(subsets: list[JsonObject]) -> list[JsonObject]:
+    """Regroup subsets so that each port is in exactly one, along with the other ports that have the same addresses."""
+    if len(subsets) < 2:
+        return subsets
+    by_port: dict[tuple[tuple[str, object], ...], dict[tuple[str, str], tuple[str, JsonObject]]] = {}
+    for section, subset in product(("addresses", "notReadyAddresses"), subsets):
+        for port, address in product(subset.get("ports") or [{}], subset.get(section) or ()):
+            identity = address["ip"], address.get("targetRef", {}).get("uid", "")
+            by_port.setdefault(tuple(sorted(port.items())), {})[identity] = section, address
+    packed: dict[object, JsonObject] = {}
+    for fields, members in by_port.items():
+        key = frozenset((identity, section) for identity, (section, _) in members.items())
+        if key not in packed:
+            for section, address in members.values():
+                packed.setdefault(key, {}).setdefault(section, []).append(address)
+        if fields:
+            packed[key].setdefault("ports", []).append(dict(fields))
+    return list(packed.values())
 
 
 def _mirror(endpoints: JsonObject) -> Iterator[JsonObject]:
@@ -151,14 +220,14 @@ def _mirror(endpoints: JsonObject) -> Iterator[JsonObject]:
 
     Yield nothing if the object has the skip-mirror label or is used for leader election.
     """
-    meta, labels, annotations = endpoints["metadata"], _labels(endpoints), annotations_of(endpoints)
+    meta, labels, annotations = endpoints["metadata"], labels_of(endpoints), annotations_of(endpoints)
     if (
         labels.get("endpointslice.kubernetes.io/skip-mirror") == "true"
         or "control-plane.alpha.kubernetes.io/leader" in annotations
     ):
         return
     groups: dict[tuple[str, str], JsonObject] = {}
-    for subset in endpoints.get("subsets") or ():
+    for subset in _repack(endpoints.get("subsets") or []):
         ports = [{"name": "", **port} for port in subset.get("ports") or ()]
         for section in ("addresses", "notReadyAddresses"):
             for address in subset.get(section) or ():
@@ -169,13 +238,12 @@ def _mirror(endpoints: JsonObject) -> Iterator[JsonObject]:
                 endpoint = {"addresses": [address["ip"]], "conditions": {"ready": section == "addresses"}}
                 if len(group["endpoints"]) < MAX_ADDRESSES:
                     group["endpoints"].append(endpoint | {key: value for key, value in address.items() if key != "ip"})
-    owner = {"apiVersion": "v1", "kind": "Endpoints", "name": meta["name"], "uid": meta["uid"]}
     metadata = {
         "generateName": f"{meta['name']}-",
         "namespace": meta["namespace"],
         "labels": {**labels, SERVICE_LABEL: meta["name"], MANAGED_BY: MIRRORING_MANAGER},
         "annotations": {key: value for key, value in annotations.items() if key not in _UNMIRRORED_ANNOTATIONS},
-        "ownerReferences": [{**owner, "controller": True, "blockOwnerDeletion": True}],
+        "ownerReferences": [controller_reference("v1", "Endpoints", endpoints)],
     }
     for name, group in zip(generate_names(meta, set()), groups.values(), strict=False):
         yield {"metadata": {"name": name, **metadata}, **group}

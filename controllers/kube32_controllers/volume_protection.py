@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from kube32_controllers.util.ownership import is_controlled_by
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import PODS, Resource
@@ -47,12 +48,25 @@ def pod_claim_names(pod: JsonObject) -> Iterable[str]:
             yield f"{pod['metadata']['name']}-{volume['name']}"
 
 
+def _is_shut_down(pod: JsonObject) -> bool:
+    return bool(pod["metadata"].get("deletionGracePeriodSeconds") == 0)
+
+
+def _uses_claim(pod: JsonObject, claim: JsonObject) -> bool:
+    """Return whether the pod names the claim, or owns it as an ephemeral volume and has not shut down.
+
+    A pod in foreground deletion waits for its ephemeral claims, so they must not wait for the pod's removal.
+    """
+    name, volumes = claim["metadata"]["name"], pod["spec"].get("volumes") or ()
+    named = any(volume.get("persistentVolumeClaim", {}).get("claimName") == name for volume in volumes)
+    return named or (name in pod_claim_names(pod) and is_controlled_by(claim, pod) and not _is_shut_down(pod))
+
+
 def reconcile_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> ReconcileResult:
     """Remove a terminating claim's protection finalizer, unless a scheduled pod uses the claim."""
     if claim is None or not _is_deletion_candidate(CLAIMS, claim):
         return ReconcileResult()
-    name = claim["metadata"]["name"]
-    used = any(pod["spec"].get("nodeName") and name in pod_claim_names(pod) for pod in pods)
+    used = any(pod["spec"].get("nodeName") and _uses_claim(pod, claim) for pod in pods)
     return ReconcileResult() if used else _remove_finalizer(CLAIMS, claim)
 
 
@@ -64,10 +78,12 @@ def reconcile_volume(volume: JsonObject | None) -> ReconcileResult:
     return ReconcileResult() if used else _remove_finalizer(VOLUMES, volume)
 
 
-def attributes_class_name(obj: JsonObject) -> str:
-    """Return the desired or current VolumeAttributesClass of a claim or volume, or ""."""
+def attributes_class_names(obj: JsonObject) -> list[str]:
+    """Return the VolumeAttributesClasses that a claim or volume requests, has, or is being changed to."""
     status = obj.get("status") or {}
-    return obj["spec"].get("volumeAttributesClassName") or status.get("currentVolumeAttributesClassName") or ""
+    target = status.get("modifyVolumeStatus", {}).get("targetVolumeAttributesClassName")
+    names = obj["spec"].get("volumeAttributesClassName"), status.get("currentVolumeAttributesClassName"), target
+    return [name for name in names if name]
 
 
 def reconcile_attributes_class(volume_class: JsonObject | None, users: Iterable[JsonObject]) -> ReconcileResult:
@@ -78,7 +94,7 @@ def reconcile_attributes_class(volume_class: JsonObject | None, users: Iterable[
     if volume_class is None or not _is_deletion_candidate(CLASSES, volume_class):
         return ReconcileResult()
     name = volume_class["metadata"]["name"]
-    used = any(attributes_class_name(user) == name for user in users)
+    used = any(name in attributes_class_names(user) for user in users)
     return ReconcileResult() if used else _remove_finalizer(CLASSES, volume_class)
 
 
@@ -92,15 +108,14 @@ class VolumeProtectionController(Controller):
         metadata = obj["metadata"]
         if resource == PODS:
             names = list(pod_claim_names(obj))
-            if names and lister.get(PODS, metadata["namespace"], metadata["name"]) is None:
+            if names and (_is_shut_down(obj) or lister.get(PODS, metadata["namespace"], metadata["name"]) is None):
                 yield from (f"claim/{metadata['namespace']}/{name}" for name in names)
         elif resource == CLASSES:
             yield f"class/{metadata['name']}"
         else:
             prefix = f"claim/{metadata['namespace']}" if resource == CLAIMS else "volume"
             yield f"{prefix}/{metadata['name']}"
-            if attributes_class_name(obj):
-                yield f"class/{attributes_class_name(obj)}"
+            yield from (f"class/{name}" for name in attributes_class_names(obj))
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         kind, _, rest = key.partition("/")

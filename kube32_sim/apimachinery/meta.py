@@ -96,6 +96,11 @@ def name_of(obj: JsonObject) -> str:
     return name
 
 
+def labels_of(obj: JsonObject) -> dict[str, str]:
+    """Return `metadata.labels`, or {} if there are none."""
+    return obj["metadata"].get("labels") or {}
+
+
 def annotations_of(obj: JsonObject) -> JsonObject:
     return obj["metadata"].get("annotations") or {}
 

@@ -67,9 +67,14 @@ UPSTREAM_ON_DEMAND = {
         "kube32_controllers.volume.ephemeral:EphemeralVolumeController", {("", "pods"): (b'"ephemeral":',)}
     ),
 }
-SELF_BINDING_DAEMONSETS = LazyController(
-    "kube32_controllers.daemonset.controller:SelfBindingDaemonSetController", {("apps", "daemonsets"): ()}
-)
+BOARD_SCHEDULER_OVERRIDES = {
+    name: UPSTREAM_ON_DEMAND[name]._replace(path=path)
+    for name, path in {
+        "daemonset": "kube32_controllers.daemonset.controller:SelfBindingDaemonSetController",
+        "persistentvolume-binder": "kube32_controllers.volume.binder:ScheduledPodVolumeBinder",
+    }.items()
+}
+"""Replacement controllers for the schedulers that ignore node affinity and volumes."""
 AUTOSCALER_TRIGGERS: Triggers = {("autoscaling", "horizontalpodautoscalers"): ()}
 KUBE32_GROUP_TRIGGERS: Triggers = {
     ("", "nodes"): (I2C_LABEL_PREFIX.encode(), I2C_DEVICES.encode()),

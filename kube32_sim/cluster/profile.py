@@ -14,7 +14,7 @@ from kube32_controllers.node_lifecycle.controller import NodeLifecycleController
 
 from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE
 from kube32_sim.client.runtime.controller import Controller
-from kube32_sim.cluster.on_demand_controllers import SELF_BINDING_DAEMONSETS, UPSTREAM_ON_DEMAND, LazyController
+from kube32_sim.cluster.on_demand_controllers import BOARD_SCHEDULER_OVERRIDES, UPSTREAM_ON_DEMAND, LazyController
 from kube32_sim.options import CONTROLLER_NAMES, DEFAULT_KUBELET_RULES, KubeletRules, ServeOptions
 from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
 
@@ -117,7 +117,7 @@ class Profile:
 def _load_upstream_node_lifecycle(now: Callable[[], float], timeouts: NodeTimeouts) -> tuple[Controller, ...]:
     from kube32_controllers.node_lifecycle.upstream import NodeMonitor, NodeTaintController, TaintEvictionController
 
-    return NodeMonitor(now, timeouts), NodeTaintController(timeouts.eviction), TaintEvictionController()
+    return NodeMonitor(now, timeouts), NodeTaintController(timeouts), TaintEvictionController()
 
 
 def _load_builtin_node_types() -> Mapping[str, NodeType]:
@@ -197,7 +197,7 @@ def resolve_profile(options: ServeOptions) -> Profile:
         # A standalone kube-apiserver, as in envtest, runs without this plugin because nothing creates the accounts.
         api = replace(api, service_accounts=False)
     if base is KUBERNETES and options.scheduler_profile in ("kube32", "kestrel"):
-        on_demand = {**base.controller_rules.on_demand, "daemonset": SELF_BINDING_DAEMONSETS}
+        on_demand = {**base.controller_rules.on_demand, **BOARD_SCHEDULER_OVERRIDES}
         base = replace(base, controller_rules=replace(base.controller_rules, on_demand=on_demand))
         # These schedulers bind pods that the upstream kubelet would reject.
         base = replace(base, kubelet=base.kubelet._replace(checks_placement=False))

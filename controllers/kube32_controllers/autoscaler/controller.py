@@ -18,6 +18,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
 from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.apis.autoscaling.scale import to_scale
+from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE
 from kube32_sim.client import AUTOSCALERS, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -52,6 +53,7 @@ _MESSAGES = {
     "ScaleUpLimit": "the desired replica count is increasing faster than the maximum scale rate",
     "ScaleDownLimit": "the desired replica count is decreasing faster than the maximum scale rate",
 }
+_USAGE_HINT = f"; simulated pods use 100% of their requests unless {CPU_USAGE} or {MEMORY_USAGE} is set"
 _METRIC_ERROR_MSG = "the HPA was unable to compute the replica count: {}"
 
 
@@ -136,6 +138,7 @@ class AutoscalerController(Controller):
         run.status["desiredReplicas"] = desired
         if desired != current:
             message = f"{KIND} {metadata['name']} wants {desired} instead of {current} replicas ({reason})"
+            message += _USAGE_HINT if desired > current >= spec["minReplicas"] else ""
             cause = Cause(COMPONENT, "Rescaled", message, object_ref(KIND, run.autoscaler))
             patch = {"spec": {"replicas": desired}}
             run.actions.append(Patch(resource, metadata["namespace"], name_of(scale), patch, "scale", cause=cause))
@@ -154,7 +157,7 @@ class AutoscalerController(Controller):
         elif resource_type.subresource("scale") is None:
             detail = "the server could not find the requested resource"
         elif (obj := lister.get(resource_of(resource_type), namespace, target["name"])) is None:
-            detail = f'{qualified_resource(group, resource_type.plural + "/scale")} "{target["name"]}" not found'
+            detail = f'{qualified_resource(group, resource_type.plural)} "{target["name"]}" not found'
         else:
             try:
                 return resource_of(resource_type), to_scale(resource_type, obj)
@@ -202,11 +205,23 @@ class AutoscalerController(Controller):
         run.status["currentMetrics"] = statuses
         best = max(proposals, key=lambda proposal: proposal.replicas, default=None)
         if best is None or (failures and best.replicas < current):
+            metric = _describe_metric(spec["metrics"][statuses.index({"type": ""})])
+            summary = f"invalid metrics ({len(failures)} invalid out of {len(statuses)}), first error is"
+            message = f"{summary}: failed to get {metric} metric value: {failures[0][1]}"
+            run.emit("Warning", "FailedComputeMetricsReplicas", message)
             raise ScalingError("ScalingActive", *failures[0])
         for failure in failures:
             run.emit("Warning", *failure)
         run.set_condition("ScalingActive", True, "ValidMetricFound", best.description)
         return best
+
+
+def _describe_metric(metric: JsonObject) -> str:
+    if metric["type"] == "Resource":
+        return f"{metric['resource']['name']} resource"
+    if metric["type"] == "ContainerResource":
+        return f"{metric['containerResource']['container']} container"
+    return str(metric["type"]).lower()
 
 
 def _normalize(run: Evaluation, current: int, proposed: int) -> int:

@@ -61,7 +61,7 @@ class ReplicaCalculator:
             raise MetricError(
                 f"failed to get {source['name']} {'utilization' if relative else 'usage'}: {error}"
             ) from None
-        description = f"{source['name']} {'container ' if 'container' in source else ''}resource"
+        description = f"{source['name']} {'container ' if relative and 'container' in source else ''}resource"
         description += " utilization (percentage of request)" if relative else ""
         status = {key: value for key, value in source.items() if key != "target"} | {"current": current}
         return Proposal(replicas, description, {"type": metric["type"], field: status})

@@ -251,7 +251,7 @@ class DaemonSetController(AdoptingController):
             backoff.failures.clear()
         result = reconcile_daemonset(owner, pods, lister.list(NODES), now, _hash_of(history.latest), backoff)
         live = set(map(_hash_of, pods))
-        pruning = history.truncate(lambda revision: _hash_of(revision) in live)
+        pruning = history.truncate(lambda revision: _hash_of(revision) in live, count_live=True)
         return ReconcileResult((*result.actions, *pruning), now + MIN_AGE if mismatched else result.requeue_at)
 
 

@@ -70,7 +70,9 @@ def count_finished_pods(job: JsonObject, observed: JobPods, pods: Sequence[JsonO
         completed = (previous | to_index_set(map(completion_index, observed.succeeded))).below(
             job["spec"]["completions"]
         )
-        return JobCounts(len(completed), failed, (), failures, completed, failed_indexes(job, pods))
+        # The pods that are deleted because the Job has failed do not fail their indexes.
+        indexes = failed_indexes(job, () if find_true_condition(status, "FailureTarget") else pods)
+        return JobCounts(len(completed), failed, (), failures, completed, indexes)
     successes = _merge_uids(recorded.get("succeeded", []), observed.succeeded)
     return JobCounts(status.get("succeeded", 0) + len(successes), failed, successes, failures)
 

@@ -35,6 +35,7 @@ from kube32_controllers.job.pods import (
 )
 from kube32_controllers.job.policies import (
     FAILURE_COUNT_ANNOTATION,
+    IGNORED_COUNT_ANNOTATION,
     WHOLE_JOB,
     backoff_deadlines,
     count_index_failures,
@@ -91,7 +92,7 @@ def reconcile_job(
     owned = filter_owned_pods(pods, "Job", job["metadata"])
     if finished_condition(job) is not None:
         return _reconcile_finished(job, owned, now)
-    observed = classify_pods(job, owned)
+    observed = classify_pods(job, owned, failing=bool(find_true_condition(job.get("status", {}), "FailureTarget")))
     if failed_pods is not None:
         failed_pods.update((pod["metadata"]["uid"], pod) for pod in observed.failed)
         owned = [*(pod for pod in owned if pod["metadata"]["uid"] not in failed_pods), *failed_pods.values()]
@@ -100,6 +101,8 @@ def reconcile_job(
     outcome = determine_outcome(job, observed, counts, owned, now)
     status, events = _calculate_status(job, reference, observed, counts, outcome, now)
     actions = _track_status_and_remove_finalizers(job, reference, observed, counts, status)
+    if "deletionTimestamp" in job["metadata"] and not observed.finished:
+        actions += map(remove_finalizer_patch, filter(has_tracking_finalizer, observed.active + observed.terminating))
     requeue_times: list[float | None] = []
     if outcome is not None:
         actions += _delete_active_pods(job, reference, observed, outcome)
@@ -219,8 +222,11 @@ def _build_pods(
     job: JsonObject, reference: JsonObject, indexes: Iterable[int], pods: Sequence[JsonObject]
 ) -> Iterator[JsonObject]:
     failures = count_index_failures(pods, job) if has_backoff_limit_per_index(job) else None
+    ignored = {} if failures is None else count_index_failures(pods, job, ignored=True)
     for index in indexes:
         annotations = {} if failures is None else {FAILURE_COUNT_ANNOTATION: str(failures.get(index, 0))}
+        if ignored.get(index):
+            annotations[IGNORED_COUNT_ANNOTATION] = str(ignored[index])
         yield build_job_pod(job, reference, index, annotations)
 
 

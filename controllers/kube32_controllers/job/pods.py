@@ -35,7 +35,7 @@ class JobPods:
     """A Job's pods, grouped by state.
 
     `succeeded` and `failed` contain only pods that still have the tracking finalizer. A terminating pod counts as
-    failed immediately unless podReplacementPolicy is Failed.
+    failed immediately unless podReplacementPolicy is Failed and the Job is not failing.
     """
 
     active: list[JsonObject] = field(default_factory=list)
@@ -48,10 +48,10 @@ class JobPods:
         return self.succeeded + self.failed
 
 
-def classify_pods(job: JsonObject, pods: Iterable[JsonObject]) -> JobPods:
-    """Group a Job's pods by how they count toward its status."""
+def classify_pods(job: JsonObject, pods: Iterable[JsonObject], *, failing: bool = False) -> JobPods:
+    """Group a Job's pods by how they count toward its status. `failing` means that it has FailureTarget."""
     observed = JobPods()
-    wait_for_exit = only_replace_failed_pods(job)
+    wait_for_exit = only_replace_failed_pods(job) and not failing
     for pod in pods:
         if is_active(pod):
             observed.active.append(pod)

@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from kube32_controllers.job.indexes import NO_INDEXES, IndexSet, parse_indexes, to_index_set
-from kube32_controllers.job.pods import completion_index, has_tracking_finalizer, is_indexed
+from kube32_controllers.job.pods import classify_pods, completion_index, is_indexed
 from kube32_controllers.util.pod_control import creation_time
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.pod.state import is_terminating
 
 FAILURE_COUNT_ANNOTATION = "batch.kubernetes.io/job-index-failure-count"  # earlier failures of the pod's index
+IGNORED_COUNT_ANNOTATION = "batch.kubernetes.io/job-index-ignored-failure-count"
 
 
 def match_pod_failure_policy(job: JsonObject, pod: JsonObject) -> tuple[str, str]:
@@ -65,26 +66,26 @@ def has_backoff_limit_per_index(job: JsonObject) -> bool:
     return is_indexed(job) and job["spec"].get("backoffLimitPerIndex") is not None
 
 
-def count_index_failures(pods: Iterable[JsonObject], job: JsonObject) -> dict[int, int]:
-    """Count the failures of each index, excluding those that the podFailurePolicy ignores."""
+def count_index_failures(pods: Iterable[JsonObject], job: JsonObject, *, ignored: bool = False) -> dict[int, int]:
+    """Count each index's failures that the podFailurePolicy does not ignore or, with `ignored`, those that it does."""
     counts: dict[int, int] = {}
+    annotation = IGNORED_COUNT_ANNOTATION if ignored else FAILURE_COUNT_ANNOTATION
     for pod in pods:
         index = completion_index(pod)
-        if index is None or not _has_failed(pod):
-            continue
-        ignored = match_pod_failure_policy(job, pod)[0] == "Ignore"
-        counts[index] = max(counts.get(index, 0), prior_failure_count(pod) + (not ignored))
+        if index is not None and _has_failed(job, pod):
+            counted = (match_pod_failure_policy(job, pod)[0] == "Ignore") == ignored
+            counts[index] = max(counts.get(index, 0), _read_count(pod, annotation) + counted)
     return counts
 
 
-def _has_failed(pod: JsonObject) -> bool:
+def _has_failed(job: JsonObject, pod: JsonObject) -> bool:
     if is_terminating(pod):  # Without the finalizer, the pod was either surplus or has already been counted.
-        return _phase(pod) != "Succeeded" and has_tracking_finalizer(pod)
+        return bool(classify_pods(job, (pod,)).failed)
     return _phase(pod) == "Failed"
 
 
-def prior_failure_count(pod: JsonObject) -> int:
-    text = pod["metadata"].get("annotations", {}).get(FAILURE_COUNT_ANNOTATION, "")
+def _read_count(pod: JsonObject, annotation: str) -> int:
+    text = pod["metadata"].get("annotations", {}).get(annotation, "")
     return int(text) if text.isascii() and text.isdecimal() and len(text) < 10 else 0
 
 
@@ -121,7 +122,7 @@ def backoff_deadlines(job: JsonObject, pods: Sequence[JsonObject], now: float) -
 
     Without backoffLimitPerIndex, all pods share one backoff under the key `WHOLE_JOB`.
     """
-    failed = [pod for pod in pods if _has_failed(pod)]
+    failed = [pod for pod in pods if _has_failed(job, pod)]
     if not failed:
         return {}
     succeeded = [pod for pod in pods if _phase(pod) == "Succeeded"]

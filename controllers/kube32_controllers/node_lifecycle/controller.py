@@ -158,18 +158,18 @@ def mark_unknown(
     observed: NodeObservation,
     now: float,
     affected: Sequence[str] = ("Ready",),
-    missing_reason: str = REASON_STATUS_UNKNOWN,
+    missing_fields: JsonObject | None = None,
 ) -> Action:
     """Return the status update that sets the node's conditions of the `affected` types to Unknown.
 
-    If the node has no Ready condition, the missing conditions are added with the reason `missing_reason`.
+    If the node has no Ready condition, the missing conditions are added and `missing_fields` is merged into them.
     """
     node, expired = observed.node, observed.expires
     unknown = {"status": "Unknown", "reason": REASON_STATUS_UNKNOWN, "message": "Kubelet stopped posting node status."}
     unknown["lastTransitionTime"] = rfc3339(now)
     conditions = [old | unknown if old.get("type") in affected else old for old in _get_conditions(node)]
     if not ready_condition(node):
-        missing = {**unknown, "reason": missing_reason, "message": "Kubelet never posted node status."}
+        missing = {**unknown, **(missing_fields or {}), "message": "Kubelet never posted node status."}
         present = {condition.get("type") for condition in conditions}
         conditions += [{"type": kind, **missing} for kind in affected if kind not in present]
     when = f" at {rfc3339(expired)}" if expired > 0 else ""

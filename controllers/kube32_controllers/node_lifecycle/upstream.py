@@ -7,6 +7,7 @@ is a separate controller, so it also reacts to conditions and taints that client
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from math import inf
 
 from kube32_controllers.node_lifecycle.controller import (
@@ -26,8 +27,9 @@ from kube32_controllers.node_lifecycle.taint_eviction import (
     UNREACHABLE,
     tolerated_seconds,
 )
+from kube32_controllers.node_lifecycle.zones import ZoneRateLimiter
 from kube32_controllers.util.pod_conditions import disruption_target, with_condition
-from kube32_sim.apimachinery.meta import conditions_of
+from kube32_sim.apimachinery.meta import conditions_of, name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
 from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339
@@ -49,6 +51,7 @@ NOT_READY = "node.kubernetes.io/not-ready"
 UNSCHEDULABLE = "node.kubernetes.io/unschedulable"
 OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
 EVICTION_COMPONENT = "taint-eviction-controller"
+DEFAULT_GRACE_PERIOD, STARTUP_GRACE_PERIOD, TAINT_INTERVAL = 50.0, 60.0, 10.0  # seconds
 _KUBELET_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 _CONDITION_TAINTS = {
     ("Ready", "False"): NOT_READY,
@@ -63,6 +66,11 @@ _MANAGED_TAINTS = {
     (NOT_READY, NO_EXECUTE),
     (UNREACHABLE, NO_EXECUTE),
 }
+
+
+def _shorten(seconds: float, timeouts: NodeTimeouts) -> float:
+    """Scale down one of upstream's periods if the not-ready timeout is shorter than its default."""
+    return seconds * min(1.0, timeouts.not_ready / DEFAULT_GRACE_PERIOD)
 
 
 def _get_taints(node: JsonObject) -> Sequence[JsonObject]:
@@ -104,9 +112,12 @@ class NodeMonitor(NodeLifecycleController):
         node, ready = observed.node, ready_condition(observed.node)
         reported_at = self._reported_at.get(node["metadata"]["name"], -inf)
         expires = max(observed.expires, reported_at + self._timeouts.not_ready if reported_at <= now else -inf)
+        if not ready:
+            expires += _shorten(STARTUP_GRACE_PERIOD, self._timeouts) - self._timeouts.not_ready
         actions: list[Action] = []
         if now >= expires and ready.get("status") != "Unknown":
-            actions.append(mark_unknown(observed, now, _KUBELET_CONDITIONS, "NodeStatusNeverUpdated"))
+            never = {"reason": "NodeStatusNeverUpdated", "lastHeartbeatTime": node["metadata"].get("creationTimestamp")}
+            actions.append(mark_unknown(replace(observed, expires=expires), now, _KUBELET_CONDITIONS, never))
             if _is_ready(node):
                 actions.append(build_status_event(node, "NodeNotReady"))
             actions += _mark_pods_not_ready(observed.pods, now, now)
@@ -132,25 +143,23 @@ def _mark_pods_not_ready(pods: Iterable[JsonObject], lost_at: float, now: float)
 class NodeTaintController(Controller):
     """Adds and removes node taints to match each node's conditions and `spec.unschedulable`.
 
-    NoExecute taints are added after `delay` seconds. If no node is ready, the control plane has probably lost
-    connectivity, so no node is tainted NoExecute.
+    NoExecute taints are added after `timeouts.eviction` seconds, at a limited rate. If no node is ready, the control
+    plane has probably lost connectivity, so no node is tainted NoExecute.
     """
 
     name = "node-lifecycle"
     event_driven = True
     watches = (NODES,)
 
-    def __init__(self, delay: float) -> None:
-        self._delay = delay
-        self._ready: set[str] = set()
+    def __init__(self, timeouts: NodeTimeouts) -> None:
+        self._delay = timeouts.eviction
+        self._zones = ZoneRateLimiter(_shorten(TAINT_INTERVAL, timeouts))
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        name, any_ready = obj["metadata"]["name"], bool(self._ready)
-        if _is_ready(lister.get(NODES, "", name) or {}):
-            self._ready.add(name)
-        else:
-            self._ready.discard(name)
-        return (name,) if any_ready == bool(self._ready) else [node["metadata"]["name"] for node in lister.list(NODES)]
+        name, any_ready = name_of(obj), self._zones.any_ready
+        node = lister.get(NODES, "", name)
+        self._zones.observe(name, node, ready=_is_ready(node or {}))
+        return (name,) if any_ready == self._zones.any_ready else map(name_of, lister.list(NODES))
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         node = lister.get(NODES, "", key)
@@ -161,13 +170,15 @@ class NodeTaintController(Controller):
         if (node.get("spec") or {}).get("unschedulable"):
             desired.append((UNSCHEDULABLE, NO_SCHEDULE))
         ready, requeue_at = ready_condition(node), None
-        if self._ready and (failure := _CONDITION_TAINTS.get(("Ready", ready.get("status", "")))):
+        old = {(taint["key"], taint["effect"]): taint for taint in _get_taints(node)}
+        if self._zones.any_ready and (failure := _CONDITION_TAINTS.get(("Ready", ready.get("status", "")))):
             due = (parse_optional_time(ready.get("lastTransitionTime")) or 0) + self._delay
             if self._delay and now < due:
                 requeue_at = due
-            else:
+            elif (NOT_READY, NO_EXECUTE) not in old and (UNREACHABLE, NO_EXECUTE) not in old:
+                requeue_at = self._zones.acquire(key, now)
+            if requeue_at is None:
                 desired.append((failure, NO_EXECUTE))
-        old = {(taint["key"], taint["effect"]): taint for taint in _get_taints(node)}
         new = {pair: taint for pair, taint in old.items() if pair not in _MANAGED_TAINTS or pair in desired}
         for name, effect in desired:
             new.setdefault((name, effect), {"key": name, "effect": effect, "timeAdded": rfc3339(now)})
@@ -192,6 +203,7 @@ class TaintEvictionController(Controller):
 
     def __init__(self) -> None:
         self._first_seen: dict[str, dict[str, float]] = {}  # by node name and taint key
+        self._pending: dict[str, list[JsonObject]] = {}  # references to the pods that await eviction, by node name
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == NODES:
@@ -202,8 +214,11 @@ class TaintEvictionController(Controller):
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         node, previous = lister.get(NODES, "", key) or {}, self._first_seen.pop(key, {})
         taints = [taint for taint in _get_taints(node) if taint["effect"] == NO_EXECUTE]
+        pending = self._pending.pop(key, ())
         if not taints:
-            return ReconcileResult()
+            return ReconcileResult(
+                tuple(_build_eviction_event(pod, "Cancelling deletion of") for pod in pending if node)
+            )
         seen = self._first_seen[key] = {
             taint["key"]: min(now, previous.get(taint["key"]) or _trusted_time_added(taint) or now) for taint in taints
         }
@@ -231,7 +246,8 @@ class TaintEvictionController(Controller):
             )
             if due <= now:
                 actions += _evict(pod, node, taint_key, now)
-            else:
+            elif due < inf:
+                self._pending.setdefault(key, []).append(object_reference("v1", "Pod", pod))
                 requeue_at = min(requeue_at, due)
         return ReconcileResult(tuple(actions), None if requeue_at == inf else requeue_at)
 
@@ -249,13 +265,17 @@ def _binding_time(pod: JsonObject) -> float:
     return parse_optional_time(scheduled.get("lastTransitionTime") or pod["metadata"].get("creationTimestamp")) or 0.0
 
 
+def _build_eviction_event(reference: JsonObject, action: str) -> Emit:
+    message = f"{action} Pod {reference['namespace']}/{reference['name']}"
+    return Emit(reference, "Normal", "TaintManagerEviction", message, EVICTION_COMPONENT)
+
+
 def _evict(pod: JsonObject, node: JsonObject, taint_key: str, now: float) -> Iterator[Action]:
     namespace, name, uid = (pod["metadata"][field] for field in ("namespace", "name", "uid"))
     message = f"the pod does not tolerate {taint_key}:{NO_EXECUTE} on node {node['metadata']['name']} any longer"
     reason = "Evicted" if taint_key == UNREACHABLE else "TaintManagerEviction"
     cause = Cause(EVICTION_COMPONENT, reason, message, object_ref("Node", node))
-    note = f"Marking for deletion Pod {namespace}/{name}"
-    event = Emit(object_reference("v1", "Pod", pod), "Normal", "TaintManagerEviction", note, EVICTION_COMPONENT)
+    event = _build_eviction_event(object_reference("v1", "Pod", pod), "Marking for deletion")
     target = disruption_target("DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint", rfc3339(now))
-    yield _set_pod_condition(pod, target)
+    yield _set_pod_condition(pod, target | {"observedGeneration": pod["metadata"].get("generation")})
     yield Delete(PODS, namespace, name, uid, continue_on_error=True, succeeded=event, cause=cause)

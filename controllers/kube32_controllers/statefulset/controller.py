@@ -213,8 +213,10 @@ class _StatefulSetSync:
         If the pod is pending and still desired, also recreate its missing claims.
         """
         name, labels = pod["metadata"]["name"], identity_labels(self._owner, ordinal)
+        spec_changed = self._owner["metadata"].get("generation") != self._status.get("observedGeneration")
         if not labels.items() <= pod["metadata"].get("labels", {}).items():
             yield Patch(PODS, self._namespace, name, {"metadata": {"labels": labels}})
+            yield self._build_events("Update", f"Pod {name}")[0]
         if ordinal in self._ordinals and pod.get("status", {}).get("phase") == "Pending":
             yield from self._create_claims(name)
         for metadata in (claim["metadata"] for claim in self._list_claims(name)):
@@ -222,6 +224,8 @@ class _StatefulSetSync:
             if (owners := claim_owners(self._owner, pod, references)) != references:
                 changes = {"resourceVersion": metadata["resourceVersion"], "ownerReferences": owners or None}
                 yield Patch(CLAIMS, self._namespace, metadata["name"], {"metadata": changes})
+                if spec_changed and ordinal in self._ordinals:
+                    yield self._build_events("Update", f"Pod {name}")[0]
 
     def _patch_status(self) -> Patch:
         pods = self._pods.values()

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import orjson
 
-from kube32_controllers.util.ownership import controller_reference, get_controller_of
+from kube32_controllers.util.ownership import controller_reference, get_controller_of, is_controlled_by
 from kube32_controllers.util.pod_control import template_hash
 from kube32_controllers.util.status import patch_status
 from kube32_sim.apimachinery.selectors import label_selector
@@ -66,20 +66,22 @@ class History:
         revision = orjson.loads(orjson.dumps(self.latest, option=orjson.OPT_SORT_KEYS))
         return [Create(CONTROLLER_REVISIONS, self._namespace, revision)]
 
-    def truncate(self, is_live: Callable[[JsonObject], bool]) -> list[Action]:
-        """Return the actions that delete the oldest unused revisions beyond `revisionHistoryLimit`."""
+    def truncate(self, is_live: Callable[[JsonObject], bool], *, count_live: bool = False) -> list[Action]:
+        """Return the actions that delete the oldest unused revisions beyond `revisionHistoryLimit`.
+
+        With `count_live`, old revisions that are still in use count toward the limit, as they do for a DaemonSet.
+        """
         unused = [item["metadata"] for item in self.revisions if item is not self.latest and not is_live(item)]
         limit = self._owner["spec"].get("revisionHistoryLimit", 10)
-        excess = unused[: len(unused) - limit] if 0 <= limit < len(unused) else []
+        count = len(self.revisions) - 1 if count_live else len(unused)
+        excess = unused[: count - limit] if 0 <= limit < count else []
         return [Delete(CONTROLLER_REVISIONS, self._namespace, item["name"], item["uid"]) for item in excess]
 
     def _list(self) -> list[JsonObject]:
         """Return the controlled revisions or, if there are none, the orphans that match the selector."""
         uid, matches = self._reference["uid"], label_selector(self._owner["spec"]["selector"]).matches
         return [
-            item
-            for item in self._lister.owned(CONTROLLER_REVISIONS, uid)
-            if item["metadata"]["namespace"] == self._namespace and (get_controller_of(item) or {}).get("uid") == uid
+            item for item in self._lister.owned(CONTROLLER_REVISIONS, uid) if is_controlled_by(item, self._owner)
         ] or [
             item
             for item in self._lister.list(CONTROLLER_REVISIONS, self._namespace)

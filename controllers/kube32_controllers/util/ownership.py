@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from kube32_sim.apimachinery.meta import labels_of
 from kube32_sim.apimachinery.selectors import LabelSelector, label_selector, selector_from_set
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
@@ -20,6 +21,16 @@ If admission alters every dependent so that it no longer matches, immediate repl
 def get_controller_of(obj: JsonObject) -> JsonObject | None:
     """Return the object's controlling owner reference, if any."""
     return next((owner for owner in obj["metadata"].get("ownerReferences") or () if owner.get("controller")), None)
+
+
+def is_controlled_by(obj: JsonObject, owner: JsonObject) -> bool:
+    """Return whether `owner` is the object's controller and is in the same namespace."""
+    reference, metadata = get_controller_of(obj), owner["metadata"]
+    return (
+        reference is not None
+        and reference["uid"] == metadata["uid"]
+        and obj["metadata"]["namespace"] == metadata["namespace"]
+    )
 
 
 def controller_reference(api_version: str, kind: str, owner: JsonObject) -> JsonObject:
@@ -59,7 +70,7 @@ class AdoptingController(Controller):
             if not orphans:
                 del self._orphans[namespace]
             return ()
-        if orphans.get(name) == (labels := _labels(current)):
+        if orphans.get(name) == (labels := labels_of(current)):
             return ()
         orphans[name] = labels
         owners = lister.list(self.resource, namespace)
@@ -67,12 +78,7 @@ class AdoptingController(Controller):
 
     def list_controlled(self, owner: JsonObject, lister: Lister) -> list[JsonObject]:
         """Return the dependents whose controller is `owner`."""
-        uid, namespace = owner["metadata"]["uid"], owner["metadata"]["namespace"]
-        return [
-            obj
-            for obj in lister.owned(self.dependents, uid)
-            if obj["metadata"]["namespace"] == namespace and (get_controller_of(obj) or {}).get("uid") == uid
-        ]
+        return [obj for obj in lister.owned(self.dependents, owner["metadata"]["uid"]) if is_controlled_by(obj, owner)]
 
     def find_claims(
         self, owner: JsonObject, controlled: Iterable[JsonObject], lister: Lister
@@ -83,7 +89,7 @@ class AdoptingController(Controller):
         matches, namespace = self._selector(owner).matches, owner["metadata"]["namespace"]
         names = sorted(name for name, labels in self._orphans.get(namespace, {}).items() if matches(labels))
         orphans = [obj for name in names if (obj := lister.get(self.dependents, namespace, name))]
-        return list(filter(_is_adoptable, orphans)), [obj for obj in controlled if not matches(_labels(obj))]
+        return list(filter(_is_adoptable, orphans)), [obj for obj in controlled if not matches(labels_of(obj))]
 
     def claim(self, owner: JsonObject, obj: JsonObject) -> Patch:
         """Return the patch that adopts `obj` if it is an orphan, and otherwise releases it."""
@@ -102,10 +108,6 @@ class AdoptingController(Controller):
     def _selector(self, owner: JsonObject) -> LabelSelector:
         selector = owner["spec"].get("selector")
         return selector_from_set(selector) if self.resource == REPLICATION_CONTROLLERS else label_selector(selector)
-
-
-def _labels(obj: JsonObject) -> Mapping[str, str]:
-    return obj["metadata"].get("labels") or {}
 
 
 def _is_adoptable(obj: JsonObject) -> bool:

@@ -9,8 +9,8 @@ from collections.abc import Iterable, Iterator
 
 from kube32_controllers.util.status import patch_status
 from kube32_controllers.volume.provisioner import PROVISIONED_BY, provision
-from kube32_controllers.volume_protection import CLAIMS, VOLUMES
-from kube32_sim.apimachinery.meta import annotations_of
+from kube32_controllers.volume_protection import CLAIMS, VOLUMES, pod_claim_names
+from kube32_sim.apimachinery.meta import annotations_of, labels_of, name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.default_classes import (
@@ -20,7 +20,7 @@ from kube32_sim.apis.default_classes import (
     find_default_class,
     get_storage_class,
 )
-from kube32_sim.client import Resource
+from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
     Controller,
@@ -32,6 +32,7 @@ from kube32_sim.client.runtime.controller import (
     object_reference,
 )
 from kube32_sim.scheduler.framework import BOUND_BY_CONTROLLER, SELECTED_NODE
+from kube32_sim.scheduler.kubernetes.constraints import parse_node_selector
 from kube32_sim.scheduler.kubernetes.volume_matching import (
     access_modes,
     find_matching_volumes,
@@ -49,7 +50,7 @@ class PersistentVolumeBinder(Controller):
     """Reconciles claims and volumes when they or the StorageClasses change."""
 
     name = "persistentvolume-binder"
-    watches = (VOLUMES, CLAIMS, STORAGE_CLASSES)
+    watches: tuple[Resource, ...] = (VOLUMES, CLAIMS, STORAGE_CLASSES)
     event_driven = True
 
     def __init__(self) -> None:
@@ -78,29 +79,60 @@ class PersistentVolumeBinder(Controller):
             actions = _sync_volume(obj, lister)
         elif BIND_COMPLETED in annotations_of(obj):
             actions = _sync_bound_claim(obj, lister)
+        elif obj["spec"].get("volumeName"):
+            actions = _sync_prebound_claim(obj, lister)
         else:
-            actions = (_sync_prebound_claim if obj["spec"].get("volumeName") else _sync_unbound_claim)(obj, lister)
+            actions = _sync_unbound_claim(obj, lister, self._find_consumer_node(obj, lister))
         if namespace and _phase(obj) != "Bound":
             self._pending[key] = None
         else:
             self._pending.pop(key, None)
         return ReconcileResult(tuple(actions))
 
+    def _find_consumer_node(self, claim: JsonObject, lister: Lister) -> JsonObject | None:
+        """Return the node for which to bind a WaitForFirstConsumer claim, or None to wait for the scheduler."""
+        return None
 
-def _sync_unbound_claim(claim: JsonObject, lister: Lister) -> Iterator[Action]:
+
+class ScheduledPodVolumeBinder(PersistentVolumeBinder):
+    """Binds a WaitForFirstConsumer claim once its pod has a node, for schedulers that ignore volumes."""
+
+    watches = (*PersistentVolumeBinder.watches, PODS)
+
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        if resource == PODS:
+            return [f"{obj['metadata']['namespace']}/{name}" for name in pod_claim_names(obj)]
+        return super().keys(resource, obj, lister)
+
+    def _find_consumer_node(self, claim: JsonObject, lister: Lister) -> JsonObject | None:
+        pods = (
+            pod for pod in lister.list(PODS, claim["metadata"]["namespace"]) if name_of(claim) in pod_claim_names(pod)
+        )
+        return next(filter(None, (lister.get(NODES, "", pod["spec"].get("nodeName", "")) for pod in pods)), None)
+
+
+def _is_accessible(volume: JsonObject, node: JsonObject) -> bool:
+    terms = parse_node_selector(volume["spec"].get("nodeAffinity", {}).get("required"))
+    return terms is None or any(term.matches(name_of(node), labels_of(node)) for term in terms)
+
+
+def _sync_unbound_claim(claim: JsonObject, lister: Lister, node: JsonObject | None) -> Iterator[Action]:
     class_name, annotations = get_storage_class(claim), annotations_of(claim)
     storage_class = lister.get(STORAGE_CLASSES, "", class_name) or {}
     delayed = storage_class.get("volumeBindingMode") == "WaitForFirstConsumer"
     volumes = [
         volume
         for volume in find_matching_volumes(lister.list(VOLUMES), claim)
-        if access_modes(claim) <= access_modes(volume) and (not delayed or volume["spec"].get("claimRef"))
+        if access_modes(claim) <= access_modes(volume)
+        and (not delayed or volume["spec"].get("claimRef") or (node and _is_accessible(volume, node)))
     ]
     classless = "storageClassName" not in claim["spec"] and BETA_STORAGE_CLASS_ANNOTATION not in annotations
     if volumes:
         yield from _bind(min(volumes, key=lambda volume: len(access_modes(volume))), claim)
     elif classless and (default := find_default_class(lister.list(STORAGE_CLASSES), DEFAULT_STORAGE_CLASS_KEYS)):
         yield _patch(CLAIMS, claim, {}, storageClassName=default)
+    elif delayed and SELECTED_NODE not in annotations and node:
+        yield _patch(CLAIMS, claim, {SELECTED_NODE: name_of(node)})
     elif delayed and SELECTED_NODE not in annotations:
         yield _event(claim, "Normal", "WaitForFirstConsumer", "waiting for first consumer to be created before binding")
     elif storage_class:
@@ -205,7 +237,12 @@ def _reclaim(volume: JsonObject) -> Iterator[Action]:
         ):
             yield Delete(VOLUMES, "", metadata["name"], metadata["uid"])
         elif static and _phase(volume) != "Failed":
-            message = "no deletable volume plugin matched: only hostPath volumes below /tmp can be deleted"
+            message = (
+                f"host_path deleter only supports /tmp/.+ but received provided {spec['hostPath']['path']}"
+                if "hostPath" in spec
+                else f'error getting deleter volume plugin for volume "{metadata["name"]}": '
+                "no deletable volume plugin matched"
+            )
             yield patch_status(VOLUMES, volume, phase="Failed", message=message)
             yield Emit(
                 object_reference("v1", "PersistentVolume", volume), "Warning", "VolumeFailedDelete", message, COMPONENT

@@ -5,12 +5,22 @@ from __future__ import annotations
 from collections.abc import Iterable
 from copy import deepcopy
 
-from kube32_controllers.util.ownership import controller_reference
+from kube32_controllers.util.ownership import controller_reference, is_controlled_by
 from kube32_controllers.volume_protection import CLAIMS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import PODS, Resource
-from kube32_sim.client.runtime.controller import Controller, Create, Emit, Lister, ReconcileResult, object_reference
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Controller,
+    Create,
+    Emit,
+    Lister,
+    ReconcileResult,
+    object_reference,
+)
+
+CONFLICT_RETRY_PERIOD = 10.0  # seconds between checks of an unrelated claim that has the required name
 
 
 class EphemeralVolumeController(Controller):
@@ -32,18 +42,26 @@ class EphemeralVolumeController(Controller):
         pod = lister.get(PODS, namespace, name)
         if pod is None or is_terminating(pod):
             return ReconcileResult()
-        actions = []
+        actions: list[Action] = []
+        retry_at = None
         for volume in _list_ephemeral_volumes(pod):
-            if lister.get(CLAIMS, namespace, claim_name := f"{name}-{volume['name']}") is None:
+            existing = lister.get(CLAIMS, namespace, claim_name := f"{name}-{volume['name']}")
+            if existing is None:
                 claim = deepcopy(volume["ephemeral"]["volumeClaimTemplate"])
                 owners = [controller_reference("v1", "Pod", pod)]
                 claim.setdefault("metadata", {}).update(name=claim_name, ownerReferences=owners)
-                message = f"ephemeral volume {volume['name']}: create PVC {claim_name}: {{error}}"
-                failed = Emit(
-                    object_reference("v1", "Pod", pod), "Warning", "FailedBinding", message, "ephemeral_volume"
-                )
+                failed = _build_failure_event(pod, volume, f"create PVC {claim_name}: {{error}}")
                 actions.append(Create(CLAIMS, namespace, claim, failed=failed))
-        return ReconcileResult(tuple(actions))
+            elif not is_controlled_by(existing, pod):
+                error = f"PVC {namespace}/{claim_name} was not created for pod {key} (pod is not owner)"
+                actions.append(_build_failure_event(pod, volume, error))
+                retry_at = now + CONFLICT_RETRY_PERIOD
+        return ReconcileResult(tuple(actions), retry_at)
+
+
+def _build_failure_event(pod: JsonObject, volume: JsonObject, error: str) -> Emit:
+    message = f"ephemeral volume {volume['name']}: {error}"
+    return Emit(object_reference("v1", "Pod", pod), "Warning", "FailedBinding", message, "ephemeral_volume")
 
 
 def _list_ephemeral_volumes(pod: JsonObject) -> list[JsonObject]:

@@ -1,0 +1,53 @@
+"""Limit how quickly the failed nodes of a zone are tainted NoExecute, as kube-controller-manager does."""
+
+from __future__ import annotations
+
+from collections import Counter
+from math import inf
+
+from kube32_sim.apimachinery.meta import labels_of
+from kube32_sim.apimachinery.types import JsonObject
+
+UNHEALTHY_FRACTION, UNHEALTHY_MIN_NODES = 0.55, 3
+LARGE_ZONE_SIZE, LARGE_ZONE_SLOWDOWN = 50, 10
+
+
+class ZoneRateLimiter:
+    """Allows one taint per zone every `interval` seconds, and fewer or none in an unhealthy zone.
+
+    If most but not all nodes of a zone fail, a network partition is more likely than independent failures.
+    """
+
+    def __init__(self, interval: float) -> None:
+        self._interval = interval
+        self._nodes: dict[str, tuple[str, bool]] = {}  # zone and readiness by node name
+        self._counts = Counter[tuple[str, bool]]()
+        self._last_tainted: dict[str, tuple[str, float]] = {}  # node name and time by zone
+
+    @property
+    def any_ready(self) -> bool:
+        """Whether the cluster has a ready node."""
+        return any(ready for _, ready in +self._counts)
+
+    def observe(self, name: str, node: JsonObject | None, *, ready: bool) -> None:
+        """Record a node's zone and readiness. `node` is None if it was deleted."""
+        if name in self._nodes:
+            self._counts[self._nodes.pop(name)] -= 1
+        if node is not None:
+            zone = "/".join(labels_of(node).get(f"topology.kubernetes.io/{key}", "") for key in ("region", "zone"))
+            self._nodes[name] = zone, ready
+            self._counts[zone, ready] += 1
+
+    def acquire(self, name: str, now: float) -> float | None:
+        """Return None and count a taint if the node may be tainted now, and otherwise the time to try again."""
+        zone, interval = self._nodes.get(name, ("", False))[0], self._interval
+        ready, failed = self._counts[zone, True], self._counts[zone, False]
+        if ready and failed >= UNHEALTHY_MIN_NODES and failed / (ready + failed) >= UNHEALTHY_FRACTION:
+            if ready + failed <= LARGE_ZONE_SIZE:
+                return now + interval
+            interval *= LARGE_ZONE_SLOWDOWN
+        last_node, at = self._last_tainted.get(zone, ("", -inf))
+        if last_node != name and at <= now < at + interval:  # The retry of a conflicting write is not delayed.
+            return min(at + interval, now + self._interval)
+        self._last_tainted[zone] = name, now
+        return None
