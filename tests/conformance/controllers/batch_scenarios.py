@@ -54,6 +54,7 @@ async def job_container_restarts(both: Lockstep) -> None:
 @scenario
 async def job_suspension_and_deadline(both: Lockstep) -> None:
     await start_job(both, suspend=True)
+    both.ignored = ["Job/work .status.startTime"]  # Unlike 1.36, Kubernetes 1.34 does not clear it on suspension.
     for suspend in (False, True, False):
         await both.patch("Job", "work", spec={"suspend": suspend})
         await both.run_pods()
@@ -80,6 +81,15 @@ async def job_backoff_per_index(both: Lockstep) -> None:
     for index, code in ((0, 2), (0, 1), (0, 1), (1, 3), (2, 0)):
         await both.exit_pod(code, f"work-{index}-*")
         await both.run_pods()
+
+
+@scenario
+async def job_ignores_disruption(both: Lockstep) -> None:
+    policy = {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]}
+    await start_job(both, completionMode="Indexed", completions=1, backoffLimitPerIndex=0, podFailurePolicy=policy)
+    await both.evict("*")
+    await both.exit_pod(137)
+    await both.run_pods()
 
 
 @scenario
@@ -127,8 +137,8 @@ async def create_cron_job(both: Lockstep, **spec) -> None:
 
 @scenario
 async def cron_job_history(both: Lockstep) -> None:
-    await create_cron_job(both, timeZone="Asia/Tokyo", failedJobsHistoryLimit=0)
-    for minutes_ago, code in ((90, 0), (60, 1)):
+    await create_cron_job(both, timeZone="Asia/Tokyo", successfulJobsHistoryLimit=1)
+    for minutes_ago, code in ((120, 0), (90, 0), (60, 1)):
         await miss_run(both, minutes_ago)
         await both.run_pods()
         await both.exit_pod(code)

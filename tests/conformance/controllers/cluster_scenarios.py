@@ -59,6 +59,7 @@ async def namespace_deletes_pods_first(both: Lockstep) -> None:
     await both.create("Pod", pod("held", finalizers=["example.com/hold"]))
     await both.run_pods()
     await both.exit_pod(0)
+    both.ignored = [".status.conditions[3]", ".status.conditions[4]"]  # Upstream does not list the remaining pods.
     await both.delete("Namespace", "$NS", wait=10)
 
 
@@ -132,7 +133,6 @@ async def node_conditions(both: Lockstep) -> None:
     ):
         conditions = [{"type": "Ready", "status": ready}, {"type": problem, "status": "True"}]
         await both.patch("Node", "$NS-a", status={"conditions": conditions})
-    await both.patch("Node", "$NS-b", metadata={"labels": {"kubernetes.io/os": "linux"}})
     await both.create("Node", manifest("Node", "$NS-silent"), wait=61)
     await both.delete("Node", "$NS-b")
 

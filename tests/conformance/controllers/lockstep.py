@@ -28,7 +28,9 @@ from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.client import PODS, Client
+from kube32_sim.client import PODS, Client, Resource
+from kube32_sim.cluster.controller_manager import CONTROLLER_MANAGER
+from kube32_sim.features.why.journal import REMOVED
 from tests.conformance.controllers.normalization import Normalizer
 from tests.support.objects import node
 from tests.support.waiting import NEVER, WAIT_TIMEOUT
@@ -110,7 +112,7 @@ class Lockstep:
     `wait` advances the simulator's clock before the comparison, for results that depend on a timer.
 
     Attributes:
-        ignored: Objects and Events whose text contains one of these strings are not compared.
+        ignored: Lines of the normalized objects that contain one of these strings are not compared.
     """
 
     def __init__(self, cluster: Cluster, cache: WatchCache, namespace: str) -> None:
@@ -205,19 +207,19 @@ class Lockstep:
         return self._format(self.real)
 
     def _format(self, side: Side) -> list[str]:
-        texts = side.normalizer.format_all(side.objects)
-        return "\n".join(text for text in texts if not any(part in text for part in self.ignored)).splitlines()
+        lines = "\n".join(side.normalizer.format_all(side.objects)).splitlines()
+        return [line for line in lines if not any(part in line for part in self.ignored)]
 
-    def _locate(self, kind: str) -> tuple[Any, str]:
+    def _locate(self, kind: str) -> tuple[Resource, str]:
         return resource_of(TYPES[kind]), self.namespace if TYPES[kind].namespaced else ""
 
     def _find_name(self, side: Side, kind: str, pattern: str) -> str:
         return name_of(side.find(kind, pattern.replace("$NS", self.namespace))[0])
 
     def _expand(self, body: Body, side: Side) -> JsonObject:
-        return orjson.loads(
-            orjson.dumps(body(side) if callable(body) else body).replace(b"$NS", self.namespace.encode())
-        )
+        text = orjson.dumps(body(side) if callable(body) else body).replace(b"$NS", self.namespace.encode())
+        # Token volumes come from admission rather than from a controller.
+        return orjson.loads(text.replace(b'"containers":', b'"automountServiceAccountToken":false,"containers":'))
 
     async def _on_first_pod(
         self, matches: Callable[[JsonObject], bool], act: Callable[[Side, JsonObject], Awaitable[None]], wait: float = 0
@@ -237,13 +239,13 @@ class Lockstep:
             target = {"name": target_node(pod) or f"{self.namespace}-a"}
             binding = {"apiVersion": "v1", "kind": "Binding", "metadata": metadata, "target": target}
             await side.client.create(PODS, self.namespace, binding, subresource="binding", name=name)
-        started = rfc3339(side.now() - 7200)
-        await self._report(side, pod, "Running", {"running": {}}, podIP=f"10.0.0.{number}", startTime=started)
+        ip, started = f"10.0.0.{number}", rfc3339(side.now() - 7200)
+        await self._report(side, pod, "Running", {"running": {}}, podIP=ip, podIPs=[{"ip": ip}], startTime=started)
 
     async def _remove(self, side: Side, pod: JsonObject) -> None:
         await side.client.delete(PODS, self.namespace, name_of(pod), options={"gracePeriodSeconds": 0})
 
-    async def _report(self, side: Side, pod: JsonObject, phase: str, state: JsonObject, **fields: str) -> None:
+    async def _report(self, side: Side, pod: JsonObject, phase: str, state: JsonObject, **fields: Any) -> None:
         ready = phase == "Running"
         status = {
             "phase": phase,
@@ -270,7 +272,10 @@ def scenario(function: Scenario) -> Scenario:
 
 @asynccontextmanager
 async def lockstep(cache: WatchCache, namespace: str) -> AsyncIterator[Lockstep]:
-    """Start a simulator, and create the namespace and the node `$NS-a` in both clusters."""
+    """Start a simulator, and create the namespace and the node `$NS-a` in both clusters.
+
+    On exit, check that the controllers gave `why` a cause for their writes.
+    """
     options = {"nodes": 0, "controllers": "*,-scheduler,-service-lb", "not_ready_timeout": NEVER}
     async with Cluster(profile="kubernetes", clock="virtual", **options) as cluster:
         await cluster.client.delete(resource_of(TYPES["StorageClass"]), "", "standard")
@@ -279,6 +284,8 @@ async def lockstep(cache: WatchCache, namespace: str) -> AsyncIterator[Lockstep]
         await both.add_node("a")
         try:
             yield both
+            writes = (entry for entry in cluster.journal if entry.action != REMOVED or entry.starts_deletion)
+            assert not [entry for entry in writes if entry.manager == CONTROLLER_MANAGER and entry.cause is None]
         finally:  # Nodes would affect a later attempt at the same scenario.
             for obj in both.real.find("Node", "*"):
                 await cache.client.delete(resource_of(TYPES["Node"]), "", name_of(obj))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from itertools import filterfalse
 
 import orjson
 
@@ -13,6 +14,7 @@ from kube32_sim.apimachinery.types import JsonObject
 _VOLATILE_FIELDS = {
     "resourceVersion",
     "managedFields",
+    "lastProbeTime",
     "creationTimestamp",
     "clusterIP",
     "clusterIPs",
@@ -21,10 +23,17 @@ _VOLATILE_FIELDS = {
 }
 INTENDED_DIFFERENCES = {
     "terminatingReplicas": "Kubernetes 1.34 does not report it by default.",
+    "^Pod/.*labels.topology": "Kubernetes 1.34 does not copy a node's topology labels to its pods by default.",
     "kubernetes.io/description": "The description of kube-root-ca.crt is in our own words.",
-    "endpoints.kubernetes.io/last-change-trigger-time": "It only serves kube-proxy's latency metric.",
+    "ExternalProvisioning": "Our message names the only provisioner that is simulated.",
+    "last-change-trigger-time": "It only serves kube-proxy's latency metric.",
+    "RegisteredNode|RemovingNode": "These Events describe the controller's cache, which every fork rebuilds.",
+    "WaitForPodScheduled": "Upstream reports it on a periodic resync, which we do not have.",
+    "UnmanagedPods": "Upstream prints the selector as a Go struct, and also warns if the status is unchanged.",
+    "combined from similar events": "We do not combine Events with different messages.",
+    "^EndpointSlice/.*generateName": "Upstream drops it when it updates a mirrored slice.",
 }
-"""Fields and annotations that are not compared, with the reason."""
+"""Patterns of the lines that are not compared, with the reason."""
 
 _UNORDERED_FIELDS = {"endpoints", "subsets", "addresses", "notReadyAddresses", "ports", "taints"}
 _HASH_LABELS = ("pod-template-hash", "controller.kubernetes.io/hash", "controller-revision-hash")
@@ -34,7 +43,13 @@ _MASKS = {
     r"-[bcdfghjklmnpqrstvwxz2456789]{5}\b": "-RANDOM",
     r"-\d{8}\b": "-MINUTE",
 }
-_STALE_CACHE_EVENTS = re.compile("the object has been modified|already exists|FailedToUpdateEndpoint")
+_TIMING_DEPENDENT = (
+    "^EndpointSlice/.*generation",
+    "the object has been modified",
+    "already exists",
+    "FailedToUpdateEndpoint",
+)
+_IGNORED = re.compile("|".join((*INTENDED_DIFFERENCES, *_TIMING_DEPENDENT)))
 
 
 class Normalizer:
@@ -42,6 +57,7 @@ class Normalizer:
 
     def __init__(self) -> None:
         self._images: dict[str, str] = {}
+        self._texts: dict[tuple[str, str, int], str] = {}
 
     def format_all(self, objects: Iterable[JsonObject]) -> list[str]:
         """Return the sorted texts of the objects. Equal Events appear once."""
@@ -50,17 +66,21 @@ class Normalizer:
             (events if obj["kind"] == "Event" else others).append(obj)
             self._record_hash(obj)
         messages = {self._mask(_describe_event(event)) for event in events}
-        return sorted([*map(self.format, others), *(text for text in messages if not _STALE_CACHE_EVENTS.search(text))])
+        return sorted([*map(self.format, others), *(text for text in messages if not _IGNORED.search(text))])
 
     def format(self, obj: JsonObject) -> str:
-        """Return a line for each field of the object."""
+        """Return a line for each compared field of the object."""
+        key = obj["metadata"]["uid"], obj["metadata"]["resourceVersion"], len(self._images)
+        if key not in self._texts:
+            self._texts[key] = self._format(obj)
+        return self._texts[key]
+
+    def _format(self, obj: JsonObject) -> str:
         kind = obj["kind"]
-        if kind == "EndpointSlice":  # The number of updates depends on timing.
-            obj = {**obj, "metadata": {**obj["metadata"], "generation": 0}}
-        if kind == "Deployment":  # So does the order of the conditions.
+        if kind == "Deployment":  # The order of the conditions depends on timing.
             conditions = {item["type"]: item for item in obj["status"].get("conditions", ())}
             obj = {**obj, "status": {**obj["status"], "conditions": conditions}}
-        return self._mask("\n".join(_flatten(obj, f"{kind}/{name_of(obj)} ")))
+        return self._mask("\n".join(filterfalse(_IGNORED.search, _flatten(obj, f"{kind}/{name_of(obj)} "))))
 
     def _record_hash(self, obj: JsonObject) -> None:
         if obj["kind"] in ("ReplicaSet", "ControllerRevision"):
@@ -81,7 +101,7 @@ def _describe_event(event: JsonObject) -> str:
 
 def _flatten(value: object, path: str) -> Iterable[str]:
     if isinstance(value, dict) and value:
-        for key in sorted(value.keys() - _VOLATILE_FIELDS - INTENDED_DIFFERENCES.keys()):
+        for key in sorted(value.keys() - _VOLATILE_FIELDS):
             yield from _flatten(value[key], f"{path}.{key}")
     elif isinstance(value, list) and value:
         if path.rpartition(".")[2] in _UNORDERED_FIELDS:

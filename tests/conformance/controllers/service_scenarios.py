@@ -28,7 +28,7 @@ async def endpoints_of_pods(both: Lockstep) -> None:
     await both.patch("Pod", "b", status=UNREADY)
     await both.delete("Pod", "a")
     await both.patch("Service", "web", metadata={"labels": {"a": "b"}}, spec={"publishNotReadyAddresses": True})
-    await both.exit_pod(0, "b")
+    await both.exit_pod(0, "a")
     await both.run_pods()
     await both.delete("Service", "web")
 
@@ -71,7 +71,7 @@ async def topology_aware_hints(both: Lockstep) -> None:
         await both.create("Node", node(f"$NS-{zone}", metadata={"labels": {ZONE: zone}}, allocatable={"cpu": "4"}))
     await both.create("Service", service("web", WEB, trafficDistribution="PreferSameNode"))
     await both.patch("Service", "web", metadata={"annotations": {"service.kubernetes.io/topology-mode": "Auto"}})
-    for number, zone in enumerate(("east", "west") * 2):
+    for number, zone in enumerate(("east", "west", "east", "west")):
         await both.create("Pod", pod(f"p{number}", labels=WEB, spec={"nodeName": f"$NS-{zone}"}))
         await both.run_pods()
     await both.patch("Service", "web", metadata={"annotations": None})

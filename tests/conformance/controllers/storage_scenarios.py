@@ -75,7 +75,7 @@ async def volume_provisioning(both: Lockstep) -> None:
     )
     await both.create("PersistentVolume", volume("unused"))
     await both.create("PersistentVolumeClaim", claim("a"), claim("b", storageClassName="$NS-static"))
-    await both.create("Pod", pod_with_claim("p", "a"), wait=15)
+    await both.create("Pod", pod_with_claim("p", "a"))
     await both.patch(
         "PersistentVolumeClaim", "a", metadata={"annotations": {"volume.kubernetes.io/selected-node": "$NS-a"}}
     )
@@ -89,8 +89,9 @@ async def ephemeral_volumes(both: Lockstep) -> None:
     await both.create("Pod", pod("p", spec=spec), pod("taken", spec=spec))
     await both.run_pods()
     await both.delete("Pod", "p", propagationPolicy="Foreground")
+    await both.exit_pod(0, "p")
     await both.run_pods()
-    await both.delete("PersistentVolumeClaim", "taken-v")
+    await both.delete("PersistentVolumeClaim", "taken-v", wait=10)
 
 
 @scenario

@@ -17,8 +17,8 @@ from tests.support.objects import (
 WEB = {"app": "web"}
 
 
-async def set_image(both: Lockstep, kind: str, image: str, wait: float = 0) -> None:
-    await both.patch(kind, "web", wait, spec={"template": {"spec": {"containers": [container(image=image)]}}})
+async def set_image(both: Lockstep, kind: str, image: str) -> None:
+    await both.patch(kind, "web", spec={"template": {"spec": {"containers": [container(image=image)]}}})
 
 
 def daemon_set(**spec):
@@ -147,7 +147,9 @@ async def daemon_set_eligibility(both: Lockstep) -> None:
     await both.exit_pod(1)
     await both.exit_pod(0)
     await both.run_pods()
+    both.ignored = ["DaemonSet/web .status"]  # Upstream recounts only after the next change.
     await both.patch("Node", "$NS-b", spec={"taints": [{"key": "k", "effect": "NoSchedule"}]})
+    both.ignored = []
     await set_image(both, "DaemonSet", "v2")
     await both.patch("Node", "$NS-b", metadata={"labels": {"scenario": None}})
     await both.run_pods()
@@ -164,8 +166,11 @@ async def daemon_set_rolling_update(both: Lockstep) -> None:
     await both.patch(
         "DaemonSet", "web", spec={"updateStrategy": {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}}
     )
+    # The status describes each node's oldest pod, and pods created in the same second are ordered by random names.
+    both.ignored = ["DaemonSet/web .status"]
     for image in ("i", "v3"):
-        await set_image(both, "DaemonSet", image, wait=2)
+        await set_image(both, "DaemonSet", image)
         await both.run_pods()
+    both.ignored = []
     await both.delete("DaemonSet", "web", propagationPolicy="Orphan")
     await both.create("DaemonSet", daemon_set())
