@@ -27,6 +27,7 @@ class EventTTLController(Controller):
     """Deletes each Event `ttl` seconds after it was last observed.
 
     Events outnumber all other objects, so those that expire in the same second share a key: `NAMESPACE/UNIX_TIME`.
+    Events that are dated in the future are deleted `ttl` seconds after the last write to an Event with their key.
     """
 
     name = "event-ttl"
@@ -35,6 +36,7 @@ class EventTTLController(Controller):
     def __init__(self, ttl: float = TTL) -> None:
         self._ttl = ttl
         self._expiring: dict[str, dict[str, str]] = {}  # key -> Event name -> UID
+        self._early_deadlines: dict[str, float] = {}  # for the keys of future-dated Events
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         key, name = self._expiry_key(obj), obj["metadata"]["name"]
@@ -42,6 +44,7 @@ class EventTTLController(Controller):
         current = lister.get(EVENTS, obj["metadata"].get("namespace", ""), name)
         if current is not None and (current is obj or self._expiry_key(current) == key):
             events[name] = current["metadata"].get("uid", "")
+            self._early_deadlines.pop(key, None)
         else:
             events.pop(name, None)
             if not events:
@@ -54,9 +57,11 @@ class EventTTLController(Controller):
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, expiry = key.partition("/")
         events = self._expiring.get(key, {})
-        if events and now < int(expiry):
-            # Treat a future timestamp as clock skew when computing the next check.
-            return ReconcileResult(requeue_at=min(int(expiry), now + self._ttl))
+        due = min(self._early_deadlines.pop(key, int(expiry)), now + self._ttl)
+        if events and due < int(expiry):
+            self._early_deadlines[key] = due
+        if events and now < due:
+            return ReconcileResult(requeue_at=due)
         return ReconcileResult(
             tuple(Delete(EVENTS, namespace, name, uid, continue_on_error=True) for name, uid in events.items())
         )

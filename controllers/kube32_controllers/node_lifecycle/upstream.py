@@ -16,6 +16,7 @@ from kube32_controllers.node_lifecycle.controller import (
     NodeObservation,
     NodeTimeouts,
     build_status_event,
+    is_unknown,
     mark_unknown,
     node_cause,
     ready_condition,
@@ -29,6 +30,7 @@ from kube32_controllers.node_lifecycle.taint_eviction import (
 )
 from kube32_controllers.node_lifecycle.zones import ZoneRateLimiter
 from kube32_controllers.util.pod_conditions import disruption_target, with_condition
+from kube32_controllers.util.pod_control import delete_pod
 from kube32_sim.apimachinery.meta import conditions_of, name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
@@ -87,7 +89,7 @@ def _set_pod_condition(pod: JsonObject, condition: JsonObject) -> Update:
 
 
 class NodeMonitor(NodeLifecycleController):
-    """Marks nodes without heartbeats as Unknown, and the pods of unready nodes as not ready."""
+    """Marks nodes without heartbeats as Unknown, and their pods as not ready."""
 
     def __init__(self, now: Callable[[], float], timeouts: NodeTimeouts) -> None:
         super().__init__(now, timeouts)
@@ -121,7 +123,7 @@ class NodeMonitor(NodeLifecycleController):
             if _is_ready(node):
                 actions.append(build_status_event(node, "NodeNotReady"))
             actions += _mark_pods_not_ready(observed.pods, now, now)
-        elif ready and not _is_ready(node):
+        elif is_unknown(node):
             actions += _mark_pods_not_ready(
                 observed.pods, parse_optional_time(ready.get("lastTransitionTime")) or now, now
             )
@@ -226,15 +228,8 @@ class TaintEvictionController(Controller):
         actions: list[Action] = []
         requeue_at = inf
         for pod in lister.by_field(PODS, "spec.nodeName", key):
-            meta = pod["metadata"]
             if pod_state.is_terminating(pod):
-                if out_of_service and meta.get("deletionGracePeriodSeconds") != 0:
-                    cause = node_cause(
-                        node, "NodeUnreachable", f"the pod was terminating, and node {key} is out of service"
-                    )
-                    actions.append(
-                        Delete(PODS, meta["namespace"], meta["name"], meta["uid"], grace_period_seconds=0, cause=cause)
-                    )
+                actions += _force_delete(pod, node) if out_of_service else ()
                 continue
             bound_at = min(now, _binding_time(pod))
             due, taint_key = min(
@@ -263,6 +258,16 @@ def _trusted_time_added(taint: JsonObject) -> float | None:
 def _binding_time(pod: JsonObject) -> float:
     scheduled = next((entry for entry in conditions_of(pod) if entry.get("type") == "PodScheduled"), {})
     return parse_optional_time(scheduled.get("lastTransitionTime") or pod["metadata"].get("creationTimestamp")) or 0.0
+
+
+def _force_delete(pod: JsonObject, node: JsonObject) -> Iterator[Action]:
+    """Yield the actions that fail and remove a terminating pod on an out-of-service node."""
+    meta = pod["metadata"]
+    if not pod_state.is_finished(pod):
+        yield Update(PODS, meta["namespace"], {**pod, "status": {**pod.get("status", {}), "phase": "Failed"}}, "status")
+    if meta.get("deletionGracePeriodSeconds") != 0:
+        message = f"the pod was terminating, and node {name_of(node)} is out of service"
+        yield replace(delete_pod(pod, node_cause(node, "NodeUnreachable", message)), grace_period_seconds=0)
 
 
 def _build_eviction_event(reference: JsonObject, action: str) -> Emit:

@@ -231,7 +231,7 @@ class _StatefulSetSync:
         pods = self._pods.values()
         ready = [pod for pod in pods if is_ready(pod) and not is_finished(pod)]
         revisions = Counter(revision_of(pod) for pod in pods if not is_terminating(pod))
-        complete = self._rolling and min(revisions[self._update], len(ready)) >= len(self._ordinals)
+        complete = self._rolling and revisions[self._update] == len(ready) == len(pods) == len(self._ordinals)
         current = self._update if complete else self._current
         return patch_status(
             STATEFUL_SETS,

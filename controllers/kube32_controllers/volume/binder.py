@@ -207,6 +207,8 @@ def _bind(volume: JsonObject, claim: JsonObject) -> Iterator[Action]:
             capacity=dict(spec["capacity"]),
             currentVolumeAttributesClassName=spec.get("volumeAttributesClassName"),
         )
+    else:
+        yield patch_status(CLAIMS, claim, accessModes=list(spec["accessModes"]))
 
 
 def _sync_volume(volume: JsonObject, lister: Lister) -> Iterator[Action]:

@@ -132,7 +132,7 @@ async def node_conditions(both: Lockstep) -> None:
         ("True", "NetworkUnavailable"),
     ):
         conditions = [{"type": "Ready", "status": ready}, {"type": problem, "status": "True"}]
-        await both.patch("Node", "$NS-a", status={"conditions": conditions})
+        await both.patch("Node", "$NS-a", wait=1, status={"conditions": conditions})
     await both.create("Node", manifest("Node", "$NS-silent"), wait=61)
     await both.delete("Node", "$NS-b")
 

@@ -23,6 +23,7 @@ def pod_with_claim(name: str, claim_name: str):
 async def volume_binding_and_protection(both: Lockstep) -> None:
     await both.create("PersistentVolume", volume("small", "1Mi"), volume("medium", "2Gi"), volume("large", "3Gi"))
     await both.create("PersistentVolumeClaim", claim("a"), claim("b"), claim("c"))
+    await both.patch("PersistentVolume", "$NS-large", spec={"accessModes": ["ReadWriteOnce", "ReadOnlyMany"]})
     await both.create("Pod", pod_with_claim("p", "a"))
     await both.run_pods()
     await both.delete("PersistentVolumeClaim", "a")

@@ -38,7 +38,7 @@ FLAGS = (
     "--node-startup-grace-period=1s",
     "--node-monitor-period=200ms",
     "--node-eviction-rate=100",
-    "--pvclaimbinder-sync-period=1s",
+    "--pvclaimbinder-sync-period=3s",
     "--horizontal-pod-autoscaler-sync-period=1s",
 )
 _numbers = count()

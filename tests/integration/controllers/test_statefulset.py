@@ -42,6 +42,7 @@ async def test_pods_run_with_stable_identities(sim):
     assert await sim.read(SETS, "status") == {"cache": {"observedGeneration": 1, **counts, **revisions}}
     await sim.client.patch(PODS, "default", "cache-1", {"metadata": {"labels": {"apps.kubernetes.io/pod-index": None}}})
     await sim.patch(SETS, "cache", ordinals={"start": 1})
+    assert "SuccessfulUpdate" in await sim.reasons()
     assert await sim.read(PODS, "metadata", "labels", "apps.kubernetes.io/pod-index") == {
         "cache-1": "1",
         "cache-2": "2",
@@ -167,3 +168,11 @@ async def test_restart_resumes_a_rollout(tmp_path):
     async with upstream_cluster(store=f"sqlite:{tmp_path}/db") as sim:
         await sim.advance(20)
         assert (await images(sim), len(await sim.read(VOLUMES))) == (["v2", "v2"], 2)
+
+
+async def test_update_is_incomplete_while_surplus_pods_terminate(sim):
+    await sim.create(SETS, cache(1))
+    before = await sim.read(SETS, "status", "currentRevision")
+    await sim.client.patch(PODS, "default", "cache-0", {"metadata": {"finalizers": ["example.com/hold"]}})
+    await sim.patch(SETS, "cache", replicas=0, template=template("v2"))
+    assert await sim.read(SETS, "status", "currentRevision") == before

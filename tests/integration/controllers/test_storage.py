@@ -2,7 +2,7 @@
 
 import pytest
 from kube32_controllers.volume.binder import STORAGE_CLASSES
-from kube32_controllers.volume_protection import CLAIMS, VOLUMES
+from kube32_controllers.volume_protection import CLAIMS, CLASSES, VOLUMES
 
 from kube32_sim import Cluster
 from kube32_sim.client import PODS
@@ -74,13 +74,14 @@ async def test_delayed_claim_binds_for_its_pod_and_is_lost_with_its_volume(sim):
     assert await sim.phases(CLAIMS) == {"files": "Lost"}
 
 
-async def test_ephemeral_volume_is_provisioned_on_the_node_and_deleted_with_its_pod(sim):
+@pytest.mark.parametrize("policy", ["Background", "Foreground"])
+async def test_ephemeral_volume_is_provisioned_on_the_node_and_deleted_with_its_pod(sim, policy):
     ephemeral = {"volumeClaimTemplate": {"spec": claim_manifest("x")["spec"]}}
     await sim.create(PODS, objects.pod_manifest(volumes=[{"name": "data", "ephemeral": ephemeral}]))
     assert (await sim.phases(PODS), await sim.phases(CLAIMS)) == ({"p": "Running"}, {"p-data": "Bound"})
     (term,) = (await sim.read(VOLUMES, "spec", "nodeAffinity", "required", "nodeSelectorTerms", 0)).values()
     assert term["matchExpressions"][0]["values"] == [(await sim.read(PODS, "spec", "nodeName"))["p"]]
-    await sim.delete(PODS, "p")
+    await sim.delete(PODS, "p", propagationPolicy=policy)
     assert await sim.read(VOLUMES) == {}
 
 
@@ -107,3 +108,41 @@ async def test_new_default_class_provisions_the_classless_claims_that_it_support
 async def test_no_storage_class_exists_without_the_binder(options):
     async with Cluster(nodes=0, clock="virtual", **options) as cluster:
         assert not (await cluster.client.list(STORAGE_CLASSES)).items
+
+
+async def test_ephemeral_volume_neither_uses_nor_protects_an_unrelated_claim(sim):
+    await sim.create(CLAIMS, claim("p-data"))
+    ephemeral = {"volumeClaimTemplate": {"spec": claim()["spec"]}}
+    await sim.create(PODS, objects.pod_manifest(nodeName="linux-0", volumes=[{"name": "data", "ephemeral": ephemeral}]))
+    assert "FailedBinding" in await sim.reasons()
+    await sim.delete(CLAIMS, "p-data")
+    assert await sim.read(CLAIMS, "metadata", "ownerReferences", 0, "name") == {"p-data": "p"}
+
+
+@pytest.mark.parametrize(("scheduler", "operator"), [("kube32", "Exists"), ("kestrel", "DoesNotExist")])
+async def test_delayed_claim_binds_under_schedulers_that_ignore_volumes(scheduler, operator):
+    term = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": operator}]}
+    async with upstream_cluster(scheduler_profile=scheduler) as sim:
+        await sim.create(
+            VOLUMES,
+            volume("disk", storageClassName="standard", nodeAffinity={"required": {"nodeSelectorTerms": [term]}}),
+        )
+        await sim.create(CLAIMS, claim_manifest("files"))
+        assert await sim.phases(CLAIMS) == {"files": "Pending"}
+        await sim.create(PODS, consumer())
+        assert await sim.phases(CLAIMS) == {"files": "Bound"}
+        assert (await sim.phases(VOLUMES))["disk"] == ("Bound" if operator == "Exists" else "Available")
+
+
+async def test_claim_protects_its_current_target_and_requested_attributes_classes(sim):
+    await sim.create(CLAIMS, claim(volumeAttributesClassName="requested"))
+    modification = {"targetVolumeAttributesClassName": "target", "status": "InProgress"}
+    status = {"currentVolumeAttributesClassName": "current", "modifyVolumeStatus": modification}
+    await sim.client.patch(CLAIMS, "default", "files", {"status": status}, subresource="status")
+    for name in ("current", "target", "requested", "unused"):
+        await sim.client.create(CLASSES, "", {"metadata": {"name": name}, "driverName": "d", "parameters": {"a": "b"}})
+        await sim.client.delete(CLASSES, "", name)
+    await sim.advance(1)
+    assert set(await sim.read(CLASSES)) == {"current", "target", "requested"}
+    await sim.delete(CLAIMS, "files")
+    assert await sim.read(CLASSES) == {}

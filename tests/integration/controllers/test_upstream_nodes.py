@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 from kube32_controllers.assumed_secrets import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, ROLE_BINDINGS, ROLES
+from kube32_controllers.node_lifecycle.zones import ZoneRateLimiter
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import ASSUME_SECRETS, FAULT, RUNS_AS
@@ -273,3 +274,49 @@ async def test_pod_of_deleted_job_still_finishes(cluster: Cluster) -> None:
     await cluster.client.delete(JOBS, "default", "j", options={"propagationPolicy": "Orphan"})
     await cluster.advance(2)
     assert len(await pods(cluster, "status.phase=Succeeded")) == 1
+
+
+@pytest.mark.parametrize(("healthy", "tainted"), [(3, [1, 2, 3]), (1, [1, 1, 1]), (0, [1, 2, 3])])
+async def test_zone_taints_one_node_every_ten_seconds_unless_most_but_not_all_have_failed(
+    cluster: Cluster, healthy: int, tainted: list[int]
+) -> None:
+    metadata = {"labels": {"topology.kubernetes.io/zone": "east"}}
+    for number in range(3 + healthy):
+        await cluster.client.create(NODES, "", node(f"n{number}", metadata=metadata))
+    for number in range(3):
+        await patch_node(cluster, f"n{number}", status={"conditions": [{"type": "Ready", "status": "False"}]})
+    for count in tainted:
+        await cluster.advance(9)
+        assert sum(["not-ready:NoExecute" in await taints(cluster, f"n{number}") for number in range(3)]) == count
+
+
+def test_large_unhealthy_zone_is_tainted_ten_times_more_slowly() -> None:
+    limiter = ZoneRateLimiter(10)
+    for number in range(51):
+        limiter.observe(f"n{number}", node(f"n{number}"), ready=number > 40)
+    assert [limiter.acquire("n0", 0), limiter.acquire("n1", 99), limiter.acquire("n1", 100)] == [None, 100, None]
+
+
+async def test_node_without_status_has_a_minute_to_start(cluster: Cluster) -> None:
+    await cluster.client.create(NODES, "", {"metadata": {"name": "n"}})
+    await cluster.advance(59)
+    assert await taints(cluster, "n") == set()
+    await cluster.advance(2)
+    assert "unreachable:NoSchedule" in await taints(cluster, "n")
+
+
+async def test_pod_of_node_that_reports_failure_stays_ready_until_node_is_out_of_service(cluster: Cluster) -> None:
+    ready = [{"type": "Ready", "status": "True"}]
+    await cluster.client.create(NODES, "", node("n"))
+    await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}, finalizers=["example.com/hold"]))
+    await cluster.client.patch(PODS, "default", "p", {"status": {"conditions": ready}}, subresource="status")
+    for status in ("False", "True", "False"):
+        await patch_node(cluster, "n", status={"conditions": [{"type": "Ready", "status": status}]})
+        await cluster.advance(1)
+    events = await cluster.client.list(EVENTS, field_selector="involvedObject.name=p")
+    assert [event["message"] for event in events.items] == ["Cancelling deletion of Pod default/p"]
+    assert (await pods(cluster))["p"]["status"]["conditions"][0]["status"] == "True"
+    await patch_node(
+        cluster, "n", spec={"taints": [{"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}]}
+    )
+    assert (await pods(cluster))["p"]["status"]["phase"] == "Failed"

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 
+import pytest
 import pytest_asyncio
 from kube32_controllers.endpoints import ENDPOINTS, SLICES
 from kube32_controllers.root_ca_publisher import CONFIG_MAPS
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import NAMESPACES, PODS, SERVICES, Resource
+from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import container, pod, service
 
@@ -91,3 +92,38 @@ async def test_root_ca_is_repaired_until_namespace_is_deleted(cluster: Cluster) 
     await cluster.client.delete(NAMESPACES, "", "n")
     await cluster.advance(10)
     assert await settled(cluster, CONFIG_MAPS) == []
+
+
+async def test_endpoints_list_each_port_in_one_subset(cluster: Cluster) -> None:
+    ports = [{"name": "some", "port": 1, "targetPort": "http"}, {"name": "all", "port": 2}]
+    await cluster.client.create(SERVICES, "n", service("s", {"app": "x"}, ports=ports))
+    for name in ("http", "other"):
+        spec = {"containers": [container(ports=[{"name": name, "containerPort": 8}])]}
+        await cluster.client.create(PODS, "n", pod(name, labels={"app": "x"}, spec=spec))
+    subsets = (await settled(cluster, ENDPOINTS))[0]["subsets"]
+    counts = [(port["name"], len(subset["addresses"])) for subset in subsets for port in subset["ports"]]
+    assert sorted(counts) == [("all", 2), ("some", 1)]
+
+
+@pytest.mark.parametrize(
+    ("mode", "distribution", "count", "expected"),
+    [
+        ("", "PreferClose", 2, ["east", "east"]),
+        ("", "PreferSameNode", 1, ["east", "linux-0"]),
+        ("Auto", "PreferSameNode", 2, ["east", "west"]),
+        ("Auto", "PreferSameNode", 3, []),
+    ],
+)
+async def test_slices_have_topology_hints(
+    cluster: Cluster, mode: str, distribution: str, count: int, expected: list[str]
+) -> None:
+    for name, zone in (("linux-0", "east"), ("linux-1", "west")):
+        labels = {"topology.kubernetes.io/zone": zone, "node-role.kubernetes.io/control-plane": None}
+        await cluster.client.patch(NODES, "", name, {"metadata": {"labels": labels}})
+    obj = service("s", {"app": "x"}, trafficDistribution=distribution)
+    obj["metadata"]["annotations"] = {"service.kubernetes.io/topology-mode": mode}
+    await cluster.client.create(SERVICES, "n", obj)
+    for number in range(count):
+        await cluster.client.create(PODS, "n", pod(f"p{number}", labels={"app": "x"}, spec={"nodeName": "linux-0"}))
+    endpoints = (await settled(cluster, SLICES))[0]["endpoints"]
+    assert sorted(hint["name"] for item in endpoints for (hint,) in item.get("hints", {}).values()) == expected

@@ -74,7 +74,7 @@ async def test_policy_limits_changes_per_period(env):
     assert [await replicas_after(env, seconds) for seconds in (59, 1)] == [2, 3]
     newest = max(await pods_of(env), key=lambda pod: pod["metadata"]["creationTimestamp"])
     chain = build_causal_chain(JournalIndex(env.cluster.journal), newest["metadata"]["uid"])
-    assert "Rescaled" in [link.reason for link in chain]
+    assert any(link.reason == "Rescaled" and CPU_USAGE in link.message for link in chain)
 
 
 async def test_starting_pods_count_as_idle_when_scaling_up(env):

@@ -2,7 +2,7 @@
 
 import pytest
 from kube32_controllers.job.pods import INDEX_ANNOTATION
-from kube32_controllers.job.policies import FAILURE_COUNT_ANNOTATION, match_pod_failure_policy
+from kube32_controllers.job.policies import FAILURE_COUNT_ANNOTATION, IGNORED_COUNT_ANNOTATION, match_pod_failure_policy
 
 from kube32_sim.client.runtime.controller import Create, Delete
 from tests.unit.controllers.job_helpers import actions_of, conditions, job_pod, make_job, step
@@ -128,3 +128,26 @@ def test_success_policy_completes_job_early(rule, done, met):
     assert (conditions(job).get("Complete") == ("True", "SuccessPolicy")) is met
     if met:
         assert job["status"]["conditions"][0]["message"] == "Matched rules at index 0"
+
+
+def test_terminating_pod_does_not_fail_its_index_before_the_failure_policy_applies():
+    job = with_rules(exit_rule("Ignore"), completionMode="Indexed", backoffLimitPerIndex=0)
+    step(job, [job_pod(job, index=0, deleting=True)])
+    (create,) = actions_of(step(job, [failed_pod(job, 42, index=0)]), Create)
+    assert create.obj["metadata"]["annotations"][IGNORED_COUNT_ANNOTATION] == "1"
+
+
+@pytest.mark.parametrize("policy", ["Failed", "TerminatingOrFailed"])
+def test_pods_deleted_by_failed_job_count_as_failed_without_failing_their_indexes(policy):
+    job = indexed(completions=2, parallelism=2, backoffLimitPerIndex=0, maxFailedIndexes=0, podReplacementPolicy=policy)
+    pods = [failed_pod(job, index=0), job_pod(job, index=1)]
+    step(job, pods)
+    step(job, pods)
+    assert (job["status"]["failed"], job["status"]["failedIndexes"]) == (2, "0")
+
+
+def test_terminating_job_stops_tracking_its_pods():
+    job = make_job()
+    job["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+    step(job, [pod := job_pod(job)])
+    assert "finalizers" not in pod["metadata"]

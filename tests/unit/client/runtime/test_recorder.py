@@ -224,8 +224,11 @@ def test_event_is_deleted_one_hour_after_last_observation():
     assert controller.reconcile(key, SingleEventLister(None), EPOCH) == ReconcileResult()
 
 
-def test_future_event_is_requeued_one_hour_from_now():
+def test_future_event_is_deleted_one_hour_after_its_last_write():
     future = event(lastTimestamp="2036-01-01T00:00:00Z")
     controller, lister = EventTTLController(), SingleEventLister(future)
     (key,) = controller.keys(EVENTS, future, lister)
     assert controller.reconcile(key, lister, EPOCH) == ReconcileResult(requeue_at=EPOCH + 3600)
+    controller.keys(EVENTS, future, lister)
+    assert controller.reconcile(key, lister, EPOCH + 5) == ReconcileResult(requeue_at=EPOCH + 3605)
+    assert [action.name for action in controller.reconcile(key, lister, EPOCH + 3605).actions] == ["e"]
