@@ -15,8 +15,8 @@ from kube32_controllers.util.pod_control import (
     creation_budget,
     creation_time,
     delete_pod_with_event,
-    is_namespace_terminating,
-    owned_pods_query,
+    earliest_after,
+    get_workload,
     pod_from_template,
 )
 from kube32_controllers.util.status import patch_status
@@ -25,7 +25,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating, ready_condition
-from kube32_sim.client import PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, Resource
+from kube32_sim.client import PODS, REPLICA_SETS, REPLICATION_CONTROLLERS
 from kube32_sim.client.runtime.controller import Action, Emit, Lister, Patch, ReconcileResult, object_reference
 
 REPLICA_FAILURE = "ReplicaFailure"  # condition type, set while the API rejects pod creations or deletions
@@ -41,19 +41,15 @@ class ReplicaSetController(AdoptingController):
     resource, dependents = REPLICA_SETS, PODS
     api_version, kind = "apps/v1", "ReplicaSet"
 
-    def owned_by(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
-        return owned_pods_query(self.resource, key, lister)
-
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, _, name = key.partition("/")
-        owner = lister.get(self.resource, namespace, name)
-        if owner is None or is_namespace_terminating(lister, namespace):
+        owner = get_workload(self.resource, key, lister)
+        if owner is None:
             return ReconcileResult()
         pods = self.list_controlled(owner, lister)
         active = _filter_active(pods)
         orphans, mismatched = self.find_claims(owner, active, lister)
-        if claims := _filter_active(orphans) + [pod for pod in mismatched if creation_time(pod) + MIN_AGE <= now]:
-            return ReconcileResult(tuple(self.claim(owner, pod) for pod in claims[:BURST]))
+        if claims := self.claim_pods(owner, _filter_active(orphans), mismatched, now):
+            return ReconcileResult(claims)
 
         due = [available_at(pod, owner["spec"].get("minReadySeconds", 0)) for pod in active]
         available = sum(at is not None and at <= now for at in due)
@@ -72,7 +68,7 @@ class ReplicaSetController(AdoptingController):
         status = self._patch_status(owner, counts, "FailedCreate" if missing > 0 else "FailedDelete", now)
         if actions or status.patch:
             actions.append(status)
-        return ReconcileResult(tuple(actions), min((at for at in due if at is not None and at > now), default=None))
+        return ReconcileResult(tuple(actions), earliest_after(now, due))
 
     def _create_pods(self, owner: JsonObject, active: int, count: int) -> list[Action]:
         metadata, reference = owner["metadata"], object_reference(self.api_version, self.kind, owner)

@@ -12,6 +12,7 @@ from typing import Any, Protocol
 
 from kube32_controllers.node_lifecycle.taint_eviction import UNBIND, build_unbound_pod, is_daemon_pod
 from kube32_controllers.util.pod_conditions import disruption_target, with_condition
+from kube32_controllers.volume_protection import CLAIMS, VOLUMES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, Placement, object_ref, record_placement
 from kube32_sim.apimachinery.util.clock import rfc3339
@@ -40,7 +41,6 @@ IDLE_RETRY_PERIOD = 300.0  # seconds until an event-driven scheduler retries a p
 RETRIES_PER_SECOND = 100  # limit across all unschedulable pods while nothing changes
 MAX_FAILURES_PER_PASS = 500  # reporting an unschedulable pod costs two writes
 BATCH_SIZE = 64  # pods to evaluate before yielding to the event loop
-CLAIMS, VOLUMES = Resource("", "v1", "persistentvolumeclaims"), Resource("", "v1", "persistentvolumes")
 
 Attempt = tuple[str, int | None]  # (pod UID, generation)
 

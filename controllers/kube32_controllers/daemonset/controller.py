@@ -23,10 +23,10 @@ from kube32_controllers.util.pod_control import (
     create_pod,
     creation_time,
     delete_pod_with_event,
+    earliest_after,
+    get_workload,
     int_or_percent,
     is_available,
-    is_namespace_terminating,
-    owned_pods_query,
     template_hash,
 )
 from kube32_controllers.util.status import patch_status
@@ -116,7 +116,7 @@ class _DaemonSetSync:
         actions = self._build_pod_actions()
         if (status := self._patch_status()).patch:
             actions.append(status)
-        return ReconcileResult(tuple(actions), min((at for at in self._due if at and at > self._now), default=None))
+        return ReconcileResult(tuple(actions), earliest_after(self._now, self._due))
 
     def _is_updated(self, pod: JsonObject) -> bool:
         return not self._labels.isdisjoint(pod["metadata"].get("labels", {}).items())
@@ -230,13 +230,9 @@ class DaemonSetController(AdoptingController):
             return ()
         return super().keys(resource, obj, lister)
 
-    def owned_by(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
-        return owned_pods_query(DAEMONSETS, key, lister)
-
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, _, name = key.partition("/")
-        owner = lister.get(DAEMONSETS, namespace, name)
-        if owner is None or is_terminating(owner) or is_namespace_terminating(lister, namespace):
+        owner = get_workload(DAEMONSETS, key, lister)
+        if owner is None or is_terminating(owner):
             self._backoffs.pop(key, None)
             return ReconcileResult()
         history = History(DAEMONSETS, self.kind, owner, lister, HASH_LABEL)
@@ -244,8 +240,8 @@ class DaemonSetController(AdoptingController):
             return ReconcileResult(tuple(actions))
         pods = self.list_controlled(owner, lister)
         orphans, mismatched = self.find_claims(owner, pods, lister)
-        if claims := orphans + [pod for pod in mismatched if creation_time(pod) + MIN_AGE <= now]:
-            return ReconcileResult(tuple(self.claim(owner, pod) for pod in claims[:BURST]))
+        if claims := self.claim_pods(owner, orphans, mismatched, now):
+            return ReconcileResult(claims)
         backoff = self._backoffs.setdefault(key, NodeBackoff())
         if owner["metadata"].get("generation") != owner.get("status", {}).get("observedGeneration"):
             backoff.failures.clear()

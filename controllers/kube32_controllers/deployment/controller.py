@@ -16,7 +16,6 @@ from kube32_controllers.deployment.replica_sets import (
     desired,
     int_annotation,
     is_scaled_to_zero,
-    name_of,
     reported,
     revision_annotations,
     revision_of,
@@ -25,9 +24,13 @@ from kube32_controllers.deployment.replica_sets import (
 )
 from kube32_controllers.deployment.status import StatusBuilder
 from kube32_controllers.util.ownership import MIN_AGE, AdoptingController
-from kube32_controllers.util.pod_control import create_merge_patch, creation_time, is_namespace_terminating
+from kube32_controllers.util.pod_control import (
+    create_merge_patch,
+    creation_time,
+    get_workload,
+)
 from kube32_controllers.util.status import patch_status
-from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.meta import annotations_of, name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
 from kube32_sim.apis.core.pod.state import is_terminating
@@ -54,9 +57,8 @@ class DeploymentController(AdoptingController):
     api_version, kind = "apps/v1", "Deployment"
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, _, name = key.partition("/")
-        deployment = lister.get(DEPLOYMENTS, namespace, name)
-        if deployment is None or is_namespace_terminating(lister, namespace):
+        deployment = get_workload(DEPLOYMENTS, key, lister)
+        if deployment is None:
             return ReconcileResult()
         replica_sets = self.list_controlled(deployment, lister)
         orphans, mismatched = self.find_claims(deployment, replica_sets, lister)

@@ -7,7 +7,7 @@ from copy import deepcopy
 
 from kube32_controllers.util.ownership import controller_reference
 from kube32_controllers.util.pod_control import int_or_percent, template_hash
-from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.meta import annotations_of, name_of
 from kube32_sim.apimachinery.types import JsonObject
 
 HASH_LABEL = "pod-template-hash"
@@ -20,11 +20,6 @@ _NOT_COPIED = (
     *(REVISION, REVISION_HISTORY, DESIRED_REPLICAS, MAX_REPLICAS),
     *("kubectl.kubernetes.io/last-applied-configuration", "deprecated.deployment.rollback.to"),
 )
-
-
-def name_of(obj: JsonObject) -> str:
-    """Return `metadata.name`."""
-    return str(obj["metadata"]["name"])
 
 
 def desired(*objects: JsonObject) -> int:

@@ -16,9 +16,9 @@ from kube32_controllers.deployment.replica_sets import (
     is_scaled_to_zero,
     max_size,
     min_available,
-    name_of,
     reported,
 )
+from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.types import JsonObject
 
 Sizes = dict[str, int]  # replicas by ReplicaSet name

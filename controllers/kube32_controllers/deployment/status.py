@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_controllers.deployment.replica_sets import desired, min_available, name_of, reported
+from kube32_controllers.deployment.replica_sets import desired, min_available, reported
 from kube32_controllers.replicaset import REPLICA_FAILURE
+from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
 

@@ -47,6 +47,7 @@ from kube32_controllers.util.pod_control import (
     create_pod,
     creation_budget,
     delete_pod_with_event,
+    earliest_after,
     filter_owned_pods,
     get_controller_ref,
     is_namespace_terminating,
@@ -112,9 +113,7 @@ def reconcile_job(
             pod_actions, resume_at = _plan_pod_actions(job, reference, observed, counts, owned, now)
             actions += pod_actions
             requeue_times += resume_at
-    return ReconcileResult(
-        (*actions, *events), min((at for at in requeue_times if at is not None and at > now), default=None)
-    )
+    return ReconcileResult((*actions, *events), earliest_after(now, requeue_times))
 
 
 def _track_status_and_remove_finalizers(

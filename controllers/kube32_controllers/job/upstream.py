@@ -11,7 +11,9 @@ from collections.abc import Iterable
 from kube32_controllers.job.controller import JobController, finished_condition, is_managed, reconcile_job
 from kube32_controllers.job.pods import COMPONENT, TRACKING_FINALIZER, has_tracking_finalizer
 from kube32_controllers.util.ownership import MIN_AGE, AdoptingController, get_controller_of
-from kube32_controllers.util.pod_control import BURST, creation_time, is_namespace_terminating
+from kube32_controllers.util.pod_control import (
+    is_namespace_terminating,
+)
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import JOBS, PODS, Resource
 from kube32_sim.client.runtime.controller import Lister, Patch, ReconcileResult
@@ -38,8 +40,8 @@ class UpstreamJobController(JobController, AdoptingController):
             return super().reconcile(key, lister, now)
         pods = self.list_controlled(job, lister)
         orphans, mismatched = self.find_claims(job, pods, lister)
-        if claims := orphans + [pod for pod in mismatched if creation_time(pod) + MIN_AGE <= now]:
-            return ReconcileResult(tuple(self.claim(job, pod) for pod in claims[:BURST]))
+        if claims := self.claim_pods(job, orphans, mismatched, now):
+            return ReconcileResult(claims)
         result = reconcile_job(job, pods, now, self._failed_pods.setdefault(job["metadata"]["uid"], {}))
         return ReconcileResult(result.actions, now + MIN_AGE) if mismatched else result
 

@@ -26,9 +26,9 @@ from kube32_controllers.util.pod_control import (
     creation_budget,
     creation_time,
     delete_pod,
+    earliest_after,
+    get_workload,
     is_available,
-    is_namespace_terminating,
-    owned_pods_query,
 )
 from kube32_controllers.util.status import patch_status
 from kube32_controllers.volume_protection import CLAIMS
@@ -73,15 +73,11 @@ class StatefulSetController(AdoptingController):
                     yield f"{namespace}/{name}"
                 name = name.partition("-")[2]
 
-    def owned_by(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
-        return owned_pods_query(STATEFUL_SETS, key, lister)
-
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, _, name = key.partition("/")
-        owner = lister.get(STATEFUL_SETS, namespace, name)
-        if owner is None or is_namespace_terminating(lister, namespace):
+        owner = get_workload(STATEFUL_SETS, key, lister)
+        if owner is None:
             return ReconcileResult()
-        pods = self.list_controlled(owner, lister)
+        name, pods = owner["metadata"]["name"], self.list_controlled(owner, lister)
         orphans, mismatched = self.find_claims(owner, pods, lister)
         if claimed := [pod for pod in orphans if split_name(pod)[0] == name] + mismatched:
             return ReconcileResult(tuple(self.claim(owner, pod) for pod in claimed[:BURST]))
@@ -125,7 +121,7 @@ class _StatefulSetSync:
             actions += self._history.truncate(lambda revision: revision["metadata"]["name"] in live)
         due = [resume_at, *(available_at(pod, self._min_ready) for pod in pods)]
         due += [creation_time(pod) + MIN_AGE for pod in pods if is_finished(pod)]
-        return ReconcileResult(tuple(actions), min((at for at in due if at and at > self._now), default=None))
+        return ReconcileResult(tuple(actions), earliest_after(self._now, due))
 
     def _sync_in_order(self) -> Iterable[Action]:
         for ordinal in self._ordinals:

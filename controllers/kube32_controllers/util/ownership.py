@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from kube32_controllers.util.pod_control import BURST, creation_time, owned_pods_query
 from kube32_sim.apimachinery.meta import labels_of
 from kube32_sim.apimachinery.selectors import LabelSelector, label_selector, selector_from_set
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
-from kube32_sim.client import REPLICATION_CONTROLLERS, Resource
+from kube32_sim.client import PODS, REPLICATION_CONTROLLERS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch
 
 MIN_AGE = 1.0
@@ -76,6 +77,9 @@ class AdoptingController(Controller):
         owners = lister.list(self.resource, namespace)
         return [f"{namespace}/{item['metadata']['name']}" for item in owners if self._selector(item).matches(labels)]
 
+    def owned_by(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+        return owned_pods_query(self.resource, key, lister) if self.dependents == PODS else None
+
     def list_controlled(self, owner: JsonObject, lister: Lister) -> list[JsonObject]:
         """Return the dependents whose controller is `owner`."""
         return [obj for obj in lister.owned(self.dependents, owner["metadata"]["uid"]) if is_controlled_by(obj, owner)]
@@ -90,6 +94,13 @@ class AdoptingController(Controller):
         names = sorted(name for name, labels in self._orphans.get(namespace, {}).items() if matches(labels))
         orphans = [obj for name in names if (obj := lister.get(self.dependents, namespace, name))]
         return list(filter(_is_adoptable, orphans)), [obj for obj in controlled if not matches(labels_of(obj))]
+
+    def claim_pods(
+        self, owner: JsonObject, orphans: list[JsonObject], mismatched: list[JsonObject], now: float
+    ) -> tuple[Patch, ...]:
+        """Return up to `BURST` patches that adopt the orphans and release the mismatched pods of at least `MIN_AGE`."""
+        pods = orphans + [pod for pod in mismatched if creation_time(pod) + MIN_AGE <= now]
+        return tuple(self.claim(owner, pod) for pod in pods[:BURST])
 
     def claim(self, owner: JsonObject, obj: JsonObject) -> Patch:
         """Return the patch that adopts `obj` if it is an orphan, and otherwise releases it."""

@@ -144,6 +144,17 @@ def is_namespace_terminating(lister: Lister, namespace: str) -> bool:
     return obj is not None and "deletionTimestamp" in obj["metadata"]
 
 
+def get_workload(resource: Resource, key: str, lister: Lister) -> JsonObject | None:
+    """Return the object with the key `namespace/name`, or None if it is missing or its namespace is terminating."""
+    namespace, _, name = key.partition("/")
+    return None if is_namespace_terminating(lister, namespace) else lister.get(resource, namespace, name)
+
+
+def earliest_after(now: float, times: Iterable[float | None]) -> float | None:
+    """Return the earliest of the times that is later than `now`, or None if there is none."""
+    return min((at for at in times if at is not None and at > now), default=None)
+
+
 def available_at(pod: JsonObject, min_ready_seconds: int) -> float | None:
     """Return the Unix time from which a pod is available, or None if it is not ready."""
     condition = ready_condition(pod)
