@@ -135,14 +135,20 @@ class NamespaceController(SweepingController):
     watches: tuple[Resource, ...] = ()
 
     def __init__(
-        self, store: Store, table: ResourceTable, computed: Iterable[tuple[str, str]] = (), delay: float = 0
+        self,
+        store: Store,
+        table: ResourceTable,
+        computed: Iterable[tuple[str, str]] = (),
+        delay: float = 0,
+        *,
+        pods_first: bool = False,
     ) -> None:
         """Create the controller.
 
         It ignores the `computed` types, which are read-only, and starts to empty a namespace `delay` seconds after
-        its deletion timestamp.
+        its deletion timestamp. With `pods_first`, other objects are deleted only once no pods remain.
         """
-        self._delay = delay
+        self._delay, self._pods_first = delay, pods_first
         self._computed = frozenset(computed)
         self._store = store
         self._table = table
@@ -176,6 +182,10 @@ class NamespaceController(SweepingController):
         return reconcile_namespace(namespace, self._list_remaining(key), now)
 
     def _list_remaining(self, namespace: str) -> list[RemainingObjects]:
+        if self._pods_first:
+            pods = self._list_remaining_of_type(self._table.by_group_resource(("", "pods")), namespace)
+            if pods.objects:
+                return [pods]
         types = (
             self._table.by_group_resource(key) for key in self._table.group_resources() if key not in self._computed
         )

@@ -205,7 +205,13 @@ class ControllerManager:
             "serviceaccount": lambda: runner(ServiceAccountController(), immediate),
             "pod-garbage-collector": lambda: runner(PodGarbageCollector(), CHECK_PERIOD),
             "namespace": lambda: sweeping_runner(
-                NamespaceController(store, table, computed, profile.controller_rules.namespace_deletion_delay)
+                NamespaceController(
+                    store,
+                    table,
+                    computed,
+                    profile.controller_rules.namespace_deletion_delay,
+                    pods_first=profile.controller_rules.ordered_namespace_deletion,
+                )
             ),
             "garbage-collector": lambda: sweeping_runner(GarbageCollector(store, table, computed)),
         }

@@ -74,7 +74,7 @@ BOARD_SCHEDULER_OVERRIDES = {
         "persistentvolume-binder": "kube32_controllers.volume.binder:ScheduledPodVolumeBinder",
     }.items()
 }
-"""Replacement controllers for the schedulers that ignore node affinity and volumes."""
+"""Replacement controllers for the schedulers that lack full node affinity and volume binding."""
 AUTOSCALER_TRIGGERS: Triggers = {("autoscaling", "horizontalpodautoscalers"): ()}
 KUBE32_GROUP_TRIGGERS: Triggers = {
     ("", "nodes"): (I2C_LABEL_PREFIX.encode(), I2C_DEVICES.encode()),

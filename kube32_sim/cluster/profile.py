@@ -65,6 +65,7 @@ class ControllerRules:
         load_workloads: Imports and creates the workload controllers.
         replica_sets: Deployments own their pods through ReplicaSets.
         namespace_deletion_delay: Seconds before the objects in a deleted namespace are deleted.
+        ordered_namespace_deletion: A deleted namespace's other objects outlive its pods.
         on_demand: Controllers that are imported and started on first use, by name.
     """
 
@@ -72,6 +73,7 @@ class ControllerRules:
     load_node_lifecycle: Callable[[Callable[[], float], NodeTimeouts], tuple[Controller, ...]]
     replica_sets: bool = False
     namespace_deletion_delay: float = 0
+    ordered_namespace_deletion: bool = False
     on_demand: Mapping[str, LazyController] = field(default_factory=dict)
 
 
@@ -167,6 +169,7 @@ KUBERNETES = Profile(
         _load_upstream_node_lifecycle,
         replica_sets=True,
         namespace_deletion_delay=5,
+        ordered_namespace_deletion=True,
         on_demand=UPSTREAM_ON_DEMAND,
     ),
     api=ApiRules(

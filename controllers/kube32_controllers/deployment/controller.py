@@ -120,9 +120,10 @@ class _Reconciliation:
     def _update_new(self, new: JsonObject) -> Patch | None:
         annotations = revision_annotations(self._deployment, new, self._old)
         min_ready = self._deployment["spec"].get("minReadySeconds", 0)
-        if annotations == annotations_of(new) and min_ready == new["spec"].get("minReadySeconds", 0):
-            return None
-        return self._patch_replica_set(new, annotations, {"minReadySeconds": min_ready or None})
+        if min_ready == new["spec"].get("minReadySeconds", 0):
+            return None if annotations == annotations_of(new) else self._patch_replica_set(new, annotations, {})
+        cause = self._explain("Changed", f"set minReadySeconds of ReplicaSet {name_of(new)} to {min_ready}")
+        return self._patch_replica_set(new, annotations, {"minReadySeconds": min_ready or None}, cause)
 
     def _patch_replica_set(
         self, replica_set: JsonObject, annotations: dict[str, str], spec: JsonObject, cause: Cause | None = None

@@ -33,7 +33,7 @@ from kube32_sim.cluster.controller_manager import CONTROLLER_MANAGER
 from kube32_sim.features.why.journal import REMOVED
 from tests.conformance.controllers.normalization import Normalizer
 from tests.support.objects import node
-from tests.support.waiting import NEVER, WAIT_TIMEOUT
+from tests.support.waiting import NEVER
 
 _KINDS = {
     ("", "v1"): "ConfigMap Endpoints Event Namespace Node PersistentVolume PersistentVolumeClaim Pod "
@@ -107,7 +107,7 @@ Body = JsonObject | Callable[[Side], JsonObject]
 
 
 class Lockstep:
-    """The steps that a scenario can take. Each raises AssertionError if the clusters then differ.
+    """A scenario's steps. Each raises AssertionError if the clusters still differ after `timeout`.
 
     `wait` advances the simulator's clock before the comparison, for results that depend on a timer.
 
@@ -115,12 +115,12 @@ class Lockstep:
         ignored: Lines of the normalized objects that contain one of these strings are not compared.
     """
 
-    def __init__(self, cluster: Cluster, cache: WatchCache, namespace: str) -> None:
+    def __init__(self, cluster: Cluster, cache: WatchCache, namespace: str, timeout: float) -> None:
         self._cluster, self._cache, self.namespace = cluster, cache, namespace
         self.simulated = Side(cluster.client, cluster.clock.now)
         self.real = Side(cache.client, lambda: datetime.now(UTC).timestamp())
         self.ignored: list[str] = []
-        self._started_pods = 0
+        self._timeout, self._started_pods = timeout, 0
 
     async def create(self, kind: str, *bodies: Body, wait: float = 0) -> None:
         """Create objects, comparing the clusters after each."""
@@ -195,7 +195,7 @@ class Lockstep:
         """Return "" once the real cluster has the expected state, or a diff after the timeout."""
         changed = self._cache.changed[self.namespace]
         with suppress(TimeoutError):
-            async with asyncio.timeout(WAIT_TIMEOUT):
+            async with asyncio.timeout(self._timeout):
                 while self._read_real() != expected:
                     changed.clear()
                     await changed.wait()
@@ -271,7 +271,7 @@ def scenario(function: Scenario) -> Scenario:
 
 
 @asynccontextmanager
-async def lockstep(cache: WatchCache, namespace: str) -> AsyncIterator[Lockstep]:
+async def lockstep(cache: WatchCache, namespace: str, timeout: float) -> AsyncIterator[Lockstep]:
     """Start a simulator, and create the namespace and the node `$NS-a` in both clusters.
 
     On exit, check that the controllers gave `why` a cause for their writes.
@@ -279,7 +279,7 @@ async def lockstep(cache: WatchCache, namespace: str) -> AsyncIterator[Lockstep]
     options = {"nodes": 0, "controllers": "*,-scheduler,-service-lb", "not_ready_timeout": NEVER}
     async with Cluster(profile="kubernetes", clock="virtual", **options) as cluster:
         await cluster.client.delete(resource_of(TYPES["StorageClass"]), "", "standard")
-        both = Lockstep(cluster, cache, namespace)
+        both = Lockstep(cluster, cache, namespace, timeout)
         await both.create("Namespace", {"metadata": {"name": namespace}})
         await both.add_node("a")
         try:

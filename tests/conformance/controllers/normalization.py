@@ -42,6 +42,9 @@ _MASKS = {
     r"\d{4}-\d\d-\d\dT[\d:.]+": "TIME",
     r"-[bcdfghjklmnpqrstvwxz2456789]{5}\b": "-RANDOM",
     r"-\d{8}\b": "-MINUTE",
+    # A Deployment controller with a stale cache may not notice a rollout's first progress.
+    r'"NewReplicaSetCreated"': '"ReplicaSetUpdated"',
+    r'Created new replica set (.*)"': r'ReplicaSet \1 is progressing."',
 }
 _TIMING_DEPENDENT = (
     "^EndpointSlice/.*generation",

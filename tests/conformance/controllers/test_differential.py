@@ -27,7 +27,7 @@ from tests.conformance.controllers import (  # noqa: F401
 from tests.conformance.controllers.lockstep import SCENARIOS, WatchCache, lockstep
 from tests.support.crds import ANY_OBJECT_SCHEMA, CRDS, definition, version
 from tests.support.real_control_plane import NEED_CONTROLLERS, running_control_plane
-from tests.support.waiting import NEVER
+from tests.support.waiting import NEVER, WAIT_TIMEOUT
 
 pytestmark = pytest.mark.slow
 
@@ -59,8 +59,8 @@ async def real_cluster(directory: Path) -> AsyncIterator[WatchCache]:
                 watching.cancel()
 
 
-async def run_scenario(cache: WatchCache, name: str) -> None:
-    async with lockstep(cache, f"scenario{next(_numbers):03d}") as both:
+async def run_scenario(cache: WatchCache, name: str, timeout: float) -> None:
+    async with lockstep(cache, f"scenario{next(_numbers):03d}", timeout) as both:
         await SCENARIOS[name](both)
 
 
@@ -69,8 +69,12 @@ async def test_scenarios_agree_with_kube_controller_manager(tmp_path: Path) -> N
     assert SELECTED
     async with real_cluster(tmp_path) as cache:
         remaining = SELECTED
-        for _ in range(2):
-            errors = await asyncio.gather(*(run_scenario(cache, name) for name in remaining), return_exceptions=True)
-            remaining = [name for name, error in zip(remaining, errors, strict=True) if error]
+        for timeout in (WAIT_TIMEOUT / 5, WAIT_TIMEOUT / 2):
+            errors = await asyncio.gather(
+                *(run_scenario(cache, name, timeout) for name in remaining), return_exceptions=True
+            )
+            remaining = {name: error for name, error in zip(remaining, errors, strict=True) if error}
+            for name, error in remaining.items():
+                print(f"Repeating {name} after {type(error).__name__}: {error}")
         for name in remaining:
-            await run_scenario(cache, name)
+            await run_scenario(cache, name, WAIT_TIMEOUT)

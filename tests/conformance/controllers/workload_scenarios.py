@@ -56,6 +56,7 @@ async def deployment_rollback(both: Lockstep) -> None:
     await set_image(both, "Deployment", "v2")
     await both.run_pods()
     await both.patch("Deployment", "web", spec={"replicas": 0})
+    await both.patch("Deployment", "web", spec={"minReadySeconds": 5})
     await set_image(both, "Deployment", "i")
     await set_image(both, "Deployment", "v3")
     await both.delete("Deployment", "web", propagationPolicy="Orphan")

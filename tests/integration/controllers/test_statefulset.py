@@ -5,7 +5,7 @@ from kube32_controllers.statefulset.controller import STATEFUL_SETS as SETS
 from kube32_controllers.util.history import CONTROLLER_REVISIONS as REVISIONS
 from kube32_controllers.volume_protection import CLAIMS, VOLUMES
 
-from kube32_sim.client import PODS, Resource
+from kube32_sim.client import DAEMONSETS, PODS, Resource
 from tests.integration.controllers.upstream_cluster import upstream_cluster
 from tests.support import objects
 
@@ -176,3 +176,11 @@ async def test_update_is_incomplete_while_surplus_pods_terminate(sim):
     await sim.client.patch(PODS, "default", "cache-0", {"metadata": {"finalizers": ["example.com/hold"]}})
     await sim.patch(SETS, "cache", replicas=0, template=template("v2"))
     assert await sim.read(SETS, "status", "currentRevision") == before
+
+
+@pytest.mark.parametrize(("resource", "revisions"), [(SETS, [1, 2, 3]), (DAEMONSETS, [1, 3])])
+async def test_revision_in_use_counts_toward_history_limit_only_for_daemonsets(sim, resource, revisions):
+    await sim.create(resource, objects.workload("cache", revisionHistoryLimit=1, updateStrategy={"type": "OnDelete"}))
+    for image in ("v2", "v3"):
+        await sim.patch(resource, "cache", template=template(image))
+    assert sorted((await sim.read(REVISIONS, "revision")).values()) == revisions

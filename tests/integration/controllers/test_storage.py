@@ -119,10 +119,10 @@ async def test_ephemeral_volume_neither_uses_nor_protects_an_unrelated_claim(sim
     assert await sim.read(CLAIMS, "metadata", "ownerReferences", 0, "name") == {"p-data": "p"}
 
 
-@pytest.mark.parametrize(("scheduler", "operator"), [("kube32", "Exists"), ("kestrel", "DoesNotExist")])
-async def test_delayed_claim_binds_under_schedulers_that_ignore_volumes(scheduler, operator):
+@pytest.mark.parametrize("operator", ["Exists", "DoesNotExist"])
+async def test_delayed_claim_binds_to_an_accessible_volume_under_the_kube32_scheduler(operator):
     term = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": operator}]}
-    async with upstream_cluster(scheduler_profile=scheduler) as sim:
+    async with upstream_cluster(scheduler_profile="kube32") as sim:
         await sim.create(
             VOLUMES,
             volume("disk", storageClassName="standard", nodeAffinity={"required": {"nodeSelectorTerms": [term]}}),

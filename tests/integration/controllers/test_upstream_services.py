@@ -127,3 +127,12 @@ async def test_slices_have_topology_hints(
         await cluster.client.create(PODS, "n", pod(f"p{number}", labels={"app": "x"}, spec={"nodeName": "linux-0"}))
     endpoints = (await settled(cluster, SLICES))[0]["endpoints"]
     assert sorted(hint["name"] for item in endpoints for (hint,) in item.get("hints", {}).values()) == expected
+
+
+async def test_namespace_deletion_removes_pods_before_other_objects(cluster: Cluster) -> None:
+    await cluster.client.create(PODS, "n", pod("p", finalizers=["example.com/hold"]))
+    await cluster.client.delete(NAMESPACES, "", "n")
+    await cluster.advance(10)
+    assert len(await settled(cluster, CONFIG_MAPS)) == 1
+    await cluster.client.patch(PODS, "n", "p", {"metadata": {"finalizers": None}})
+    assert await settled(cluster, CONFIG_MAPS) == []
