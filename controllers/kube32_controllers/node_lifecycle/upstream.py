@@ -155,7 +155,7 @@ class NodeTaintController(Controller):
 
     def __init__(self, timeouts: NodeTimeouts) -> None:
         self._delay = timeouts.eviction
-        self._zones = ZoneRateLimiter(_shorten(TAINT_INTERVAL, timeouts))
+        self._zones = ZoneRateLimiter(max(timeouts.interval, _shorten(TAINT_INTERVAL, timeouts)))
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         name, any_ready = name_of(obj), self._zones.any_ready
