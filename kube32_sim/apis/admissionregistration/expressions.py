@@ -5,7 +5,6 @@ Variable types and messages follow upstream's `apiserver/pkg/admission/plugin/ce
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -17,6 +16,7 @@ from kube32_sim.apis.admissionregistration.literals import (
     restore_type_names,
     rewrite_literals,
 )
+from kube32_sim.apis.cel.budget import Budget
 from kube32_sim.apis.cel.messages import CompileError, EvaluationError
 from kube32_sim.apis.cel.types import (
     AUTHORIZER,
@@ -39,7 +39,7 @@ from kube32_sim.apis.cel.types import (
 )
 
 if TYPE_CHECKING:  # the CEL runtime is expensive to import, and most clusters have no policies
-    from kube32_sim.apis.cel.environment import Activation, Environment, Program
+    from kube32_sim.apis.cel.environment import Environment, Program
 
 _KIND = object_type("kubernetes.GroupVersionKind", {"group": STRING, "version": STRING, "kind": STRING})
 _RESOURCE = object_type("kubernetes.GroupVersionResource", {"group": STRING, "version": STRING, "resource": STRING})
@@ -101,14 +101,16 @@ APPLY, JSON_PATCH = "ApplyConfiguration", "JSONPatch"
 RETURN_TYPES = {APPLY: CelType(OBJECT), JSON_PATCH: list_of(JSON_PATCH_TYPE)}  # by patchType
 PATCH_FIELDS = {APPLY: "applyConfiguration", JSON_PATCH: "jsonPatch"}  # patchType -> field with the expression
 
-_find_variable_refs = re.compile(rf"\b{VARIABLES}\s*+\.\s*+\??\s*+([_a-zA-Z]\w*)").findall
 _PRESERVED_TYPES = (BOOL, BYTES, DOUBLE, DURATION, INT, NULL, STRING, TIMESTAMP, UINT)
 """Variable types that later expressions can see. Other scalar and object types become `dyn`."""
-_NESTABLE_TYPES = (BOOL, BYTES, DOUBLE, DYN, INT, NULL, STRING, UINT)
 
 
 class ExpressionError(ValueError):
     """An expression failed to compile or evaluate. The message matches upstream."""
+
+
+class BudgetExhaustedError(ExpressionError):
+    """A group of expressions exceeded its total cost limit, so the remaining ones are skipped."""
 
 
 class Expression(NamedTuple):
@@ -116,32 +118,30 @@ class Expression(NamedTuple):
 
     Attributes:
         program: None if compilation failed, in which case `compile_error` holds the message.
-        uses: Names of the policy variables that the expression may reference.
     """
 
     source: str
     type: CelType
     program: Program | None
     compile_error: str
-    uses: tuple[str, ...]
 
     @property
     def uses_authorizer(self) -> bool:
         return "authorizer" in self.source
 
-    def evaluate(self, activation: Activation) -> Any:
+    def evaluate(self, variables: Mapping[str, Any], budget: Budget) -> Any:
         """Evaluate the expression, raising `ExpressionError` on failure."""
         if self.program is None:
             raise ExpressionError(f"compilation error: {self.compile_error}")
         try:
-            return self.program.evaluate(activation)
+            return self.program.evaluate(variables, budget)
         except (CompileError, EvaluationError) as error:
             raise ExpressionError(f"expression '{self.source}' resulted in error: {error}") from None
 
 
 @cache
 def runtime_environment() -> Environment:
-    """Return the shared evaluation environment, in which all variables are `dyn`."""
+    """Return the environment for evaluating mutations, in which all variables are `dyn`."""
     from kube32_sim.apis.cel.environment import Environment
 
     return Environment(dict.fromkeys((*_BASE_VARIABLES, *_PARAMS, *_AUTHORIZER, VARIABLES), DYN))
@@ -170,7 +170,6 @@ class ExpressionCompiler:
         self._params = params
         self._types = types or {}
         self._variables: dict[str, CelType] | None = {} if composed else None
-        self._own_bindings: dict[str, CelType] = {}
         self._environments: dict[bool, Environment] = {}
 
     def add(self, name: str, source: str) -> Expression:
@@ -179,8 +178,6 @@ class ExpressionCompiler:
         if self._variables is not None:
             self._variables[name] = DYN if expression.compile_error else _variable_type(expression.type)
             self._environments.clear()
-            if needs_own_binding(expression.type):
-                self._own_bindings[f"{VARIABLES}.{name}"] = expression.type
         return expression
 
     def compile(
@@ -192,16 +189,18 @@ class ExpressionCompiler:
         """
         literals = rewrite_literals(source) if patch else RewrittenSource(source, source, {}, {})
         environment = self._get_checker(literals.types, authorizer)
-        uses = tuple(dict.fromkeys(_find_variable_refs(source)))
         try:
             kind = environment.check(literals.checked)
         except CompileError as error:
             message = f"compilation failed: {restore_type_names(str(error), literals)}"
-            return Expression(source, DYN, None, message, uses)
+            return Expression(source, DYN, None, message)
         if returns and kind not in returns:
             message = restore_type_names(_wrong_type_message(returns, kind), literals)
-            return Expression(source, kind, None, message, uses)
-        return Expression(source, kind, _build_program(literals.evaluated, kind, self._own_bindings), "", uses)
+            return Expression(source, kind, None, message)
+        from kube32_sim.apis.cel.environment import Program
+
+        program = Program(runtime_environment() if patch else environment, literals.evaluated, kind)
+        return Expression(source, kind, program, "")
 
     def _get_checker(self, literals: Mapping[str, CelType], authorizer: bool) -> Environment:
         environment = self._environments.get(authorizer)
@@ -214,20 +213,6 @@ class ExpressionCompiler:
         if not literals:
             return environment
         return environment.extend({f"_literal_{name}": kind for name, kind in literals.items()})
-
-
-def _build_program(source: str, kind: CelType, own_bindings: Mapping[str, CelType]) -> Program:
-    from kube32_sim.apis.cel.environment import Program
-
-    return Program(runtime_environment().extend(own_bindings) if own_bindings else runtime_environment(), source, kind)
-
-
-def needs_own_binding(kind: CelType) -> bool:
-    """Return whether a policy variable of this type needs a separate CEL binding named `variables.NAME`.
-
-    This is the case for types that cannot be stored in the `variables` map.
-    """
-    return kind not in _NESTABLE_TYPES and kind.name not in ("list", "map")
 
 
 def _wrong_type_message(returns: Sequence[CelType], kind: CelType) -> str:

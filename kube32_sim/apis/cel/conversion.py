@@ -9,15 +9,18 @@ from __future__ import annotations
 import base64
 import re
 from collections.abc import Callable
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from functools import partial
 from typing import Any
 
-from google.protobuf.message import Message
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.cel.cost_sizes import escape
-from kube32_sim.apis.cel.library import duration, timestamp
+from kube32_sim.apis.cel.functions.times import from_datetime
+from kube32_sim.apis.cel.values import (
+    NANOS_PER_SECOND,
+    Duration,
+    Timestamp,
+)
 
 Converter = Callable[[Any], Any]
 
@@ -90,21 +93,21 @@ def _build_string_converter(parse: Callable[[str], Any]) -> Converter:
     return convert
 
 
-def _parse_date_time(text: str) -> Message:
+def _parse_date_time(text: str) -> Timestamp:
     parsed = datetime.fromisoformat(re.sub(r"(\.[0-9]{6})[0-9]+", r"\1", text.upper()))
-    return timestamp(parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC))
+    return from_datetime(parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC))
 
 
-def _parse_date(text: str) -> Message:
-    return timestamp(datetime.strptime(text, "%Y-%m-%d").replace(tzinfo=UTC))
+def _parse_date(text: str) -> Timestamp:
+    return from_datetime(datetime.strptime(text, "%Y-%m-%d").replace(tzinfo=UTC))
 
 
-def _parse_duration(text: str) -> Message:
+def _parse_duration(text: str) -> Duration:
     """Parse a duration in Go syntax (`1h30m`) or with spelled-out units (`3 days`)."""
-    seconds = 0.0
+    nanos = 0
     for amount, word in _DURATION_PART.findall(text):
-        seconds += float(amount) * _SECONDS_PER_UNIT[_parse_unit(word)]
-    return duration(timedelta(seconds=-seconds if text.startswith("-") else seconds))
+        nanos += round(float(amount) * _SECONDS_PER_UNIT[_parse_unit(word)] * NANOS_PER_SECOND)
+    return Duration(-nanos if text.startswith("-") else nanos)
 
 
 def _parse_unit(word: str) -> str:

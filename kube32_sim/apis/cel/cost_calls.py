@@ -13,10 +13,10 @@ from kube32_sim.apis.cel.cost_sizes import MAX_UINT64, ONE, UNKNOWN, ZERO, Range
 from kube32_sim.apis.cel.tree import DYN, Constant, Expr, Type
 
 TRAVERSAL_FACTOR = 0.1  # cost per character of a scanned string
-_REGEX_FACTOR = 0.25  # cost per character of a regular expression
+REGEX_FACTOR = 0.25  # cost per character of a regular expression
 _MAX_NAME_FORMAT_REGEX = 128
 _MAX_FORMAT_NAME = 64
-_AUTHZ_CHECK_COST = 350_000
+AUTHZ_CHECK_COST = 350_000
 _LIST_CREATE = 10
 _STRUCT_CREATE = 40
 _IP_SIZE = Range(4, 16)  # bytes
@@ -85,7 +85,7 @@ def _sets_cost(factor: float) -> CostFunction:
 
 
 def _authz_check_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    return CallCost(fixed_range(_AUTHZ_CHECK_COST))
+    return CallCost(fixed_range(AUTHZ_CHECK_COST))
 
 
 def _selector_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
@@ -165,7 +165,7 @@ def _join_cost(target: Operand, args: list[Operand]) -> CallCost:
 
 def _regex_cost(text: Operand, pattern: Range) -> Range:
     """Estimate the cost of a regex match. The text size is increased by 1 so that an empty string is not free."""
-    return text.size_or_unknown.plus(ONE).scaled(TRAVERSAL_FACTOR).times(pattern.scaled(_REGEX_FACTOR))
+    return text.size_or_unknown.plus(ONE).scaled(TRAVERSAL_FACTOR).times(pattern.scaled(REGEX_FACTOR))
 
 
 def _find_cost(target: Operand, args: list[Operand]) -> CallCost:
@@ -173,7 +173,7 @@ def _find_cost(target: Operand, args: list[Operand]) -> CallCost:
 
 
 def _validate_cost(target: Operand, args: list[Operand]) -> CallCost:
-    return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR).scaled(_MAX_NAME_FORMAT_REGEX * _REGEX_FACTOR))
+    return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR).scaled(_MAX_NAME_FORMAT_REGEX * REGEX_FACTOR))
 
 
 def _contains_address_cost(target: Operand, args: list[Operand]) -> CallCost:

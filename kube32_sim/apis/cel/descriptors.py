@@ -40,19 +40,14 @@ _MESSAGE_TYPES = {TIMESTAMP.name, DURATION.name, *KUBERNETES_TYPES}
 _WELL_KNOWN = (timestamp_pb2, duration_pb2, struct_pb2, wrappers_pb2, any_pb2)
 
 
-def new_pool(types: Iterable[CelType], *, with_value: bool = False) -> DescriptorPool:
-    """Create a descriptor pool with the opaque Kubernetes types and all object types reachable from `types`.
-
-    `with_value` gives the opaque types a `value` field. Evaluation needs it, but the type checker must not see it.
-    """
+def new_pool(types: Iterable[CelType]) -> DescriptorPool:
+    """Create a descriptor pool with the opaque Kubernetes types and all object types reachable from `types`."""
     pool = DescriptorPool()
     for module in _WELL_KNOWN:
         pool.AddSerializedFile(module.DESCRIPTOR.serialized_pb)
     files: dict[str, FileDescriptorProto] = {}
     for name in KUBERNETES_TYPES:
-        message = _new_message(files, name)
-        if with_value:
-            message.field.add(name="value", number=1, type=_SCALAR_FIELD_TYPES[STRING.name], label=1)
+        _new_message(files, name)
     objects = collect_object_types(types)
     for name, object_type in objects.items():
         _add_fields(_new_message(files, name), object_type.fields or {})

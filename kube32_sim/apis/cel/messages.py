@@ -1,10 +1,8 @@
-"""Translate error messages of the C++ CEL library to those of cel-go, which Kubernetes returns."""
+"""Translate compile errors of the C++ CEL library to those of cel-go, which Kubernetes returns."""
 
 from __future__ import annotations
 
 import re
-
-from kube32_sim.apis.apiextensions.structural.patterns import translate_re2_error
 
 LIMIT_EXCEEDED = "operation cancelled: actual cost limit exceeded"
 
@@ -26,32 +24,14 @@ _COMPILE_REWRITES = (
     ),
     (re.compile(r"undefined field '([^']*)' not found in struct '[^']*'"), r"undefined field '\1'"),
 )
-_EVALUATE_REWRITES = (
-    (re.compile(r'^Key not found in map : "(.*)"$', re.DOTALL), r"no such key: \1"),
-    (re.compile(r"^Key not found in map : (.*?)u?$", re.DOTALL), r"no such key: \1"),
-    (re.compile(r"^Index error: index=(-?\d+) size=\d+$"), r"index out of bounds: \1"),
-    (re.compile(r"^Index error: expected integer type, got (\w+)$"), r"unsupported index type '\1' in list"),
-    (re.compile(r"^divide by zero$"), "division by zero"),
-    (re.compile(r"^cannot convert string to (\w+)$"), r"type conversion error from 'string' to '\1'"),
-    (
-        re.compile(r"^String to (Timestamp|Duration) conversion failed$"),
-        r"type conversion error from 'string' to 'google.protobuf.\1'",
-    ),
-    (re.compile(r"^No matching overloads found : (?:[@_<!\-].*|\[.*|cel\.@.*)$", re.DOTALL), "no such overload"),
-    (re.compile(r"^No matching overloads found : (?:\([^()]*\)\.)?([\w.]+).*$", re.DOTALL), r"no such overload: \1"),
-    (re.compile(r"^(?:Applying SELECT to non-message type|Invalid container type: .*)$"), "no such overload"),
-    (re.compile(r"^Unimplemented type: \d+$"), "no such overload"),
-    (re.compile(r"^int64 out of uint64 range$|^uint64 out of int64 range$"), "integer overflow"),
-    (re.compile(r"^Iteration budget exceeded(?: \[INTERNAL\])?$"), LIMIT_EXCEEDED),
-    (re.compile(r'^No value with name "(.*)" found in Activation$'), r"no such attribute(s): \1"),
-)
 
 
 def translate_compile_error(text: str) -> str:
     """Convert a compile error message to cel-go's wording."""
-    return _UNDECLARED.sub(
-        _rewrite_undeclared, _apply_rewrites(_STATUS_CODE_PREFIX.sub("", text), _COMPILE_REWRITES, apply_all=True)
-    )
+    text = _STATUS_CODE_PREFIX.sub("", text)
+    for pattern, replacement in _COMPILE_REWRITES:
+        text = pattern.sub(replacement, text)
+    return _UNDECLARED.sub(_rewrite_undeclared, text)
 
 
 _UNDECLARED = re.compile(
@@ -76,22 +56,3 @@ def _rewrite_undeclared(match: re.Match[str]) -> str:
         name, column = name.partition(".")[0], column - qualified.end()
     message = f"undeclared reference to '{name}' (in container '')"
     return f"ERROR: <input>:{line}:{column + 1}: {message}\n | {source}\n | {'.' * column}^"
-
-
-def translate_evaluation_error(text: str) -> str:
-    """Convert an evaluation error message to cel-go's wording."""
-    regex_error = text.partition("invalid regular expression: ")[2]
-    if regex_error:
-        return str(translate_re2_error(regex_error, regex_error))
-    return _apply_rewrites(
-        re.sub(r" \[[A-Z_]+\]$", "", _STATUS_CODE_PREFIX.sub("", text)), _EVALUATE_REWRITES, apply_all=False
-    )
-
-
-def _apply_rewrites(text: str, rules: tuple[tuple[re.Pattern[str], str], ...], *, apply_all: bool) -> str:
-    for pattern, replacement in rules:
-        changed, count = pattern.subn(replacement, text)
-        if count and not apply_all:
-            return changed
-        text = changed
-    return text

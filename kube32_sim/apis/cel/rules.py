@@ -1,24 +1,24 @@
 """Compile and evaluate a schema's `x-kubernetes-validations` rules.
 
-Follows `schema/cel/validation.go` in apiextensions-apiserver, with three differences. Runtime cost is limited only by
-an iteration count. Set and map lists are unordered only when `self` is compared with `oldSelf`, and `+` appends to
-them. Ratcheted errors do not produce warnings.
+Follows `schema/cel/validation.go` in apiextensions-apiserver, with two differences. Set and map lists are unordered
+only when `self` is compared with `oldSelf`, and `+` appends to them. Ratcheted errors do not produce warnings.
 """
 
 from __future__ import annotations
 
 import re
 from contextlib import suppress
-from functools import cached_property, lru_cache
-from typing import Any, NamedTuple
+from functools import cache, lru_cache, partial
+from typing import Any, NamedTuple, NoReturn
 
 from kube32_sim.apimachinery.errors import FieldError, duplicate, forbidden_field, invalid_value, required
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.apiextensions.structural.correlation import CorrelatedObject
+from kube32_sim.apis.cel.budget import OUT_OF_BUDGET, Budget
 from kube32_sim.apis.cel.conversion import Converter, align_lists, build_converter, has_unordered_list
 from kube32_sim.apis.cel.cost_sizes import sized_type
 from kube32_sim.apis.cel.environment import (
-    Activation,
     CompileError,
     Environment,
     EvaluationError,
@@ -61,8 +61,8 @@ def normalize_field_path(path: str, schema: dict[str, Any]) -> str:
 
 RULES = "x-kubernetes-validations"
 EMBEDDED = "x-kubernetes-embedded-resource"
-_DEFAULT_ENV = Environment({"self": DYN, "oldSelf": DYN})
-_OPTIONAL_OLD_SELF_ENV = Environment({"self": DYN, "oldSelf": optional_of(DYN)})
+_DEFAULT_ENV = Environment({"self": DYN, "oldSelf": DYN}, typed=True)
+_OPTIONAL_OLD_SELF_ENV = Environment({"self": DYN, "oldSelf": optional_of(DYN)}, typed=True)
 
 
 class CompiledRule(NamedTuple):
@@ -179,13 +179,11 @@ class SchemaRules:
 
     def __init__(self, schema: JsonObject) -> None:
         self._schema = schema
+        # In Python 3.11, a cached_property would block the event loop while a worker thread compiles any other schema.
+        self._compile = cache(partial(build_rule_node, schema, schema))
 
     def __bool__(self) -> bool:
         return has_rules(self._schema)
-
-    @cached_property
-    def _root(self) -> RuleNode | None:
-        return build_rule_node(self._schema, self._schema)
 
     def validate(self, obj: JsonObject, old: JsonObject | None, *, api_version: str, kind: str) -> list[FieldError]:
         """Evaluate the rules on an object and return the field errors.
@@ -193,14 +191,15 @@ class SchemaRules:
         `obj` and `old` must be pruned, defaulted and in this version. Errors in unchanged values are ignored
         (ratcheting), except for those of transition rules.
         """
-        if self._root is None:
+        root = self._compile()
+        if root is None:
             return []
         type_meta = {"apiVersion": api_version, "kind": kind}
         new, old_root = _root_value(obj, type_meta), None if old is None else _root_value(old, type_meta)
         evaluator = _RuleEvaluator()
         correlation = _Correlation(None if old_root is None else CorrelatedObject(self._schema, new, old_root), None)
         with suppress(_CostBudgetExceededError):
-            evaluator.validate(self._root, "", new, old_root, correlation)
+            evaluator.validate(root, "", new, old_root, correlation)
         return evaluator.errors
 
 
@@ -257,6 +256,7 @@ class _RuleEvaluator:
 
     def __init__(self) -> None:
         self.errors: list[FieldError] = []
+        self._budget = Budget()
 
     def validate(self, node: RuleNode, path: str, new: Any, old: Any, correlation: _Correlation) -> None:
         if new is None:
@@ -283,21 +283,35 @@ class _RuleEvaluator:
                 self.validate(inner, child_path, new[name], old.get(name), correlation.field(name))
 
     def _evaluate(self, node: RuleNode, path: str, new: Any, old: Any, correlation: _Correlation) -> None:
-        values = _RuleVariables(node, new, old)
+        values = _build_variables(node, new, old)
         for rule in node.rules:
             if rule.uses_old and old is None and not rule.optional_old:
                 continue  # Transition rules need an old value.
             if rule.program is None:
                 self.errors.append(invalid_value(path, node.type, f"rule compile error: {rule.error}"))
                 continue
-            activation = values.activation(optional=rule.optional_old and rule.uses_old)
-            try:
-                if rule.program.evaluate(activation) is True:
-                    continue
-            except EvaluationError as error:
-                self._add_evaluation_error(path, node.type, rule, str(error))
-                continue
-            self._add_violation(node, path, rule, activation, correlation)
+            variables = values
+            if rule.optional_old:
+                variables = values | {"oldSelf": OptionalValue(old is not None, values.get("oldSelf"))}
+            result = self._run(rule.program, variables)
+            if self._budget.exhausted:
+                self._abort(path, node.type, OUT_OF_BUDGET)
+            if isinstance(result, EvaluationError):
+                self._add_evaluation_error(path, node.type, rule, str(result))
+            elif result is not True:
+                self._add_violation(node, path, rule, variables, correlation)
+
+    def _run(self, program: Program, variables: JsonObject) -> Any:
+        """Return the value of an expression, or its `EvaluationError`."""
+        report_work(5)  # Even an expression without cost takes time.
+        try:
+            return program.evaluate(variables, self._budget)
+        except EvaluationError as error:
+            return error
+
+    def _abort(self, path: str, kind: str, detail: str) -> NoReturn:
+        self.errors.append(invalid_value(path, kind, detail))
+        raise _CostBudgetExceededError
 
     def _add_evaluation_error(self, path: str, kind: str, rule: CompiledRule, error: str) -> None:
         if error.startswith("no such overload"):
@@ -305,47 +319,32 @@ class _RuleEvaluator:
             self.errors.append(invalid_value(path, kind, f"{reason} for rule: {rule.display_name}"))
         elif error == LIMIT_EXCEEDED:
             reason = f"'{error}': no further validation rules will be run due to call cost exceeds limit"
-            self.errors.append(invalid_value(path, kind, f"{reason} for rule: {rule.display_name}"))
-            raise _CostBudgetExceededError
+            self._abort(path, kind, f"{reason} for rule: {rule.display_name}")
         else:
             self.errors.append(invalid_value(path, kind, f"{error} evaluating rule: {rule.display_name}"))
 
     def _add_violation(
-        self, node: RuleNode, path: str, rule: CompiledRule, activation: Activation, correlation: _Correlation
+        self, node: RuleNode, path: str, rule: CompiledRule, variables: JsonObject, correlation: _Correlation
     ) -> None:
         if correlation.should_ratchet and not rule.uses_old:
             return
         if rule.field:
             path = rule.field if path == NIL_PATH else f"{path}.{rule.field}"
-        self.errors.append(_field_error(path, node.type, _failure_message(rule, activation), rule.rule.get("reason")))
+        message = "" if rule.message is None else self._run(rule.message, variables)
+        if self._budget.exhausted:
+            self._abort(path, node.type, OUT_OF_BUDGET.replace("validation", "messageExpression evaluation", 1))
+        if isinstance(message, EvaluationError) and str(message) == LIMIT_EXCEEDED:
+            reason = "no further validation rules will be run due to call cost exceeds limit for messageExpression"
+            self._abort(path, node.type, f'{reason}: "{rule.rule["messageExpression"]}"')
+        self.errors.append(_field_error(path, node.type, _failure_message(rule, message), rule.rule.get("reason")))
 
 
-class _RuleVariables:
-    """The `self` and `oldSelf` variables of one node, converted on first use."""
-
-    def __init__(self, node: RuleNode, new: Any, old: Any) -> None:
-        self._node, self._new, self._old = node, new, old
-        self._activations: dict[bool, Activation] = {}
-
-    def activation(self, *, optional: bool) -> Activation:
-        activation = self._activations.get(optional)
-        if activation is None:
-            activation = self._activations[optional] = Activation(self._build_values(optional))
-        return activation
-
-    def _build_values(self, optional: bool) -> JsonObject:
-        node, old = self._node, self._old
-        values = {"self": self._convert(self._new)}
-        if node.uses_old and old is not None:
-            old = self._convert(align_lists(node.schema, self._new, old) if node.needs_alignment else old)
-        if optional:
-            values["oldSelf"] = OptionalValue(old is not None, old)
-        elif node.uses_old and old is not None:
-            values["oldSelf"] = old
-        return values
-
-    def _convert(self, value: Any) -> Any:
-        return value if self._node.convert is None else self._node.convert(value)
+def _build_variables(node: RuleNode, new: Any, old: Any) -> JsonObject:
+    """Return the CEL value of `self`, and that of `oldSelf` if there is an old value and a rule uses it."""
+    values = {"self": new}
+    if node.uses_old and old is not None:
+        values["oldSelf"] = align_lists(node.schema, new, old) if node.needs_alignment else old
+    return values if node.convert is None else {name: node.convert(value) for name, value in values.items()}
 
 
 def _index_old_items(schema: JsonObject, old: Any) -> dict[str, Any]:
@@ -360,22 +359,14 @@ def _item_key(schema: JsonObject, item: Any) -> str:
     return repr([item.get(key) for key in keys]) if isinstance(item, dict) else ""
 
 
-def _failure_message(rule: CompiledRule, activation: Activation) -> str:
+def _failure_message(rule: CompiledRule, result: Any) -> str:
     """Return the error message for a failed rule.
 
-    The result of `messageExpression` is preferred, then the rule's `message`, then `failed rule: <source>`.
+    The `result` of `messageExpression` is preferred, then the rule's `message`, then `failed rule: <source>`.
     """
-    if rule.message is not None:
-        try:
-            text = str(rule.message.evaluate(activation)).strip()
-        except EvaluationError as error:
-            if str(error) == LIMIT_EXCEEDED:
-                source = rule.rule["messageExpression"]
-                reason = "no further validation rules will be run due to call cost exceeds limit for messageExpression"
-                return f'{reason}: "{source}"'
-            text = ""
-        if text and "\n" not in text and len(text.encode()) <= _MAX_MESSAGE_LENGTH:
-            return text
+    text = result.strip() if isinstance(result, str) else ""
+    if text and "\n" not in text and len(text.encode()) <= _MAX_MESSAGE_LENGTH:
+        return text
     message = rule.rule.get("message")
     return str(message).strip() if message else f"failed rule: {rule.display_name}"
 

@@ -94,11 +94,17 @@ def find_go_only_error(pattern: str) -> PatternError | None:
     return None
 
 
-def check_limits(pattern: str) -> None:
-    """Reject an oversized pattern early, before RE2 spends time and memory on it."""
+@lru_cache(maxsize=256)
+def estimate_program_size(pattern: str) -> int:
+    """Return the approximate number of instructions in a compiled pattern."""
     classes = sum(1 for _ in _CLASSES.finditer(pattern))
     repeats = sum(int(match[1]) for match in _COUNTS.finditer(pattern))
-    if len(pattern) + classes * _CLASS_WEIGHT + repeats > _MAX_WEIGHT:
+    return len(pattern) + classes * _CLASS_WEIGHT + repeats
+
+
+def check_limits(pattern: str) -> None:
+    """Reject an oversized pattern early, before RE2 spends time and memory on it."""
+    if estimate_program_size(pattern) > _MAX_WEIGHT:
         raise PatternError(TOO_LARGE, pattern)
 
 
@@ -117,14 +123,12 @@ _SURROGATE = re.compile("[\ud800-\udfff]")
 
 
 class _Match(Protocol):
-    def start(self) -> int: ...
-    def end(self) -> int: ...
-    def group(self) -> str: ...
+    def span(self) -> tuple[int, int]: ...
 
 
 class _Program(Protocol):
     def search(self, text: bytes) -> _Match | None: ...
-    def finditer(self, text: str) -> Iterator[_Match]: ...
+    def finditer(self, text: bytes) -> Iterator[_Match]: ...
 
 
 @lru_cache(maxsize=4096)
@@ -137,21 +141,19 @@ def compile_matcher(pattern: str) -> Callable[[str], bool]:
     return lambda text: _matches(_compile_large(pattern), text)
 
 
-def find_all(pattern: str, text: str, maximum: int = -1) -> list[str]:
-    """Return up to `maximum` matches, or all if it is negative. Raise `PatternError` for an invalid pattern.
+def find_all(pattern: str, text: str) -> Iterator[str]:
+    """Yield the successive matches of a pattern. Raise `PatternError` for an invalid pattern.
 
     As in Go, an empty match directly after the previous match is ignored.
     """
     program = _compile_small(pattern) or _compile_large(pattern)
-    matches: list[str] = []
-    end = -1
-    for match in program.finditer(_replace_surrogates(text)):
-        if len(matches) == maximum:
-            break
-        if not match.start() == match.end() == end:
-            matches.append(match.group())
-        end = match.end()
-    return matches
+    data, previous_end = _replace_surrogates(text).encode(), -1  # RE2's wrapper is much slower on `str`.
+    for match in program.finditer(data):
+        start, end = match.span()
+        inside_character = start < len(data) and data[start] & 0xC0 == 0x80
+        if not (start == end == previous_end or inside_character):
+            yield data[start:end].decode()
+        previous_end = end
 
 
 def _matches(program: _Program, text: str) -> bool:

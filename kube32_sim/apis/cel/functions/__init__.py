@@ -1,4 +1,4 @@
-"""Declarations and implementations of the functions that Kubernetes adds to CEL."""
+"""Implement CEL functions, and declare those that Kubernetes adds."""
 
 from __future__ import annotations
 
@@ -10,7 +10,9 @@ from kube32_sim.apis.cel.functions import (
     lists,
     quantities,
     semvers,
+    standard,
     strings,
+    times,
     urls,
 )
 from kube32_sim.apis.cel.functions.declarations import Overload
@@ -20,6 +22,6 @@ OVERLOADS: list[Overload] = [
     for module in (comparisons, strings, lists, urls, addresses, quantities, semvers, formats, authorizer)
     for overload in module.OVERLOADS
 ]
-"""All functions that Kubernetes 1.36 adds, except sets and optionals, which the CEL library provides."""
+"""The overloads to declare to the type checker, in addition to those of the CEL library and its extensions."""
 
-RUNTIME_OVERLOADS = [*OVERLOADS, *lists.RUNTIME_OVERLOADS]  # includes functions that only macros call
+RUNTIME_OVERLOADS = [*standard.BUILTINS, *strings.BUILTINS, *lists.BUILTINS, *times.BUILTINS, *OVERLOADS]

@@ -9,7 +9,8 @@ from collections.abc import Callable
 from kube32_sim.apimachinery.errors import go_value
 from kube32_sim.apimachinery.util.hosts import Address
 from kube32_sim.apimachinery.util.integers import parse_clamped
-from kube32_sim.apis.cel.functions.declarations import CIDR, IP, OpaqueValue, Overload, can_parse, function, method
+from kube32_sim.apis.cel.functions.declarations import CIDR, IP, Overload, can_parse, function, method
+from kube32_sim.apis.cel.values import OpaqueValue
 from kube32_sim.apis.ip_validation import is_link_local_multicast
 
 _PREFIX_LENGTH_RE = re.compile(r"0|[1-9][0-9]{0,2}")

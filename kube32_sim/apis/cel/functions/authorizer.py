@@ -1,6 +1,6 @@
 """The `kubernetes.authz` CEL library, as in `authorizer.path('/healthz').check('get').allowed()`.
 
-Intermediate values are JSON strings so that they can pass through the CEL runtime. They refer to their
+Intermediate values are JSON strings, because an `OpaqueValue` holds only text. They refer to their
 `AuthorizerValue` by an ID, which is valid for as long as that object is alive.
 """
 
@@ -14,7 +14,8 @@ from weakref import WeakValueDictionary
 from kube32_sim.apimachinery.authorization import Attributes, Authorizer
 from kube32_sim.apimachinery.users import User, service_account_user
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apis.cel.functions.declarations import OpaqueValue, Overload, method
+from kube32_sim.apis.cel.functions.declarations import Overload, method
+from kube32_sim.apis.cel.values import OpaqueValue
 
 _PACKAGE = "kubernetes.authorization."
 AUTHORIZER, PATH_CHECK, GROUP_CHECK = f"{_PACKAGE}Authorizer", f"{_PACKAGE}PathCheck", f"{_PACKAGE}GroupCheck"

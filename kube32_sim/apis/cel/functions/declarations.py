@@ -1,10 +1,12 @@
-"""Types for declaring CEL functions and representing opaque Kubernetes values."""
+"""Types for declaring CEL functions."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+TIMESTAMP = "google.protobuf.Timestamp"
+DURATION = "google.protobuf.Duration"
 QUANTITY = "kubernetes.Quantity"
 URL = "kubernetes.URL"
 IP = "net.IP"
@@ -20,7 +22,7 @@ class Overload(NamedTuple):
         name: The function name, or an operator such as `_<_`.
         id: Upstream's overload ID, which cost estimation uses.
         arg_types: The argument types, starting with the receiver of a method. `~A` is a type parameter.
-        implementation: Raises `ValueError` with cel-go's message on failure. None if the library implements it.
+        implementation: Raises `ValueError` with cel-go's message on failure.
         method: Whether the function is called on its first argument.
     """
 
@@ -28,23 +30,25 @@ class Overload(NamedTuple):
     id: str
     arg_types: tuple[str, ...]
     return_type: str
-    implementation: Callable[..., Any] | None
+    implementation: Callable[..., Any]
     method: bool = False
 
 
-class OpaqueValue(NamedTuple):
-    """A value of a Kubernetes CEL type such as Quantity or URL, compared by its `type` and `text`."""
-
-    type: str
-    text: str
-
-
-def function(name: str, id: str, args: tuple[str, ...], returns: str, impl: Callable[..., Any] | None) -> Overload:
+def function(name: str, id: str, args: tuple[str, ...], returns: str, impl: Callable[..., Any]) -> Overload:
     return Overload(name, id, args, returns, impl)
 
 
-def method(name: str, id: str, args: tuple[str, ...], returns: str, impl: Callable[..., Any] | None) -> Overload:
+def method(name: str, id: str, args: tuple[str, ...], returns: str, impl: Callable[..., Any]) -> Overload:
     return Overload(name, id, args, returns, impl, method=True)
+
+
+def builtin(name: str, args: tuple[str, ...], impl: Callable[..., Any]) -> Overload:
+    """Return the implementation of an overload that needs no declaration, because the type checker already has one."""
+    return Overload(name, "", args, "dyn", impl)
+
+
+def conversion_error(target: str) -> ValueError:
+    return ValueError(f"type conversion error from 'string' to '{target}'")
 
 
 def can_parse(parse: Callable[..., object], *args: Any) -> bool:

@@ -1,8 +1,4 @@
-"""The Kubernetes `format` CEL library, as in `!format.dns1123Label().validate(self.name).hasValue()`.
-
-Python functions cannot return CEL optionals. They return a list of at most one element instead, which
-`apis.cel.rewrite` converts.
-"""
+"""The Kubernetes `format` CEL library, as in `!format.dns1123Label().validate(self.name).hasValue()`."""
 
 from __future__ import annotations
 
@@ -13,8 +9,13 @@ from collections.abc import Callable
 from datetime import date, datetime
 
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apis.cel.functions.declarations import FORMAT, OpaqueValue, Overload, function, method
+from kube32_sim.apis.cel.functions.declarations import FORMAT, Overload, function, method
 from kube32_sim.apis.cel.functions.urls import parse_request_uri
+from kube32_sim.apis.cel.values import (
+    NONE,
+    OpaqueValue,
+    OptionalValue,
+)
 
 _UUID = re.compile(r"(?i)[0-9a-f]{8}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{12}")
 _DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
@@ -82,13 +83,13 @@ VALIDATORS: dict[str, Callable[[str], list[str]]] = {
 }
 
 
-def _validate(named_format: OpaqueValue, text: str) -> list[list[str]]:
+def _validate(named_format: OpaqueValue, text: str) -> OptionalValue:
     errors = VALIDATORS[named_format.text](text)
-    return [errors] if errors else []
+    return OptionalValue(True, errors) if errors else NONE
 
 
-def _find_format(name: str) -> list[OpaqueValue]:
-    return [OpaqueValue(FORMAT, name)] if name in VALIDATORS else []
+def _find_format(name: str) -> OptionalValue:
+    return OptionalValue(True, OpaqueValue(FORMAT, name)) if name in VALIDATORS else NONE
 
 
 def _build_format_getter(name: str) -> Callable[[], OpaqueValue]:

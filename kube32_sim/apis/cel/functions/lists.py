@@ -1,45 +1,33 @@
-"""The `kubernetes.lists` CEL library, and runtime support for comprehensions that build maps."""
+"""CEL list functions: `kubernetes.lists`, cel-go's lists and sets, and the helpers that macros expand to."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from datetime import datetime, timedelta
+from collections.abc import Callable, Sequence
 from itertools import pairwise
 from typing import Any
 
-from kube32_sim.apis.cel.functions.declarations import Overload, function, method
+from kube32_sim.apis.cel.budget import charge_work
+from kube32_sim.apis.cel.functions.declarations import DURATION, TIMESTAMP, Overload, builtin, function, method
+from kube32_sim.apis.cel.values import (
+    NO_OVERLOAD,
+    NUMBERS,
+    Duration,
+    OptionalValue,
+    Timestamp,
+    UInt,
+    check_int,
+    check_uint,
+    contains,
+    equal,
+)
 
-_TIMESTAMP, _DURATION = "google.protobuf.Timestamp", "google.protobuf.Duration"
-_SUMMABLE = (("int", "int"), ("uint", "uint"), ("double", "double"), ("duration", _DURATION))
-_COMPARABLE = (*_SUMMABLE, ("bool", "bool"), ("timestamp", _TIMESTAMP), ("string", "string"), ("bytes", "bytes"))
-NO_OVERLOAD = "no such overload"
-_MAX_INT = 2**63 - 1
-
-
-def _comparison_class(value: Any) -> str:
-    """Return the class of mutually comparable values that `value` belongs to, or "" if it has no ordering."""
-    if isinstance(value, bool):
-        return "bool"
-    if isinstance(value, int | float):
-        return "number"
-    for kind in (str, datetime, timedelta):
-        if isinstance(value, kind):
-            return kind.__name__
-    return "bytes" if isinstance(value, bytes | bytearray) else ""
-
-
-def equal(left: Any, right: Any) -> bool:
-    """Compare two values with CEL semantics: 1 equals 1.0, but true does not equal 1."""
-    if isinstance(left, dict) and isinstance(right, dict):
-        return left.keys() == right.keys() and all(equal(item, right[key]) for key, item in left.items())
-    if isinstance(left, list) and isinstance(right, list):
-        return len(left) == len(right) and all(map(equal, left, right))
-    return isinstance(left, bool) == isinstance(right, bool) and bool(left == right)
+_SUMMABLE = (("int", "int"), ("uint", "uint"), ("double", "double"), ("duration", DURATION))
+_COMPARABLE = (*_SUMMABLE, ("bool", "bool"), ("timestamp", TIMESTAMP), ("string", "string"), ("bytes", "bytes"))
 
 
 def _check_comparable(values: Sequence[Any]) -> None:
-    classes = {_comparison_class(value) for value in values}
-    if len(classes) > 1 or "" in classes:
+    kinds = {float if kind in NUMBERS else kind for kind in set(map(type, values))}
+    if len(kinds) > 1 or not kinds <= {float, bool, str, bytes, Timestamp, Duration}:
         raise ValueError(NO_OVERLOAD)
 
 
@@ -48,14 +36,16 @@ def _is_sorted(values: list[Any]) -> bool:
     return all(before <= after for before, after in pairwise(values))
 
 
-def _sum(values: list[Any]) -> Any:
-    _check_comparable(values)
-    if values and _comparison_class(values[0]) not in ("number", "timedelta"):
+def _sum(values: list[Any], zero: Any = 0) -> Any:
+    """Add values of one type in order. As upstream, an overflow of any partial sum is an error."""
+    kind = type(values[0] if values else zero)
+    if kind not in (*NUMBERS, Duration) or any(type(value) is not kind for value in values):
         raise ValueError(NO_OVERLOAD)
-    total = sum(values[1:], values[0]) if values else 0
-    if isinstance(total, int) and abs(total) > _MAX_INT:
-        raise ValueError("integer overflow")
-    return total
+    check: Callable[[Any], Any] = float if kind is float else check_uint if kind is UInt else check_int
+    total = 0
+    for value in values:
+        total = check(total + (value.nanos if kind is Duration else value))
+    return kind(total)
 
 
 def _min(values: list[Any]) -> Any:
@@ -80,6 +70,63 @@ def _last_index_of(values: list[Any], target: Any) -> int:
     return next((index for index in range(len(values) - 1, -1, -1) if equal(values[index], target)), -1)
 
 
+def _unwrap_all(optionals: list[Any]) -> list[Any]:
+    charge_work(len(optionals))
+    if not all(isinstance(optional, OptionalValue) for optional in optionals):
+        raise ValueError(NO_OVERLOAD)
+    return [optional.value for optional in optionals if optional.present]
+
+
+def _contains_all(values: list[Any], targets: list[Any]) -> bool:
+    return all(contains(values, target) for target in targets)
+
+
+def _slice(values: list[Any], start: int, end: int) -> list[Any]:
+    if start < 0 or end < 0:
+        problem = "negative indexes not supported"
+    elif start > end:
+        problem = "start index must be less than or equal to end index"
+    elif end > len(values):
+        problem = f"list is length {len(values)}"
+    else:
+        return values[start:end]
+    raise ValueError(f"cannot slice({start}, {end}), {problem}")
+
+
+def _flatten(values: list[Any], depth: int = 1) -> list[Any]:
+    if depth < 0:
+        raise ValueError("level must be non-negative")
+    charge_work(len(values), visits=1 + len(values))
+    flat = []
+    for value in values:
+        flat += _flatten(value, depth - 1) if depth and isinstance(value, list) else [value]
+    return flat
+
+
+def _distinct(values: list[Any]) -> list[Any]:
+    unique: list[Any] = []
+    for value in values:
+        if not contains(unique, value):
+            unique.append(value)
+    return unique
+
+
+def _sort_by_keys(values: list[Any], keys: list[Any]) -> list[Any]:
+    charge_work(len(keys) * len(keys).bit_length())
+    _check_comparable(keys)
+    charge_work(characters=sum(len(key) for key in keys if isinstance(key, str | bytes)))
+    return [values[index] for index in sorted(range(len(keys)), key=keys.__getitem__)]
+
+
+def _insert_entries(accumulator: dict[Any, Any], entries: dict[Any, Any]) -> dict[Any, Any]:
+    charge_work(len(entries))
+    for key, value in entries.items():
+        if key in accumulator:
+            raise ValueError(f"insert failed: key {key} already exists")
+        accumulator[key] = value
+    return accumulator
+
+
 OVERLOADS: list[Overload] = [
     *(method("isSorted", f"list_{name}_is_sorted_bool", (f"list<{kind}>",), "bool", _is_sorted)
       for name, kind in _COMPARABLE),
@@ -88,13 +135,27 @@ OVERLOADS: list[Overload] = [
     *(method("max", f"list_{name}_max_{name}", (f"list<{kind}>",), kind, _max) for name, kind in _COMPARABLE),
     method("indexOf", "list_a_index_of_int", ("list<~A>", "~A"), "int", _index_of),
     method("lastIndexOf", "list_a_last_index_of_int", ("list<~A>", "~A"), "int", _last_index_of),
+    function("optional.unwrap", "optional_unwrap", ("list<optional_type<~A>>",), "list<~A>", _unwrap_all),
+    method("unwrapOpt", "optional_unwrapOpt", ("list<optional_type<~A>>",), "list<~A>", _unwrap_all),
 ]  # fmt: skip
 
-RUNTIME_OVERLOADS = [
-    function("cel.@mapInsert", f"map_insert_{key}", ("map<dyn, dyn>", key, "~A"), "dyn", lambda m, k, v: {**m, k: v})
-    for key in ("string", "int", "uint", "bool")
+BUILTINS = [
+    builtin("sets.contains", ("list", "list"), _contains_all),
+    builtin("sets.equivalent", ("list", "list"), lambda a, b: _contains_all(a, b) and _contains_all(b, a)),
+    builtin("sets.intersects", ("list", "list"), lambda a, b: bool(b) and any(contains(b, value) for value in a)),
+    builtin("@sum", ("list", "~A"), _sum),
+    builtin("first", ("list",), lambda values: OptionalValue(bool(values), *values[:1])),
+    builtin("last", ("list",), lambda values: OptionalValue(bool(values), *values[-1:])),
+    builtin("lists.range", ("int",), lambda count: list(range(count))),
+    builtin("reverse", ("list",), lambda values: values[::-1]),
+    builtin("slice", ("list", "int", "int"), _slice),
+    builtin("flatten", ("list",), _flatten),
+    builtin("flatten", ("list", "int"), _flatten),
+    builtin("distinct", ("list",), _distinct),
+    builtin("sort", ("list",), lambda values: _sort_by_keys(values, values)),
+    builtin("@sortByAssociatedKeys", ("list", "list"), _sort_by_keys),
+    # These modify a macro's accumulator in place, which keeps the macro linear.
+    builtin("@extend", ("list", "list"), list.__iadd__),
+    builtin("cel.@mapInsert", ("map", "map"), _insert_entries),
+    builtin("cel.@mapInsert", ("map", "~K", "~V"), lambda entries, key, value: _insert_entries(entries, {key: value})),
 ]
-"""`transformMap` and `transformMapEntry` expand to this function, which the CEL library does not implement."""
-RUNTIME_OVERLOADS.append(
-    function("cel.@mapInsert", "map_insert_map", ("map<dyn, dyn>", "map<dyn, dyn>"), "dyn", lambda m, n: {**m, **n})
-)

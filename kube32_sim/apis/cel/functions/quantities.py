@@ -6,7 +6,8 @@ from math import inf
 from typing import Any
 
 from kube32_sim.apimachinery import quantity
-from kube32_sim.apis.cel.functions.declarations import QUANTITY, OpaqueValue, Overload, function, method
+from kube32_sim.apis.cel.functions.declarations import QUANTITY, Overload, function, method
+from kube32_sim.apis.cel.values import OpaqueValue
 
 _MIN_INT, _MAX_INT = -(2**63), 2**63 - 1
 

@@ -7,7 +7,8 @@ from functools import partial
 
 from kube32_sim.apimachinery.errors import go_value
 from kube32_sim.apimachinery.util.integers import parse_clamped
-from kube32_sim.apis.cel.functions.declarations import SEMVER, OpaqueValue, Overload, can_parse, function, method
+from kube32_sim.apis.cel.functions.declarations import SEMVER, Overload, can_parse, function, method
+from kube32_sim.apis.cel.values import OpaqueValue
 
 _DIGITS, _WORD = re.compile(r"[0-9]+"), re.compile(r"[0-9A-Za-z-]+")
 _MAX_UINT64 = 2**64 - 1

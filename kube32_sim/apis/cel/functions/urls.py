@@ -7,7 +7,8 @@ import re
 from typing import NamedTuple
 from urllib.parse import parse_qsl, quote, unquote
 
-from kube32_sim.apis.cel.functions.declarations import URL, OpaqueValue, Overload, can_parse, function, method
+from kube32_sim.apis.cel.functions.declarations import URL, Overload, can_parse, function, method
+from kube32_sim.apis.cel.values import OpaqueValue
 
 _SCHEME = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]*")
 _CONTROL = re.compile(r"[\x00-\x1f\x7f]")

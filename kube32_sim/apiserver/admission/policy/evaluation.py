@@ -1,13 +1,12 @@
 """Evaluate CEL expressions and matchConditions against an admission request.
 
-Policy variables are evaluated lazily, before the first expression that refers to them. A variable that fails is left
-unbound, so its error is reported only if an expression actually reads it.
+A policy variable is evaluated when an expression first reads it.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from kube32_sim.apimachinery.authorization import Attributes, Authorizer
@@ -15,12 +14,15 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.admissionregistration.expressions import (
     VARIABLES,
+    BudgetExhaustedError,
     Expression,
     ExpressionError,
-    needs_own_binding,
-    runtime_environment,
 )
-from kube32_sim.apis.cel.messages import LIMIT_EXCEEDED
+from kube32_sim.apis.cel.budget import MATCH_CONDITIONS_COST_LIMIT, OUT_OF_BUDGET, Budget
+from kube32_sim.apis.cel.messages import EvaluationError
+from kube32_sim.apis.cel.values import (
+    LazyObject,
+)
 from kube32_sim.apiserver.admission.matching import namespace_name
 from kube32_sim.apiserver.admission.request import (
     NAMESPACES,
@@ -30,7 +32,6 @@ from kube32_sim.apiserver.admission.request import (
 )
 
 if TYPE_CHECKING:
-    from kube32_sim.apis.cel.environment import Activation
     from kube32_sim.apis.cel.functions.authorizer import AuthorizerValue
 
 
@@ -40,9 +41,7 @@ from kube32_sim.apimachinery.errors import aggregate
 from kube32_sim.apis.admissionregistration.expressions import ExpressionCompiler
 from kube32_sim.apis.cel.types import BOOL
 
-MAX_VARIABLE_SIZE, ELEMENT_SIZE = 10_000_000, 32  # in characters; each nested value adds ELEMENT_SIZE
 _HIDDEN_NAMESPACE_FIELDS = ("managedFields", "ownerReferences", "selfLink")  # omitted from `namespaceObject`
-_search_missing_key = re.compile(rf"no such (?:key: |attribute\(s\): {VARIABLES}\.)(\w+)$").search
 
 
 def build_request_variables(request: AdmissionRequest, resource_type: ResourceType) -> JsonObject:
@@ -88,7 +87,11 @@ def _build_namespace_object(request: AdmissionRequest) -> JsonObject | None:
 
 
 class Evaluation:
-    """The CEL context for evaluating one policy against a request and an optional parameter object."""
+    """The CEL context for evaluating one policy against a request and an optional parameter object.
+
+    Attributes:
+        budget: The budget of the current group of expressions, such as the matchConditions or the validations.
+    """
 
     def __init__(
         self,
@@ -104,52 +107,38 @@ class Evaluation:
         self._authorizer_value: AuthorizerValue | None = None
         self._values = build_request_variables(request, resource_type) | {"params": params}
         self._variables = variables or {}
-        self._variable_values: JsonObject = {}
-        self._qualified_bindings: JsonObject = {}
-        self._errors: dict[str, str] = {}
-        self._resolved: set[str] = set()
-        self._activation: Activation | None = None
+        self._results: JsonObject = {}  # the value or EvaluationError of each variable that has been read
+        self.budget = Budget()
 
     def value(self, expression: Expression) -> Any:
-        """Evaluate an expression, resolving the variables that it uses. Raise ExpressionError on failure."""
-        for name in expression.uses:
-            self._resolve_variable(name)
+        """Evaluate an expression. Raise ExpressionError if it fails or exhausts the budget."""
+        try:
+            return expression.evaluate(self._bind(expression), self.budget)
+        finally:
+            if self.budget.exhausted:
+                raise BudgetExhaustedError(OUT_OF_BUDGET)
+
+    def _bind(self, expression: Expression) -> JsonObject:
+        """Return the CEL variables for an expression."""
         if expression.uses_authorizer and self._authorizer_value is None:
             self._bind_authorizer()
-        if self._activation is None:
-            self._activation = runtime_environment().activation(
-                {**self._values, **self._qualified_bindings, VARIABLES: self._variable_values}
-            )
-        try:
-            return expression.evaluate(self._activation)
-        except ExpressionError as error:
-            missing = _search_missing_key(str(error))
-            reason = self._errors.get(missing.group(1)) if missing and missing.group(1) in expression.uses else None
-            if reason is None:
-                raise
-            raise ExpressionError(f"expression '{expression.source}' resulted in error: {reason}") from None
+        return {**self._values, VARIABLES: LazyObject(self._variables, self._read_variable)}
 
-    def _resolve_variable(self, name: str) -> None:
-        variable = self._variables.get(name)
-        if variable is None or name in self._resolved:
-            return
-        self._resolved.add(name)
+    def _read_variable(self, name: str) -> Any:
+        variable = self._variables[name]
         if variable.program is None:
-            self._errors[name] = f'composited variable "{name}" fails to compile: {variable.compile_error}'
-            return
-        try:
-            value = self.value(variable)
-        except ExpressionError as error:
-            reason = str(error).partition(" resulted in error: ")[2]
-            self._errors[name] = f'composited variable "{name}" fails to evaluate: {reason}'
-        else:
-            if _is_too_large(value):
-                self._errors[name] = f'composited variable "{name}" fails to evaluate: {LIMIT_EXCEEDED}'
-            elif needs_own_binding(variable.type):
-                self._qualified_bindings[f"{VARIABLES}.{name}"] = value
-            else:
-                self._variable_values[name] = value
-            self._activation = None
+            raise EvaluationError(f'composited variable "{name}" fails to compile: {variable.compile_error}')
+        if self.budget.exhausted:
+            raise EvaluationError(OUT_OF_BUDGET)
+        if name not in self._results:
+            try:
+                self._results[name] = variable.program.evaluate(self._bind(variable), self.budget)
+            except EvaluationError as error:
+                self._results[name] = error
+        result = self._results[name]
+        if isinstance(result, EvaluationError):
+            raise EvaluationError(f'composited variable "{name}" fails to evaluate: {result}')
+        return result
 
     def _bind_authorizer(self) -> None:
         """Bind the `authorizer` variables. This is done lazily because few expressions use them."""
@@ -162,27 +151,10 @@ class Evaluation:
         attributes = Attributes("", *gvr, request.subresource, namespace, request.name)
         self._values["authorizer"] = self._authorizer_value.as_opaque()
         self._values["authorizer.requestResource"] = self._authorizer_value.request_resource(attributes)
-        self._activation = None
-
-
-def _is_too_large(value: Any) -> bool:
-    """Return whether a value exceeds the size limit. Chained variables could otherwise grow exponentially."""
-    budget, stack = MAX_VARIABLE_SIZE, [value]
-    while stack and budget >= 0:
-        item = stack.pop()
-        budget -= ELEMENT_SIZE
-        if isinstance(item, str | bytes):
-            budget -= len(item)
-        elif isinstance(item, dict):
-            budget -= sum(len(key) for key in item if isinstance(key, str))
-            stack.extend(item.values())
-        elif isinstance(item, list | tuple):
-            stack.extend(item)
-    return budget < 0
 
 
 class MatchConditions:
-    """The compiled matchConditions of a webhook or policy (upstream's `plugin/webhook/matchconditions`).
+    """The matchConditions of a webhook or policy (upstream's `plugin/webhook/matchconditions`).
 
     Args:
         params: Whether expressions can refer to `params`.
@@ -192,23 +164,30 @@ class MatchConditions:
     def __init__(self, conditions: Sequence[JsonObject], *, params: bool = False, fail_open: bool = False) -> None:
         compiler = ExpressionCompiler(params=params)
         self._fail_open = fail_open
-        self._expressions: list[Expression] = [
-            compiler.compile(condition["expression"], returns=(BOOL,)) for condition in conditions
-        ]
+        # Compile on first use, inside a step that can be offloaded.
+        self._compile = cache(lambda: [compiler.compile(item["expression"], returns=(BOOL,)) for item in conditions])
 
     def match(self, evaluation: Evaluation) -> bool:
         """Return whether all conditions are true.
 
         Raises:
-            ExpressionError: A condition could not be evaluated, no other is false, and the failurePolicy is Fail.
+            ExpressionError: The failurePolicy is Fail, and the conditions exhaust their budget, or one of them could
+                not be evaluated and no other is false.
         """
         errors: list[str] = []
-        for expression in self._expressions:
+        matches = True
+        evaluation.budget = Budget(MATCH_CONDITIONS_COST_LIMIT)
+        for expression in self._compile():
             try:
-                if evaluation.value(expression) is False:
+                matches &= evaluation.value(expression) is not False
+            except BudgetExhaustedError:
+                if self._fail_open:
                     return False
+                raise
             except ExpressionError as error:
                 errors.append(str(error))
+        if not matches:
+            return False
         if errors and not self._fail_open:
             raise ExpressionError(aggregate(errors))
         return not errors

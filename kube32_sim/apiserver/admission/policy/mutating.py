@@ -22,6 +22,7 @@ from kube32_sim.apimachinery.patch import apply_json_patch
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.admissionregistration.expressions import (
     APPLY,
     PATCH_FIELDS,
@@ -30,6 +31,8 @@ from kube32_sim.apis.admissionregistration.expressions import (
     ExpressionError,
 )
 from kube32_sim.apis.admissionregistration.literals import strip_type_tags, validate_type_names
+from kube32_sim.apis.cel.functions.times import format_time
+from kube32_sim.apis.cel.messages import LIMIT_EXCEEDED
 from kube32_sim.apiserver.admission.matching import EquivalentResourceMapper
 from kube32_sim.apiserver.admission.policy.compiled import (
     Invocation,
@@ -121,14 +124,16 @@ def _check_unknown_fields(resource_type: ResourceType, obj: JsonObject) -> None:
 
 
 def _to_json(value: Any) -> JsonObject:
-    """Convert a CEL value to plain JSON data, with timestamps as strings."""
+    """Convert a CEL value to plain JSON data, with timestamps and durations as strings."""
     try:
-        result: JsonObject = orjson.loads(orjson.dumps(strip_type_tags(value), option=orjson.OPT_UTC_Z))
+        result: JsonObject = orjson.loads(orjson.dumps(strip_type_tags(value), default=format_time))
     except orjson.JSONEncodeError as error:
         raise ExpressionError(f"a value of the patch could not be marshalled to JSON: {error}") from None
     return result
 
 
+_MAX_PATCH_SIZE, _ELEMENT_SIZE = 10_000_000, 32  # in characters
+_MAX_PATCH_DEPTH = 240
 _REINVOCATION_KEY = "MutatingAdmissionPolicy"  # key in `AdmissionRequest.plugin_state`
 
 
@@ -238,8 +243,27 @@ def _apply(mutation: Mutation, invocation: Invocation, request: AdmissionRequest
     if obj is None:
         return
     value = _create_evaluation(invocation, request, authorizer).value(mutation.expression)
+    if _is_too_large(value):
+        raise ExpressionError(f"expression '{mutation.expression.source}' resulted in error: {LIMIT_EXCEEDED}")
     apply_patch = apply_configuration if mutation.kind == APPLY else apply_operations
     request.change(apply_patch(resource_type, obj, value), invocation.resource_type)
+
+
+def _is_too_large(patch: Any) -> bool:
+    """Return whether a patch is too large or too deep to apply. Shared parts make such a patch cheap to compute."""
+    size, pending = 0, [(patch, 0)]
+    while pending:
+        value, depth = pending.pop()
+        if isinstance(value, str | bytes):
+            size += len(value)
+        elif isinstance(value, list | dict):
+            size += _ELEMENT_SIZE * len(value)
+            report_work(10 * len(value))
+        if size > _MAX_PATCH_SIZE or depth > _MAX_PATCH_DEPTH:
+            return True
+        if isinstance(value, list | dict):
+            pending += ((item, depth + 1) for item in (value if isinstance(value, list) else (*value, *value.values())))
+    return False
 
 
 def _create_evaluation(invocation: Invocation, request: AdmissionRequest, authorizer: Authorizer) -> Evaluation:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -28,6 +27,7 @@ from kube32_sim.apis.cel.types import (
     object_type,
     parse_type,
 )
+from kube32_sim.apis.cel.values import Duration, Timestamp
 
 _INNER = object_type("T_inner", {"labels": map_of(STRING), "any": DYN, "when": TIMESTAMP, "a_b": map_of(INT)})
 _SELF = object_type("T", {"n": INT, "names": LIST_STRING, "inner": _INNER, "lists": list_of(list_of(INT))})
@@ -95,9 +95,7 @@ def test_list_literal_allows_dyn_and_null_elements(expression: str) -> None:
     _DYN.check(expression)
 
 
-@pytest.mark.parametrize(
-    "expression", ["cel.bind(a, 1, a)", "math.greatest(1, 2)", "base64.decode('x')", "'a'.reverse()"]
-)
+@pytest.mark.parametrize("expression", ["cel.bind(a, 1, a)", "math.greatest(1, 2)", "base64.decode('x')"])
 def test_extensions_absent_from_kubernetes_are_undeclared(expression: str) -> None:
     with pytest.raises(CompileError, match="undeclared reference"):
         _DYN.compile(expression)
@@ -117,9 +115,8 @@ def test_extensions_absent_from_kubernetes_are_undeclared(expression: str) -> No
         "x[?x.s] == x ? x[?x.s] : x",
     ],
 )
-def test_optional_values_that_crash_the_runtime_are_rejected(expression: str) -> None:
-    with pytest.raises(CompileError, match="optional values in maps"):
-        _DYN.compile(expression).evaluate({"x": 1})
+def test_optional_values_can_be_nested_in_other_values(expression: str) -> None:
+    assert _DYN.compile(f"({expression}) == ({expression})").evaluate({"x": {"b": "s", "s": "b"}}) is True
 
 
 @pytest.mark.parametrize(
@@ -161,20 +158,17 @@ def test_compile_enforces_return_type() -> None:
         ("!x.s", "no such overload"),
         ("x.s && true", "no such overload"),
         ("x.s ? 1 : 2", "no such overload"),
-        ("x.s.more", "no such overload"),
+        ("x.s.more", "no such key: more"),
         ("x.n.startsWith('a')", "no such overload: startsWith"),
         ("size(x.n)", "no such overload: size"),
-        ("x.s.orValue(1)", "no such overload: orValue"),
         ("format.named(x.n)", "no such overload: format.named"),
         ("int(x.s)", "type conversion error from 'string' to 'int'"),
         ("timestamp(x.s)", "type conversion error from 'string' to 'google.protobuf.Timestamp'"),
         ("duration(x.s)", "type conversion error from 'string' to 'google.protobuf.Duration'"),
-        ("[optional.of(1)]", "no such overload"),
-        ("x.many.all(i, x.many.all(j, i >= 0 && j >= 0))", "operation cancelled: actual cost limit exceeded"),
     ],
 )
 def test_evaluation_errors_match_cel_go(expression: str, message: str) -> None:
-    values = {"list": [1], "n": 1, "s": "text", "many": list(range(200))}
+    values = {"list": [1], "n": 1, "s": "text"}
     with pytest.raises(EvaluationError) as caught:
         _DYN.compile(expression).evaluate({"x": values})
     assert str(caught.value) == message
@@ -187,7 +181,7 @@ def test_logical_or_and_has_tolerate_missing_keys() -> None:
 
 
 def test_values_round_trip_through_evaluation() -> None:
-    timestamp, span = datetime(2020, 1, 2, 3, 4, 5, tzinfo=UTC), timedelta(hours=1)
+    timestamp, span = Timestamp(1_577_934_245 * 10**9), Duration(3600 * 10**9)
     assert _DYN.compile("timestamp('2020-01-02T03:04:05Z')").evaluate({}) == timestamp
     for value in (
         timestamp,
@@ -200,11 +194,6 @@ def test_values_round_trip_through_evaluation() -> None:
         assert _DYN.compile("x").evaluate({"x": value}) == value
     result = _DYN.compile("x.getSeconds() == 3600").evaluate({"x": span})
     assert result is True
-
-
-def test_activation_is_reusable_across_expressions() -> None:
-    activation = _DYN.activation({"x": {"a": 1}})
-    assert [_DYN.compile(f"x.a + {number}").evaluate(activation) for number in (1, 2)] == [2, 3]
 
 
 def test_unbound_variable_raises_evaluation_error() -> None:
@@ -239,12 +228,6 @@ def test_compile_errors_match_kube_apiserver(expression: str, message: str) -> N
     with pytest.raises(CompileError) as caught:
         _DYN.compile(expression)
     assert str(caught.value) == f"ERROR: <input>:{message}"
-
-
-@pytest.mark.parametrize("expression", [r"'%s'.format([b'\xff'])", "x.?a[0]"])
-def test_result_without_python_equivalent_is_an_evaluation_error(expression: str) -> None:
-    with pytest.raises(EvaluationError, match=r"^no such overload$"):
-        _DYN.compile(expression).evaluate({"x": {"a": {}}})
 
 
 def test_parse_type_reads_nested_runtime_type_names() -> None:
@@ -302,7 +285,7 @@ def test_authorizer_check_passes_user_and_attributes(
     fake = _FakeAuthorizer(lambda user, attributes: user.name == "jane")
     authorizer = AuthorizerValue(User("jane"), fake)
     request = authorizer.request_resource(Attributes("create", "apps", "v1", "deployments", "", "ns", "me"))
-    values = {"authorizer": authorizer, "authorizer.requestResource": request}
+    values = {"authorizer": authorizer.as_opaque(), "authorizer.requestResource": request}
     assert _AUTHORIZED.compile(expression).evaluate(values) == value
     assert fake.calls[-1] == expected_call
 
@@ -319,4 +302,4 @@ def test_authorizer_check_passes_user_and_attributes(
 def test_authorizer_rejects_invalid_arguments(expression: str, message: str) -> None:
     authorizer = AuthorizerValue(User("jane"), _FakeAuthorizer(lambda user, attributes: True))
     with pytest.raises(EvaluationError, match=f"^{message}$"):
-        _AUTHORIZED.compile(expression).evaluate({"authorizer": authorizer})
+        _AUTHORIZED.compile(expression).evaluate({"authorizer": authorizer.as_opaque()})

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -10,8 +9,9 @@ import pytest
 from kube32_sim.apimachinery.quantity import INVALID_FORMAT_MSG
 from kube32_sim.apis.cel.environment import Environment, EvaluationError, OptionalValue
 from kube32_sim.apis.cel.types import DYN, optional_of
+from kube32_sim.apis.cel.values import Duration
 
-_X: dict[str, Any] = {"list": [3, 1, 2], "floats": [1.0, 2], "mixed": [1, "a"], "objects": [{"a": 1}], "nothing": None}
+_X: dict[str, Any] = {"list": [3, 1, 2], "mixed": [1, "a"], "objects": [{"a": 1}], "nothing": None}
 _ENVIRONMENT = Environment({"x": DYN, "maybe": optional_of(DYN), "none": optional_of(DYN)})
 _VALUES = {"x": _X, "maybe": OptionalValue(True, {"a": 5}), "none": OptionalValue(False)}
 
@@ -28,9 +28,11 @@ def _evaluate(expression: str) -> Any:
         ("[duration('1s'), duration('1m')].isSorted()", True),
         ("[1, 3].sum()", 4),
         ("[1.5, 2.0].sum()", 3.5),
-        ("[duration('1m'), duration('1s')].sum()", timedelta(seconds=61)),
+        ("[duration('1m'), duration('1s')].sum()", Duration(61 * 10**9)),
         ("x.list.sum()", 6),
-        ("x.floats.sum()", 3.0),
+        ("lists.range(4).reverse().slice(1, 3)", [2, 1]),
+        ("[[2], [1, 2]].flatten().distinct().sort()", [1, 2]),
+        ("['aa', 'b'].sortBy(s, size(s))", ["b", "aa"]),
         ("[].sum()", 0),
         ("x.list.min()", 1),
         ("['a', 'b'].max()", "b"),
@@ -203,8 +205,8 @@ _IP = "parse error during conversion from string: ParseAddr"
         ("semver('01.2.3')", 'Major number must not contain leading zeroes "01"'),
         ("semver('1.x.3')", 'Invalid character(s) found in minor number "x"'),
         ("semver('1-a', true)", "short version cannot contain PreRelease/Build meta data"),
-        ("dyn(ip('::1')).isGreaterThan(quantity('1'))", "no such overload"),
-        ("x.list.indexOf(optional.of(1))", "no such overload: indexOf"),
+        ("dyn(ip('::1')).isGreaterThan(quantity('1'))", "no such overload: isGreaterThan"),
+        ("[1].slice(0, 2)", "cannot slice(0, 2), list is length 1"),
     ],
 )  # fmt: skip
 def test_functions_reject_invalid_arguments(expression: str, message: str) -> None:

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.cel.budget import OUT_OF_BUDGET
 from kube32_sim.apis.cel.rules import SchemaRules
 
 
@@ -90,13 +91,19 @@ def test_evaluation_and_compile_errors_are_reported(rule: str | JsonObject, mess
         assert errors == [f'spec: Invalid value: "object": {message}']
 
 
+def test_rules_of_one_object_share_a_cost_budget() -> None:
+    schema = {"type": "array", "items": {"type": "string", **_rules("self.contains(self)")}}
+    assert _validate(_spec(schema), ["x" * 9000] * 12) == []
+    assert _validate(_spec(schema), ["x" * 9000] * 20) == [f'spec[12]: Invalid value: "string": {OUT_OF_BUDGET}']
+
+
 def test_exceeding_cost_limit_skips_remaining_rules() -> None:
-    rule = "self.all(a, self.all(b, a >= 0 && b >= 0))"
+    rule = "self.all(a, a in self)"
     schema = {"type": "array", "items": _INT, **_rules(rule, "false")}
     message = (
         "'operation cancelled: actual cost limit exceeded': no further validation rules will be run due to call cost"
     )
-    assert _validate(_spec(schema), list(range(200))) == [
+    assert _validate(_spec(schema), list(range(1000))) == [
         f'spec: Invalid value: "array": {message} exceeds limit for rule: {rule}'
     ]
 

@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 from cel_expr_python import cel
 from cel_expr_python.ext import ext_bindings, ext_optional
-from hypothesis import given
-from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.serializer.protobuf.wire import put_bytes, put_number, read, read_varints
 from kube32_sim.apis.cel.tree import (
@@ -16,7 +12,6 @@ from kube32_sim.apis.cel.tree import (
     Call,
     Comprehension,
     Constant,
-    Entry,
     Ident,
     ListExpr,
     Reference,
@@ -26,7 +21,6 @@ from kube32_sim.apis.cel.tree import (
     Type,
     decode,
 )
-from kube32_sim.apis.cel.tree_encoder import encode
 
 _TYPE = cel.Type
 _ENVIRONMENT = cel.NewEnv(
@@ -134,45 +128,6 @@ def test_an_unchecked_tree_has_no_types() -> None:
     assert tree.overloads_of(tree.root) == ()
 
 
-_EXPRESSIONS = (
-    "names.all(x, x.size() > 1) || has(self.a.b) && self['c'] == -5",
-    "sizes.map(k, sizes[k] * 1.5e300)[0] == 2.0 || b'a' == b'\\xff'",
-    "[1, ?self.?b][0] == 1 && {'a': 1u, ?'b': self.?c} != {} && null == null",
-    "cel.bind(d, duration('1s'), d < duration('2s') && type(d) == type(google.protobuf.Duration{seconds: 1}))",
-    "self.?a.optMap(x, timestamp(x)).hasValue() ? self.exists_one(x, x) : self.filter(x, true) == [dyn(1)]",
-)
-
-
-@pytest.mark.parametrize("checked", [True, False])
-@pytest.mark.parametrize("expression", _EXPRESSIONS)
-def test_compiled_tree_round_trips(expression: str, checked: bool) -> None:
-    tree = _tree(expression, checked=checked)
-    assert decode(encode(tree)) == tree
-
-
-def test_enum_constants_are_encoded() -> None:
-    tree = _tree("google.protobuf.NullValue.NULL_VALUE == 0")
-    assert _ENVIRONMENT.deserialize(encode(tree)).eval(data={}).value() is True
-
-
-@pytest.mark.parametrize("checked", [True, False])
-def test_library_evaluates_encoded_tree(checked: bool) -> None:
-    tree = _tree("names.exists(x, x.size() > 1 && x != '') ? sizes['a'] + 0.5 : -1.0", checked=checked)
-    written = _ENVIRONMENT.deserialize(encode(tree))
-    assert written.eval(data={"self": None, "names": ["a", "bc"], "sizes": {"a": 1.0}}).value() == 1.5
-
-
-@pytest.mark.parametrize(
-    ("data", "result"), [([2, 3], True), ([2, 1], True), ([-1, 3], False), ({2: 5}, True), ({5: 2}, False)]
-)
-def test_comprehension_supports_second_variable(data: Any, result: bool) -> None:
-    """The library has no two-variable macros. The first variable is the index or key, and the second the value."""
-    tree = _tree("self.all(value, key <= value)", checked=False)
-    assert isinstance(tree.root, Comprehension)
-    tree.root.iter_var, tree.root.iter_var2 = "key", "value"
-    assert _ENVIRONMENT.deserialize(encode(tree)).eval(data={"self": data}).value() is result
-
-
 _URL = "type.googleapis.com/cel.expr.ParsedExpr"
 
 
@@ -201,48 +156,7 @@ def test_decode_rejects_malformed_data(data: bytes, message: str) -> None:
         decode(data)
 
 
-_ids = st.integers(0, 99)
-_texts = st.text(max_size=5)
-_constants = st.one_of(
-    st.builds(Constant, _ids, st.just("int"), st.integers(-(2**63), 2**63 - 1)),
-    st.builds(Constant, _ids, st.just("string"), _texts),
-    st.builds(Constant, _ids, st.just("double"), st.floats(allow_nan=False)),
-)
-
-
-def _compound_expressions(inner: st.SearchStrategy[Any]) -> st.SearchStrategy[Any]:
-    children = st.lists(inner, max_size=3)
-    entries = st.lists(st.builds(Entry, _ids, inner | _texts, inner, st.booleans()), max_size=2)
-    return st.one_of(
-        st.builds(Select, _ids, inner, _texts, st.booleans()),
-        st.builds(Call, _ids, _texts, children, st.none() | inner),
-        st.builds(ListExpr, _ids, children, st.lists(st.integers(0, 300), max_size=2)),
-        st.builds(StructExpr, _ids, _texts, entries),
-        st.builds(Comprehension, _ids, _texts, inner, _texts, inner, inner, inner, inner, _texts),
-    )
-
-
-_expressions = st.recursive(_constants | st.builds(Ident, _ids, _texts), _compound_expressions, max_leaves=8)
-
-
-@given(root=_expressions, source_info=st.binary(max_size=5))
-def test_arbitrary_tree_round_trips(root: Any, source_info: bytes) -> None:
-    tree = Tree(root, source_info=source_info)
-    assert decode(encode(tree)) == tree
-
-
-def test_types_round_trip() -> None:
-    types = [Type("message", name="a.B"), Type("type_param", name="T"), Type("any"), Type("function"), Type("error")]
-    tree = Tree(Ident(0, "x"), dict(enumerate(types)), checked=True)
-    assert decode(encode(tree)) == tree
-
-
 def test_reader_accepts_unpacked_varints_and_fixed32_fields() -> None:
     four_bytes = b"\x7d" + bytes(4)
     message = read(put_number(2, 0) + put_number(2, 300) + four_bytes)
     assert read_varints(message, 2) == [0, 300]
-
-
-def test_encode_rejects_constant_of_wrong_kind() -> None:
-    with pytest.raises(ValueError, match="not a valid constant of kind"):
-        encode(Tree(Constant(1, "string", None)))

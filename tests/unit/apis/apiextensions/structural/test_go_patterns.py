@@ -141,9 +141,8 @@ def test_invalid_pattern_writes_nothing_to_stderr(capfd: pytest.CaptureFixture[s
     assert capfd.readouterr().err == ""
 
 
-def test_find_all_skips_adjacent_empty_matches_and_honors_limit() -> None:
-    assert find_all("a*", "baaac") == ["", "aaa", ""]
-    assert find_all("", "éé") == ["", "", ""]
-    assert find_all("(?U)a+", "aab", 1) == ["a"]
-    assert find_all("(a)(b)", "ab abab", -1) == ["ab", "ab", "ab"]
-    assert find_all("a", "aa", 0) == []
+def test_find_all_skips_adjacent_empty_matches() -> None:
+    assert list(find_all("a*", "baaac")) == ["", "aaa", ""]
+    assert list(find_all("", "éé")) == ["", "", ""]
+    assert list(find_all("(?U)a+", "aab")) == ["a", "a"]
+    assert list(find_all("(a)(b)", "ab abab")) == ["ab", "ab", "ab"]

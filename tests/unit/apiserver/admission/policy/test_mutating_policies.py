@@ -163,7 +163,7 @@ def test_mutation_sees_result_of_previous_mutation() -> None:
         ("[JSONPatch{op: 'replace', path: '', value: {}}]", "Object 'Kind' is missing in '{}'"),
         (
             "Object{metadata: Object.metadata{labels: {'a': quantity('1')}}}",
-            "a value of the patch could not be marshalled to JSON: Type is not JSON serializable: Quantity",
+            "a value of the patch could not be marshalled to JSON: Type is not JSON serializable: OpaqueValue",
         ),
         ("[JSONPatch{op: 'turn', path: '/spec'}]", "JSONPath: Unexpected kind: turn"),
         ("[JSONPatch{op: 'add', path: '/spec/no', value: 1}]", 'strict decoding error: unknown field "spec.no"'),

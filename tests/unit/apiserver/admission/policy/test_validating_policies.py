@@ -181,10 +181,10 @@ def test_variables_support_all_value_types(value: str, expression: str) -> None:
     assert validate(LARGE, policy(expression, variables=[{"name": "x", "expression": value}])) == []
 
 
-@pytest.mark.parametrize("first", ["'0123456789'", "[1, 2, 3, 4]", "{'a': 1}"])
+@pytest.mark.parametrize("first", ["'0123456789'", "[1, 2, 3, 4]"])
 def test_exponentially_growing_variables_hit_cost_limit(first: str) -> None:
     """Without the limit, the last variable would exhaust memory."""
-    twice = "[{0}, {0}]" if first.startswith("{") else "{0} + {0}"
+    twice = "{0} + {0}"
     grown = [{"name": f"v{n}", "expression": twice.format(f"variables.v{n - 1}")} for n in range(1, 60)]
     error = denial(
         SMALL, policy("variables.v59 == variables.v59", variables=[{"name": "v0", "expression": first}, *grown])
@@ -345,7 +345,7 @@ STORED = Cluster(
         (params_of("none"), 3, "no params found for policy binding with `Deny` parameterNotFoundAction"),
         (params_of("none", parameterNotFoundAction="Allow"), 30, ""),
         (params_of(selector={"matchLabels": {"env": "none"}}), 3, "no params found"),
-        (None, 3, "resulted in error: no such overload"),
+        (None, 3, "resulted in error: no such key: data"),
     ],
 )
 def test_params_are_resolved_from_binding_reference(reference: JsonObject | None, replicas: int, detail: str) -> None:

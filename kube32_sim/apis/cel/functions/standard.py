@@ -1,0 +1,170 @@
+"""CEL's standard operators, conversions and optional functions."""
+
+from __future__ import annotations
+
+import math
+import operator
+import re
+from collections.abc import Callable
+from decimal import Decimal
+from functools import partial
+from typing import Any
+
+from kube32_sim.apis.cel.budget import charge_work
+from kube32_sim.apis.cel.functions.declarations import builtin, conversion_error
+from kube32_sim.apis.cel.functions.times import format_time
+from kube32_sim.apis.cel.values import (
+    MAX_INT,
+    MAX_UINT,
+    MIN_INT,
+    NONE,
+    Duration,
+    OptionalValue,
+    Timestamp,
+    TypeValue,
+    UInt,
+    check_int,
+    check_uint,
+    contains,
+    equal,
+    type_name,
+)
+
+_INTEGER = re.compile(r"([+-]?)(?=[0-9])0*+([0-9]{0,20})")
+_DOUBLE = re.compile(r"[+-]?(?:(\d++\.?\d*+|\.\d++)(?:e[+-]?\d++)?|inf|infinity)|nan", re.ASCII | re.IGNORECASE)
+_BOOLEANS = {
+    **dict.fromkeys(("1", "t", "T", "true", "TRUE", "True"), True),
+    **dict.fromkeys(("0", "f", "F", "false", "FALSE", "False"), False),
+}
+
+
+def _divide(left: int, right: int) -> int:
+    """Divide integers, rounding toward zero."""
+    if right == 0:
+        raise ValueError("division by zero")
+    return abs(left) // abs(right) * (1 if (left < 0) == (right < 0) else -1)
+
+
+def _remainder(left: int, right: int) -> int:
+    if right == 0:
+        raise ValueError("modulus by zero")
+    if (left, right) == (MIN_INT, -1):
+        raise ValueError("integer overflow")
+    return left - right * _divide(left, right)
+
+
+def _apply_checked(check: Callable[[int], int], operation: Callable[[int, int], int], left: int, right: int) -> int:
+    return check(operation(left, right))
+
+
+def _concatenate(left: Any, right: Any) -> Any:
+    if isinstance(left, list):
+        charge_work(len(left) + len(right))
+    else:
+        charge_work(characters=len(left) + len(right))
+    return left + right
+
+
+def _parse_integer(text: str, *, signed: bool) -> int:
+    match = _INTEGER.fullmatch(text)
+    if match is not None and (signed or not match[1]):
+        value = int(f"{match[1]}0{match[2]}")
+        if MIN_INT <= value <= (MAX_INT if signed else MAX_UINT):
+            return value if signed else UInt(value)
+    raise conversion_error("int" if signed else "uint")
+
+
+def _parse_double(text: str) -> float:
+    match = _DOUBLE.fullmatch(text)
+    if match is None or (match[1] and math.isinf(float(text))):
+        raise conversion_error("double")
+    return float(text)
+
+
+def _parse_bool(text: str) -> bool:
+    if text not in _BOOLEANS:
+        raise conversion_error("bool")
+    return _BOOLEANS[text]
+
+
+def _to_bytes(text: str) -> bytes:
+    charge_work(characters=len(text))
+    return text.encode(errors="replace")
+
+
+def _format_double(value: float) -> str:
+    """Format a number as Go's `%g` does."""
+    if not math.isfinite(value):
+        return "NaN" if math.isnan(value) else "+Inf" if value > 0 else "-Inf"
+    shortest = Decimal(repr(value)).normalize()
+    exponent = shortest.adjusted()
+    return f"{shortest:f}" if -4 <= exponent < 6 else f"{shortest.scaleb(-exponent):f}e{exponent:+03}"
+
+
+def to_string(value: Any) -> str:
+    """Convert a scalar as CEL's `string` function does."""
+    match value:
+        case bool():
+            return "true" if value else "false"
+        case float():
+            return _format_double(value)
+        case Timestamp() | Duration():
+            return format_time(value)
+        case bytes():
+            charge_work(characters=len(value))
+            try:
+                return value.decode()
+            except UnicodeDecodeError:
+                raise ValueError("invalid UTF-8 in bytes, cannot convert to string") from None
+    return str(value)
+
+
+def _get_value(optional: OptionalValue) -> Any:
+    if not optional.present:
+        raise ValueError("optional.none() dereference")
+    return optional.value
+
+
+def _of_non_zero(value: Any) -> OptionalValue:
+    return OptionalValue(True, value) if (value.nanos if isinstance(value, Duration) else value) else NONE
+
+
+_ARITHMETIC = {"_+_": operator.add, "_-_": operator.sub, "_*_": operator.mul}
+
+BUILTINS = [
+    builtin("_==_", ("~A", "~B"), equal),
+    builtin("_!=_", ("~A", "~B"), lambda left, right: not equal(left, right)),
+    builtin("!_", ("bool",), operator.not_),
+    builtin("-_", ("int",), lambda value: check_int(-value)),
+    builtin("-_", ("double",), operator.neg),
+    *(
+        builtin(name, (kind, kind), partial(_apply_checked, check, operation))
+        for name, operation in {**_ARITHMETIC, "_/_": _divide, "_%_": _remainder}.items()
+        for kind, check in (("int", check_int), ("uint", check_uint))
+    ),
+    *(builtin(name, ("double", "double"), operation) for name, operation in _ARITHMETIC.items()),
+    builtin("_/_", ("double", "double"), lambda a, b: a / b if b else a * math.copysign(math.inf, b)),
+    *(builtin("_+_", (kind, kind), _concatenate) for kind in ("string", "bytes", "list")),
+    builtin("@in", ("~A", "list"), lambda value, values: contains(values, value)),
+    builtin("@in", ("~A", "map"), lambda key, values: isinstance(key, str | int | float) and key in values),
+    *(builtin("size", (kind,), len) for kind in ("string", "bytes", "list", "map")),
+    builtin("type", ("~A",), lambda value: TypeValue(type_name(value))),
+    builtin("dyn", ("~A",), lambda value: value),
+    *(
+        builtin(name, (kind,), convert)
+        for name, convert in (("int", check_int), ("uint", check_uint), ("double", float))
+        for kind in ("int", "uint", "double")
+    ),
+    builtin("int", ("string",), partial(_parse_integer, signed=True)),
+    builtin("uint", ("string",), partial(_parse_integer, signed=False)),
+    builtin("double", ("string",), _parse_double),
+    builtin("bool", ("string",), _parse_bool),
+    builtin("bool", ("bool",), bool),
+    builtin("bytes", ("string",), _to_bytes),
+    builtin("bytes", ("bytes",), bytes),
+    builtin("optional.of", ("~A",), lambda value: OptionalValue(True, value)),
+    builtin("optional.ofNonZeroValue", ("~A",), _of_non_zero),
+    builtin("optional.none", (), lambda: NONE),
+    builtin("hasValue", ("optional_type",), lambda optional: optional.present),
+    builtin("value", ("optional_type",), _get_value),
+]

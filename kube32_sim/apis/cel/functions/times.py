@@ -1,0 +1,131 @@
+"""CEL's standard functions for timestamps and durations."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from datetime import UTC, datetime, timedelta, timezone, tzinfo
+from decimal import Decimal
+from functools import partial
+from zoneinfo import ZoneInfo
+
+from kube32_sim.apimachinery.util.durations import UNITS
+from kube32_sim.apis.cel.functions.declarations import DURATION, TIMESTAMP, builtin, conversion_error
+from kube32_sim.apis.cel.values import MAX_INT, NANOS_PER_SECOND, Duration, Timestamp, check_int
+
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_MIN_SECONDS, _MAX_SECONDS = -62_135_596_800, 253_402_300_799  # years 1 to 9999
+_RFC3339 = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:[.,](\d++))?(Z|[+-]\d\d:\d\d)", re.ASCII)
+_DURATION_PART = re.compile(r"(\d{1,30}+(?:\.\d*+)?|\.\d++)(ns|[uµμm]s|[smh])", re.ASCII)
+_OFFSET = re.compile(r"([+-]?)(\d\d?):(\d\d?)", re.ASCII)
+
+
+def _new_timestamp(nanos: int) -> Timestamp:
+    if not _MIN_SECONDS <= nanos // NANOS_PER_SECOND <= _MAX_SECONDS:
+        raise ValueError("timestamp overflow")
+    return Timestamp(nanos)
+
+
+def from_datetime(value: datetime) -> Timestamp:
+    return _new_timestamp((value - _EPOCH) // timedelta(microseconds=1) * 1000)
+
+
+def parse_timestamp(text: str) -> Timestamp:
+    """Parse an RFC 3339 time, or raise `ValueError`."""
+    match = _RFC3339.fullmatch(text)
+    if match is None:
+        raise conversion_error(TIMESTAMP)
+    try:
+        whole = datetime.fromisoformat(match[1] + match[3])
+    except ValueError:
+        raise conversion_error(TIMESTAMP) from None
+    return Timestamp(from_datetime(whole).nanos + int((match[2] or "")[:9].ljust(9, "0")))
+
+
+def parse_duration(text: str) -> Duration:
+    """Parse a Go duration with nanosecond precision, or raise `ValueError`."""
+    position, nanos = int(text.startswith(("+", "-"))), 0
+    if text[position:] == "0":
+        return Duration(0)
+    while match := _DURATION_PART.match(text, position):
+        nanos += int(Decimal(match[1]) * round(UNITS[match[2]] * NANOS_PER_SECOND))
+        position = match.end()
+        if position == len(text) and nanos <= MAX_INT:
+            return Duration(-nanos if text[0] == "-" else nanos)
+    raise conversion_error(DURATION)
+
+
+def format_time(value: Timestamp | Duration) -> str:
+    """Format a timestamp in RFC 3339 or a duration in seconds. Raise `TypeError` for any other value."""
+    if isinstance(value, Timestamp):
+        return f"{_to_datetime(value).replace(tzinfo=None).isoformat()}{_format_fraction(value.nanos)}Z"
+    if isinstance(value, Duration):
+        nanos = abs(value.nanos)
+        return f"{'-' if value.nanos < 0 else ''}{nanos // NANOS_PER_SECOND}{_format_fraction(nanos)}s"
+    raise TypeError(type(value).__name__)
+
+
+def _format_fraction(nanos: int) -> str:
+    return f".{nanos % NANOS_PER_SECOND:09}".rstrip("0").rstrip(".")
+
+
+def _parse_zone(name: str) -> tzinfo:
+    if offset := _OFFSET.fullmatch(name):
+        return timezone(timedelta(hours=int(offset[1] + offset[2]), minutes=int(offset[1] + offset[3])))
+    try:
+        return UTC if name in ("", "UTC") else ZoneInfo(name)
+    except (KeyError, OSError, TypeError, ValueError):
+        raise ValueError(f"unknown time zone {name}") from None
+
+
+def _to_datetime(value: Timestamp, zone: str = "") -> datetime:
+    """Convert a timestamp to whole seconds in a time zone."""
+    try:
+        return (_EPOCH + timedelta(seconds=value.nanos // NANOS_PER_SECOND)).astimezone(_parse_zone(zone))
+    except OverflowError:
+        raise ValueError("timestamp overflow") from None
+
+
+def _get_field(getter: Callable[[datetime], int], value: Timestamp, zone: str = "") -> int:
+    return getter(_to_datetime(value, zone).replace(microsecond=value.nanos % NANOS_PER_SECOND // 1000))
+
+
+def _count_units(unit: str, value: Duration) -> int:
+    return int(Decimal(value.nanos) / round(UNITS[unit] * NANOS_PER_SECOND))
+
+
+_TIMESTAMP_FIELDS: dict[str, Callable[[datetime], int]] = {
+    "getFullYear": lambda time: time.year,
+    "getMonth": lambda time: time.month - 1,
+    "getDayOfYear": lambda time: time.timetuple().tm_yday - 1,
+    "getDayOfMonth": lambda time: time.day - 1,
+    "getDate": lambda time: time.day,
+    "getDayOfWeek": lambda time: time.isoweekday() % 7,
+    "getHours": lambda time: time.hour,
+    "getMinutes": lambda time: time.minute,
+    "getSeconds": lambda time: time.second,
+    "getMilliseconds": lambda time: time.microsecond // 1000,
+}
+_DURATION_UNITS = {"getHours": "h", "getMinutes": "m", "getSeconds": "s", "getMilliseconds": "ms"}
+
+BUILTINS = [
+    builtin("timestamp", ("string",), parse_timestamp),
+    builtin("timestamp", ("int",), lambda seconds: _new_timestamp(seconds * NANOS_PER_SECOND)),
+    builtin("timestamp", (TIMESTAMP,), lambda value: value),
+    builtin("duration", ("string",), parse_duration),
+    builtin("duration", (DURATION,), lambda value: value),
+    builtin("int", (TIMESTAMP,), lambda value: value.nanos // NANOS_PER_SECOND),
+    builtin("int", (DURATION,), lambda value: value.nanos),
+    builtin("_+_", (TIMESTAMP, DURATION), lambda a, b: _new_timestamp(a.nanos + b.nanos)),
+    builtin("_+_", (DURATION, TIMESTAMP), lambda a, b: _new_timestamp(a.nanos + b.nanos)),
+    builtin("_+_", (DURATION, DURATION), lambda a, b: Duration(check_int(a.nanos + b.nanos))),
+    builtin("_-_", (TIMESTAMP, DURATION), lambda a, b: _new_timestamp(a.nanos - b.nanos)),
+    builtin("_-_", (TIMESTAMP, TIMESTAMP), lambda a, b: Duration(check_int(a.nanos - b.nanos))),
+    builtin("_-_", (DURATION, DURATION), lambda a, b: Duration(check_int(a.nanos - b.nanos))),
+    *(builtin(name, (DURATION,), partial(_count_units, unit)) for name, unit in _DURATION_UNITS.items()),
+    *(
+        builtin(name, args, partial(_get_field, getter))
+        for name, getter in _TIMESTAMP_FIELDS.items()
+        for args in ((TIMESTAMP,), (TIMESTAMP, "string"))
+    ),
+]

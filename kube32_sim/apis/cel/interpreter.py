@@ -1,0 +1,384 @@
+"""Compile a type-checked CEL syntax tree into Python closures that track upstream's runtime cost.
+
+The CEL library's own evaluator cannot measure cost or be interrupted, and it stops after 10,000 iterations. Here, a CEL
+error is a `ValueError` with cel-go's message.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from functools import lru_cache
+from typing import Any
+
+from kube32_sim.apimachinery.util.offload import report_work
+from kube32_sim.apis.cel.budget import CURRENT_BUDGET, EXPRESSION_COST_LIMIT, Budget, LimitExceededError, charge_work
+from kube32_sim.apis.cel.descriptors import KUBERNETES_TYPES
+from kube32_sim.apis.cel.functions import RUNTIME_OVERLOADS
+from kube32_sim.apis.cel.messages import LIMIT_EXCEEDED, EvaluationError
+from kube32_sim.apis.cel.runtime_cost import CALL_COSTS, LIST_COST, MAP_COST, RESOLVED_CALL_COSTS
+from kube32_sim.apis.cel.tree import (
+    Call,
+    Comprehension,
+    Constant,
+    Expr,
+    Ident,
+    ListExpr,
+    Select,
+    StructExpr,
+    Tree,
+    walk,
+)
+from kube32_sim.apis.cel.values import (
+    NO_OVERLOAD,
+    NONE,
+    NUMBERS,
+    TYPE_NAMES,
+    Duration,
+    OpaqueValue,
+    OptionalValue,
+    TypeValue,
+    UInt,
+    type_name,
+)
+
+_ACCUMULATOR = "@result"  # the variable in which macros such as `all` and `map` build their result
+_TYPES = {name: TypeValue(name) for name in (*TYPE_NAMES.values(), *KUBERNETES_TYPES)}
+_ZEROS = {"uint": UInt(0), "double": 0.0, "duration": Duration(0)}
+_KEY_TYPES = (str, bool, *NUMBERS)
+_REPORT_EVERY = 1000  # cost units
+
+
+class _Frame:
+    """The variables and the accumulated cost of one evaluation."""
+
+    __slots__ = ("cost", "reported", "variables")
+
+    def __init__(self, variables: Mapping[str, Any]) -> None:
+        self.variables = variables
+        self.cost = self.reported = 0
+
+    def check_cost(self) -> None:
+        """Enforce the cost limit, and report the cost since the last check as work for the current step."""
+        if self.cost > EXPRESSION_COST_LIMIT:
+            raise LimitExceededError
+        report_work(self.cost - self.reported)
+        self.reported = self.cost
+
+
+Node = Callable[[_Frame], Any]
+
+
+def evaluate(root: Node, variables: Mapping[str, Any], budget: Budget) -> Any:
+    """Run a compiled expression and deduct its cost from `budget`. Raise `EvaluationError` if it fails."""
+    frame, token = _Frame(variables), CURRENT_BUDGET.set(budget)
+    try:
+        result = _value_or_error(root, frame)
+        frame.check_cost()
+    except (LimitExceededError, RecursionError):
+        raise EvaluationError(LIMIT_EXCEEDED) from None
+    finally:
+        CURRENT_BUDGET.reset(token)
+        budget.cost -= frame.cost
+    if isinstance(result, ValueError):
+        raise EvaluationError(str(result))
+    return result
+
+
+class Compiler:
+    """Compiler for the nodes of one syntax tree.
+
+    Args:
+        typed: Charge every call as if it had one overload, because upstream knows types that are `dyn` in this tree.
+    """
+
+    def __init__(self, tree: Tree, *, typed: bool) -> None:
+        self._tree, self._typed = tree, typed
+
+    def compile(self, expr: Expr) -> Node:
+        match expr:
+            case Constant():
+                value = UInt(expr.value or 0) if expr.kind == "uint" else expr.value
+                return lambda frame: value
+            case Ident():
+                return _compile_identifier(expr.name.removeprefix("."))
+            case Select():
+                return self._compile_select(expr)
+            case ListExpr():
+                return self._compile_list(expr)
+            case StructExpr():
+                return self._compile_map(expr)
+            case Comprehension():
+                return self._compile_comprehension(expr)
+            case Call():
+                return self._compile_call(expr)
+
+    def _compile_select(self, expr: Select) -> Node:
+        operand, field = self.compile(expr.operand), expr.field
+        if expr.test_only:
+            return lambda frame: _look_up(operand(frame), field, optional=True).present
+
+        def select(frame: _Frame) -> Any:
+            value = operand(frame)
+            result = value[field] if type(value) is dict and field in value else _look_up(value, field, optional=False)
+            frame.cost += result is not NONE
+            return result
+
+        return select
+
+    def _compile_list(self, expr: ListExpr) -> Node:
+        elements, optional = list(map(self.compile, expr.elements)), frozenset(expr.optional)
+
+        def build(frame: _Frame) -> list[Any]:
+            frame.cost += LIST_COST
+            values = []
+            for index, element in enumerate(elements):
+                values += _unwrap(element(frame)) if index in optional else [element(frame)]
+            return values
+
+        return _fold_constant(expr, build)
+
+    def _compile_map(self, expr: StructExpr) -> Node:
+        entries = [
+            (self.compile(entry.key), self.compile(entry.value), entry.optional)
+            for entry in expr.entries
+            if not isinstance(entry.key, str)
+        ]
+        message = expr.message
+
+        def build(frame: _Frame) -> dict[Any, Any]:
+            if message:
+                raise ValueError(f"literals of type {message} are not supported")
+            frame.cost += MAP_COST
+            values: dict[Any, Any] = {}
+            for key_node, value_node, optional in entries:
+                key, value = key_node(frame), value_node(frame)
+                if type(key) not in _KEY_TYPES:
+                    raise ValueError(NO_OVERLOAD)
+                for item in _unwrap(value) if optional else (value,):
+                    values[key] = item
+            return values
+
+        return _fold_constant(expr, build)
+
+    def _compile_comprehension(self, expr: Comprehension) -> Node:
+        parts = expr.iter_range, expr.accu_init, expr.loop_condition, expr.loop_step, expr.result
+        source, initial, condition, step, result = map(self.compile, parts)
+        first, second, accumulator = expr.iter_var, expr.iter_var2, expr.accu_var
+        step_work = 1 + sum(1 for _ in walk(expr.loop_step)) // 8  # A step of literals and `&&` has no cost.
+
+        def fold(frame: _Frame) -> Any:
+            values, outer = source(frame), frame.variables
+            if not isinstance(values, list | dict):
+                raise ValueError(f"got '{type_name(values)}', expected iterable type")
+            start = initial(frame)
+            if isinstance(start, list | dict) and not start:
+                start = start.copy()  # The step extends it in place.
+            scope = frame.variables = {**outer, accumulator: start}
+            try:
+                for index, item in enumerate(values):
+                    if second:
+                        scope[first], scope[second] = (index, item) if type(values) is list else (item, values[item])
+                    else:
+                        scope[first] = item
+                    if condition(frame) is False:
+                        break
+                    charge_work(visits=step_work)
+                    scope[accumulator] = _value_or_error(step, frame)  # A later element can still decide `all`.
+                    frame.check_cost()
+                return result(frame)
+            finally:
+                frame.variables = outer
+
+        return fold
+
+    def _compile_call(self, expr: Call) -> Node:
+        name, operands = expr.function, expr.args if expr.target is None else [expr.target, *expr.args]
+        args = list(map(self.compile, operands))
+        resolved = self._typed or len(self._tree.overloads_of(expr)) <= 1
+        cost = (RESOLVED_CALL_COSTS if resolved else CALL_COSTS).get(name)
+        match name, operands:
+            case "_&&_" | "_||_", _:
+                return _compile_logical(args, decisive=name == "_||_")
+            case "_?_:_", _:
+                return _compile_conditional(*args, free=[isinstance(item, Ident | Select) for item in operands[1:]])
+            case "@not_strictly_false", _:
+                return _compile_loop_condition(*args)
+            case "or" | "orValue", _:
+                return _compile_fallback(*args, unwrap=name == "orValue")
+            case "_[_]" | "_[?_]" | "_?._", [_, key]:
+                return _compile_index(*args, optional="?" in name, cost=0 if isinstance(key, Ident | Select) else 1)
+            case "_+_", [Ident(name=variable), ListExpr()] if variable == _ACCUMULATOR:
+                return _compile_function("@extend", args, None)
+            case "@in", [_, ListExpr() as values] if _is_constant(values):
+                return _compile_function(name, args, lambda *_: 0)  # Upstream turns this into a set lookup.
+            case "duration" | "timestamp" | "dyn" | "int" | "uint" | "double" | "string" | "bytes", [Constant()]:
+                return _compile_function(name, args, lambda *_: 0)  # Upstream converts literals in advance.
+            case "sum", _:  # The sum of an empty list has the list's element type.
+                zero = _ZEROS.get(self._tree.type_of(expr).kind, 0)
+                return _compile_function("@sum", [*args, lambda frame: zero], cost)
+        return _compile_function(name, args, cost)
+
+
+def _is_constant(expr: Expr | str) -> bool:
+    """Return whether an expression is a scalar literal, or a list or map of literals that cannot fail."""
+    if isinstance(expr, ListExpr):
+        return not expr.optional and all(map(_is_constant, expr.elements))
+    if isinstance(expr, StructExpr) and not expr.message:
+        return all(
+            isinstance(entry.key, Constant) and type(entry.key.value) in _KEY_TYPES and _is_constant(entry.value)
+            for entry in expr.entries
+        )
+    return isinstance(expr, Constant)
+
+
+def _fold_constant(expr: Expr, node: Node) -> Node:
+    """Return `node`, or a node without cost that returns its precomputed value if `expr` is constant."""
+    if not _is_constant(expr):
+        return node
+    value = node(_Frame({}))
+    return lambda frame: value
+
+
+def _value_or_error(node: Node, frame: _Frame) -> Any:
+    try:
+        return node(frame)
+    except ValueError as error:
+        return ValueError(str(error))  # A copy does not accumulate tracebacks when it is raised repeatedly.
+
+
+def _compile_identifier(name: str) -> Node:
+    def read(frame: _Frame) -> Any:
+        if name not in frame.variables:
+            if name in _TYPES:
+                return _TYPES[name]
+            raise ValueError(f"no such attribute(s): {name}")
+        frame.cost += 1
+        value = frame.variables[name]
+        if type(value) is ValueError:
+            raise value
+        return value
+
+    return read
+
+
+def _compile_logical(operands: list[Node], *, decisive: bool) -> Node:
+    """Compile `&&` or `||`. If either operand has the `decisive` value, an error in the other is ignored."""
+
+    def combine(frame: _Frame) -> bool:
+        error = None
+        for operand in operands:
+            value = _value_or_error(operand, frame)
+            if value is decisive:
+                return decisive
+            if type(value) is not bool and error is None:
+                error = value if type(value) is ValueError else ValueError(NO_OVERLOAD)
+        if error is not None:
+            raise error
+        return not decisive
+
+    return combine
+
+
+def _compile_conditional(condition: Node, *branches: Node, free: list[bool]) -> Node:
+    """Compile `a ? b : c`. `free` marks the branches that are variable paths, which upstream charges one unit less."""
+
+    def choose(frame: _Frame) -> Any:
+        value = condition(frame)
+        if type(value) is not bool:
+            raise ValueError(NO_OVERLOAD)
+        frame.cost -= free[not value]
+        return branches[not value](frame)
+
+    return choose
+
+
+def _compile_loop_condition(operand: Node) -> Node:
+    def should_continue(frame: _Frame) -> bool:
+        frame.cost += 1
+        return _value_or_error(operand, frame) is not False
+
+    return should_continue
+
+
+def _compile_fallback(first: Node, second: Node, *, unwrap: bool) -> Node:
+    def choose(frame: _Frame) -> Any:
+        optional = first(frame)
+        if type(optional) is not OptionalValue:
+            return optional
+        if not optional.present:
+            return second(frame)
+        return optional.value if unwrap else optional
+
+    return choose
+
+
+def _unwrap(optional: Any) -> list[Any]:
+    """Return the value of an optional as a list of at most one element."""
+    if type(optional) is not OptionalValue:
+        raise ValueError(NO_OVERLOAD)
+    return [optional.value] if optional.present else []
+
+
+def _compile_index(container: Node, key: Node, *, optional: bool, cost: int) -> Node:
+    def index(frame: _Frame) -> Any:
+        result = _look_up(container(frame), key(frame), optional=optional)
+        frame.cost += 0 if result is NONE else cost
+        return result
+
+    return index
+
+
+def _look_up(container: Any, key: Any, *, optional: bool) -> Any:
+    """Return a field or element. The result is an optional if `optional` is set or the container is an optional."""
+    if type(container) is OptionalValue:
+        return _look_up(container.value, key, optional=True) if container.present else NONE
+    if type(key) not in _KEY_TYPES:
+        raise ValueError(f"invalid qualifier type: {type_name(key)}")
+    if type(container) is list:
+        if type(key) not in NUMBERS:
+            raise ValueError(f"unsupported index type '{type_name(key)}' in list")
+        if key % 1:
+            raise ValueError(f"unsupported index value {key} in list")
+        key = int(key)
+        present, problem = 0 <= key < len(container), "index out of bounds"
+    else:
+        present, problem = isinstance(container, dict) and key in container, "no such key"
+    if optional:
+        return OptionalValue(True, container[key]) if present else NONE
+    if not present:
+        charge_work(characters=len(str(key)))
+        raise ValueError(f"{problem}: {key}")
+    return container[key]
+
+
+def _compile_function(name: str, args: list[Node], cost: Callable[..., int] | None) -> Node:
+    def call(frame: _Frame) -> Any:
+        values, signature, characters = [], [], 0
+        for arg in args:
+            value = arg(frame)
+            kind = type(value)
+            values.append(value)
+            signature.append(value.type if kind is OpaqueValue else TYPE_NAMES[kind])
+            if kind is str or kind is OpaqueValue:
+                characters += len(value if kind is str else value.text)
+        implementation = _find_implementation(name, *signature)
+        if implementation is None:
+            raise ValueError(f"{NO_OVERLOAD}: {name}" if name[0].isalpha() else NO_OVERLOAD)
+        frame.cost += 1 if cost is None else cost(*values)
+        if frame.cost - frame.reported + characters > _REPORT_EVERY:
+            frame.check_cost()
+            report_work(characters)  # Parsing or matching a string can take much longer than its cost suggests.
+        return implementation(*values)
+
+    return call
+
+
+@lru_cache(maxsize=4096)
+def _find_implementation(name: str, *signature: str) -> Callable[..., Any] | None:
+    """Return the implementation of a function for the runtime types of its arguments, ignoring element types."""
+    for overload in RUNTIME_OVERLOADS:
+        if overload.name == name and len(overload.arg_types) == len(signature):
+            pairs = zip(overload.arg_types, signature, strict=True)
+            if all(declared[0] == "~" or declared.partition("<")[0] == actual for declared, actual in pairs):
+                return overload.implementation
+    return None

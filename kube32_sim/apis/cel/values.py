@@ -1,0 +1,147 @@
+"""Represent and compare CEL values. Null, bool, int, double, string, bytes, list and map are plain Python values."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, NamedTuple
+
+from kube32_sim.apis.cel.budget import charge_work
+
+NO_OVERLOAD = "no such overload"
+MIN_INT, MAX_INT, MAX_UINT = -(2**63), 2**63 - 1, 2**64 - 1
+NANOS_PER_SECOND = 10**9
+
+
+class UInt(int):
+    """An unsigned integer."""
+
+    __slots__ = ()
+
+
+class Timestamp(NamedTuple):
+    """A time in nanoseconds since the Unix epoch."""
+
+    nanos: int
+
+
+class Duration(NamedTuple):
+    """A signed duration in nanoseconds."""
+
+    nanos: int
+
+
+class TypeValue(NamedTuple):
+    """The result of `type(x)`."""
+
+    name: str
+
+
+class OptionalValue(NamedTuple):
+    """A CEL optional. `value` is None unless `present` is true."""
+
+    present: bool
+    value: Any = None
+
+
+class OpaqueValue(NamedTuple):
+    """A value of a Kubernetes CEL type such as Quantity or URL, compared by its `type` and `text`."""
+
+    type: str
+    text: str
+
+
+class LazyObject(dict[str, Any]):
+    """An object that computes a field with `compute(name)` when it is first read. `fields` has the valid names."""
+
+    def __init__(self, fields: Mapping[str, object], compute: Callable[[str], Any]) -> None:
+        super().__init__()
+        self._fields, self._compute = fields, compute
+
+    def __contains__(self, name: object) -> bool:
+        return name in self._fields
+
+    def __missing__(self, name: str) -> Any:
+        value = self[name] = self._compute(name)
+        return value
+
+
+NONE = OptionalValue(False)
+NUMBERS = (int, UInt, float)
+SIZED = (str, bytes, list, dict)
+TYPE_NAMES: dict[type, str] = {
+    type(None): "null_type",
+    bool: "bool",
+    int: "int",
+    UInt: "uint",
+    float: "double",
+    str: "string",
+    bytes: "bytes",
+    list: "list",
+    dict: "map",
+    LazyObject: "map",
+    Timestamp: "google.protobuf.Timestamp",
+    Duration: "google.protobuf.Duration",
+    TypeValue: "type",
+    OptionalValue: "optional_type",
+}
+
+
+def type_name(value: Any) -> str:
+    return value.type if isinstance(value, OpaqueValue) else TYPE_NAMES[type(value)]
+
+
+def check_int(value: int) -> int:
+    """Return `value`, or raise `ValueError` if it does not fit in a signed 64-bit integer."""
+    if not MIN_INT <= value <= MAX_INT:
+        raise ValueError("integer overflow")
+    return int(value)
+
+
+def check_uint(value: int) -> UInt:
+    """Return `value` as a `UInt`, or raise `ValueError` if it does not fit in an unsigned 64-bit integer."""
+    if not 0 <= value <= MAX_UINT:
+        raise ValueError("unsigned integer overflow")
+    return UInt(value)
+
+
+def equal(left: Any, right: Any) -> bool:
+    """Compare two values with CEL semantics: 1 equals 1.0, but true does not equal 1."""
+    kind = type(left)
+    if kind is not type(right):
+        return kind in NUMBERS and type(right) in NUMBERS and bool(left == right)
+    if kind is OptionalValue:
+        return left.present == right.present and equal(left.value, right.value)
+    if kind in SIZED and len(left) != len(right):
+        return False
+    if kind is list:
+        charge_work(visits=1 + len(left))
+        return all(map(equal, left, right))
+    if kind is dict:
+        charge_work(visits=1 + len(left))
+        return all(key in right and equal(item, right[key]) for key, item in left.items())
+    if kind in SIZED and len(left) >= 1024:
+        charge_work(len(left) // 1024)  # Comparing memory is fast and allocates nothing.
+    return bool(left == right)
+
+
+def contains(values: list[Any], target: Any) -> bool:
+    """Return whether a list has an element that is `equal` to `target`."""
+    if type(target) is str or (type(target) is int and target not in (0, 1)):  # In Python, 0 and 1 equal booleans.
+        charge_work(len(values) * (1 + len(str(target)) // 1024) // 32)  # Python's own search is that much faster.
+        return target in values
+    charge_work(visits=len(values))
+    return any(equal(value, target) for value in values)
+
+
+def iter_scalars(value: Any) -> Iterator[Any]:
+    """Yield the keys and the values, other than lists and maps, at any depth of a value."""
+    pending = [value]
+    while pending:
+        item = pending.pop()
+        if isinstance(item, list | dict):
+            charge_work(visits=1 + len(item))
+            pending += item
+            if isinstance(item, dict):
+                pending += item.values()
+        else:
+            yield item
