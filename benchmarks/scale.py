@@ -116,7 +116,21 @@ async def measure(name: str, root: Path, nodes: int, pods: int, *options: str) -
     return result
 
 
-def cluster_size(text: str) -> tuple[int, int]:
+def draw_chart(path: Path, results: list[ScaleResult]) -> None:
+    """Plot each server's CPU time and peak memory against the number of pods."""
+    from benchmarks.charts import PROFILE_COLORS, svg_chart
+
+    with svg_chart(path, panels=2) as (cpu, memory):
+        for server in dict.fromkeys(result.server for result in results):
+            runs = sorted((result for result in results if result.server == server), key=lambda result: result.pods)
+            pods, color = [run.pods / 1000 for run in runs], PROFILE_COLORS.get(server, "gray")
+            cpu.plot(pods, [run.cpu for run in runs], "o-", label=server, color=color)
+            memory.plot(pods, [run.memory for run in runs], "o-", color=color)
+        for axes, label in ((cpu, "CPU time to start all pods, s"), (memory, "Peak resident memory, MB")):
+            axes.set(xlabel="Pods, thousands", ylabel=label, xlim=(0, None), ylim=(0, None))
+
+
+def parse_size(text: str) -> tuple[int, int]:
     """Parse `NODES:PODS`."""
     nodes, pods = text.split(":")
     return int(nodes), int(pods)
@@ -125,11 +139,10 @@ def cluster_size(text: str) -> tuple[int, int]:
 def main() -> None:
     """Measure each selected server at each size, and print a table row after every run."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.scale", description=__doc__)
-    parser.add_argument(
-        "--sizes", nargs="+", type=cluster_size, metavar="NODES:PODS", help=f"default: {' '.join(SIZES)}"
-    )
+    parser.add_argument("--sizes", nargs="+", type=parse_size, metavar="NODES:PODS", help=f"default: {' '.join(SIZES)}")
     parser.add_argument("--profiles", nargs="*", choices=PROFILES, default=PROFILES, help="default: both")
     parser.add_argument("--baseline", type=Path, metavar="DIR", help="also measure this checkout's default profile")
+    parser.add_argument("--chart", type=Path, metavar="FILE", help="write an SVG chart of the results")
     arguments = parser.parse_args()
     servers = [(profile, ROOT, ["--profile", profile]) for profile in arguments.profiles]
     if arguments.baseline:
@@ -138,10 +151,12 @@ def main() -> None:
         servers.append(("baseline", arguments.baseline.resolve(), []))
     print(HEADER, flush=True)
     results = []
-    for nodes, pods in arguments.sizes or map(cluster_size, SIZES):
+    for nodes, pods in arguments.sizes or map(parse_size, SIZES):
         for name, root, options in servers:
             results.append(asyncio.run(measure(name, root, nodes, pods, *options)))
             print(results[-1].format_row(), flush=True)
+            if arguments.chart:
+                draw_chart(arguments.chart, results)
 
 
 if __name__ == "__main__":
