@@ -14,6 +14,7 @@ from typing import Any
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.throttle import WriteThrottle
 from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault
 from kube32_sim.client import PODS, Client, UnreachableError, WatchEvent
 from kube32_sim.client.runtime.recorder import EventRecorder
@@ -80,6 +81,8 @@ class ResetSchedule:
 class Kubelet:
     """A simulated kubelet. Routine heartbeats run in timer callbacks if the client supports that.
 
+    Kubelets that share a `throttle` take turns to register and to sync. Lease renewals do not wait for it.
+
     Attributes:
         registered: Set once the Node is registered.
         registration_attempted: Set once registration has succeeded or been rejected.
@@ -95,6 +98,7 @@ class Kubelet:
         node_type: NodeType,
         heartbeat_config: HeartbeatConfig | None = None,
         rules: KubeletRules = DEFAULT_KUBELET_RULES,
+        throttle: WriteThrottle | None = None,
     ) -> None:
         self.name = name
         self._heartbeat = heartbeat_config or HeartbeatConfig()
@@ -104,6 +108,7 @@ class Kubelet:
         self._client = client
         self._clock = clock
         self._ids = ids
+        self._throttle = throttle or WriteThrottle()
         self._wake, self._renewal = clock.signal(), clock.signal()
         self._node = NodeStatusManager(
             client, clock, self._recorder, name, node_type, self._wake.set, self._heartbeat.lease_seconds
@@ -155,6 +160,7 @@ class Kubelet:
         self._spawn(self._watch_pods(), "pods")
         while True:
             await self._wait_for_work()
+            await self._throttle.take()
             if self._node.fault != self._fault:
                 await self._apply_fault(self._node.fault)
             await self._check_resets()
@@ -166,9 +172,11 @@ class Kubelet:
                 await self._sync_pod(entry)
                 if number % YIELD_EVERY == 0:
                     await yield_to_loop()
+                    await self._throttle.take()
             await self._report()
 
     async def _try_to_register(self) -> None:
+        await self._throttle.take()
         try:
             await self._register()
         except UnreachableError:

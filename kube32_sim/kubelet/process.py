@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.throttle import WriteThrottle
 from kube32_sim.client import CLOCKS, Client, UnreachableError
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.kubelet.imported_nodes import annotated_node_type
@@ -22,6 +23,7 @@ from kube32_sim.options import DEFAULT_KUBELET_RULES, RENEWALS_PER_LEASE, Heartb
 START_INTERVAL = 0.003  # seconds between kubelet starts, to spread out registrations
 
 RESUME_BATCH_SIZE = 4  # kubelets resumed per event loop iteration
+KUBELETS_PER_ITERATION = 32  # kubelets that may register or sync in one event loop iteration
 
 REGISTRATION_TIMEOUT = 5.0  # real seconds to wait for each kubelet's first registration attempt
 
@@ -50,6 +52,7 @@ class KubeletGroup:
         self._ids = ids
         self._heartbeat = heartbeat_config
         self._rules = rules
+        self._throttle = WriteThrottle(KUBELETS_PER_ITERATION)
         self._kubelets = [
             self._create_kubelet(
                 name, replace(node_types[kind], control_plane=True) if name == control_plane else node_types[kind]
@@ -59,7 +62,14 @@ class KubeletGroup:
 
     def _create_kubelet(self, name: str, node_type: NodeType) -> Kubelet:
         return Kubelet(
-            self._client_factory(name), self._clock, self._ids, name, node_type, self._heartbeat, self._rules
+            self._client_factory(name),
+            self._clock,
+            self._ids,
+            name,
+            node_type,
+            self._heartbeat,
+            self._rules,
+            self._throttle,
         )
 
     async def start(self) -> None:

@@ -1,4 +1,4 @@
-"""Test that a kubelet with many pods to sync does not starve the event loop."""
+"""Test that kubelets with many pods to sync do not starve the event loop."""
 
 from __future__ import annotations
 
@@ -11,10 +11,12 @@ from kube32_sim import Cluster
 from kube32_sim.client import PODS
 from kube32_sim.kubelet.kubelet import YIELD_EVERY, Kubelet
 
-SPEC = {"nodeName": "linux-0", "containers": [{"name": "c", "image": "i"}]}
+SPEC = {"containers": [{"name": "c", "image": "i"}]}
 
 
-async def test_kubelet_yields_between_batches_of_pods(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("nodes", [1, 3])
+async def test_kubelets_yield_between_batches_of_pods(nodes: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kube32_sim.kubelet.process.KUBELETS_PER_ITERATION", 1)
     iterations, synced_at = 0, list[int]()
     sync_pod = Kubelet._sync_pod
 
@@ -28,10 +30,11 @@ async def test_kubelet_yields_between_batches_of_pods(monkeypatch: pytest.Monkey
             await asyncio.sleep(0)
             iterations += 1
 
-    async with Cluster(nodes=1, board="linux", clock="virtual") as cluster:
+    async with Cluster(nodes=nodes, board="linux", clock="virtual") as cluster:
         await cluster.settle()
         for number in range(YIELD_EVERY * 5):
-            await cluster.client.create(PODS, "default", {"metadata": {"name": f"p{number}"}, "spec": SPEC})
+            spec = SPEC | {"nodeName": f"linux-{number % nodes}"}
+            await cluster.client.create(PODS, "default", {"metadata": {"name": f"p{number}"}, "spec": spec})
         monkeypatch.setattr(Kubelet, "_sync_pod", recording_sync)
         task = asyncio.create_task(count_iterations())
         await cluster.settle()

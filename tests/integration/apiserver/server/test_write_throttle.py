@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import AsyncExitStack
 
-from kube32_sim.apiserver.filters.inflight import WriteThrottle
+from kube32_sim.apimachinery.util.throttle import WriteThrottle
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import config_map
 from tests.support.waiting import eventually

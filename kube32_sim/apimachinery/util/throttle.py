@@ -1,0 +1,58 @@
+"""Spread a burst of writes over several event loop iterations."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+
+from kube32_sim.apimachinery.util.clock import yield_to_loop
+
+WRITES_PER_ITERATION = 8  # about 2 ms of work
+
+
+class WriteThrottle:
+    """Limit on the writes started per event loop iteration, so that a burst of writes cannot starve reads.
+
+    The loop runs all ready tasks before it polls for I/O, so 200 writes would delay new requests by about 100 ms.
+    """
+
+    def __init__(self, limit: int = WRITES_PER_ITERATION) -> None:
+        self._limit = limit
+        self._remaining = limit  # writes that can still start in this iteration
+        self._waiting: deque[asyncio.Future[None]] = deque()
+        self._ticking = False
+
+    async def take(self) -> None:
+        """Wait, in FIFO order, for an event loop iteration in which another write can start."""
+        if self._remaining and not self._waiting:
+            self._remaining -= 1
+            if not self._ticking:
+                self._schedule_tick()
+            return
+        waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._waiting.append(waiter)
+        await waiter
+
+    async def wait_for_batch(self) -> None:
+        """Let the other writes of this iteration run, if any were admitted, before the caller sends its response.
+
+        Processing several writes and then sending their responses takes about 10% less CPU time than alternating.
+        """
+        if self._limit - self._remaining > 1:
+            await yield_to_loop()
+
+    def _schedule_tick(self) -> None:
+        self._ticking = True
+        asyncio.get_running_loop().call_soon(self._tick)
+
+    def _tick(self) -> None:
+        """Reset the allowance and wake the next waiters, skipping those that were cancelled."""
+        self._ticking = False
+        self._remaining = self._limit
+        while self._remaining and self._waiting:
+            waiter = self._waiting.popleft()
+            if not waiter.done():
+                waiter.set_result(None)
+                self._remaining -= 1
+        if self._remaining < self._limit:
+            self._schedule_tick()
