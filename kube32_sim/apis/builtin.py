@@ -93,7 +93,7 @@ _CORE = (
     _Kind("ComponentStatus", "cs", namespaced=False, verbs=("get", "list")),
     _Kind("ConfigMap", "cm"),
     _Kind("Endpoints", "ep"),
-    _Kind("Event", "ev", fields=_EVENT_FIELDS),
+    _Kind("Event", "ev", fields=_EVENT_FIELDS, indexed=("involvedObject.name",)),
     _Kind("LimitRange", "limits"),
     _Kind(
         "Namespace",

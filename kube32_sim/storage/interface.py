@@ -137,8 +137,8 @@ class Store(Protocol):
     def count_in(self, group_resource: GroupResource, namespace: str) -> int:
         """Count the objects in a namespace, or in all namespaces if it is empty."""
 
-    def count_after(self, group_resource: GroupResource, namespace: str, after: str) -> int:
-        """Count the objects whose keys sort after `after`, optionally within a namespace."""
+    def count_after(self, group_resource: GroupResource, namespace: str, after: str, revision: int) -> int:
+        """Count the objects that `page` returns for the same arguments."""
 
     def page(
         self, group_resource: GroupResource, namespace: str, revision: int, after: str | None = None

@@ -8,7 +8,9 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext
+from heapq import merge
 from itertools import pairwise
+from math import inf
 from typing import TYPE_CHECKING, Any
 
 import orjson
@@ -18,6 +20,7 @@ from kube32_sim.apimachinery.meta import build_field_reader
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.storage.compression import COMPRESSION_THRESHOLDS, CompressedObject, Compressor
 from kube32_sim.storage.interface import (
     Change,
     CompactedError,
@@ -150,6 +153,7 @@ class MemoryStore:
         self._owned: dict[str, dict[tuple[GroupResource, str], StoredObject]] = {}
         self._listeners = Listeners()
         self._decode_cache = DecodeCache()
+        self._compressor = Compressor()
         self._private: dict[str, bytes] = {}
 
     @property
@@ -205,11 +209,15 @@ class MemoryStore:
     def count(self, group_resource: GroupResource) -> int:
         return len(self.bucket(group_resource).objects)
 
-    def count_after(self, group_resource: GroupResource, namespace: str, after: str) -> int:
-        return self.bucket(group_resource).count_after(namespace, after)
+    def count_after(self, group_resource: GroupResource, namespace: str, after: str, revision: int) -> int:
+        bucket = self.bucket(group_resource)
+        past = self._states_at(bucket, revision, namespace, after)
+        difference = sum((old is not None) - (key in bucket.objects) for key, old in past.items())
+        return bucket.count_after(namespace, after) + difference
 
     def count_in(self, group_resource: GroupResource, namespace: str) -> int:
-        return self.count_after(group_resource, namespace, f"{namespace}/") if namespace else self.count(group_resource)
+        bucket = self.bucket(group_resource)
+        return bucket.count_after(namespace, f"{namespace}/") if namespace else len(bucket.objects)
 
     def list_unordered(self, group_resource: GroupResource) -> Iterable[StoredObject]:
         return dict.values(self.bucket(group_resource).objects)
@@ -237,21 +245,23 @@ class MemoryStore:
         self, group_resource: GroupResource, namespace: str, revision: int, after: str | None = None
     ) -> Iterator[StoredObject]:
         bucket = self.bucket(group_resource)
-        past = self._states_at(bucket, revision)
+        past = self._states_at(bucket, revision, namespace, after)
         if not past:
             return map(bucket.objects.__getitem__, bucket.keys(namespace, after))
-        prefix = f"{namespace}/" if namespace else ""
-        past_keys = [
-            k for k, old in past.items() if old is not None and k.startswith(prefix) and (after is None or k > after)
-        ]
-        keys = sorted({key for key in bucket.keys(namespace, after) if key not in past}.union(past_keys))
+        unchanged = (key for key in bucket.keys(namespace, after) if key not in past)
+        keys = merge(unchanged, sorted(key for key, old in past.items() if old is not None))
         return (past.get(key) or bucket.objects[key] for key in keys)
 
     def snapshot(self, group_resource: GroupResource, namespace: str, revision: int) -> Sequence[StoredObject]:
         return list(self.page(group_resource, namespace, revision))
 
-    def _states_at(self, bucket: Bucket, revision: int) -> dict[str, StoredObject | None]:
-        """Return the state at `revision` of every key that has changed since, with None for absent objects."""
+    def _states_at(
+        self, bucket: Bucket, revision: int, namespace: str, after: str | None
+    ) -> dict[str, StoredObject | None]:
+        """Return the state at `revision` of every key that has changed since, with None for absent objects.
+
+        Only the keys in `namespace` and after the key `after` are included, if those are set.
+        """
         if revision >= self.revision:
             return {}
         if revision < bucket.oldest:
@@ -260,7 +270,8 @@ class MemoryStore:
         for event in reversed(bucket.events):
             if event.revision <= revision:
                 break
-            past[event.stored.key] = event.previous
+            if namespace in ("", event.stored.namespace) and event.stored.key > (after or ""):
+                past[event.stored.key] = event.previous
         return past
 
     def events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
@@ -375,7 +386,9 @@ class MemoryStore:
 
     def _new_revision(self, bucket: Bucket, key: str, obj: JsonObject) -> StoredObject:
         revision, paths = self.last_revision + 1, bucket.resource_type.fields
-        stored = StoredObject(bucket.group_resource, key, obj, revision, paths, bucket.values(obj), self._decode_cache)
+        args = bucket.group_resource, key, obj, revision, paths, bucket.values(obj), self._decode_cache
+        compress = len(bucket.objects) >= COMPRESSION_THRESHOLDS.get(bucket.group_resource, inf)
+        stored = CompressedObject(self._compressor, *args) if compress else StoredObject(*args)
         self.revision = self.last_revision = revision
         return stored
 

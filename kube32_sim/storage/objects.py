@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
+from operator import itemgetter
 from sys import intern
 from typing import Any, Literal, NamedTuple
 
@@ -21,6 +22,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 
 _VERSIONED_PREFIX = b'{"metadata":{"resourceVersion":"%d",'
 _UNVERSIONED_PREFIX = b'{"metadata":{'
+_UID = itemgetter("uid")
 _META_START = len(b'{"metadata":')
 _MANAGED_FIELDS_MARKER, _TIME_MARKER = b'"managedFields":[', b'"time":"'
 """These markers cannot match inside a JSON string, in which quotes are escaped."""
@@ -73,11 +75,11 @@ class DecodeCache:
     def add(self, stored: StoredObject, obj: JsonObject) -> None:
         stored.decoded = obj
         self._entries.append(stored)
-        self._bytes += len(stored.raw)
+        self._bytes += stored.json_size
         while len(self._entries) > self._limit or (self._bytes > self._limit_bytes and len(self._entries) > 1):
             oldest = self._entries.popleft()
             oldest.decoded = None
-            self._bytes -= len(oldest.raw)
+            self._bytes -= oldest.json_size
 
 
 class ObjectAttributes(NamedTuple):
@@ -161,7 +163,9 @@ class StoredObject:
         if entries:
             metadata["managedFields"] = entries  # `_find_timestamp_offset` needs them to come last
         meta = orjson.dumps(metadata)
-        rest = orjson.dumps({name: value for name, value in obj.items() if name != "metadata"})
+        others = obj.copy()
+        del others["metadata"]
+        rest = orjson.dumps(others)
         head = _VERSIONED_PREFIX % revision
         self._meta_end = len(head) + len(meta) - 1
         self.raw = b"".join((head, meta[1:], b"," if len(rest) > 2 else b"", rest[1:]))
@@ -175,7 +179,7 @@ class StoredObject:
         self.labels: dict[str, str] = metadata.get("labels") or NO_LABELS
         self.paths = paths
         self.values = values
-        self.owners = tuple(owner["uid"] for owner in metadata.get("ownerReferences", ()))
+        self.owners = tuple(map(_UID, metadata.get("ownerReferences", ())))
         self.deleting = "deletionTimestamp" in metadata
         self.table_row: Any = None
         self._cache = cache
@@ -320,9 +324,14 @@ class StoredObject:
         other.decoded = None
 
     @property
-    def size(self) -> int:
-        """The size of the encoded object in bytes."""
+    def json_size(self) -> int:
+        """The length of `raw`."""
         return len(self.raw)
+
+    @property
+    def size(self) -> int:
+        """The number of bytes that this revision counts toward the limit of the watch history."""
+        return self.json_size
 
 
 class HeartbeatRevision(StoredObject):
@@ -363,6 +372,10 @@ class HeartbeatRevision(StoredObject):
         if heartbeat.field != self.base_heartbeat.field:
             return super().with_heartbeat(revision, heartbeat, text)
         return self.base.with_heartbeat(revision, self.base_heartbeat, text)
+
+    @property
+    def json_size(self) -> int:
+        return self.base.json_size + self._meta_end - self.base._meta_end
 
     @property
     def size(self) -> int:

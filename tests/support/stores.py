@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from kube32_sim.storage.memory import MemoryStore
-from kube32_sim.storage.objects import Event, StoredObject
+from kube32_sim.storage.objects import Event, HeartbeatRevision, StoredObject
 
 MakeStore = Callable[..., MemoryStore]
 
@@ -35,7 +35,8 @@ def _object(stored: StoredObject | None) -> Any:
         return None
     return (
         *(stored.group_resource, stored.key, stored.namespace, stored.name, stored.uid, stored.revision, stored.raw),
-        *(stored.labels, stored.fields, stored.owners, stored.deleting, stored.metadata_raw(), type(stored).__name__),
+        *(stored.labels, stored.fields, stored.owners, stored.deleting, stored.metadata_raw()),
+        isinstance(stored, HeartbeatRevision),
     )
 
 

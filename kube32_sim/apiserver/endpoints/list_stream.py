@@ -27,6 +27,7 @@ from kube32_sim.apiserver.endpoints.responses import (
 )
 from kube32_sim.apiserver.registry.lists import Page
 
+MAX_EAGER_ITEMS = 50_000  # the items of longer lists are read only while they are sent
 STREAMING_THRESHOLD = 1 << 20  # bytes
 CHUNK_BYTES = 256 << 10
 SMALL_CHUNK_BYTES = 32 << 10  # for formats that are slow to encode, to limit event loop stalls
@@ -62,13 +63,14 @@ async def send_list(
 ) -> web.StreamResponse:
     """Return the response to a list request. A large list is streamed with `headers` before this returns."""
     pretty = accepted.encoding == "json" and wants_pretty(request)
-    if isinstance(response_format, JsonFormat) and accepted.encoding == "json":
+    eager = len(page.items) <= MAX_EAGER_ITEMS
+    if eager and isinstance(response_format, JsonFormat) and accepted.encoding == "json":
         parts = response_format.parts(resource_type, page)
         if joined_size(parts) < STREAMING_THRESHOLD:
             return build_response(b",".join(parts))
         if not pretty and not accepts_gzip(request):
             return await _send_json(request, headers, parts)
-    elif sum(len(stored.raw) for stored in page.items) < STREAMING_THRESHOLD:
+    elif eager and sum(len(stored.raw) for stored in page.items) < STREAMING_THRESHOLD:
         return build_response(response_format.encode_list(resource_type, page), content_type=accepted.content_type)
     headers["Content-Type"] = accepted.content_type
     lazy_list = build_lazy_list(response_format, resource_type, page)

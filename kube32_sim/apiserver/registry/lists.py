@@ -275,10 +275,7 @@ def list_page(
     if next_item is None:
         return Page(items, list_revision)
     last = items[-1].key
-    if filtered:
-        remaining = None
-    elif list_revision >= store.revision:
-        remaining = store.count_after(resource_type.group_resource, selection.namespace, last)
-    else:
-        remaining = 1 + sum(1 for _ in candidates)
+    remaining = (
+        None if filtered else store.count_after(resource_type.group_resource, selection.namespace, last, list_revision)
+    )
     return Page(items, list_revision, encode_continue(list_revision, last), remaining)

@@ -126,9 +126,11 @@ class SqliteStore(MemoryStore):
         self._reject_rolled_back(revision)
         return super().events_since(group_resource, revision)
 
-    def _states_at(self, bucket: Bucket, revision: int) -> dict[str, StoredObject | None]:
+    def _states_at(
+        self, bucket: Bucket, revision: int, namespace: str, after: str | None
+    ) -> dict[str, StoredObject | None]:
         self._reject_rolled_back(revision)
-        return super()._states_at(bucket, revision)
+        return super()._states_at(bucket, revision, namespace, after)
 
     def _reject_rolled_back(self, revision: int) -> None:
         """Raise `CompactedError` if the revision was rolled back, which forces the client to list again."""

@@ -69,6 +69,7 @@ async def test_pagination_is_consistent_during_writes(make_store) -> None:
     expected = [s.raw for s in store.snapshot(PODS, "", revision)]
     after, pages = None, []
     while True:
+        assert store.count_after(PODS, "", after or "", revision) == len(list(store.page(PODS, "", revision, after)))
         page = [s for _, s in zip(range(2), store.page(PODS, "", revision, after), strict=False)]
         if not page:
             break

@@ -60,6 +60,16 @@ async def test_streamed_list_is_complete_and_connection_is_reusable(bare: Cluste
     assert page.json()["items"] == long.json()["items"][:299]
 
 
+async def test_list_with_many_small_items_is_encoded_while_it_is_sent(
+    bare: Cluster, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await create_config_maps(bare, 3)
+    eager = await wire("GET", LIST)
+    monkeypatch.setattr("kube32_sim.apiserver.endpoints.list_stream.MAX_EAGER_ITEMS", 2)
+    lazy = await wire("GET", LIST)
+    assert (lazy.header("Transfer-Encoding"), lazy.body) == ("chunked", eager.body)
+
+
 async def test_streamed_lists_end_with_one_newline_unless_indented(bare: Cluster, wire: RawConnection) -> None:
     await create_config_maps(bare, 300)
     assert (await wire("GET", LIST)).body.endswith(b"]}\n")
