@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import lru_cache
 from math import ceil
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -14,13 +15,17 @@ from kube32_sim.client.runtime.recorder import TTL
 
 def last_observed_time(event: JsonObject) -> float:
     """Return the latest valid timestamp of an event as Unix time, or 0 if it has none."""
-    times = {
+    return _parse_latest(
         event.get("lastTimestamp"),
         event.get("eventTime"),
         (event.get("series") or {}).get("lastObservedTime"),
         event["metadata"].get("creationTimestamp"),
-    }
-    return max([0.0] + [parse_optional_time(text) or 0.0 for text in times if text])
+    )
+
+
+@lru_cache(maxsize=16)
+def _parse_latest(*timestamps: str | None) -> float:
+    return max(0.0, *(parse_optional_time(text) or 0.0 for text in timestamps))
 
 
 class EventTTLController(Controller):

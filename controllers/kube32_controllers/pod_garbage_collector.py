@@ -116,7 +116,7 @@ class PodGarbageCollector(Controller):
                 yield f"node/{node}"
             return
         node = current["spec"].get("nodeName")
-        if node and lister.get(NODES, "", node) is None:
+        if node and not lister.exists(NODES, "", node):
             yield f"node/{node}"
         elif not node and is_terminating(current):
             yield f"pod/{namespace}/{name}"
@@ -128,7 +128,7 @@ class PodGarbageCollector(Controller):
         if kind == "pod":
             namespace, _, name = rest.partition("/")
             return gc_unscheduled_terminating(lister.get(PODS, namespace, name))
-        if lister.get(NODES, "", rest) is not None:
+        if lister.exists(NODES, "", rest):
             self._missing_since.pop(rest, None)
             return ReconcileResult()
         since = self._missing_since[rest] = min(now, self._missing_since.get(rest, now))  # the clock can go back

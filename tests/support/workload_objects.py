@@ -100,6 +100,9 @@ class FakeLister:
                 return obj
         return None
 
+    def exists(self, resource, namespace, name):
+        return self.get(resource, namespace, name) is not None
+
     def list(self, resource, namespace=""):
         objects = self.objects.get(resource, [])
         return [obj for obj in objects if not namespace or obj["metadata"].get("namespace", "") == namespace]

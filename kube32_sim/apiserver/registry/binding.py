@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.admission.plugins.pod_topology import get_topology_labels
+from kube32_sim.apiserver.admission.plugins.pod_topology import NODES, select_topology_labels
 from kube32_sim.apiserver.admission.request import CREATE
 from kube32_sim.apiserver.registry.identity import ensure_namespace_matches, precondition_failed
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -30,7 +30,8 @@ async def bind(registry: Registry, request: WriteRequest, binding: JsonObject) -
     if metadata.get("name", "") != request.name:
         raise errors.bad_request("name in URL does not match name in Binding object")
     node = _validate_target(request, binding.get("target") or {})
-    labels = get_topology_labels(node, registry.context(request))
+    stored_node = registry.store.get(NODES, node)
+    labels = select_topology_labels(stored_node.labels) if stored_node else {}
 
     def assign_node(pod: JsonObject) -> JsonObject:
         _check_preconditions(request, pod["metadata"], metadata)

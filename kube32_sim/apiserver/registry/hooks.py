@@ -140,7 +140,8 @@ class WriteHooks:
         elif self._binder is not None and resource_type.group_resource == PODS:
             # Bind in a dry run too, so that the response shows what would be stored
             self._binder.bind_on_create(obj, context.now)
-            pod_topology.add_topology_labels(obj, context)
+            if self._store and (node := self._store.get(pod_topology.NODES, obj["spec"].get("nodeName", ""))):
+                pod_topology.add_topology_labels(obj, node.labels)
         return ()
 
     def before_update(

@@ -134,6 +134,9 @@ class Lister(Protocol):
 
     def get(self, resource: Resource, namespace: str, name: str) -> JsonObject | None: ...
 
+    def exists(self, resource: Resource, namespace: str, name: str) -> bool:
+        """Return whether an object exists, without decoding it."""
+
     def list(self, resource: Resource, namespace: str = "") -> Sequence[JsonObject]: ...
 
     def owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:

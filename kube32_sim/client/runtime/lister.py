@@ -63,6 +63,9 @@ class StoreLister:
         stored = self._store.get(to_group_resource(resource), f"{namespace}/{name}" if namespace else name)
         return None if stored is None else stored.object()
 
+    def exists(self, resource: Resource, namespace: str, name: str) -> bool:
+        return self._store.get(to_group_resource(resource), f"{namespace}/{name}" if namespace else name) is not None
+
     def list(self, resource: Resource, namespace: str = "") -> Sequence[JsonObject]:
         return [stored.object() for stored in self._store.list(to_group_resource(resource), namespace)]
 

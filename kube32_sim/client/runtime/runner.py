@@ -255,8 +255,13 @@ class ControllerRunner:
         self._metrics.passes += 1
         if self._sweep is not None:
             await self._run_sweep(self._sweep(self._informer, now))
-        for keys in (await self._pop_dirty_keys(), self._queue.pop_due(now)):
-            for key in keys:
+        for key in await self._pop_dirty_keys():
+            await self._reconcile(key)
+        for key in self._queue.pop_due(now):
+            later = self._controller.postpone_until(key, now)
+            if later is not None and later > now:
+                self._queue.set(key, later)
+            else:
                 await self._reconcile(key)
 
     async def _run_sweep(self, keys: Iterator[str | None]) -> None:
