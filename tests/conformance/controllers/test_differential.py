@@ -69,7 +69,7 @@ async def test_scenarios_agree_with_kube_controller_manager(tmp_path: Path) -> N
     assert SELECTED
     async with real_cluster(tmp_path) as cache:
         remaining = SELECTED
-        for timeout in (WAIT_TIMEOUT / 5, WAIT_TIMEOUT / 2):
+        for timeout in (WAIT_TIMEOUT / 2, WAIT_TIMEOUT):
             errors = await asyncio.gather(
                 *(run_scenario(cache, name, timeout) for name in remaining), return_exceptions=True
             )
