@@ -31,7 +31,7 @@ _MODULES = (
     "node",
     "policy",
     "rbac.strategy",
-    "resource",
+    "resource.strategy",
     "scheduling",
     "storage",
 )

@@ -212,14 +212,17 @@ def _validate_ephemeral(source: JsonObject, path: str) -> list[FieldError]:
     if template is None:
         return [required(f"{path}.volumeClaimTemplate")]
     subpath, metadata = f"{path}.volumeClaimTemplate", template.get("metadata") or {}
-    errors = validate_annotations(metadata.get("annotations") or {}, f"{subpath}.metadata.annotations")
-    errors += validate_labels(metadata.get("labels") or {}, f"{subpath}.metadata.labels")
-    errors += [
-        forbidden_field(f"{subpath}.metadata.{field}", "cannot be set")
-        for field in _METADATA_FIELDS.split()
-        if metadata.get(field)
-    ]
+    errors = validate_claim_template_metadata(metadata, f"{subpath}.metadata")
     return errors + validate_claim(template.get("spec") or {}, f"{subpath}.spec")
+
+
+def validate_claim_template_metadata(metadata: JsonObject, path: str) -> list[FieldError]:
+    """Validate the labels and annotations of a claim template, and forbid all other metadata."""
+    errors = validate_annotations(metadata.get("annotations") or {}, f"{path}.annotations")
+    errors += validate_labels(metadata.get("labels") or {}, f"{path}.labels")
+    return errors + [
+        forbidden_field(f"{path}.{field}", "cannot be set") for field in _METADATA_FIELDS.split() if metadata.get(field)
+    ]
 
 
 _METADATA_FIELDS = (

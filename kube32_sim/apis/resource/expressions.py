@@ -1,0 +1,25 @@
+"""Type-check the CEL expressions of device selectors. Import this module on demand: it loads the CEL library."""
+
+from __future__ import annotations
+
+from kube32_sim.apis.cel.environment import CompileError, Environment
+from kube32_sim.apis.cel.types import BOOL, DYN, STRING, map_of, object_type
+
+_FIELDS = {
+    "driver": STRING,
+    "allowMultipleAllocations": BOOL,
+    "attributes": map_of(map_of(DYN)),
+    "capacity": map_of(map_of(DYN)),
+}
+_ENVIRONMENT = Environment({"device": object_type("kubernetes.DRADevice", _FIELDS)})
+
+
+def validate_device_expression(expression: str) -> list[str]:
+    """Return the reason why an expression is not a valid device selector, if any. Its cost is not estimated."""
+    if "cel.bind" in expression:  # Only device selectors may use this macro, so the shared environment lacks it.
+        return []
+    try:
+        kind = _ENVIRONMENT.check(expression)
+    except CompileError as error:
+        return [f"compilation failed: {error}"]
+    return [] if kind in (BOOL, DYN) else [f"must evaluate to bool or the unknown type, not {kind.display_name()}"]
