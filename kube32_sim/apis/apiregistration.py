@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import base64
-import json
 
-from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_supported, required
+from kube32_sim.apimachinery.errors import FieldError, go_value, invalid_value, not_supported, required
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
@@ -15,12 +14,14 @@ from kube32_sim.apis.validation import validate_format
 
 
 def validate_api_service(obj: JsonObject) -> list[FieldError]:
-    spec, name = obj["spec"], obj["metadata"].get("name", "")
+    spec = obj["spec"]
     group, version = spec.get("group", ""), spec.get("version", "")
     errors: list[FieldError] = []
-    if name and not names.validate_path_segment(name) and name != f"{version}.{group}":
-        reason = f'must be `spec.version+"."+spec.group`: {json.dumps(f"{version}.{group}")}'
-        errors.append(invalid_value("metadata.name", name, reason))
+    for field in ("generateName", "name"):
+        name = obj["metadata"].get(field)
+        if name and not names.validate_path_segment(name) and name != f"{version}.{group}":
+            reason = f'must be `spec.version+"."+spec.group`: {go_value(f"{version}.{group}")}'
+            errors.append(invalid_value(f"metadata.{field}", name, reason))
     if not group and version != "v1":
         errors.append(required("spec.group", "only v1 may have an empty group and it better be legacy kube"))
     if group:

@@ -63,10 +63,10 @@ def validate_signing_request(csr: JsonObject) -> list[FieldError]:
     errors: list[FieldError] = []
     request = spec.get("request") or ""
     if not _is_pem(request, "CERTIFICATE REQUEST"):
-        errors.append(invalid_value("spec.request", request, "PEM block type must be CERTIFICATE REQUEST"))
+        errors.append(invalid_value("spec.request", request or None, "PEM block type must be CERTIFICATE REQUEST"))
     usages = spec.get("usages") or []
     if not usages:
-        errors.append(required("spec.usages", "usages must be provided"))
+        errors.append(required("spec.usages"))
     errors += [
         not_supported(f"spec.usages[{index}]", usage, _USAGES)
         for index, usage in enumerate(usages)
@@ -117,7 +117,7 @@ def _validate_request_conditions(conditions: list[JsonObject], path: str) -> lis
         errors += validate_enum(status, allowed, f"{item_path}.status")
         if kind in _DECISIONS and any(other in _DECISIONS and other != kind for other in seen):
             reason = "Approved and Denied conditions are mutually exclusive"
-            errors.append(invalid_value(f"{item_path}.type", kind, reason))
+            errors.append(invalid_value(path, kind, reason))
         if kind in seen:
             errors.append(duplicate(f"{item_path}.type", kind))
         seen.append(kind)
@@ -127,7 +127,7 @@ def _validate_request_conditions(conditions: list[JsonObject], path: str) -> lis
 def validate_signing_request_update(new: JsonObject, old: JsonObject, subresource: str) -> list[FieldError]:
     """Validate changes to the conditions and certificate of a CertificateSigningRequest.
 
-    Approved, Denied and Failed conditions cannot be removed. Only `/approval` can add or modify Approved and Denied.
+    Approved, Denied and Failed conditions cannot be removed. Only `/approval` can add Approved and Denied.
     The certificate can be set only once, through `/status`.
     """
     path, errors = "status.conditions", []
@@ -139,8 +139,6 @@ def validate_signing_request_update(new: JsonObject, old: JsonObject, subresourc
         current, previous = _conditions_of_type(status, kind), _conditions_of_type(old_status, kind)
         if len(current) > len(previous):
             errors.append(forbidden_field(path, f"updates may not add a condition of type {json.dumps(kind)}"))
-        elif len(current) == len(previous) and current != previous:
-            errors.append(forbidden_field(path, f"updates may not modify a condition of type {json.dumps(kind)}"))
     if status.get("certificate") != old_status.get("certificate"):
         if subresource != "status":
             errors.append(forbidden_field("status.certificate", "updates may not set certificate content"))
@@ -155,7 +153,7 @@ def _conditions_of_type(status: JsonObject, kind: str) -> list[JsonObject]:
 
 def _validate_signer(name: str, path: str) -> list[FieldError]:
     if not name:
-        return [required(path, "signerName must be provided")]
+        return [required(path)]
     parts = name.split("/")
     if len(parts) != 2:
         reason = "must be a fully qualified domain and path of the form 'example.com/signer-name'"
@@ -193,11 +191,15 @@ class CertificateSigningRequestStrategy(SpecStrategy):
         obj["spec"] = old["spec"]
         if context.subresource == "approval":
             timestamped = _populate_timestamps(conditions, conditions_of(old), context.now)
-            obj["status"] = {**(old.get("status") or {}), "conditions": timestamped}
+            status = {**(old.get("status") or {}), "conditions": timestamped}
+            obj["status"] = {field: value for field, value in status.items() if value}
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_status_update(obj, old, context)
         if conditions := conditions_of(obj):
+            # Only `/approval` can modify a decision. Validation rejects one that is added or removed.
+            decisions = {item["type"]: item for item in conditions_of(old) if item["type"] in _DECISIONS}
+            conditions = [decisions.get(item.get("type"), item) for item in conditions]
             timestamped = _populate_timestamps(conditions, conditions_of(old), context.now)
             obj["status"] = {**obj["status"], "conditions": timestamped}
 

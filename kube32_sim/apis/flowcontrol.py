@@ -167,7 +167,7 @@ def validate_flow_status(obj: JsonObject) -> list[FieldError]:
             errors.append(duplicate(path, kind))
         seen.add(kind)
         if not kind:
-            errors.append(required(path, "must not be empty"))
+            errors.append(required(path))
     return errors
 
 
@@ -176,7 +176,7 @@ def validate_priority_level(obj: JsonObject) -> list[FieldError]:
     kind, limited, exempt = spec.get("type", ""), spec.get("limited"), spec.get("exempt")
     errors: list[FieldError] = []
     if (name == EXEMPT) != (kind == "Exempt"):
-        errors.append(invalid_value(f"{path}.type", kind, "type must be 'Exempt' if and only if name is 'exempt'"))
+        errors.append(invalid_value(f"{path}.type", kind, "must be 'Exempt' if and only if `name` is 'exempt'"))
     if kind == "Exempt":
         if limited is not None:
             errors.append(forbidden_field(f"{path}.limited", "must be nil if the type is not Limited"))

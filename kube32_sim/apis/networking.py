@@ -36,7 +36,7 @@ from kube32_sim.apis.validation import (
     validate_format,
     validate_immutable,
     validate_label_selector,
-    validate_one_of,
+    validate_pointer_enum,
     validate_required,
 )
 
@@ -94,7 +94,8 @@ def validate_ingress_status(ingress: JsonObject) -> list[FieldError]:
 
 
 def ingress_warnings(ingress: JsonObject) -> list[str]:
-    if INGRESS_CLASS_ANNOTATION in (ingress["metadata"].get("annotations") or {}):
+    annotations = ingress["metadata"].get("annotations") or {}
+    if INGRESS_CLASS_ANNOTATION in annotations and "ingressClassName" not in ingress["spec"]:
         return [f"annotation \"{INGRESS_CLASS_ANNOTATION}\" is deprecated, please use 'spec.ingressClassName' instead"]
     return []
 
@@ -206,7 +207,7 @@ def validate_ingress_class(spec: JsonObject) -> list[FieldError]:
 
 def _validate_class_parameters(parameters: JsonObject, path: str) -> list[FieldError]:
     errors = _validate_reference(parameters, path)
-    scope_errors = validate_one_of(parameters, path, "scope", ("Cluster", "Namespace"))
+    scope_errors = validate_pointer_enum(parameters.get("scope"), ("Cluster", "Namespace"), f"{path}.scope")
     namespace = parameters.get("namespace")
     if scope_errors:
         return errors + scope_errors
@@ -246,7 +247,7 @@ def _validate_policy_port(port: JsonObject, path: str) -> list[FieldError]:
     if isinstance(number, int):
         errors += validate_format(number, names.validate_port_number, f"{path}.port")
         if end is not None and end < number:
-            errors.append(invalid_value(f"{path}.endPort", end, "must be greater than or equal to `port`"))
+            errors.append(invalid_value(f"{path}.endPort", number, "must be greater than or equal to `port`"))
         if end is not None:
             errors += validate_format(end, names.validate_port_number, f"{path}.endPort")
         return errors
@@ -435,7 +436,7 @@ class IPAddressStrategy(SpecStrategy):
         return validate_ip_address(obj)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return validate_ip_address_update(obj, old)
+        return validate_ip_address(obj) + validate_ip_address_update(obj, old)
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
         return validate_ip_address_name(name)

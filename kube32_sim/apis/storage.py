@@ -20,10 +20,11 @@ from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG
 from kube32_sim.apis.base_strategies import ALL_METADATA, ConditionalUpdateStrategy
 from kube32_sim.apis.core import node_labels
+from kube32_sim.apis.core.pod.defaults import default_volume
 from kube32_sim.apis.core.quota_validation import validate_non_negative_quantity
 from kube32_sim.apis.core.volume.sources import validate_driver_name
 from kube32_sim.apis.core.volume.validation import validate_class_name, validate_inline
-from kube32_sim.apis.validation import format_selector, validate_immutable, validate_label_selector
+from kube32_sim.apis.validation import format_selector, validate_format, validate_immutable, validate_label_selector
 
 _BINDING_MODES = ("Immediate", "WaitForFirstConsumer")
 _MAX_PARAMETERS = 512
@@ -50,7 +51,7 @@ def _validate_parameters(parameters: JsonObject, path: str = "parameters") -> li
 
 def _validate_topologies(terms: Sequence[JsonObject]) -> list[FieldError]:
     errors: list[FieldError] = []
-    seen: list[dict[str, set[str]]] = []
+    seen: list[dict[str, set[str]]] = [{}] * len(terms)  # As upstream, an empty term always counts as a duplicate.
     for index, term in enumerate(terms):
         path, values = f"allowedTopologies[{index}].matchLabelExpressions", {}
         for position, expression in enumerate(term.get("matchLabelExpressions") or ()):
@@ -59,8 +60,7 @@ def _validate_topologies(terms: Sequence[JsonObject]) -> list[FieldError]:
             if key in values:
                 errors.append(duplicate(f"{field_path}.key", key))
             values[key] = set(expression.get("values") or ())
-        if values in seen:
-            errors.append(duplicate(path, ""))
+        errors += [duplicate(path, "") for other in seen if other == values]
         seen.append(values)
     return errors
 
@@ -91,10 +91,13 @@ _ONE_SOURCE_MSG = "must specify exactly one of inlineVolumeSpec and persistentVo
 
 
 def validate_volume_attachment(spec: JsonObject) -> list[FieldError]:
-    attacher, node = spec.get("attacher", ""), spec.get("nodeName", "")
-    errors = [] if attacher else [required("spec.attacher")]
-    errors += _validate_attachment_source(spec.get("source") or {}, "spec.source")
-    return errors + [invalid_value("spec.nodeName", node, reason) for reason in names.validate_dns1123_subdomain(node)]
+    source = spec.get("source") or {}
+    errors = validate_driver_name(spec.get("attacher", ""), "spec.attacher")
+    errors += _validate_attachment_source(source, "spec.source")
+    errors += validate_format(spec.get("nodeName", ""), names.validate_dns1123_subdomain, "spec.nodeName")
+    if (volume := source.get("persistentVolumeName")) is not None:
+        errors += validate_format(volume, names.validate_dns1123_subdomain, "spec.source.persistentVolumeName")
+    return errors
 
 
 def _validate_attachment_source(source: JsonObject, path: str) -> list[FieldError]:
@@ -106,15 +109,6 @@ def _validate_attachment_source(source: JsonObject, path: str) -> list[FieldErro
     if volume is None:
         return [required(path, _ONE_SOURCE_MSG)]
     return [] if volume else [required(f"{path}.persistentVolumeName", "must specify non empty persistentVolumeName")]
-
-
-def validate_new_attachment(spec: JsonObject) -> list[FieldError]:
-    """Validate the attacher and PersistentVolume names of a new VolumeAttachment."""
-    errors = validate_driver_name(spec.get("attacher", ""), "spec.attacher")
-    volume, path = (spec.get("source") or {}).get("persistentVolumeName"), "spec.source.persistentVolumeName"
-    if volume is None:
-        return errors
-    return errors + [invalid_value(path, volume, reason) for reason in names.validate_dns1123_subdomain(volume)]
 
 
 def validate_attachment_status(status: JsonObject) -> list[FieldError]:
@@ -264,11 +258,15 @@ class VolumeAttachmentStrategy(ConditionalUpdateStrategy):
     returns_deleted = True
     status_reset_metadata = ALL_METADATA
 
+    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+        if inline := (spec.get("source") or {}).get("inlineVolumeSpec"):
+            default_volume(inline)
+
     def reset_status(self, obj: JsonObject) -> None:
         obj["status"] = {"attached": False}
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return validate_volume_attachment(obj["spec"]) + validate_new_attachment(obj["spec"])
+        return validate_volume_attachment(obj["spec"])
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         errors = validate_volume_attachment(obj["spec"])
@@ -292,6 +290,23 @@ class CsiDriverStrategy(ConditionalUpdateStrategy):
             spec["volumeLifecycleModes"] = ["Persistent"]
         spec.setdefault("requiresRepublish", False)
         spec.setdefault("seLinuxMount", False)
+        spec.pop("preventPodSchedulingIfMissing", None)  # The VolumeLimitScaling feature gate is off.
+
+    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
+        """Leave the generation as it is. Upstream counts only the changes of a CSIDriver's spec."""
+
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
+        if obj["spec"] != old["spec"]:
+            obj["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
+
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+        requests, old_requests = obj["spec"].get("tokenRequests"), old and old["spec"].get("tokenRequests")
+        if not requests or requests == old_requests or "serviceAccountTokenInSecrets" in obj["spec"]:
+            return []
+        return [
+            "spec.serviceAccountTokenInSecrets is unset; if supported by this CSI driver, set to true to prevent "
+            "possible logging of tokens in volume attributes"
+        ]
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         spec = obj["spec"]
@@ -306,6 +321,9 @@ class CsiDriverStrategy(ConditionalUpdateStrategy):
         period, path = spec.get("nodeAllocatableUpdatePeriodSeconds"), "spec.nodeAllocatableUpdatePeriodSeconds"
         if period is not None and period < 10:
             errors.append(invalid_value(path, period, "must be greater than or equal to 10 seconds"))
+        if (in_secrets := spec.get("serviceAccountTokenInSecrets")) is not None and not spec.get("tokenRequests"):
+            reason = "serviceAccountTokenInSecrets is set but no tokenRequests are specified"
+            errors.append(invalid_value("spec.serviceAccountTokenInSecrets", in_secrets, reason))
         return errors
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:

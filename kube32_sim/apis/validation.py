@@ -52,6 +52,11 @@ def validate_enum(value: str | None, supported: Sequence[str], path: str) -> lis
     return [not_supported(path, value, supported)] if value else [required(path)]
 
 
+def validate_pointer_enum(value: str | None, supported: Sequence[str], path: str) -> list[FieldError]:
+    """Validate like `validate_enum`, for a field that is a pointer in Go: "" is unsupported rather than missing."""
+    return [not_supported(path, value, supported)] if value == "" else validate_enum(value, supported, path)
+
+
 def validate_non_negative(parent: JsonObject, path: str, *fields: str) -> list[FieldError]:
     """Return an error for each of `fields` that is set to a negative value."""
     return [

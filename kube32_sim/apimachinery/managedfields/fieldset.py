@@ -140,19 +140,6 @@ def recursive_difference(fields: FieldSet, other: FieldSet) -> FieldSet:
     return result
 
 
-def filter_by_pattern(fields: FieldSet, pattern: FieldSet) -> FieldSet:
-    """Return the members that match `pattern`, in which `*` matches any element and a leaf any subtree."""
-    if not pattern:
-        return fields
-    result: FieldSet = {}
-    for element, node in fields.items():
-        subpattern = {} if element == MEMBER else pattern.get(element, pattern.get("*"))
-        remaining = filter_by_pattern(expand_node(node), subpattern) if subpattern is not None else EMPTY_SET
-        if remaining:
-            result[element] = _collapse_node(remaining)
-    return result
-
-
 def intersection(fields: FieldSet, other: FieldSet) -> FieldSet:
     result: FieldSet = {}
     smaller, larger = (fields, other) if len(fields) < len(other) else (other, fields)

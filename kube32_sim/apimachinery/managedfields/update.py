@@ -20,7 +20,6 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
     FieldSet,
     difference,
     field,
-    filter_by_pattern,
     intersection,
     recursive_difference,
     sort_set,
@@ -77,30 +76,21 @@ _RESET_FIELDS: dict[tuple[tuple[str, str], str], FieldSet] = {
     (("flowcontrol.apiserver.k8s.io", "flowschemas"), "status"): _SPEC_AND_METADATA,
     (("flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations"), "status"): _SPEC_AND_METADATA,
     (("storage.k8s.io", "volumeattachments"), "status"): _SPEC_AND_METADATA,
-    (("networking.k8s.io", "servicecidrs"), ""): {},
-    (("networking.k8s.io", "servicecidrs"), "status"): {},
+    (("networking.k8s.io", "servicecidrs"), "status"): _SPEC_AND_METADATA,
+    # Upstream defines filters for these subresources, but does not install them.
+    (("", "pods"), "ephemeralcontainers"): {},
+    (("", "pods"), "resize"): {},
 }
 """Reset fields by (group-resource, subresource), for endpoints that differ from the default."""
 
-_RESIZE_FIELDS: FieldSet = {"*": {field("resources"): {}, field("resizePolicy"): {}}}
-_INCLUDED_FIELDS: dict[str, FieldSet] = {
-    "ephemeralcontainers": {field("spec"): {field("ephemeralContainers"): {}}},
-    "resize": {field("spec"): {field("containers"): _RESIZE_FIELDS, field("initContainers"): _RESIZE_FIELDS}},
-}
-"""Pod subresources whose writes can own only the listed fields."""
-
 
 class FieldFilter(NamedTuple):
-    """The fields that a write can own: those outside `exclude` and, if it is set, matching `include`."""
+    """The fields that a write can own: those outside `exclude`."""
 
     exclude: FieldSet
-    include: FieldSet = EMPTY_SET
 
     def apply(self, fields: FieldSet) -> FieldSet:
-        if not fields:
-            return fields
-        remaining = recursive_difference(fields, self.exclude)
-        return filter_by_pattern(remaining, self.include) if self.include else remaining
+        return recursive_difference(fields, self.exclude) if fields else fields
 
 
 def field_filter_for(resource_type: ResourceType, subresource: str) -> FieldFilter:
@@ -113,8 +103,6 @@ def field_filter_for(resource_type: ResourceType, subresource: str) -> FieldFilt
 
 @cache  # not keyed by ResourceType, which would leak the types of deleted CRDs
 def _build_filter(subresource: str, endpoint: tuple[tuple[str, str], str] | None, has_status: bool) -> FieldFilter:
-    if subresource in _INCLUDED_FIELDS:
-        return FieldFilter(STRIPPED_FIELDS, _INCLUDED_FIELDS[subresource])
     if endpoint is not None:
         return FieldFilter(union(STRIPPED_FIELDS, _RESET_FIELDS[endpoint]))
     reset = _SPEC if subresource == "status" else _STATUS if has_status else {}

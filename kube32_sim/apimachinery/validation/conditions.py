@@ -46,14 +46,14 @@ def _validate_condition(condition: JsonObject, path: str) -> list[FieldError]:
     if generation < 0:
         errors.append(invalid_value(f"{path}.observedGeneration", generation, "must be greater than or equal to zero"))
     if not condition.get("lastTransitionTime"):
-        errors.append(required(f"{path}.lastTransitionTime", "must be set"))
+        errors.append(required(f"{path}.lastTransitionTime"))
     return errors + _validate_reason(condition.get("reason", ""), condition.get("message", ""), path)
 
 
 def _validate_reason(reason: str, message: str, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if not reason:
-        errors.append(required(f"{path}.reason", "must be set"))
+        errors.append(required(f"{path}.reason"))
     elif not _is_reason(reason):
         errors.append(invalid_value(f"{path}.reason", reason, _REASON_MSG))
     if names.byte_length(reason) > _MAX_REASON_LENGTH:

@@ -25,6 +25,7 @@ from kube32_sim.apimachinery.validation.names import (
     byte_length,
     validate_dns1123_label,
     validate_label_value,
+    validate_path_segment,
     validate_qualified_name,
 )
 
@@ -48,53 +49,28 @@ _ANY_FINALIZER_GROUPS = (
 _OWNER_KEYS = ("apiVersion", "kind", "name", "uid", "controller", "blockOwnerDeletion")
 _BANNED_OWNERS = frozenset((("v1", "Event"),))
 _IMMUTABLE_FIELDS = ("name", "namespace", "uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds")
-_CHECKED_FIELDS = (*_IMMUTABLE_FIELDS, "labels", "annotations", "ownerReferences", "finalizers")
+_CHECKED_FIELDS = (*_IMMUTABLE_FIELDS, "generateName", "labels", "annotations", "ownerReferences", "finalizers")
 """Update validation is skipped if none of these fields changed."""
 
 
-_REVALIDATED_KINDS = frozenset(
-    (
-        ("", "ConfigMap"),
-        ("", "Secret"),
-        ("", "Service"),
-        ("", "Pod"),
-        ("", "ServiceAccount"),
-        ("", "ResourceQuota"),
-        ("", "PodTemplate"),
-        ("", "ReplicationController"),
-        ("apps", "ControllerRevision"),
-        ("apps", "DaemonSet"),
-        ("apps", "ReplicaSet"),
-        ("batch", "Job"),
-        ("rbac.authorization.k8s.io", "Role"),
-        ("rbac.authorization.k8s.io", "ClusterRole"),
-        ("rbac.authorization.k8s.io", "RoleBinding"),
-        ("rbac.authorization.k8s.io", "ClusterRoleBinding"),
-        ("certificates.k8s.io", "CertificateSigningRequest"),
-        ("apiregistration.k8s.io", "APIService"),
-        ("node.k8s.io", "RuntimeClass"),
-    )
-)
-"""Kinds whose update validation also reruns create validation on the metadata, which duplicates errors."""
-
-_WITHOUT_UPDATE_CHECK = {
-    "": {"events": 0, "limitranges": 1, "persistentvolumes": 2},
-    "admissionregistration.k8s.io": {
-        "mutatingadmissionpolicies": 1,
-        "mutatingadmissionpolicybindings": 1,
-        "mutatingwebhookconfigurations": 1,
-        "validatingadmissionpolicies": 1,
-        "validatingadmissionpolicies/status": 0,
-        "validatingadmissionpolicybindings": 1,
-        "validatingwebhookconfigurations": 1,
-    },
-    "batch": {"cronjobs/status": 0},
-    "discovery.k8s.io": {"endpointslices": 1},
-    "flowcontrol.apiserver.k8s.io": {"flowschemas": 1, "prioritylevelconfigurations": 1},
-    "policy": {"poddisruptionbudgets": 0, "poddisruptionbudgets/status": 0},
-    "storage.k8s.io": {"csinodes": 2, "volumeattachments": 2, "volumeattachments/status": 0},
+_RESOURCES_BY_PASSES = {
+    (): """events cronjobs/status flowschemas/status poddisruptionbudgets poddisruptionbudgets/status
+        prioritylevelconfigurations/status validatingadmissionpolicies/status""",
+    ("create",): """csinodes endpointslices flowschemas limitranges mutatingadmissionpolicies
+        mutatingadmissionpolicybindings mutatingwebhookconfigurations prioritylevelconfigurations
+        validatingadmissionpolicies validatingadmissionpolicybindings validatingwebhookconfigurations
+        volumeattachments volumeattachments/status""",
+    ("create", "create"): "persistentvolumes",
+    ("create", "update"): """certificatesigningrequests certificatesigningrequests/approval
+        certificatesigningrequests/status clusterrolebindings clusterroles csistoragecapacities deviceclasses
+        ipaddresses jobs namespaces nodes resourceclaims resourceclaimtemplates rolebindings roles runtimeclasses
+        storageclasses""",
+    ("update", "create"): """apiservices configmaps controllerrevisions endpoints ingressclasses ingresses
+        persistentvolumeclaims pods pods/ephemeralcontainers pods/resize secrets serviceaccounts
+        volumeattributesclasses""",
 }
-"""Resources whose own validation does not compare old and new metadata, and how often it checks the new metadata."""
+_UPDATE_PASSES = {name: passes for passes, names in _RESOURCES_BY_PASSES.items() for name in names.split()}
+"""The metadata validations that a built-in resource adds to the generic ones. The default is `("update",)`."""
 
 IMMUTABLE_MSG = "field is immutable"
 
@@ -131,12 +107,7 @@ def validate_template_metadata(metadata: JsonObject, path: str) -> list[FieldErr
 def _validate_identity(
     metadata: JsonObject, namespaced: bool, validate_name: Callable[..., list[str]], path: str
 ) -> list[FieldError]:
-    errors: list[FieldError] = []
-    prefix = metadata.get("generateName")
-    if prefix:
-        errors += [
-            invalid_value(f"{path}.generateName", prefix, reason) for reason in validate_name(prefix, prefix=True)
-        ]
+    errors = _validate_prefix(metadata, validate_name, path)
     name = metadata.get("name")
     if name:
         if reasons := validate_name(name, prefix=False):
@@ -305,15 +276,43 @@ def validate_metadata_update(
     finalizers = new.get("finalizers") or ()
     create_errors = _validate_mutable_fields(new, path) + validate_finalizers(finalizers, f"{path}.finalizers")
     names = validate_finalizer_names(finalizers, resource_type, f"{path}.finalizers")
-    if not (update_errors or create_errors or names):
-        return []
     target = f"{resource_type.plural}/{subresource}" if subresource else resource_type.plural
-    if (passes := _WITHOUT_UPDATE_CHECK.get(resource_type.group, {}).get(target)) is not None:
-        return [*create_errors, *update_errors, *(create_errors + names) * passes]
-    errors = [*create_errors, *update_errors, *update_errors, *names]
-    if (resource_type.group, resource_type.kind) in _REVALIDATED_KINDS and not subresource:
-        return [*errors, *create_errors, *names]
+    uses_table = resource_type.custom is None and resource_type.group != "events.k8s.io"
+    errors = _validate_prefix(new, validate_path_segment, path) + create_errors + update_errors
+    for validation in _UPDATE_PASSES.get(target, ("update",)) if uses_table else ("update",):
+        if validation == "create":
+            errors += _validate_prefix(new, resource_type.strategy.validate_name, path) + create_errors + names
+        else:
+            errors += update_errors + names
     return errors
+
+
+def _validate_prefix(metadata: JsonObject, validate_name: Callable[..., list[str]], path: str) -> list[FieldError]:
+    if not (prefix := metadata.get("generateName")):
+        return []
+    return [invalid_value(f"{path}.generateName", prefix, reason) for reason in validate_name(prefix, prefix=True)]
+
+
+def drop_duplicate_owners(metadata: JsonObject) -> list[str]:
+    """Remove the owner references that equal an earlier one, and return a warning if there were any."""
+    owners = metadata.get("ownerReferences") or ()
+    if len(owners) < 2:
+        return []
+    unique: dict[tuple[object, ...], JsonObject] = {}
+    duplicates = []
+    for owner in owners:
+        key = tuple(map(owner.get, _OWNER_KEYS))
+        if key in unique:
+            duplicates.append(owner.get("uid", ""))
+        unique.setdefault(key, owner)
+    if not duplicates:
+        return []
+    metadata["ownerReferences"] = list(unique.values())
+    return [
+        ".metadata.ownerReferences contains duplicate entries; API server dedups owner references in 1.20+, and may "
+        "reject such requests as early as 1.24; please fix your requests; duplicate UID(s) observed: "
+        + ", ".join(duplicates)
+    ]
 
 
 def _validate_changed(new: JsonObject, old: JsonObject, path: str) -> list[FieldError]:

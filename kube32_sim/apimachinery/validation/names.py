@@ -214,7 +214,7 @@ def validate_port_number(value: int) -> list[str]:
 def validate_config_map_key(value: str) -> list[str]:
     errors = [max_len_error(253)] if byte_length(value) > 253 else NO_ERRORS
     if not _is_config_key(value):
-        return [*errors, _CONFIG_KEY_MSG]
+        errors = [*errors, _CONFIG_KEY_MSG]
     return [*errors, *validate_no_chdir_prefix(value)]
 
 

@@ -147,7 +147,7 @@ def _validate_variable(variable: JsonObject, path: str, compiler: ExpressionComp
     if not name.strip():
         errors.append(required(f"{path}.name", "name is not specified"))
     elif not _is_identifier(name) or name in _RESERVED:
-        errors.append(invalid_value(f"{path}.name", name, "name is not a valid CEL identifier"))
+        errors.append(invalid_value(f"{path}.name", name, "must be a valid CEL identifier"))
     errors += _require_expression(variable, path, "expression")
     source = variable.get("expression", "")
     return errors + validate_expression(compiler.add(name, source), f"{path}.expression") if source.strip() else errors

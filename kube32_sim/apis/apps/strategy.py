@@ -36,12 +36,15 @@ def name_warnings(obj: JsonObject, old: JsonObject | None) -> list[str]:
     return name_warning(obj["metadata"].get("name", ""), "Pod names and hostnames") if old is None else []
 
 
+def _validate_selector_update(obj: JsonObject, old: JsonObject) -> list[FieldError]:
+    selector = obj["spec"].get("selector")
+    return validate_immutable(selector, old["spec"].get("selector"), "spec.selector", format_selector(selector))
+
+
 class WorkloadStrategy(SpecStrategy):
     """Base strategy for kinds with a pod template at `spec.template`."""
 
     immutable_selector = True
-    # Upstream validates the spec of some updates twice, which duplicates the errors.
-    update_validation_passes = 1
     # Pod names derive from the object's name, so warn if it is not a DNS label.
     warn_non_dns_name = False
     status_counters = validation.StatusCounters(())
@@ -52,13 +55,8 @@ class WorkloadStrategy(SpecStrategy):
         self.default_spec(obj, spec)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        errors = self.validate(obj, context) * self.update_validation_passes
-        if self.immutable_selector:
-            new = obj["spec"].get("selector")
-            if new != old["spec"].get("selector"):
-                formatted = format_selector(new)
-                errors += validate_immutable(new, old["spec"].get("selector"), "spec.selector", formatted)
-        return errors
+        errors = self.validate(obj, context)
+        return errors + _validate_selector_update(obj, old) if self.immutable_selector else errors
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if is_same_generation(obj, old):
@@ -96,7 +94,6 @@ class ReplicaSetStrategy(WorkloadStrategy):
     """Defaults and validation for ReplicaSet."""
 
     counters = ("replicas",)
-    update_validation_passes = 2
     warn_non_dns_name = True
     status_counters = validation.REPLICA_SET
 
@@ -112,7 +109,6 @@ class ReplicationControllerStrategy(WorkloadStrategy):
 
     counters = ("replicas",)
     immutable_selector = False
-    update_validation_passes = 2
     warn_non_dns_name = True
     status_counters = validation.REPLICATION_CONTROLLER
     orphans_by_default = True
@@ -138,12 +134,15 @@ class ReplicationControllerStrategy(WorkloadStrategy):
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validation.validate_replication_controller(obj["spec"])
 
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+        """Return the workload warnings. As upstream, those for an update describe the old template."""
+        return super().warnings(obj, None, context) if old is None else super().warnings(old, obj, context)
+
 
 class DaemonSetStrategy(WorkloadStrategy):
     """Strategy for DaemonSet, which also maintains the deprecated template generation annotation."""
 
     counters = ("currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled", "numberReady")
-    update_validation_passes = 2
     status_counters = validation.DAEMON_SET
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
@@ -152,7 +151,9 @@ class DaemonSetStrategy(WorkloadStrategy):
         if strategy.setdefault("type", "RollingUpdate") == "RollingUpdate":
             rolling = strategy.setdefault("rollingUpdate", {})
             rolling.setdefault("maxUnavailable", 1)
-            rolling.setdefault("maxSurge", 0)
+        if "rollingUpdate" in strategy:
+            strategy["rollingUpdate"] = {"maxUnavailable": 0, "maxSurge": 0} | strategy["rollingUpdate"]
+        _set_template_generation(obj, _template_generation(obj))  # The writer owns the annotation, as upstream.
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
@@ -169,6 +170,9 @@ class DaemonSetStrategy(WorkloadStrategy):
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validation.validate_daemon_set(obj["spec"])
+
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
+        return _validate_selector_update(obj, old) + self.validate(obj, context)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return template_warnings(obj["spec"]["template"], old and old["spec"].get("template"), "spec.template")
@@ -249,8 +253,7 @@ def _drop_max_unavailable(obj: JsonObject) -> None:
 
 
 def _default_claim(claim: JsonObject) -> None:
-    claim.setdefault("apiVersion", "v1")
-    claim.setdefault("kind", "PersistentVolumeClaim")
+    claim.update(apiVersion="v1", kind="PersistentVolumeClaim")
     claim.setdefault("metadata", {})
     claim.setdefault("spec", {}).setdefault("volumeMode", "Filesystem")
     claim.setdefault("status", {}).setdefault("phase", "Pending")
@@ -278,13 +281,17 @@ class ControllerRevisionStrategy(Strategy):
         obj.setdefault("revision", 0)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        errors = [required("data", "data is mandatory")] if obj.get("data") is None else []
-        if obj["revision"] < 0:
-            errors.append(invalid_value("revision", obj["revision"], NON_NEGATIVE_MSG))
+        errors, data = _validate_revision(obj), obj.get("data")
+        if not isinstance(data, dict):
+            errors.append(required("data", "data is mandatory" if data is None else "data must be a valid JSON object"))
         return errors
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return self.validate(obj, context) + validate_immutable(obj.get("data"), old.get("data"), "data")
+        return _validate_revision(obj) + validate_immutable(obj.get("data"), old.get("data"), "data")
+
+
+def _validate_revision(obj: JsonObject) -> list[FieldError]:
+    return [invalid_value("revision", obj["revision"], NON_NEGATIVE_MSG)] if obj["revision"] < 0 else []
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, not_supported, required
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
+from kube32_sim.apimachinery.validation.meta import validate_template_metadata
+from kube32_sim.apis.core.pod.validation.annotations import validate_pod_annotations
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
 from kube32_sim.apis.core.volume.validation import validate_claim
 from kube32_sim.apis.validation import (
@@ -193,14 +195,22 @@ def validate_stateful_set(spec: JsonObject, *, is_create: bool) -> list[FieldErr
             spec.get("selector"), template_labels(template)
         ):
             errors.append(selector_mismatch(template, path))
-        errors += validate_pod_template(template, path, _claim_names(spec))
+        errors += validate_pod_template(_with_claim_volumes(spec), path)
+        metadata = template.get("metadata") or {}  # Upstream validates it twice, which duplicates its errors.
+        errors += validate_template_metadata(metadata, path)
+        errors += validate_pod_annotations(metadata.get("annotations") or {}, template["spec"], f"{path}.annotations")
     return errors + validate_restart_always(template, path, "StatefulSet")
 
 
-def _claim_names(spec: JsonObject) -> list[str]:
-    """Return the names of the volume claim templates, which containers can mount as volumes."""
-    metadata = ((claim or {}).get("metadata") or {} for claim in spec.get("volumeClaimTemplates") or ())
-    return [name for meta in metadata if (name := meta.get("name"))]
+def _with_claim_volumes(spec: JsonObject) -> JsonObject:
+    """Return a StatefulSet's pod template with a volume per claim template, which replaces any of the same name."""
+    pod = spec["template"].get("spec") or {}
+    claims = dict.fromkeys(
+        (claim.get("metadata") or {}).get("name", "") for claim in spec.get("volumeClaimTemplates") or ()
+    )
+    volumes = [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in claims]
+    volumes += [volume for volume in pod.get("volumes") or () if volume.get("name", "") not in claims]
+    return {**spec["template"], "spec": {**pod, "volumes": volumes}}
 
 
 _RETENTION_POLICIES = ("Retain", "Delete")
@@ -353,7 +363,7 @@ def validate_counts(status: JsonObject, old_status: JsonObject, counters: Status
         errors.append(
             invalid_value("status.availableReplicas", available, f"cannot be greater than {counters.ready_field}")
         )
-    collisions = status.get("collisionCount", 0)
-    if "collisionCount" in counters.fields and collisions < old_status.get("collisionCount", 0):
-        errors.append(invalid_value("status.collisionCount", collisions, "cannot be decremented"))
+    collisions, old_collisions = status.get("collisionCount"), old_status.get("collisionCount")
+    if old_collisions is not None and (collisions is None or collisions < old_collisions):
+        errors.append(invalid_value("status.collisionCount", collisions or 0, "cannot be decremented"))
     return errors

@@ -9,6 +9,7 @@ from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.autoscaling.conversion import SOURCE_FIELDS
+from kube32_sim.apis.core.quota_validation import validate_container_resource_name
 from kube32_sim.apis.validation import validate_each, validate_format
 
 _MAX_WINDOW_SECONDS, _MAX_PERIOD_SECONDS = 3600, 1800
@@ -28,7 +29,7 @@ def validate_autoscaler(obj: JsonObject, old: JsonObject | None) -> list[FieldEr
     if max_replicas == 0:
         errors.append(required(f"{path}.maxReplicas", "must be set and greater than 0"))
     elif max_replicas < 0:
-        errors.append(invalid_value(f"{path}.maxReplicas", max_replicas, "must be greater than 0"))
+        errors.append(invalid_value(f"{path}.maxReplicas", max_replicas, "must be greater than or equal to 1"))
     if min_replicas is not None and max_replicas < min_replicas:
         errors.append(
             invalid_value(f"{path}.maxReplicas", max_replicas, "must be greater than or equal to `minReplicas`")
@@ -138,6 +139,7 @@ def _validate_pods_source(source: JsonObject, path: str) -> list[FieldError]:
 
 def _validate_container_resource(source: JsonObject, path: str) -> list[FieldError]:
     errors = _validate_resource_name(source, path)
+    errors = errors or validate_container_resource_name(source["name"], f"{path}.name")
     container = source.get("container", "")
     if not container:
         errors.append(required(f"{path}.container", "must specify a container"))

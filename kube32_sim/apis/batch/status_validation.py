@@ -102,7 +102,7 @@ def _validate_times(update: _StatusUpdate) -> Iterator[FieldError]:
         if complete and not completed:
             yield required(path, "completionTime is required for Complete jobs")
     if started and completed and completed < started and update.changed("startTime", "completionTime"):
-        yield invalid_value(path, completed, "completionTime cannot be set before startTime")
+        yield invalid_value(path, completed, "must be equal to or after `startTime`")
 
 
 def _validate_finished_jobs(update: _StatusUpdate) -> Iterator[FieldError]:
@@ -128,7 +128,7 @@ def _validate_finished_jobs(update: _StatusUpdate) -> Iterator[FieldError]:
         yield required("status.startTime", "startTime is required for finished job")
     if uncounted and any(uncounted.values()) and (transitioned or update.changed("uncountedTerminatedPods")):
         formatted = {"Succeeded": uncounted.get("succeeded"), "Failed": uncounted.get("failed")}
-        reason = "uncountedTerminatedPods needs to be empty for finished job"
+        reason = "must be empty for finished job"
         yield invalid_value("status.uncountedTerminatedPods", formatted, reason)
 
 
@@ -199,10 +199,12 @@ def _validate_transitions(update: _StatusUpdate) -> Iterator[FieldError]:
             yield _conditions_error(f"cannot disable the terminal {kind}=True condition")
     yield from _validate_counter_decrease(update)
     if before.get("completionTime") and after.get("completionTime") and update.changed("completionTime"):
-        yield invalid_value("status.completionTime", after["completionTime"], "completionTime cannot be mutated")
+        yield invalid_value("status.completionTime", after["completionTime"], "field is immutable")
     resumed = _is_condition_true(before, "Suspended") and not _is_condition_true(after, "Suspended")
     if before.get("startTime") and update.changed("startTime") and not (update.spec.get("suspend") or resumed):
-        yield required("status.startTime", "startTime cannot be removed for unsuspended job")
+        yield invalid_value(
+            "status.startTime", after.get("startTime"), "field is immutable for unsuspended job once set"
+        )
     met = _is_condition_true(after, "SuccessCriteriaMet")
     if _is_condition_true(before, "SuccessCriteriaMet") and not met:
         yield _conditions_error("cannot disable the SuccessCriteriaMet=True condition")

@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.apps.validation import selector_mismatch, template_labels
 from kube32_sim.apis.batch.cron import validate_schedule, validate_time_zone
+from kube32_sim.apis.core.pod.validation.formatting import format_struct
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
 from kube32_sim.apis.validation import (
     format_selector,
@@ -98,11 +99,7 @@ def _validate_pod_condition(condition: JsonObject, path: str) -> list[FieldError
 def validate_success_policy(policy: JsonObject, spec: JsonObject, path: str) -> list[FieldError]:
     rules = policy.get("rules") or []
     if spec.get("completionMode") != "Indexed":
-        formatted = [
-            {"SucceededIndexes": rule.get("succeededIndexes"), "SucceededCount": rule.get("succeededCount")}
-            for rule in rules
-        ]
-        return [invalid_value(path, {"Rules": formatted or policy.get("rules")}, "requires indexed completion mode")]
+        return [invalid_value(path, _format_success_policy(policy), "requires indexed completion mode")]
     errors: list[FieldError] = []
     if not rules:
         reason = "at least one rules must be specified when the successPolicy is specified"
@@ -112,6 +109,26 @@ def validate_success_policy(policy: JsonObject, spec: JsonObject, path: str) -> 
     for index, rule in enumerate(rules):
         errors += _validate_success_rule(rule, completions, f"{path}.rules[{index}]")
     return errors
+
+
+def _format_success_policy(policy: JsonObject) -> JsonObject:
+    """Convert a success policy to the Go struct that upstream prints in error messages."""
+    rules = policy.get("rules")
+    return {"Rules": rules and [format_struct(rule, "", "SucceededIndexes SucceededCount") for rule in rules]}
+
+
+def _format_failure_policy(policy: JsonObject) -> JsonObject:
+    """Convert a pod failure policy to the Go struct that upstream prints in error messages."""
+    rules = [
+        {
+            "Action": rule.get("action", ""),
+            "OnExitCodes": format_struct(rule.get("onExitCodes"), "", "ContainerName Operator Values"),
+            "OnPodConditions": [format_struct(item, "Type Status") for item in rule.get("onPodConditions") or ()]
+            or None,
+        }
+        for rule in policy.get("rules") or ()
+    ]
+    return {"Rules": rules or None}
 
 
 def _validate_success_rule(rule: JsonObject, completions: int, path: str) -> list[FieldError]:
@@ -282,10 +299,9 @@ def _validate_completion_mode(spec: JsonObject, path: str) -> list[FieldError]:
     mode = spec.get("completionMode")
     if mode == "Indexed":
         return _validate_indexed(spec, path)
-    errors: list[FieldError] = []
     if mode is not None and mode != "NonIndexed":
-        errors.append(not_supported(f"{path}.completionMode", mode, ("NonIndexed", "Indexed")))
-    return errors + [
+        return [not_supported(f"{path}.completionMode", mode, ("NonIndexed", "Indexed"))]
+    return [
         invalid_value(f"{path}.{field}", spec[field], "requires indexed completion mode")
         for field in ("backoffLimitPerIndex", "maxFailedIndexes")
         if spec.get(field) is not None
@@ -359,8 +375,10 @@ def validate_job_spec_update(new: JsonObject, old: JsonObject) -> list[FieldErro
     formatted = format_selector(spec.get("selector"))
     errors += validate_immutable(spec.get("selector"), old_spec.get("selector"), "spec.selector", formatted)
     errors += _validate_template_update(spec, old)
+    formatters = {"podFailurePolicy": _format_failure_policy, "successPolicy": _format_success_policy}
     for field in ("completionMode", "podFailurePolicy", "backoffLimitPerIndex", "managedBy", "successPolicy"):
-        errors += validate_immutable(spec.get(field), old_spec.get(field), f"spec.{field}")
+        formatted = formatters[field](spec[field]) if field in formatters and field in spec else None
+        errors += validate_immutable(spec.get(field), old_spec.get(field), f"spec.{field}", formatted)
     return errors
 
 
@@ -382,8 +400,9 @@ def _validate_template_update(spec: JsonObject, old: JsonObject) -> list[FieldEr
     template, old_template = spec["template"], old["spec"]["template"]
     if template == old_template:
         return []
-    if _is_suspended_and_idle(old) and _strip_mutable_fields(template) == _strip_mutable_fields(old_template):
-        return []
+    if _is_suspended_and_idle(old):
+        pod, old_pod = template["spec"], old_template["spec"]
+        return validate_immutable(_strip_mutable_fields(pod), _strip_mutable_fields(old_pod), "spec.template.spec", pod)
     return validate_immutable(template, old_template, "spec.template")
 
 
@@ -399,9 +418,8 @@ def _is_suspended_and_idle(job: JsonObject) -> bool:
     return has_condition or not status.get("startTime")
 
 
-def _strip_mutable_fields(template: JsonObject) -> JsonObject:
-    """Return a pod template without the fields that may change while a Job is suspended."""
-    metadata, spec = template.get("metadata") or {}, template.get("spec") or {}
+def _strip_mutable_fields(spec: JsonObject) -> JsonObject:
+    """Return a pod spec without the fields that may change while a Job is suspended."""
     immutable = {key: value for key, value in spec.items() if key not in _SCHEDULING_DIRECTIVES}
     affinity = {key: value for key, value in (spec.get("affinity") or {}).items() if key != "nodeAffinity"}
     immutable["affinity"] = affinity or None
@@ -409,10 +427,7 @@ def _strip_mutable_fields(template: JsonObject) -> JsonObject:
         immutable[kind] = [
             {key: value for key, value in container.items() if key != "resources"} for container in spec.get(kind) or ()
         ]
-    return {
-        "metadata": {key: value for key, value in metadata.items() if key not in ("labels", "annotations")},
-        "spec": immutable,
-    }
+    return immutable
 
 
 _MAX_NAME_LENGTH = 52  # A Job's name is its CronJob's name plus 11 characters.

@@ -91,6 +91,9 @@ class ResourceQuotaStrategy(SpecStrategy):
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return quota_validation.validate_quota_status(obj.get("status") or {})
 
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+        return quota_validation.quota_warnings(obj["spec"]) if old is None else []
+
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
     ("", "ConfigMap"): ConfigMapStrategy(),

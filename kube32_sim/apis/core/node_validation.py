@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.validation.names import validate_label_value, valid
 from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.resources import validate_quantity
 from kube32_sim.apis.core.pod.validation.scheduling import TAINT_EFFECTS
-from kube32_sim.apis.ip_validation import cidr_warnings, validate_cidr
+from kube32_sim.apis.ip_validation import cidr_warnings, parse_cidr_sloppy, validate_cidr
 from kube32_sim.apis.validation import validate_format, validate_one_of
 
 _MAX_FEATURE_LENGTH = 253
@@ -25,11 +25,15 @@ _FEATURE_MSG = (
 
 
 def validate_node(node: JsonObject) -> list[FieldError]:
-    """Validate a new node, excluding its metadata."""
+    """Validate a node, excluding its metadata."""
     spec = node["spec"]
     errors = _validate_taints(spec.get("taints") or (), "metadata.taints")
     status = node.get("status", {})
-    errors += _validate_resources(status) + _validate_features(status)
+    errors += _validate_resources(status)
+    swap = ((status.get("nodeInfo") or {}).get("swap") or {}).get("capacity", 1)
+    if swap <= 0:
+        errors.append(invalid_value("metadata.nodeSwapStatus.capacity", swap, "must be greater than zero"))
+    errors += _validate_features(status)
     return errors + _validate_pod_cidrs(spec.get("podCIDRs") or [], "spec.podCIDRs")
 
 
@@ -68,7 +72,8 @@ def _validate_pod_cidrs(cidrs: list[str], path: str) -> list[FieldError]:
     errors = [error for index, text in enumerate(cidrs) for error in validate_cidr(text, f"{path}[{index}]")]
     if len(cidrs) < 2:
         return errors
-    if len(cidrs) > 2 or len({":" in text for text in cidrs}) != 2:
+    networks = [parse_cidr_sloppy(text) for text in cidrs]
+    if len(cidrs) > 2 or len({network.version for network in networks if network is not None}) != 2:
         errors.append(invalid_value(path, cidrs, "may specify no more than one CIDR for each IP family"))
     return errors
 
@@ -125,7 +130,7 @@ def node_warnings(node: JsonObject) -> list[str]:
     spec = node["spec"]
     warnings: list[str] = []
     if spec.get("configSource") is not None:
-        warnings.append("spec.configSource: the feature is no longer available")
+        warnings.append("spec.configSource: the feature is removed")
     if spec.get("externalID"):
         warnings.append("spec.externalID: this field is deprecated, and is unused by Kubernetes")
     for index, text in enumerate(spec.get("podCIDRs") or ()):

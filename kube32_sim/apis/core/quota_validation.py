@@ -51,7 +51,7 @@ def validate_resource_name(name: str, path: str) -> list[FieldError]:
     return [invalid_value(path, name, "must be a standard resource type or fully qualified")]
 
 
-def _validate_container_resource(name: str, path: str) -> list[FieldError]:
+def validate_container_resource_name(name: str, path: str) -> list[FieldError]:
     """Validate a container resource name. As upstream, an unknown name produces two errors."""
     errors = validate_resource_name(name, path)
     if "/" not in name:
@@ -91,7 +91,7 @@ def _validate_limit_type(kind: str, path: str) -> list[FieldError]:
 
 
 def _validate_limit(limit: JsonObject, kind: str, path: str) -> list[FieldError]:
-    check = _validate_container_resource if kind in ("Pod", "Container") else validate_resource_name
+    check = validate_container_resource_name if kind in ("Pod", "Container") else validate_resource_name
 
     def validate_names(*keys: str) -> list[FieldError]:
         return [
@@ -260,7 +260,7 @@ def _validate_quota_name(name: str, path: str) -> list[FieldError]:
     """Validate a quota resource name. As upstream, an unknown name produces two errors."""
     errors = validate_resource_name(name, path)
     if "/" not in name and name not in _QUOTA_RESOURCES and not name.startswith(("hugepages-", "requests.hugepages-")):
-        errors.append(invalid_value(path, name, "must be a standard resource for quotas"))
+        errors.append(invalid_value(path, name, "must be a standard resource for quota"))
     return errors
 
 
@@ -269,3 +269,15 @@ def validate_quota_scopes_update(new: JsonObject, old: JsonObject) -> list[Field
     if set(scopes or ()) == set(old.get("scopes") or ()):
         return []
     return [invalid_value("spec.scopes", scopes, "field is immutable")]
+
+
+def quota_warnings(spec: JsonObject) -> list[str]:
+    """Warn about each resource whose quota for requests exceeds its quota for limits."""
+    hard, warnings = spec.get("hard") or {}, []
+    for name in _COMPUTE_RESOURCES:
+        request, limit = f"requests.{name}", f"limits.{name}"
+        if request not in hard and name in ("cpu", "memory"):
+            request = name
+        if request in hard and limit in hard and to_nanos(hard[request]) > to_nanos(hard[limit]):
+            warnings.append(f"ResourceQuota {request} ({hard[request]}) should be less than {limit} ({hard[limit]})")
+    return warnings

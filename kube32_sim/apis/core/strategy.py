@@ -36,6 +36,8 @@ class NodeStrategy(Strategy):
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         reset_non_status_fields(obj, old)
+        if "config" not in old.get("status", {}):
+            obj["status"].pop("config", None)
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_update(obj, old, context)
@@ -46,13 +48,13 @@ class NodeStrategy(Strategy):
         return node_validation.validate_node(obj)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return node_validation.validate_node_update(obj, old)
+        return self.validate(obj, context) + node_validation.validate_node_update(obj, old)
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return node_validation.validate_node_update(obj, old)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        return node_validation.node_warnings(obj)
+        return [] if context.subresource else node_validation.node_warnings(obj)
 
 
 def _sync_pod_cidrs(spec: JsonObject) -> None:
@@ -104,8 +106,9 @@ class NamespaceStrategy(Strategy):
         return validate_dns1123_label(name, prefix=prefix)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        path, errors = "spec.finalizers", []
-        for finalizer in obj["spec"].get("finalizers") or ():
+        errors = []
+        for index, finalizer in enumerate(obj["spec"].get("finalizers") or ()):
+            path = f"spec.finalizers[{index}]" if context.subresource == "finalize" else "spec.finalizers"
             errors += validate_finalizers([finalizer], path)
             errors += [
                 FieldError(error.reason, path, error.message)

@@ -36,6 +36,7 @@ class EndpointSliceStrategy(Strategy):
             port.setdefault("protocol", "TCP")
         for endpoint in obj.get("endpoints") or ():
             endpoint.setdefault("conditions", {})
+            endpoint.pop("deprecatedTopology", None)  # Only v1beta1 could write this field.
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         """Prepare an EndpointSlice update, incrementing the generation even if only its labels changed."""

@@ -5,15 +5,14 @@ from __future__ import annotations
 from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, required, too_many
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apimachinery.validation.meta import validate_labels
-from kube32_sim.apis.ip_validation import is_ipv6, validate_ip, validate_non_special_ip
+from kube32_sim.apis.ip_validation import is_ipv6, validate_canonical_ip, validate_ip, validate_non_special_ip
 from kube32_sim.apis.validation import (
     PROTOCOLS,
     validate_each,
     validate_enum,
     validate_format,
-    validate_max_items,
     validate_one_of,
+    validate_pointer_enum,
 )
 
 
@@ -66,7 +65,6 @@ _ADDRESS_TYPES = ("FQDN", "IPv4", "IPv6")
 _MAX_ENDPOINTS = 1000
 _MAX_PORTS = 20000
 _MAX_ADDRESSES = 100
-_MAX_LABELS = 16
 _MAX_HINTS = 8
 
 
@@ -95,12 +93,9 @@ def _validate_slice_endpoint(endpoint: JsonObject, kind: str, path: str) -> list
         errors.append(too_many(f"{path}.addresses", len(addresses), _MAX_ADDRESSES))
     for index, address in enumerate(addresses):
         errors += _validate_slice_address(address, kind, f"{path}.addresses[{index}]")
-    node, hostname, labels = endpoint.get("nodeName"), endpoint.get("hostname"), endpoint.get("deprecatedTopology")
+    node, hostname = endpoint.get("nodeName"), endpoint.get("hostname")
     if node is not None:
         errors += validate_format(node, names.validate_dns1123_subdomain, f"{path}.nodeName")
-    if labels:
-        errors += validate_max_items(labels, f"{path}.deprecatedTopology", _MAX_LABELS)
-        errors += validate_labels(labels, f"{path}.deprecatedTopology")
     if hostname is not None:
         errors += validate_format(hostname, names.validate_dns1123_label, f"{path}.hostname")
     return errors + _validate_hints(endpoint.get("hints") or {}, f"{path}.hints")
@@ -111,10 +106,10 @@ def _validate_slice_address(address: str, kind: str, path: str) -> list[FieldErr
         return _validate_domain_name(address, path)
     if kind not in ("IPv4", "IPv6"):
         return []
-    if ip_errors := validate_ip(address, path):
+    if ip_errors := (validate_ip if kind == "IPv4" else validate_canonical_ip)(address, path):
         return ip_errors
     wrong_family = is_ipv6(address) != (kind == "IPv6")
-    errors = [invalid_value(path, address, f"must be an {kind} address")] if wrong_family else []
+    errors = [invalid_value(path.rpartition("[")[0], address, f"must be an {kind} address")] if wrong_family else []
     return errors + validate_non_special_ip(address, path)
 
 
@@ -156,5 +151,5 @@ def _validate_slice_port(port: JsonObject, seen: set[str], path: str) -> list[Fi
     if name in seen:
         errors.append(duplicate(f"{path}.name", name))
     seen.add(name)
-    errors += validate_one_of(port, path, "protocol", PROTOCOLS)
+    errors += validate_pointer_enum(port.get("protocol"), PROTOCOLS, f"{path}.protocol")
     return errors + _validate_app_protocol(port, path)

@@ -36,15 +36,16 @@ def _format_metric(spec: JsonObject, status: JsonObject) -> str:
     source = nested_map(spec, _SOURCE_FIELDS[kind])
     target, current = nested_map(source, "target"), nested_map(status, _SOURCE_FIELDS[kind], "current")
     average = target.get("averageValue")
+    missing = "<nil>" if _SOURCE_FIELDS[kind] in status else "<unknown>"
     if kind == "Pods":
-        return f"{current.get('averageValue', '<unknown>')}/{average or '0'}"
+        return f"{current.get('averageValue', missing)}/{average or '0'}"
     if kind in ("Resource", "ContainerResource"):
         if average is not None:
-            return f"{source.get('name', '')}: {current.get('averageValue', '<unknown>')}/{average}"
+            return f"{source.get('name', '')}: {current.get('averageValue', missing)}/{average}"
         return f"{source.get('name', '')}: {_format_percent(current, '<unknown>')}/{_format_percent(target, '<auto>')}"
     if average is not None:
         return f"{current.get('averageValue', '<unknown>')}/{average} (avg)"
-    return f"{current.get('value', '<unknown>')}/{target.get('value', '0')}"
+    return f"{current.get('value', missing)}/{target.get('value', '0')}"
 
 
 def _format_percent(value: JsonObject, placeholder: str) -> str:

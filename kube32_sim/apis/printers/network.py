@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.default_classes import DEFAULT_INGRESS_CLASS_KEYS, is_default
 from kube32_sim.apis.printers.helpers import (
     AGE,
     NAME,
@@ -40,7 +41,7 @@ def _format_external_ip(spec: JsonObject, status: JsonObject) -> str:
 
 
 def _format_port(port: JsonObject) -> str:
-    node_port = port.get("nodePort")
+    node_port = max(port.get("nodePort", 0), 0)
     number = f"{port.get('port', 0)}:{node_port}" if node_port else f"{port.get('port', 0)}"
     return f"{number}/{port.get('protocol', '')}"
 
@@ -119,7 +120,8 @@ def _print_ingress_class(obj: JsonObject) -> Sequence[Cell]:
         group = parameters.get("apiGroup")
         kind = parameters.get("kind", "") + (f".{group}" if group is not None else "")
         reference = f"{kind}/{parameters.get('name', '')}"
-    return name_of(obj), spec.get("controller", ""), reference, age_of(obj)
+    suffix = " (default)" if is_default(obj, DEFAULT_INGRESS_CLASS_KEYS) else ""
+    return f"{name_of(obj)}{suffix}", spec.get("controller", ""), reference, age_of(obj)
 
 
 def _print_network_policy(obj: JsonObject) -> Sequence[Cell]:
@@ -131,10 +133,11 @@ def _print_service_cidr(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _print_ip_address(obj: JsonObject) -> Sequence[Cell]:
+    """Return an IPAddress's cells. As upstream, the last one is the age, which has no column."""
     parent = nested_map(obj, "spec").get("parentRef")
     if parent is None:
         return name_of(obj), "<none>", age_of(obj)
-    group, resource = parent.get("group"), parent.get("resource", "")
+    group, resource = parent.get("group"), parent.get("resource", "").lower()
     path = [f"{resource}.{group}" if group else resource, parent.get("namespace"), parent.get("name", "")]
     return name_of(obj), "/".join(part for part in path if part), age_of(obj)
 
@@ -184,6 +187,6 @@ COLUMNS = {
         _print_service_cidr, NAME, string_column("CIDRs", "The IP ranges for services."), AGE
     ),
     ("networking.k8s.io", "IPAddress"): build_table(
-        _print_ip_address, NAME, string_column("ParentRef", "The object that uses the address."), AGE
+        _print_ip_address, NAME, string_column("ParentRef", "The object that uses the address.")
     ),
 }

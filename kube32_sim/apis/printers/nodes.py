@@ -7,15 +7,15 @@ from collections.abc import Sequence
 from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, build_table, condition_status, nested_map, string_column
+from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, build_table, nested_map, string_column
 
 ROLE_PREFIX = "node-role.kubernetes.io/"
 ROLE_LABEL = "kubernetes.io/role"
 
 
 def _format_status(node: JsonObject) -> str:
-    ready = condition_status(nested_map(node, "status").get("conditions") or (), "Ready")
-    status = {"": "Unknown", "True": "Ready"}.get(ready, "NotReady")
+    conditions = {item.get("type"): item.get("status") for item in nested_map(node, "status").get("conditions") or ()}
+    status = {None: "Unknown", "True": "Ready"}.get(conditions.get("Ready"), "NotReady")
     return f"{status},SchedulingDisabled" if nested_map(node, "spec").get("unschedulable") else status
 
 

@@ -127,10 +127,6 @@ def _print_csi_driver(obj: JsonObject) -> Sequence[Cell]:
     )
 
 
-def _print_csi_capacity(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), obj.get("storageClassName", ""), obj.get("capacity", "<unset>")
-
-
 def _print_resource_claim(obj: JsonObject) -> Sequence[Cell]:
     status = nested_map(obj, "status")
     states = ["deleted"] if is_terminating(obj) else []
@@ -214,12 +210,6 @@ COLUMNS = {
         boolean_column("RequiresRepublish", "Whether volumes are republished periodically."),
         string_column("Modes", "The supported volume lifecycle modes."),
         AGE,
-    ),
-    ("storage.k8s.io", "CSIStorageCapacity"): build_table(
-        _print_csi_capacity,
-        NAME,
-        string_column("StorageClassName", "The name of the StorageClass."),
-        string_column("Capacity", "The available capacity."),
     ),
     ("resource.k8s.io", "DeviceClass"): build_table(name_and_age, NAME, AGE),
     ("resource.k8s.io", "ResourceClaimTemplate"): build_table(name_and_age, NAME, AGE),

@@ -29,7 +29,7 @@ from kube32_sim.apis.printers.helpers import (
     string_column,
 )
 
-_JOB_CONDITIONS = ("Complete", "Failed", "Suspended", "FailureTarget")
+_JOB_CONDITIONS = ("Complete", "Failed", "Suspended", "FailureTarget", "SuccessCriteriaMet")
 
 
 def _print_deployment(obj: JsonObject) -> Sequence[Cell]:

@@ -187,7 +187,8 @@ def _add_empty_collections(obj: JsonObject, definition: JsonObject) -> None:
     for name in definition.get("required", ()):
         ref = schema.ref_key(properties[name])
         kind = schema.json_type(properties[name]) if ref is None else None
-        if ref == _LABEL_SELECTOR or kind in ("array", "object"):
+        omitempty = name == "validationActions"
+        if not omitempty and (ref == _LABEL_SELECTOR or kind in ("array", "object")):
             obj.setdefault(name, None)
     for name, value in obj.items():
         if isinstance(value, dict):

@@ -243,7 +243,7 @@ _POLICY_PATH = "spec.ipFamilyPolicy"
 
 
 def allocate(obj: JsonObject, old: JsonObject | None, allocators: ServiceAllocators) -> None:
-    """Assign IP families, cluster IPs and node ports to a validated Service in place.
+    """Assign IP families, cluster IPs and node ports to a Service in place. Any given cluster IPs must be valid.
 
     Raises:
         ApiError: 422 if an address or port is in use or out of range, or the range is full.

@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.apimachinery.validation.meta import validate_metadata, validate_metadata_update
+from kube32_sim.apimachinery.validation.meta import drop_duplicate_owners, validate_metadata, validate_metadata_update
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import lifecycle
 from kube32_sim.apiserver.registry.field_manager import FieldManager, ManagerInfo, preserve_timestamps
@@ -100,10 +100,11 @@ class WritePipeline:
     def begin_create(self, request: WriteRequest, obj: JsonObject, managed: bool) -> list[str]:
         """Apply defaults, set managedFields and run the built-in mutating plugins."""
         request.resource_type.strategy.default(obj)
+        warnings = drop_duplicate_owners(obj["metadata"])
         if not managed:
             _wipe_system_fields(obj["metadata"])  # The field manager must not record them.
             self.fields.create(self.manager_info(request), obj)
-        return self.mutate_create(request, obj)
+        return warnings + self.mutate_create(request, obj)
 
     def mutate_create(self, request: WriteRequest, obj: JsonObject) -> list[str]:
         return list(plugins.mutate("create", obj, None, self.context(request), self._config))
@@ -119,6 +120,7 @@ class WritePipeline:
             lambda: validate_metadata(metadata, resource_type) + strategy.validate(obj, context), resource_type.lenient
         )
         if field_errors:
+            self._hooks.before_rejection(obj, None, context)
             raise self.invalid(request, field_errors)
         plugins.validate("create", obj, None, context, self._config_without_quota if defer_quota else self._config)
 
@@ -147,9 +149,10 @@ class WritePipeline:
         check_update_preconditions(request, metadata, old["metadata"], mode.patch)
         if request.subresource != "status" or not _is_status_only_update(obj, old):
             request.resource_type.strategy.default(obj)
+        warnings = drop_duplicate_owners(metadata)
         if not mode.managed:
             self.fields.update(self.manager_info(request), obj, old)
-        return [] if mode.indirect else self.mutate_update(request, obj, old)
+        return warnings if mode.indirect else warnings + self.mutate_update(request, obj, old)
 
     def mutate_update(self, request: WriteRequest, obj: JsonObject, old: JsonObject) -> list[str]:
         return list(plugins.mutate("update", obj, old, self.context(request), self._config))
@@ -175,6 +178,7 @@ class WritePipeline:
         check = partial(validate_metadata_update, metadata, old["metadata"], request.resource_type, request.subresource)
         field_errors = run_validation(check, request.resource_type.lenient) + field_errors
         if field_errors:
+            self._hooks.before_rejection(obj, old, context)
             raise self.invalid(request, field_errors)
         plugins.validate("update", obj, old, context, self._config_without_quota if defer_quota else self._config)
 

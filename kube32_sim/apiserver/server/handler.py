@@ -225,8 +225,10 @@ class ApiHandler:
             )
             raise
         if (warnings or context.stale_reason) and not response.prepared:
+            later = response.headers.popall("Warning", ())  # As upstream, the deprecation warning comes first.
             for text in filter(None, (*warnings, context.stale_reason)):
                 response.headers.add(*warning_header(text))
+            response.headers.extend([("Warning", value) for value in later])
         return response
 
     async def _handle_resource(self, context: RequestContext, accept: str) -> web.StreamResponse:

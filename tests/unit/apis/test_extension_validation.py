@@ -185,9 +185,9 @@ def request(**spec: Any) -> JsonObject:
     [
         ({}, []),
         ({"request": "eA=="}, ['spec.request: Invalid value: "eA==": PEM block type must be CERTIFICATE REQUEST']),
-        ({"usages": []}, ["spec.usages: Required value: usages must be provided"]),
+        ({"usages": []}, ["spec.usages: Required value"]),
         ({"usages": ["any", "any"]}, ['spec.usages[1]: Duplicate value: "any"']),
-        ({"signerName": ""}, ["spec.signerName: Required value: signerName must be provided"]),
+        ({"signerName": ""}, ["spec.signerName: Required value"]),
         (
             {"signerName": "com/s"},
             ['spec.signerName: Invalid value: "com": should be a domain with at least two segments'],

@@ -201,7 +201,7 @@ class DiagnosticDecoder:
             if len(self.warnings) < MAX_UNKNOWN_FIELDS:
                 self.warnings.append(f'{"".join(self._path)}: quantity "{value}" {leniency.UNKNOWN_SUFFIX_MSG}')
             return "0"  # Typed clients could not list pods or nodes if one of them had the original text.
-        return leaves.normalize_quantity(value)
+        return (leaves.normalize_quantity if go_type.kind == "quantity" else leaves.normalize_resource_amount)(value)
 
     def decode_time(self, go_type: GoType, value: Any) -> Any:
         return leaves.normalize_time(self._require_string(value))
@@ -283,6 +283,7 @@ _DECODERS: dict[str, Callable[[DiagnosticDecoder, GoType, Any], Any]] = {
     "float": DiagnosticDecoder.decode_float,
     "bytes": DiagnosticDecoder.decode_bytes,
     "quantity": DiagnosticDecoder.decode_quantity,
+    "resource-amount": DiagnosticDecoder.decode_quantity,
     "time": DiagnosticDecoder.decode_time,
     "microtime": DiagnosticDecoder.decode_microtime,
     "intorstring": DiagnosticDecoder.decode_int_or_string,

@@ -205,6 +205,7 @@ _EXACT: dict[str, type] = {"string": str, "bool": bool}
 _INTS: dict[int, Decoder] = {32: _decode_int32, 64: _decode_int64}
 _LEAVES: dict[str, Decoder] = {
     "quantity": _build_string_decoder(memoize_short_strings(leaves.normalize_quantity)),
+    "resource-amount": _build_string_decoder(memoize_short_strings(leaves.normalize_resource_amount)),
     "intorstring": _decode_int_or_string,
     "time": _build_string_decoder(memoize_short_strings(leaves.normalize_time)),
     "microtime": _build_string_decoder(leaves.normalize_microtime),

@@ -40,6 +40,7 @@ TokenReviewStatus: user
 ResourceClaimSpec AllocationResult: devices
 CustomResourceDefinitionStatus: acceptedNames
 APIGroup: preferredVersion
+LimitedPriorityLevelConfiguration: limitResponse
 """)
 
 # Required structs that are pointers, and are therefore omitted when missing.
@@ -106,6 +107,9 @@ POINTER_REQUIRED = _parse_table("""
 MutatingWebhook ValidatingWebhook: sideEffects
 HTTPIngressPath: pathType
 TokenReviewSpec: token
+ContainerRestartRule: action
+ContainerRestartRuleOnExitCodes: operator
+ValidatingAdmissionPolicyBindingSpec: policyName
 """)
 
 # Optional non-pointer booleans: `false` is omitted.
@@ -183,6 +187,7 @@ CustomResourceSubresourceScale: labelSelectorPath
 DeviceAttribute: string version
 DeviceClassSpec: extendedResourceName
 DeviceConstraint: distinctAttribute matchAttribute
+DeviceRequestAllocationResult AllocatedDeviceStatus: shareID
 Endpoint: hostname nodeName zone
 EndpointAddress: nodeName
 EndpointPort: appProtocol
@@ -191,10 +196,11 @@ GRPCAction: service
 GlusterfsPersistentVolumeSource: endpointsNamespace
 HPAScalingRules: selectPolicy
 HostPathVolumeSource: type
+HTTPIngressPath: pathType
 ISCSIPersistentVolumeSource ISCSIVolumeSource: initiatorName
 IngressClassParametersReference: apiGroup namespace scope
 IngressSpec: ingressClassName
-JSONSchemaProps: x-kubernetes-list-type x-kubernetes-map-type
+JSONSchemaProps: $ref x-kubernetes-list-type x-kubernetes-map-type
 JobSpec: completionMode managedBy podReplacementPolicy
 JobStatus: failedIndexes
 LeaseSpec: holderIdentity preferredHolder strategy
@@ -203,8 +209,8 @@ LocalVolumeSource: fsType
 MatchResources: matchPolicy
 MutatingAdmissionPolicySpec: failurePolicy
 ValidatingAdmissionPolicySpec: failurePolicy
-MutatingWebhook: failurePolicy matchPolicy reinvocationPolicy
-ValidatingWebhook: failurePolicy matchPolicy
+MutatingWebhook: failurePolicy matchPolicy reinvocationPolicy sideEffects
+ValidatingWebhook: failurePolicy matchPolicy sideEffects
 NetworkPolicyPort: protocol
 ParamRef: parameterNotFoundAction
 PersistentVolumeClaimSpec: storageClassName volumeAttributesClassName volumeMode
@@ -243,77 +249,151 @@ WebhookClientConfig: url
 WindowsSecurityContextOptions: gmsaCredentialSpec gmsaCredentialSpecName runAsUserName
 """)
 
-# Named Go types for use in type errors, by `Kind.field`.
-NAMED_TYPES: Mapping[str, str] = dict(
-    line.split()
-    for line in """
-Container.imagePullPolicy v1.PullPolicy
-Container.terminationMessagePolicy v1.TerminationMessagePolicy
-Container.restartPolicy v1.ContainerRestartPolicy
-ContainerPort.protocol v1.Protocol
-ServicePort.protocol v1.Protocol
-EndpointPort.protocol v1.Protocol
-NetworkPolicyPort.protocol v1.Protocol
-PodSpec.restartPolicy v1.RestartPolicy
-PodSpec.dnsPolicy v1.DNSPolicy
-PodSpec.preemptionPolicy v1.PreemptionPolicy
-PodStatus.phase v1.PodPhase
-PodStatus.qosClass v1.PodQOSClass
-PodCondition.type v1.PodConditionType
-PodCondition.status v1.ConditionStatus
-NodeCondition.type v1.NodeConditionType
-NodeCondition.status v1.ConditionStatus
-DeploymentCondition.type v1.DeploymentConditionType
-DeploymentCondition.status v1.ConditionStatus
-JobCondition.type v1.JobConditionType
-JobCondition.status v1.ConditionStatus
-Condition.status v1.ConditionStatus
-NodeAddress.type v1.NodeAddressType
-NamespaceStatus.phase v1.NamespacePhase
-NamespaceSpec.finalizers []v1.FinalizerName
-ServiceSpec.type v1.ServiceType
-ServiceSpec.sessionAffinity v1.ServiceAffinity
-ServiceSpec.externalTrafficPolicy v1.ServiceExternalTrafficPolicy
-ServiceSpec.internalTrafficPolicy v1.ServiceInternalTrafficPolicy
-ServiceSpec.ipFamilies []v1.IPFamily
-ServiceSpec.ipFamilyPolicy v1.IPFamilyPolicy
-Taint.effect v1.TaintEffect
-Toleration.effect v1.TaintEffect
-Toleration.operator v1.TolerationOperator
-NodeSelectorRequirement.operator v1.NodeSelectorOperator
-LabelSelectorRequirement.operator v1.LabelSelectorOperator
-Secret.type v1.SecretType
-PersistentVolumeClaimSpec.accessModes []v1.PersistentVolumeAccessMode
-PersistentVolumeClaimSpec.volumeMode v1.PersistentVolumeMode
-PersistentVolumeSpec.accessModes []v1.PersistentVolumeAccessMode
-PersistentVolumeSpec.volumeMode v1.PersistentVolumeMode
-PersistentVolumeSpec.persistentVolumeReclaimPolicy v1.PersistentVolumeReclaimPolicy
-PersistentVolumeSpec.capacity v1.ResourceList
-ResourceRequirements.limits v1.ResourceList
-ResourceRequirements.requests v1.ResourceList
-VolumeResourceRequirements.limits v1.ResourceList
-VolumeResourceRequirements.requests v1.ResourceList
-NodeStatus.capacity v1.ResourceList
-NodeStatus.allocatable v1.ResourceList
-ResourceQuotaSpec.hard v1.ResourceList
-LimitRangeItem.type v1.LimitType
-EmptyDirVolumeSource.medium v1.StorageMedium
-HostPathVolumeSource.type v1.HostPathType
-HTTPGetAction.scheme v1.URIScheme
-DeploymentStrategy.type v1.DeploymentStrategyType
-DaemonSetUpdateStrategy.type v1.DaemonSetUpdateStrategyType
-StatefulSetUpdateStrategy.type v1.StatefulSetUpdateStrategyType
-StatefulSetSpec.podManagementPolicy v1.PodManagementPolicyType
-JobSpec.completionMode v1.CompletionMode
-CronJobSpec.concurrencyPolicy v1.ConcurrencyPolicy
-NetworkPolicySpec.policyTypes []v1.PolicyType
-HTTPIngressPath.pathType v1.PathType
-EndpointSlice.addressType v1.AddressType
-ObjectMeta.uid types.UID
-OwnerReference.uid types.UID
-ObjectReference.uid types.UID
-Capabilities.add []v1.Capability
-Capabilities.drop []v1.Capability
-SecurityContext.procMount v1.ProcMountType
-""".strip().splitlines()
-)
+# Named Go types for use in type errors, each with its fields as `Kind.field`.
+_FIELDS_BY_TYPE = _parse_table("""
+[]types.UID: UncountedTerminatedPods.failed UncountedTerminatedPods.succeeded
+[]v1.Capability: Capabilities.add Capabilities.drop
+[]v1.FinalizerName: NamespaceSpec.finalizers
+[]v1.IPFamily: ServiceSpec.ipFamilies
+[]v1.KeyUsage: CertificateSigningRequestSpec.usages
+[]v1.OperationType: NamedRuleWithOperations.operations RuleWithOperations.operations
+[]v1.PersistentVolumeAccessMode: PersistentVolumeClaimSpec.accessModes PersistentVolumeClaimStatus.accessModes
+[]v1.PersistentVolumeAccessMode: PersistentVolumeSpec.accessModes
+[]v1.PolicyType: NetworkPolicySpec.policyTypes
+[]v1.ResourceQuotaScope: ResourceQuotaSpec.scopes
+[]v1.UniqueVolumeName: NodeStatus.volumesInUse
+[]v1.ValidationAction: ValidatingAdmissionPolicyBindingSpec.validationActions
+[]v1.VolumeLifecycleMode: CSIDriverSpec.volumeLifecycleModes
+types.UID: ConfigMapNodeConfigSource.uid DeviceRequestAllocationResult.shareID ObjectMeta.uid ObjectReference.uid
+types.UID: OwnerReference.uid ResourceClaimConsumerReference.uid
+v1.APIServiceConditionType: APIServiceCondition.type
+v1.AddressType: EndpointSlice.addressType
+v1.AllocationConfigSource: DeviceAllocationConfiguration.source
+v1.AppArmorProfileType: AppArmorProfile.type
+v1.AzureDataDiskCachingMode: AzureDiskVolumeSource.cachingMode
+v1.AzureDataDiskKind: AzureDiskVolumeSource.kind
+v1.CompletionMode: JobSpec.completionMode
+v1.ComponentConditionType: ComponentCondition.type
+v1.ConcurrencyPolicy: CronJobSpec.concurrencyPolicy
+v1.ConditionStatus: APIServiceCondition.status CertificateSigningRequestCondition.status ComponentCondition.status
+v1.ConditionStatus: Condition.status CustomResourceDefinitionCondition.status DaemonSetCondition.status
+v1.ConditionStatus: DeploymentCondition.status FlowSchemaCondition.status HorizontalPodAutoscalerCondition.status
+v1.ConditionStatus: JobCondition.status NamespaceCondition.status NodeCondition.status
+v1.ConditionStatus: PersistentVolumeClaimCondition.status PodCondition.status
+v1.ConditionStatus: PodFailurePolicyOnPodConditionsPattern.status PriorityLevelConfigurationCondition.status
+v1.ConditionStatus: ReplicaSetCondition.status ReplicationControllerCondition.status StatefulSetCondition.status
+v1.ContainerRestartPolicy: Container.restartPolicy EphemeralContainer.restartPolicy
+v1.ContainerRestartRuleAction: ContainerRestartRule.action
+v1.ContainerRestartRuleOnExitCodesOperator: ContainerRestartRuleOnExitCodes.operator
+v1.ConversionStrategyType: CustomResourceConversion.strategy
+v1.CoordinatedLeaseStrategy: LeaseSpec.strategy
+v1.CustomResourceDefinitionConditionType: CustomResourceDefinitionCondition.type
+v1.DNSPolicy: PodSpec.dnsPolicy
+v1.DaemonSetConditionType: DaemonSetCondition.type
+v1.DaemonSetUpdateStrategyType: DaemonSetUpdateStrategy.type
+v1.DeploymentConditionType: DeploymentCondition.type
+v1.DeploymentStrategyType: DeploymentStrategy.type
+v1.DeviceAllocationMode: DeviceSubRequest.allocationMode ExactDeviceRequest.allocationMode
+v1.DeviceTaintEffect: DeviceTaint.effect DeviceToleration.effect
+v1.DeviceTolerationOperator: DeviceToleration.operator
+v1.FSGroupPolicy: CSIDriverSpec.fsGroupPolicy
+v1.FailurePolicyType: MutatingAdmissionPolicySpec.failurePolicy MutatingWebhook.failurePolicy
+v1.FailurePolicyType: ValidatingAdmissionPolicySpec.failurePolicy ValidatingWebhook.failurePolicy
+v1.FieldSelectorOperator: FieldSelectorRequirement.operator
+v1.FieldValueErrorReason: ValidationRule.reason
+v1.FlowDistinguisherMethodType: FlowDistinguisherMethod.type
+v1.FlowSchemaConditionType: FlowSchemaCondition.type
+v1.FullyQualifiedName: DeviceConstraint.distinctAttribute DeviceConstraint.matchAttribute
+v1.HostPathType: HostPathVolumeSource.type
+v1.IPFamilyPolicy: ServiceSpec.ipFamilyPolicy
+v1.JSONSchemaURL: JSONSchemaProps.$schema
+v1.JobConditionType: JobCondition.type
+v1.LabelSelectorOperator: LabelSelectorRequirement.operator
+v1.LimitResponseType: LimitResponse.type
+v1.LimitType: LimitRangeItem.type
+v1.LoadBalancerIPMode: LoadBalancerIngress.ipMode
+v1.ManagedFieldsOperationType: ManagedFieldsEntry.operation
+v1.MatchPolicyType: MatchResources.matchPolicy MutatingWebhook.matchPolicy ValidatingWebhook.matchPolicy
+v1.MountPropagationMode: VolumeMount.mountPropagation
+v1.NamespaceConditionType: NamespaceCondition.type
+v1.NamespacePhase: NamespaceStatus.phase
+v1.NodeAddressType: NodeAddress.type
+v1.NodeConditionType: NodeCondition.type
+v1.NodeInclusionPolicy: TopologySpreadConstraint.nodeAffinityPolicy TopologySpreadConstraint.nodeTaintsPolicy
+v1.NodePhase: NodeStatus.phase
+v1.NodeSelectorOperator: NodeSelectorRequirement.operator
+v1.OSName: PodOS.name
+v1.ParameterNotFoundActionType: ParamRef.parameterNotFoundAction
+v1.PatchType: Mutation.patchType
+v1.PathType: HTTPIngressPath.pathType
+v1.PersistentVolumeClaimConditionType: PersistentVolumeClaimCondition.type
+v1.PersistentVolumeClaimModifyVolumeStatus: ModifyVolumeStatus.status
+v1.PersistentVolumeClaimPhase: PersistentVolumeClaimStatus.phase
+v1.PersistentVolumeClaimRetentionPolicyType: StatefulSetPersistentVolumeClaimRetentionPolicy.whenDeleted
+v1.PersistentVolumeClaimRetentionPolicyType: StatefulSetPersistentVolumeClaimRetentionPolicy.whenScaled
+v1.PersistentVolumeMode: PersistentVolumeClaimSpec.volumeMode PersistentVolumeSpec.volumeMode
+v1.PersistentVolumePhase: PersistentVolumeStatus.phase
+v1.PersistentVolumeReclaimPolicy: PersistentVolumeSpec.persistentVolumeReclaimPolicy StorageClass.reclaimPolicy
+v1.PodConditionType: PodCondition.type PodFailurePolicyOnPodConditionsPattern.type PodReadinessGate.conditionType
+v1.PodFSGroupChangePolicy: PodSecurityContext.fsGroupChangePolicy
+v1.PodFailurePolicyAction: PodFailurePolicyRule.action
+v1.PodFailurePolicyOnExitCodesOperator: PodFailurePolicyOnExitCodesRequirement.operator
+v1.PodManagementPolicyType: StatefulSetSpec.podManagementPolicy
+v1.PodPhase: PodStatus.phase
+v1.PodQOSClass: PodStatus.qosClass
+v1.PodReplacementPolicy: JobSpec.podReplacementPolicy
+v1.PodResizeStatus: PodStatus.resize
+v1.PodSELinuxChangePolicy: PodSecurityContext.seLinuxChangePolicy
+v1.PreemptionPolicy: PodSpec.preemptionPolicy PriorityClass.preemptionPolicy
+v1.PriorityLevelConfigurationConditionType: PriorityLevelConfigurationCondition.type
+v1.PriorityLevelEnablement: PriorityLevelConfigurationSpec.type
+v1.ProcMountType: SecurityContext.procMount
+v1.Protocol: ContainerPort.protocol EndpointPort.protocol IngressPortStatus.protocol NetworkPolicyPort.protocol
+v1.Protocol: PortStatus.protocol ServicePort.protocol
+v1.PullPolicy: Container.imagePullPolicy EphemeralContainer.imagePullPolicy ImageVolumeSource.pullPolicy
+v1.QualifiedName: NodeAllocatableResourceMapping.capacityKey
+v1.RecursiveReadOnlyMode: VolumeMount.recursiveReadOnly VolumeMountStatus.recursiveReadOnly
+v1.ReinvocationPolicyType: MutatingAdmissionPolicySpec.reinvocationPolicy MutatingWebhook.reinvocationPolicy
+v1.ReplicaSetConditionType: ReplicaSetCondition.type
+v1.ReplicationControllerConditionType: ReplicationControllerCondition.type
+v1.RequestConditionType: CertificateSigningRequestCondition.type
+v1.ResourceHealthStatus: ResourceHealth.health
+v1.ResourceID: ResourceHealth.resourceID
+v1.ResourceName: ContainerResizePolicy.resourceName ContainerResourceMetricSource.name
+v1.ResourceName: ContainerResourceMetricStatus.name ResourceMetricSource.name ResourceMetricStatus.name
+v1.ResourceName: ResourceStatus.name
+v1.ResourceQuotaScope: ScopedResourceSelectorRequirement.scopeName
+v1.ResourceResizeRestartPolicy: ContainerResizePolicy.restartPolicy
+v1.ResourceScope: CustomResourceDefinitionSpec.scope
+v1.RestartPolicy: PodSpec.restartPolicy
+v1.ScopeSelectorOperator: ScopedResourceSelectorRequirement.operator
+v1.ScopeType: NamedRuleWithOperations.scope RuleWithOperations.scope
+v1.SeccompProfileType: SeccompProfile.type
+v1.SecretType: Secret.type
+v1.ServiceAffinity: ServiceSpec.sessionAffinity
+v1.ServiceExternalTrafficPolicy: ServiceSpec.externalTrafficPolicy
+v1.ServiceInternalTrafficPolicy: ServiceSpec.internalTrafficPolicy
+v1.ServiceType: ServiceSpec.type
+v1.SideEffectClass: MutatingWebhook.sideEffects ValidatingWebhook.sideEffects
+v1.Signal: ContainerStatus.stopSignal Lifecycle.stopSignal
+v1.StatefulSetConditionType: StatefulSetCondition.type
+v1.StatefulSetUpdateStrategyType: StatefulSetUpdateStrategy.type
+v1.StatusReason: Validation.reason
+v1.StorageMedium: EmptyDirVolumeSource.medium
+v1.SubjectKind: Subject.kind
+v1.SupplementalGroupsPolicy: PodSecurityContext.supplementalGroupsPolicy
+v1.TaintEffect: Taint.effect Toleration.effect
+v1.TerminationMessagePolicy: Container.terminationMessagePolicy EphemeralContainer.terminationMessagePolicy
+v1.TolerationOperator: Toleration.operator
+v1.URIScheme: HTTPGetAction.scheme
+v1.UnhealthyPodEvictionPolicyType: PodDisruptionBudgetSpec.unhealthyPodEvictionPolicy
+v1.UniqueVolumeName: AttachedVolume.name
+v1.UnsatisfiableConstraintAction: TopologySpreadConstraint.whenUnsatisfiable
+v1.VolumeBindingMode: StorageClass.volumeBindingMode
+v2.HPAScalingPolicyType: HPAScalingPolicy.type
+v2.HorizontalPodAutoscalerConditionType: HorizontalPodAutoscalerCondition.type
+v2.MetricSourceType: MetricSpec.type MetricStatus.type
+v2.MetricTargetType: MetricTarget.type
+v2.ScalingPolicySelect: HPAScalingRules.selectPolicy
+""")
+NAMED_TYPES = {field: name for name, fields in _FIELDS_BY_TYPE.items() for field in fields}

@@ -126,3 +126,13 @@ def _find_padding_error(
         if quantum[3][1] != "=":
             return quantum[3][0]
     return chars[end][0] if len(chars) > end else None
+
+
+def normalize_resource_amount(value: Any) -> str:
+    """Normalize a quantity in a ResourceList, which Kubernetes rounds away from zero to a multiple of `1m`."""
+    text = normalize_quantity(value)
+    nanos = quantity.parse(text).nanos
+    millis, remainder = divmod(abs(nanos), 10**6)
+    if not remainder:
+        return text
+    return quantity.canonicalize(f"{'-' if nanos < 0 else ''}{millis + 1}{'e-3' if 'e' in text else 'm'}")

@@ -33,6 +33,7 @@ _ZEROS: Mapping[str, Any] = {
     "float": 0,
     "bytes": "",
     "quantity": "0",
+    "resource-amount": "0",
     "intorstring": 0,
 }
 # Scalars that are structs in Go, mapped to the table of their non-pointer fields.
@@ -93,7 +94,8 @@ class GoStruct:
     @cached_property
     def always_written_fields(self) -> tuple[tuple[str, GoType], ...]:
         """The fields that Go serializes regardless of their value."""
-        entries = ((name, self.field(name)) for name in self.schemas if name not in ("apiVersion", "kind"))
+        type_fields = ("apiVersion", "kind") if self.top_level else ()
+        entries = ((name, self.field(name)) for name in self.schemas if name not in type_fields)
         return tuple((name, entry.type) for name, entry in entries if entry is not None and entry.always_written)
 
     def _build_field(self, name: str, definition: JsonObject) -> GoField:
@@ -101,6 +103,8 @@ class GoStruct:
         if kind.kind == "struct":
             value = self._is_value_struct(name, kind)
             return GoField(kind, keep_zero=True, always_written=value)
+        if kind.go_name == "map[string]resource.Quantity" and self.group == "core":
+            kind = GoType("map", "v1.ResourceList", elem=GoType("resource-amount", "resource.Quantity"))
         if kind.kind in ("list", "map"):
             keep = name == _MANAGED_FIELDS or name in self._listed_in(gotypes.KEEP_EMPTY_LISTS)
             return GoField(kind, keep_zero=keep, always_written=name in self._listed_in(gotypes.ALWAYS_WRITTEN_LISTS))

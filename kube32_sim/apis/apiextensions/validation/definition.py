@@ -285,10 +285,13 @@ _STORED_VERSION_MSG = (
 
 def validate_crd(obj: JsonObject) -> list[FieldError]:
     """Return the field errors of a new CRD, excluding generic metadata validation."""
-    spec, name = obj["spec"], obj["metadata"].get("name", "")
-    errors: list[FieldError] = []
-    if name != f"{(spec.get('names') or {}).get('plural', '')}.{spec.get('group', '')}":
-        errors.append(invalid_value("metadata.name", name, 'must be spec.names.plural+"."+spec.group'))
+    spec, metadata = obj["spec"], obj["metadata"]
+    expected = f"{(spec.get('names') or {}).get('plural', '')}.{spec.get('group', '')}"
+    errors = [
+        invalid_value(f"metadata.{field}", metadata[field], 'must be spec.names.plural+"."+spec.group')
+        for field in ("generateName", "name")
+        if metadata.get(field, expected) != expected
+    ]
     return errors + _validate_spec(spec, RatchetOptions()) + _validate_non_spec(obj, None)
 
 
@@ -321,15 +324,12 @@ def _validate_stored_versions(stored: list[str] | None, versions: list[JsonObjec
     path = "status.storedVersions"
     if not stored:
         return [invalid_value(path, stored, "must have at least one stored version")]
-    version_names = {version.get("name", "") for version in versions}
-    errors = [
-        invalid_value(path, stored, f"must have the storage version {version.get('name', '')}")
-        for version in versions
-        if version.get("storage") and version.get("name", "") not in stored
-    ]
-    for index, name in enumerate(stored):
-        if name not in version_names:
-            errors.append(invalid_value(f"{path}[{index}]", name, _STORED_VERSION_MSG.format(name)))
+    unmatched, errors = {name: index for index, name in enumerate(stored)}, []
+    for version in versions:
+        if unmatched.pop(version.get("name", ""), None) is None and version.get("storage"):
+            errors.append(invalid_value(path, stored, f"must have the storage version {version.get('name', '')}"))
+    for name, index in unmatched.items():
+        errors.append(invalid_value(f"{path}[{index}]", name, _STORED_VERSION_MSG.format(name)))
     return errors
 
 
@@ -412,9 +412,9 @@ def _validate_version(
     return errors + _validate_selectable(version.get("selectableFields") or [], schema, path, _NO_VERSION_SCHEMA_MSG)
 
 
-_NO_VERSION_SCHEMA_MSG = "selectableFields may only be set when version.schema.openAPIV3Schema is not included"
+_NO_VERSION_SCHEMA_MSG = "may only be set when `version.schema.openAPIV3Schema` is not included"
 """Copied from upstream, including the erroneous "not"."""
-_NO_COMMON_SCHEMA_MSG = "selectableFields may only be set when validations.schema is included"
+_NO_COMMON_SCHEMA_MSG = "may only be set when validations.schema is included"
 
 
 def _validate_selectable(

@@ -107,8 +107,8 @@ def _check_rule(
     errors = budget.rule(f"{path}.rule", compiled.cost, compiler.sized, node.cardinality)
     if compiled.error:
         detail = "cel expression must evaluate to a bool" if compiled.error == _WRONG_TYPE else compiled.error
-        return [*errors, invalid_value(f"{path}.rule", format_rule(rule), detail)]
-    if rule.get("messageExpression"):
+        errors.append(invalid_value(f"{path}.rule", format_rule(rule), detail))
+    elif rule.get("messageExpression"):
         errors += _check_message(compiler, rule, f"{path}.messageExpression", budget, optional=optional)
     if compiled.uses_old and node.uncorrelated:
         reason = f"oldSelf cannot be used on the uncorrelatable portion of the schema within {node.uncorrelated}"

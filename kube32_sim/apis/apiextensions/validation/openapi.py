@@ -181,7 +181,7 @@ def _validate_field_path(schema: JsonObject, text: str, path: str) -> list[Field
     if _has_newline(text):
         reasons.append("fieldPath must not contain line breaks")
     if not is_field_path(text, schema):
-        reasons.append("fieldPath must be a valid path")
+        reasons.append("must be a valid path")
     return [invalid_value(path, text, reason) for reason in reasons]
 
 

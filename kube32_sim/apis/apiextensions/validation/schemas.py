@@ -60,7 +60,7 @@ def validate_schema(
 def _validate_root(schema: JsonObject, path: str) -> list[FieldError]:
     """Reject root-level constraints that could not be enforced on the status subresource alone."""
     for go_name, name in GO_NAMES:
-        if schema.get(name) in (None, "", False, [], {}):
+        if schema.get(name) is None:
             continue
         if name == "type":
             if schema["type"] != "object":

@@ -8,6 +8,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.validation.resources import aggregate_resources, is_huge_page, is_pod_level
 
 _IMAGE_REFERENCE_RE = re.compile(
+    r"(?![^/:@]{248})"  # A repository has at most 255 characters, including the implied "library/".
     r"[A-Za-z0-9][A-Za-z0-9.:/_-]*?"
     r"(?::(?P<tag>[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}))?"
     r"(?P<digest>@[A-Za-z0-9_+.-]+:[0-9a-fA-F]{32,})?"
@@ -133,6 +134,8 @@ def default_container(container: JsonObject) -> None:
     for variable in container.get("env") or ():
         if reference := (variable.get("valueFrom") or {}).get("fieldRef"):
             reference.setdefault("apiVersion", "v1")
+        if reference := (variable.get("valueFrom") or {}).get("fileKeyRef"):
+            reference.setdefault("optional", False)
     for kind in ("livenessProbe", "readinessProbe", "startupProbe"):
         if kind in container:
             _default_probe(container[kind])

@@ -34,10 +34,9 @@ QOS_RESOURCES = ("cpu", "memory")
 def qos_class(spec: JsonObject) -> str:
     """Return the QoS class of a pod: BestEffort, Burstable or Guaranteed.
 
-    Only nonzero CPU and memory amounts count. Pod-level resources take precedence over container resources.
+    Only nonzero CPU and memory amounts count. Pod-level resources replace container resources, even if empty.
     """
-    pod_level = spec.get("resources") or {}
-    if pod_level.get("requests") or pod_level.get("limits"):
+    if (pod_level := spec.get("resources")) is not None:
         parts = [pod_level]
     else:
         containers = [*(spec.get("containers") or ()), *(spec.get("initContainers") or ())]

@@ -30,7 +30,7 @@ class PodStrategy(Strategy):
     def default(self, obj: JsonObject) -> None:
         default_pod(obj, self.explicit_requests)
         status = obj.get("status")
-        if status and "podIP" in status:
+        if status and ("podIP" in status or "podIPs" in status):
             sync_pod_ips(status)
 
     def grace_period(self, obj: JsonObject, requested: int | None) -> int | None:
@@ -48,6 +48,7 @@ class PodStrategy(Strategy):
                 {
                     "type": "PodScheduled",
                     "status": "False",
+                    "lastProbeTime": None,
                     "lastTransitionTime": context.now,
                     "reason": "SchedulingGated",
                     "message": "Scheduling is blocked due to non-empty scheduling gates",
@@ -99,12 +100,12 @@ class PodStrategy(Strategy):
 
 
 def sync_pod_ips(status: JsonObject) -> None:
-    """Reset `podIPs` to `[podIP]` unless it already starts with that address."""
-    address = status["podIP"]
-    if address:
-        addresses = status.get("podIPs")
-        if not addresses or addresses[0].get("ip") != address:
-            status["podIPs"] = [{"ip": address}]
+    """Sync `podIP` with the first entry of `podIPs`. On a mismatch, `podIP` takes precedence."""
+    address, first = status.get("podIP"), (status.get("podIPs") or [{}])[0].get("ip")
+    if address and address != first:
+        status["podIPs"] = [{"ip": address}]
+    elif first and not address:
+        status["podIP"] = first
 
 
 def _preserve_observed_generation(conditions: Sequence[JsonObject], old: Sequence[JsonObject]) -> None:

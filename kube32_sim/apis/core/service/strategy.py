@@ -9,10 +9,8 @@ from kube32_sim.apimachinery.validation.names import validate_dns1123_label
 from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.core.service import warnings
 from kube32_sim.apis.core.service.validation import (
-    has_duplicate_node_port,
     is_externally_accessible,
     needs_health_check,
-    validate_cluster_ips,
     validate_service,
     validate_service_status,
     validate_service_update,
@@ -47,6 +45,7 @@ class ServiceStrategy(SpecStrategy):
             spec.setdefault("internalTrafficPolicy", "Cluster")
         if kind == "LoadBalancer":
             spec.setdefault("allocateLoadBalancerNodePorts", True)
+        _default_ip_modes(obj)
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
@@ -66,21 +65,13 @@ class ServiceStrategy(SpecStrategy):
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_status_update(obj, old, context)
-        balancer = obj["status"].get("loadBalancer") or {}
-        if obj["spec"].get("type") == "LoadBalancer" and balancer.get("ingress"):
-            entries = [
-                {**entry, "ipMode": entry.get("ipMode", "VIP")} if entry.get("ip") else entry
-                for entry in balancer["ingress"]
-            ]
-            obj["status"] = {**obj["status"], "loadBalancer": {**balancer, "ingress": entries}}
+        _default_ip_modes(obj)  # The registry skips defaulting if only the status was patched.
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
         return validate_dns1123_label(name, prefix=prefix)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        spec = obj["spec"]
-        fails_allocation = has_duplicate_node_port(spec) and not validate_cluster_ips(spec)
-        return [] if fails_allocation else validate_service(obj)
+        return validate_service(obj)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_service_update(obj, old) + validate_service(obj)
@@ -96,6 +87,16 @@ class ServiceStrategy(SpecStrategy):
         if context.subresource == "status":
             return warnings.load_balancer_warnings(obj)
         return warnings.service_warnings(obj)
+
+
+def _default_ip_modes(service: JsonObject) -> None:
+    balancer = (service.get("status") or {}).get("loadBalancer") or {}
+    if service["spec"].get("type") == "LoadBalancer" and balancer.get("ingress"):
+        entries = [
+            {**entry, "ipMode": entry.get("ipMode", "VIP")} if entry.get("ip") else entry
+            for entry in balancer["ingress"]
+        ]
+        service["status"] = {**service["status"], "loadBalancer": {**balancer, "ingress": entries}}
 
 
 def _needs_cluster_ip(spec: JsonObject) -> bool:
@@ -149,7 +150,7 @@ def _infer_families(spec: JsonObject, old_spec: JsonObject) -> None:
     """Infer omitted `ipFamilies` from the cluster IPs, and keep the old `ipFamilyPolicy` if it is omitted."""
     if not _needs_cluster_ip(spec):
         return
-    if not spec.get("ipFamilyPolicy") and old_spec.get("ipFamilyPolicy"):
+    if "ipFamilyPolicy" not in spec and old_spec.get("ipFamilyPolicy"):
         spec["ipFamilyPolicy"] = old_spec["ipFamilyPolicy"]
     addresses = [text for text in spec.get("clusterIPs") or () if parse_ip(text) is not None]
     if addresses and not spec.get("ipFamilies"):

@@ -17,7 +17,13 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG, validate_labels
 from kube32_sim.apis.ip_validation import is_ipv6, parse_ip, validate_cidr, validate_ip, validate_non_special_ip
-from kube32_sim.apis.validation import PROTOCOLS, validate_format, validate_one_of, validate_required
+from kube32_sim.apis.validation import (
+    PROTOCOLS,
+    validate_format,
+    validate_one_of,
+    validate_pointer_enum,
+    validate_required,
+)
 
 CLUSTER_IP_NONE = "None"
 FAMILIES = ("IPv4", "IPv6")
@@ -76,7 +82,7 @@ def _validate_ips(addresses: list[str]) -> list[FieldError]:
 
 def _validate_families_match(addresses: list[str], families: list[str]) -> list[FieldError]:
     errors: list[FieldError] = []
-    if len(addresses) > 1 and not (len(addresses) == 2 and is_ipv6(addresses[0]) != is_ipv6(addresses[1])):
+    if len(addresses) > 1 and len(set(map(is_ipv6, addresses))) < 2:
         errors.append(invalid_value(_IPS_PATH, addresses, "may specify no more than one IP for each IP family"))
     if addresses == [CLUSTER_IP_NONE]:
         return errors
@@ -145,7 +151,7 @@ def _validate_downgrade(spec: JsonObject, new: list[str], old: list[str], field_
 
 
 TYPES = ("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")
-_DISTRIBUTIONS = ("PreferClose", "PreferSameNode", "PreferSameZone")
+_DISTRIBUTIONS = ("PreferClose", "PreferSameZone", "PreferSameNode")
 _TRAFFIC_POLICIES = ("Cluster", "Local")
 _MAX_AFFINITY_SECONDS = 86400
 _ONLY_LOAD_BALANCER_MSG = "may only be used when `type` is 'LoadBalancer'"
@@ -210,7 +216,7 @@ def _validate_external_name(spec: JsonObject) -> list[FieldError]:
     errors = [
         forbidden_field(f"spec.{field}", reason)
         for field in ("clusterIPs", "ipFamilies", "ipFamilyPolicy")
-        if spec.get(field)
+        if spec.get(field) is not None
     ]
     name = spec.get("externalName", "").removesuffix(".")
     return errors + validate_required(name, names.validate_dns1123_subdomain, "spec.externalName")
@@ -282,21 +288,6 @@ def _validate_port_numbers(ports: list[JsonObject], kind: str) -> list[FieldErro
     return errors
 
 
-def has_duplicate_node_port(spec: JsonObject) -> bool:
-    """Return whether ports with different numbers request the same node port.
-
-    Upstream allocates node ports before validation, so such a Service gets only the allocation error.
-    """
-    if spec.get("type") not in ("NodePort", "LoadBalancer"):
-        return False
-    holders: dict[int, int] = {}
-    return any(
-        holders.setdefault(port["nodePort"], port.get("port", 0)) != port.get("port", 0)
-        for port in spec.get("ports") or ()
-        if port.get("nodePort")
-    )
-
-
 def _format_port_key(protocol: str, port: int) -> JsonObject:
     return {"Name": "", "Protocol": protocol, "AppProtocol": None, "Port": port, "TargetPort": 0, "NodePort": 0}
 
@@ -349,7 +340,9 @@ def _validate_traffic(spec: JsonObject, kind: str) -> list[FieldError]:
         reason = "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'"
         errors.append(invalid_value(path, health, reason))
     if kind in ("ClusterIP", "LoadBalancer", "NodePort") or "internalTrafficPolicy" in spec:
-        errors += validate_one_of(spec, "spec", "internalTrafficPolicy", _TRAFFIC_POLICIES)
+        errors += validate_pointer_enum(
+            spec.get("internalTrafficPolicy"), _TRAFFIC_POLICIES, "spec.internalTrafficPolicy"
+        )
     distribution = spec.get("trafficDistribution")
     if distribution is not None and distribution not in _DISTRIBUTIONS:
         errors.append(not_supported("spec.trafficDistribution", distribution, _DISTRIBUTIONS))
@@ -379,6 +372,8 @@ def validate_service_status(service: JsonObject) -> list[FieldError]:
     """Validate `status.loadBalancer` of a Service."""
     errors: list[FieldError] = []
     status = (service.get("status") or {}).get("loadBalancer") or {}
+    if status.get("ingress") and service["spec"].get("type") != "LoadBalancer":
+        return [forbidden_field("status.loadBalancer.ingress", "may only be used when `spec.type` is 'LoadBalancer'")]
     for index, entry in enumerate(status.get("ingress") or ()):
         path, ip, mode = f"status.loadBalancer.ingress[{index}]", entry.get("ip", ""), entry.get("ipMode")
         if ip:

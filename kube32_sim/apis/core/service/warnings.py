@@ -15,11 +15,14 @@ def service_warnings(service: JsonObject) -> list[str]:
     warnings: list[str] = []
     if TOPOLOGY_HINTS in (service["metadata"].get("annotations") or {}):
         warnings.append(f"annotation {TOPOLOGY_HINTS} is deprecated, please use {TOPOLOGY_MODE} instead")
-    if spec.get("type") == "ClusterIP" and spec.get("clusterIP") == "None":
+    headless = spec.get("type") == "ClusterIP" and spec.get("clusterIP") == "None"
+    if headless:
         warnings += _headless_warnings(spec)
     else:
         warnings += _address_warnings(spec, "clusterIPs")
     warnings += _address_warnings(spec, "externalIPs")
+    if spec.get("externalIPs") and not headless and spec.get("type") != "ExternalName":
+        warnings.append("spec.externalIPs is deprecated and may no longer be implemented in some clusters")
     warnings += ip_warnings(spec.get("loadBalancerIP", ""), "spec.loadBalancerIP")
     for index, text in enumerate(spec.get("loadBalancerSourceRanges") or ()):
         warnings += cidr_warnings(text.strip(), f"spec.loadBalancerSourceRanges[{index}]")
@@ -50,8 +53,6 @@ def _type_warnings(spec: JsonObject) -> list[str]:
         warnings.append('spec.externalName is ignored when spec.type is not "ExternalName"')
     if spec.get("trafficDistribution") == "PreferClose":
         warnings.append('spec.trafficDistribution: "PreferClose" is deprecated; use "PreferSameZone"')
-    if spec.get("externalIPs"):
-        warnings.append("spec.externalIPs is deprecated")
     return warnings
 
 

@@ -32,7 +32,8 @@ class PersistentVolumeStrategy(SpecStrategy):
         old_status = old.get("status") or {}
         status = obj["status"] = _with_default_phase(obj["status"])
         if status["phase"] != old_status.get("phase"):
-            status["lastPhaseTransitionTime"] = context.now
+            if status.get("lastPhaseTransitionTime") in (None, old_status.get("lastPhaseTransitionTime")):
+                status["lastPhaseTransitionTime"] = context.now
         elif "lastPhaseTransitionTime" in old_status:
             status.setdefault("lastPhaseTransitionTime", old_status["lastPhaseTransitionTime"])
 
@@ -40,7 +41,8 @@ class PersistentVolumeStrategy(SpecStrategy):
         return validation.validate_persistent_volume(obj)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return self.validate(obj, context) + validation.validate_persistent_volume_update(obj, old)
+        # Upstream validates the new volume twice, which duplicates its errors.
+        return self.validate(obj, context) * 2 + validation.validate_persistent_volume_update(obj, old)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return [] if context.subresource else validation.volume_warnings(obj)

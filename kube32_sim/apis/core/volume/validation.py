@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG
 from kube32_sim.apis.core.node_labels import node_affinity_warnings
+from kube32_sim.apis.core.pod.validation.resources import is_native
 from kube32_sim.apis.core.pod.validation.scheduling import validate_node_selector
 from kube32_sim.apis.core.quota_validation import to_nanos
 from kube32_sim.apis.core.volume.sources import SOURCES, get_sources, validate_sources
@@ -96,20 +97,20 @@ def _validate_data_source(source: JsonObject, path: str) -> list[FieldError]:
 def normalize_data_sources(spec: JsonObject, old_spec: JsonObject | None) -> None:
     """Copy `dataSource` to `dataSourceRef` or vice versa if only one is set.
 
-    Unless the old spec had a data source, first drop a `dataSource` that is neither a claim nor a snapshot, and a
-    cross-namespace `dataSourceRef`.
+    Unless the old spec had a data source, first drop a cross-namespace `dataSourceRef`, and then a lone `dataSource`
+    that is neither a claim nor a snapshot.
     """
     previous = old_spec or {}
     if not previous.get("dataSource") and not previous.get("dataSourceRef"):
-        if not _is_claim_or_snapshot(spec.get("dataSource")):
-            spec.pop("dataSource", None)
         if (spec.get("dataSourceRef") or {}).get("namespace"):
             spec.pop("dataSourceRef")
+        if "dataSourceRef" not in spec and not _is_claim_or_snapshot(spec.get("dataSource")):
+            del spec["dataSource"]
     source, reference = spec.get("dataSource"), spec.get("dataSourceRef")
     if source is not None and reference is None:
         spec["dataSourceRef"] = dict(source)
     elif reference is not None and source is None and not reference.get("namespace"):
-        spec["dataSource"] = dict(reference)
+        spec["dataSource"] = {key: value for key, value in reference.items() if key != "namespace"}
 
 
 def _is_claim_or_snapshot(source: JsonObject | None) -> bool:
@@ -136,18 +137,13 @@ def validate_claim_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
         old_spec.pop("volumeName", None)
     if (new.get("status") or {}).get("phase") == "Bound":
         spec["resources"] = _with_old_size(spec, old_spec)
-        if spec.get("volumeAttributesClassName") is not None:
-            spec.pop("volumeAttributesClassName")
-            old_spec.pop("volumeAttributesClassName", None)
-    if _drop_empty(spec) != _drop_empty(old_spec):
+        spec.pop("volumeAttributesClassName", None)
+        old_spec.pop("volumeAttributesClassName", None)
+    if spec != old_spec:
         errors.append(forbidden_field("spec", _IMMUTABLE_SPEC_MSG))
     errors += _validate_shrink(new, old)
     errors += validate_immutable(new["spec"].get("volumeMode"), old["spec"].get("volumeMode"), "volumeMode")
-    return errors + _validate_attributes_class_update(new["spec"], old["spec"])
-
-
-def _drop_empty(spec: JsonObject) -> JsonObject:
-    return {key: value for key, value in spec.items() if value not in ({}, [])}
+    return errors + _validate_attributes_class_update(new["spec"], old)
 
 
 def _validate_class_annotation(
@@ -193,12 +189,13 @@ def _size_in_nanos(size: Any) -> int:
     return 0 if size is None else to_nanos(size)
 
 
-def _validate_attributes_class_update(spec: JsonObject, old_spec: JsonObject) -> list[FieldError]:
-    name, previous = spec.get("volumeAttributesClassName"), old_spec.get("volumeAttributesClassName")
-    if name == previous or previous is None or name:
+def _validate_attributes_class_update(spec: JsonObject, old: JsonObject) -> list[FieldError]:
+    """Reject the removal of a claim's attributes class once a class has been applied to its volume."""
+    name, current = spec.get("volumeAttributesClassName"), "currentVolumeAttributesClassName"
+    if name or name == old["spec"].get("volumeAttributesClassName") or current not in (old.get("status") or {}):
         return []
-    new_value = "nil" if name is None else "an empty string"
-    return [forbidden_field(_CLASS_PATH, f"update from non-nil value to {new_value} is forbidden")]
+    new_value = "nil" if name is None else "empty string"
+    return [forbidden_field(_CLASS_PATH, f"update to {new_value} is forbidden when status.{current} is not nil")]
 
 
 _RESIZE_STATUSES = (
@@ -212,19 +209,28 @@ _RESIZE_STATUSES = (
 
 def validate_claim_status(status: JsonObject) -> list[FieldError]:
     errors: list[FieldError] = []
-    for field in ("capacity", "allocatedResources"):
-        for name, value in sorted((status.get(field) or {}).items()):
-            if to_nanos(value) < 0:
-                rounded = -(-to_nanos(value) // NANO)
-                path = f"status.{field}[{name}]"
-                errors.append(invalid_value(path, rounded, "must be a valid resource quantity"))
-    path = "status.allocatedResourceStatus"
+    for name, value in sorted((status.get("capacity") or {}).items()):
+        errors += _validate_amount(value, f"status.capacity[{name}]")
+    path = "status.allocatedResourceStatuses"
     for name, state in sorted((status.get("allocatedResourceStatuses") or {}).items()):
-        if "/" not in name and name != "storage":
-            errors.append(not_supported(path, name, ("storage",)))
+        errors += _validate_claim_resource(name, path)
         if state not in _RESIZE_STATUSES:
             errors.append(not_supported(path, name, sorted(_RESIZE_STATUSES)))
+    path = "status.allocatedResources"
+    for name, value in sorted((status.get("allocatedResources") or {}).items()):
+        errors += _validate_claim_resource(name, path) or _validate_amount(value, f"{path}[{name}]")
     return errors
+
+
+def _validate_claim_resource(name: str, path: str) -> list[FieldError]:
+    if errors := validate_format(name, names.validate_qualified_name, path):
+        return errors
+    return [not_supported(path, name, ("storage",))] if is_native(name) and name != "storage" else []
+
+
+def _validate_amount(value: str, path: str) -> list[FieldError]:
+    amount = to_nanos(value) // NANO
+    return [invalid_value(path, amount, "must be a valid resource quantity")] if amount < 0 else []
 
 
 def deprecated_class_warnings(obj: JsonObject) -> list[str]:
@@ -283,10 +289,7 @@ def _validate_capacity(capacity: JsonObject) -> list[FieldError]:
         errors.append(not_supported("spec.capacity", dict(sorted(capacity.items())) or None, ("storage",)))
     for name in sorted(capacity):
         path, value = f"spec.capacity[{name}]", capacity[name]
-        if to_nanos(value) < 0:
-            rounded = -(-to_nanos(value) // NANO)  # Round up, as upstream does.
-            errors.append(invalid_value(path, rounded, "must be a valid resource quantity"))
-        errors += validate_positive(value, path)
+        errors += _validate_amount(value, path) + validate_positive(value, path)
     return errors
 
 
@@ -311,7 +314,7 @@ def _validate_attributes_class(spec: JsonObject) -> list[FieldError]:
 
 def validate_inline(spec: JsonObject, path: str) -> list[FieldError]:
     """Validate the inline volume spec of a VolumeAttachment."""
-    errors = [forbidden_field(f"{path}.{field}", _INLINE_MSG) for field in ("claimRef", "capacity") if spec.get(field)]
+    errors = [forbidden_field(f"{path}.{field}", _INLINE_MSG) for field in ("claimRef", "capacity") if field in spec]
     if spec.get("csi") is None:
         errors.append(required(f"{path}.csi", "has to be specified in the context of inline volumes"))
     if not spec.get("accessModes"):
@@ -325,6 +328,9 @@ def validate_inline(spec: JsonObject, path: str) -> list[FieldError]:
     errors += validate_sources(spec, "", path)
     if spec.get("storageClassName"):
         errors.append(forbidden_field(f"{path}.storageClassName", _INLINE_MSG))
+    if spec.get("volumeMode", "Filesystem") != "Filesystem":
+        reason = "may not specify volumeMode other than Filesystem in the context of inline volumes"
+        errors.append(forbidden_field(f"{path}.volumeMode", reason))
     return errors
 
 

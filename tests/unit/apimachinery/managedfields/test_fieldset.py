@@ -8,7 +8,6 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.managedfields.fieldset import (
     difference,
-    filter_by_pattern,
     format_path,
     from_path,
     has,
@@ -117,17 +116,6 @@ def test_elements_sort_by_decoded_value():
         "f:B", "f:b", 'k:{"a":1}', 'k:{"a":1,"b":1}', 'k:{"port":80}', 'k:{"port":443}', 'k:{"port":"a"}',
         "v:9", "v:10", 'v:"a"', 'v:"a b"', "v:true", "v:null", "i:9", "i:10",
     ]  # fmt: skip
-
-
-def test_filter_by_pattern_keeps_matching_members():
-    fields = {
-        "f:metadata": {"f:labels": {}},
-        "f:spec": {".": {}, "f:c": {'k:{"n":1}': {".": {}, "f:n": {}, "f:r": {}}}},
-    }
-    assert filter_by_pattern(fields, {"f:spec": {"f:c": {"*": {"f:r": {}}}}}) == {
-        "f:spec": {".": {}, "f:c": {'k:{"n":1}': {".": {}, "f:r": {}}}}
-    }
-    assert filter_by_pattern(fields, {"f:status": {}}) == {}
 
 
 @given(MEMBERS, MEMBERS)

@@ -46,29 +46,19 @@ def ownable_paths(kind: str, subresource: str) -> list[str]:
         ("PriorityLevelConfiguration", "status", STATUS),
         ("ValidatingAdmissionPolicy", "status", STATUS),
         ("VolumeAttachment", "status", STATUS),
-        ("ServiceCIDR", "", [*ALL_META, ".spec.finalizers", *STATUS]),
-        ("ServiceCIDR", "status", [*ALL_META, ".spec.finalizers", *STATUS]),
-        ("Pod", "ephemeralcontainers", []),
-        ("Pod", "resize", []),
+        ("ServiceCIDR", "", [*ALL_META, ".spec.finalizers"]),
+        ("ServiceCIDR", "status", STATUS),
+        ("Pod", "ephemeralcontainers", [*ALL_META, ".spec.finalizers", *STATUS]),
+        ("Pod", "resize", [*ALL_META, ".spec.finalizers", *STATUS]),
     ],
 )
 def test_field_filter_excludes_reset_fields(kind, subresource, expected):
     assert sorted(ownable_paths(kind, subresource)) == sorted(expected)
 
 
-def test_resize_and_ephemeralcontainers_own_only_their_fields():
-    pod = resource_type_of("Pod")
-    assert field_filter_for(pod, "ephemeralcontainers").apply(FIELDS) == {
-        "f:spec": {"f:ephemeralContainers": CONTAINER}
-    }
-    resized = {'k:{"name":"a"}': {".": {}, "f:resources": {}, "f:resizePolicy": {}}}
-    assert field_filter_for(pod, "resize").apply(FIELDS) == {"f:spec": {"f:containers": resized}}
-
-
 def test_status_subresource_separates_spec_and_status_ownership():
-    exempt = {"servicecidrs"}
     for resource_type in TABLE:
-        if resource_type.subresource("status") is None or resource_type.plural in exempt:
+        if resource_type.subresource("status") is None:
             continue
         assert "f:status" not in field_filter_for(resource_type, "").apply(FIELDS), resource_type.kind
         assert "f:spec" not in field_filter_for(resource_type, "status").apply(FIELDS), resource_type.kind

@@ -169,15 +169,12 @@ def test_replication_controller_without_template_is_rejected() -> None:
     assert create_errors(body) == ["spec.selector: Required value", "spec.template: Required value"]
 
 
-@pytest.mark.parametrize(
-    ("kind", "times"),
-    [("Deployment", 1), ("StatefulSet", 1), ("ReplicaSet", 2), ("DaemonSet", 2), ("ReplicationController", 2)],
-)
-def test_update_errors_are_duplicated_as_upstream(kind: str, times: int) -> None:
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "ReplicaSet", "DaemonSet", "ReplicationController"])
+def test_update_errors_are_reported_once(kind: str) -> None:
     old = run_create(workload(kind))[0]
     errors = error_texts(run_update(old, workload(kind, minReadySeconds=-1))[1])
     cause = f"spec.minReadySeconds: Invalid value: -1: {NEGATIVE}"
-    assert [error for error in errors if error == cause] == [cause] * times
+    assert [error for error in errors if error == cause] == [cause]
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "ReplicaSet", "ReplicationController"])

@@ -288,7 +288,7 @@ COMPLETE = conditions("SuccessCriteriaMet", "Complete") | {"startTime": START, "
         (
             {"startTime": LATER},
             COMPLETE | {"startTime": LATER, "completionTime": START},
-            [f'status.completionTime: Invalid value: "{START}": completionTime cannot be set before startTime'],
+            [f'status.completionTime: Invalid value: "{START}": must be equal to or after `startTime`'],
         ),
         (
             {"startTime": START},
@@ -296,7 +296,7 @@ COMPLETE = conditions("SuccessCriteriaMet", "Complete") | {"startTime": START, "
             [
                 f'status.completionTime: Invalid value: "{LATER}": cannot set completionTime when there is no '
                 "Complete=True condition",
-                "status.startTime: Required value: startTime cannot be removed for unsuspended job",
+                "status.startTime: Invalid value: null: field is immutable for unsuspended job once set",
             ],
         ),
         (

@@ -147,4 +147,4 @@ def test_scheduling_fields_and_resources_are_mutable_only_while_suspended(old: J
 def test_other_template_fields_stay_immutable_while_suspended() -> None:
     other = [{**job()["spec"]["template"]["spec"]["containers"][0], "image": "j"}]
     for change in ({"containers": other}, {"hostname": "h"}, {"affinity": {"podAffinity": {"x": []}}}):
-        assert rejected_fields(job(), **change) == ["spec.template"]
+        assert rejected_fields(job(), **change) == ["spec.template.spec"]

@@ -128,7 +128,7 @@ def test_quota_rejects_negative_unknown_and_fractional_resources() -> None:
     assert create_errors(make_object("v1", "ResourceQuota", spec={"hard": hard})) == [
         'spec.hard[example.com/x]: Invalid value: "-1": must be greater than or equal to 0',
         'spec.hard[odd]: Invalid value: "odd": must be a standard resource type or fully qualified',
-        'spec.hard[odd]: Invalid value: "odd": must be a standard resource for quotas',
+        'spec.hard[odd]: Invalid value: "odd": must be a standard resource for quota',
         'spec.hard[pods]: Invalid value: "1500m": must be an integer',
     ]
 
@@ -221,7 +221,7 @@ def test_csr_approval_changes_only_through_approval_subresource() -> None:
     assert result["status"]["conditions"] == [approved | times]
     both = body | {"status": {"conditions": [approved, approved | {"type": "Denied"}]}}
     assert error_texts(run_update(old, both, "approval")[1]) == [
-        'status.conditions[1].type: Invalid value: "Denied": Approved and Denied conditions are mutually exclusive'
+        'status.conditions: Invalid value: "Denied": Approved and Denied conditions are mutually exclusive'
     ]
     assert error_texts(run_update(result, body | {"status": {}}, "approval")[1]) == [
         'status.conditions: Forbidden: updates may not remove a condition of type "Approved"'

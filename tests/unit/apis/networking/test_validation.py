@@ -109,7 +109,7 @@ TO = "spec.egress[0].to[0]"
             [
                 'spec.egress[0].ports[0].protocol: Unsupported value: "ICMP": supported values: "TCP", "UDP", "SCTP"',
                 "spec.egress[0].ports[0].endPort: Invalid value: 9: may not be specified when `port` is not specified",
-                "spec.egress[0].ports[1].endPort: Invalid value: 9: must be greater than or equal to `port`",
+                "spec.egress[0].ports[1].endPort: Invalid value: 90: must be greater than or equal to `port`",
             ],
         ),
         (policy(egress=[{"to": [{}]}]), [f"{TO}: Required value: must specify a peer"]),
@@ -124,6 +124,10 @@ TO = "spec.egress[0].to[0]"
                 "length",
                 f'{TO}.ipBlock.except[1]: Invalid value: "11.0.0.0/16": must be a strict subset of `cidr`',
             ],
+        ),
+        (
+            endpoint_slice("IPv6", addresses=["2001:DB8::1"]),
+            ['endpoints[0].addresses[0]: Invalid value: "2001:DB8::1": must be in canonical form ("2001:db8::1")'],
         ),
         (make_object("IPAddress", "10.1.2.3", spec={}), ["spec.parentRef: Required value"]),
         (
@@ -162,7 +166,7 @@ TO = "spec.egress[0].to[0]"
             endpoint_slice(addresses=["x", "2001:db8::1"], hints={"forZones": [{"name": "a"}, {"name": "a"}]}),
             [
                 f'endpoints[0].addresses[0]: Invalid value: "x": {BAD_IP}',
-                'endpoints[0].addresses[1]: Invalid value: "2001:db8::1": must be an IPv4 address',
+                'endpoints[0].addresses: Invalid value: "2001:db8::1": must be an IPv4 address',
                 'endpoints[0].hints.forZones[1].name: Duplicate value: "a"',
             ],
         ),
@@ -263,13 +267,6 @@ def test_network_policy_update_keeps_existing_noncanonical_cidr() -> None:
     ("body", "expected"),
     [
         (endpoint_slice("FQDN", addresses=["a.example.com"]), ["spec.addressType: FQDN endpoints are deprecated"]),
-        (
-            endpoint_slice("IPv6", addresses=["2001:DB8::1"]),
-            [
-                'endpoints[0].addresses[0]: IPv6 address "2001:DB8::1" should be in RFC 5952 canonical format '
-                '("2001:db8::1")'
-            ],
-        ),
         (
             ip_block_policy("2001:DB8::/32"),
             [

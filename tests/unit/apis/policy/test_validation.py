@@ -212,7 +212,7 @@ def test_flow_schema_rules_are_validated(rule: JsonObject, expected: list[str]) 
         ({"type": "Limited", "limited": {"limitResponse": {"type": "Queue", "queuing": {}}}}, []),
         (
             {"type": "Exempt"},
-            ["spec.type: Invalid value: \"Exempt\": type must be 'Exempt' if and only if name is 'exempt'"],
+            ["spec.type: Invalid value: \"Exempt\": must be 'Exempt' if and only if `name` is 'exempt'"],
         ),
         (
             {"type": "Limited", "limited": {"limitResponse": {"type": "Queue"}, "lendablePercent": 101}},

@@ -195,7 +195,6 @@ def sized(size: str) -> JsonObject:
                 "spec.attacher: Required value",
                 "spec.source: Required value: must specify exactly one of inlineVolumeSpec and persistentVolumeName",
                 f'spec.nodeName: Invalid value: "": {SUBDOMAIN}',
-                "spec.attacher: Required value",
             ],
         ),
         (

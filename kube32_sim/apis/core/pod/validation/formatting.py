@@ -11,7 +11,7 @@ from typing import Any
 from kube32_sim.apimachinery.types import JsonObject
 
 
-def _format_struct(value: Mapping[str, Any] | None, strings: str, nullables: str = "") -> JsonObject | None:
+def format_struct(value: Mapping[str, Any] | None, strings: str, nullables: str = "") -> JsonObject | None:
     """Convert a JSON object to a dict with Go field names, or return None if `value` is None.
 
     `strings` and `nullables` are space-separated Go field names, whose values default to "" and None respectively.
@@ -31,7 +31,7 @@ _IRREGULAR_JSON_NAMES = {"IP": "ip", "SELinuxOptions": "seLinuxOptions"}
 
 
 def format_seccomp_profile(profile: Mapping[str, Any] | None) -> JsonObject | None:
-    return _format_struct(profile, "Type", "LocalhostProfile")
+    return format_struct(profile, "Type", "LocalhostProfile")
 
 
 def _format_windows_options(value: Mapping[str, Any] | None) -> JsonObject | None:
@@ -47,9 +47,9 @@ def _format_windows_options(value: Mapping[str, Any] | None) -> JsonObject | Non
 
 def format_container_security(security: Mapping[str, Any]) -> JsonObject:
     return {
-        "Capabilities": _format_struct(security.get("capabilities"), "", "Add Drop"),
+        "Capabilities": format_struct(security.get("capabilities"), "", "Add Drop"),
         "Privileged": security.get("privileged"),
-        "SELinuxOptions": _format_struct(security.get("seLinuxOptions"), "User Role Type Level"),
+        "SELinuxOptions": format_struct(security.get("seLinuxOptions"), "User Role Type Level"),
         "WindowsOptions": _format_windows_options(security.get("windowsOptions")),
         "RunAsUser": security.get("runAsUser"),
         "RunAsGroup": security.get("runAsGroup"),
@@ -58,30 +58,30 @@ def format_container_security(security: Mapping[str, Any]) -> JsonObject:
         "AllowPrivilegeEscalation": security.get("allowPrivilegeEscalation"),
         "ProcMount": security.get("procMount"),
         "SeccompProfile": format_seccomp_profile(security.get("seccompProfile")),
-        "AppArmorProfile": _format_struct(security.get("appArmorProfile"), "Type", "LocalhostProfile"),
+        "AppArmorProfile": format_struct(security.get("appArmorProfile"), "Type", "LocalhostProfile"),
     }
 
 
 def format_resource_claim(claim: Mapping[str, Any]) -> JsonObject | None:
-    return _format_struct(claim, "Name", "ResourceClaimName ResourceClaimTemplateName")
+    return format_struct(claim, "Name", "ResourceClaimName ResourceClaimTemplateName")
 
 
 def format_taint(value: Mapping[str, Any]) -> JsonObject | None:
-    return _format_struct(value, "Key Value Effect", "TimeAdded")
+    return format_struct(value, "Key Value Effect", "TimeAdded")
 
 
 def format_node_address(address: Mapping[str, Any]) -> JsonObject | None:
-    return _format_struct(address, "Type Address")
+    return format_struct(address, "Type Address")
 
 
 def format_addresses(values: Iterable[Mapping[str, Any]]) -> list[JsonObject | None]:
     """Format the `podIPs` or `hostIPs` of a pod status."""
-    return [_format_struct(value, "IP") for value in values]
+    return [format_struct(value, "IP") for value in values]
 
 
 def format_node_selector_term(term: Mapping[str, Any]) -> JsonObject:
     return {
-        name: [_format_struct(requirement, "Key Operator", "Values") for requirement in term[_json_name(name)]]
+        name: [format_struct(requirement, "Key Operator", "Values") for requirement in term[_json_name(name)]]
         if term.get(_json_name(name))
         else None
         for name in ("MatchExpressions", "MatchFields")

@@ -207,24 +207,23 @@ def validate_pod_resource_claims(claims: Collection[JsonObject], path: str) -> l
     return errors
 
 
-def validate_pod_resources(spec: JsonObject, path: str) -> list[FieldError]:
+def validate_pod_resources(spec: JsonObject, claim_names: Collection[str], path: str) -> list[FieldError]:
     """Validate pod-level `spec.resources` and their consistency with the containers' resources."""
+    if (spec.get("os") or {}).get("name") == "windows":
+        return [forbidden_field(path, "may not be set for a windows pod")]
     resources = spec["resources"]
     errors: list[FieldError] = []
     if resources.get("claims") is not None:
-        errors.append(forbidden_field(f"{path}.claims", "claims cannot be set for Resources at pod-level"))
-    errors += validate_resources(
-        {key: resources[key] for key in ("limits", "requests") if key in resources},
-        (),
-        path,
-        _validate_pod_resource_name,
-    )
+        errors.append(forbidden_field(f"{path}.claims", "claims may not be set for Resources at pod-level"))
+    errors += validate_resources(resources, claim_names, path, _validate_pod_resource_name)
     requests, limits = parse_resource_list(resources.get("requests")), parse_resource_list(resources.get("limits"))
-    totals = aggregate_resources(spec, "requests")
-    for name, amount in requests.items():
-        if name in totals and totals[name].nanos > amount.nanos:
-            reason = f"must be greater than or equal to aggregate container requests of {totals[name].text}"
-            errors.append(invalid_value(f"{path}.requests[{name}]", amount.text, reason))
+    huge_pages = {name: amount for name, amount in limits.items() if is_huge_page(name)}
+    for kind, amounts in (("requests", requests), ("limits", huge_pages)):
+        totals = aggregate_resources(spec, kind)
+        for name, amount in amounts.items():
+            if name in totals and totals[name].nanos > amount.nanos:
+                reason = f"must be greater than or equal to aggregate container {kind} of {totals[name].text}"
+                errors.append(invalid_value(f"{path}.{kind}[{name}]", amount.text, reason))
     for index, container in enumerate(spec.get("containers") or ()):
         for name, amount in parse_resource_list((container.get("resources") or {}).get("limits")).items():
             if name in limits and amount.nanos > limits[name].nanos:

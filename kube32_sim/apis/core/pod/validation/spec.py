@@ -119,14 +119,14 @@ def _validate_token_volumes(spec: JsonObject) -> list[FieldError]:
     ]
 
 
-def validate_pod_template(template: JsonObject, path: str, claims: Collection[str] = ()) -> list[FieldError]:
-    """Validate a PodTemplateSpec. `claims` names additional volumes from volume claim templates."""
+def validate_pod_template(template: JsonObject, path: str) -> list[FieldError]:
+    """Validate a PodTemplateSpec."""
     metadata, spec = template.get("metadata") or {}, template.get("spec") or {}
     annotations = metadata.get("annotations")
     errors = validate_template_metadata(metadata, path)
     if annotations:
         errors += validate_pod_annotations(annotations, spec, f"{path}.annotations")
-    errors += validate_pod_spec(spec, f"{path}.spec", claims=claims)
+    errors += validate_pod_spec(spec, f"{path}.spec")
     if annotations:
         errors += validate_profiles_match(annotations, spec, f"{path}.spec")
     if spec.get("ephemeralContainers"):
@@ -135,10 +135,8 @@ def validate_pod_template(template: JsonObject, path: str, claims: Collection[st
     return errors
 
 
-def validate_pod_spec(
-    spec: JsonObject, path: str, *, pod_name: str = "", is_pod: bool = False, claims: Collection[str] = ()
-) -> list[FieldError]:
-    """Validate a PodSpec. `claims` names additional volumes from volume claim templates."""
+def validate_pod_spec(spec: JsonObject, path: str, *, pod_name: str = "", is_pod: bool = False) -> list[FieldError]:
+    """Validate a PodSpec."""
     errors: list[FieldError] = []
     grace = spec.get("terminationGracePeriodSeconds")
     if grace is None:
@@ -147,14 +145,13 @@ def validate_pod_spec(
     if "volumes" in spec:
         volumes, volume_errors = validate_volumes(spec["volumes"] or (), pod_name, f"{path}.volumes", is_pod=is_pod)
         errors += volume_errors
-    volumes |= {name: {"name": name, "persistentVolumeClaim": {"claimName": name}} for name in claims}
     claim_names = frozenset(claim["name"] for claim in spec.get("resourceClaims") or () if claim.get("name"))
     if "resourceClaims" in spec:
         errors += validate_pod_resource_claims(spec["resourceClaims"] or (), f"{path}.resourceClaims")
     context = PodContext(volumes, claim_names, grace, spec.get("restartPolicy", ""), spec.get("hostUsers") is not False)
     errors += _validate_container_lists(spec, context, path)
-    if spec.get("resources"):
-        errors += validate_pod_resources(spec, f"{path}.resources")
+    if spec.get("resources") is not None:
+        errors += validate_pod_resources(spec, claim_names, f"{path}.resources")
     if spec.get("hostNetwork"):
         errors += _validate_host_ports(spec, f"{path}.containers", is_pod)
     errors += validate_enum(spec.get("restartPolicy"), RESTART_POLICIES, f"{path}.restartPolicy")

@@ -123,13 +123,14 @@ def _without_toleration_seconds(toleration: JsonObject) -> JsonObject:
 
 def _validate_gate_changes(new: Sequence[JsonObject], old: Sequence[JsonObject]) -> list[FieldError]:
     existing = {gate.get("name") for gate in old}
+    last_indexes = {gate.get("name", ""): index for index, gate in enumerate(new)}
     return [
         forbidden_field(
             f"spec.schedulingGates[{index}].name",
-            f"only deletion is allowed, but found new scheduling gate '{gate.get('name', '')}'",
+            f"only deletion is allowed, but found new scheduling gate '{name}'",
         )
-        for index, gate in enumerate(new)
-        if gate.get("name") not in existing
+        for name, index in last_indexes.items()
+        if name not in existing
     ]
 
 
@@ -212,7 +213,7 @@ def validate_ephemeral_update(new: JsonObject, old: JsonObject) -> list[FieldErr
     """Validate a write to `/ephemeralcontainers`, which may only add containers."""
     errors = validate_pod_object(new, ratcheted_annotations(old))
     if MIRROR_POD_ANNOTATION in (old["metadata"].get("annotations") or {}):
-        return [forbidden_field("", "static pods do not support ephemeral containers")]
+        return [forbidden_field("[]", "static pods do not support ephemeral containers")]
     path = "spec.ephemeralContainers"
     current = {item.get("name"): item for item in new["spec"].get("ephemeralContainers") or ()}
     for before in old["spec"].get("ephemeralContainers") or ():
@@ -237,9 +238,9 @@ def validate_resize(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """
     spec, old_spec = new["spec"], old["spec"]
     if MIRROR_POD_ANNOTATION in (old["metadata"].get("annotations") or {}):
-        return [forbidden_field("", "static pods cannot be resized")]
+        return [forbidden_field("[]", "static pods cannot be resized")]
     if (old_spec.get("os") or {}).get("name") == "windows":
-        return [forbidden_field("", "windows pods cannot be resized")]
+        return [forbidden_field("[]", "windows pods cannot be resized")]
     errors = validate_pod_object(new, ratcheted_annotations(old))
     if old.get("status", {}).get("qosClass", qos_class(old_spec)) != qos_class(spec):
         reason = "Pod QOS Class may not change as a result of resizing"
@@ -302,7 +303,9 @@ def _validate_not_removed(new: JsonObject, old: JsonObject, path: str, subject: 
 
 
 def _validate_unchanged(new: JsonObject, old: JsonObject, path: str, reason: str) -> list[FieldError]:
-    return [] if _strip_resizable_resources(new) == _strip_resizable_resources(old) else [forbidden_field(path, reason)]
+    """Reject changes to anything but CPU and memory. As upstream, a container that has claims is always rejected."""
+    unchanged = _strip_resizable_resources(new) == _strip_resizable_resources(old)
+    return [] if unchanged and "claims" not in old.get("resources", {}) else [forbidden_field(path, reason)]
 
 
 def _strip_resizable_resources(container: JsonObject) -> JsonObject:

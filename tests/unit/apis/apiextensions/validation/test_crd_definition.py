@@ -326,7 +326,7 @@ def test_selectable_fields_are_limited_unique_and_need_schema() -> None:
     assert errors == ['spec.selectableFields[8].jsonPath: Duplicate value: ".f0"']
     errors = crd_create_errors(crd(versions=[version(selectableFields=many) | {"schema": None}]))
     assert errors[1:] == [
-        'spec.selectableFields: Invalid value: "": selectableFields may only be set when validations.schema is included'
+        'spec.selectableFields: Invalid value: "": may only be set when validations.schema is included'
     ]
 
 

@@ -349,20 +349,20 @@ def test_list_and_map_type_extensions_are_validated(schema, expected) -> None:
                 '"FieldValueInvalid", "FieldValueRequired"'
             ],
         ),
-        ({"fieldPath": ".nope"}, ['fieldPath: Invalid value: ".nope": fieldPath must be a valid path']),
+        ({"fieldPath": ".nope"}, ['fieldPath: Invalid value: ".nope": must be a valid path']),
         (
             {"fieldPath": " \n"},
             [
                 'fieldPath: Invalid value: " \\n": fieldPath must be non-empty if specified',
                 'fieldPath: Invalid value: " \\n": fieldPath must not contain line breaks',
-                'fieldPath: Invalid value: " \\n": fieldPath must be a valid path',
+                'fieldPath: Invalid value: " \\n": must be a valid path',
             ],
         ),
         ({"fieldPath": ".m['a.b\\'']"}, []),
-        ({"fieldPath": "['m']['x'].y"}, ["fieldPath: Invalid value: \"['m']['x'].y\": fieldPath must be a valid path"]),
+        ({"fieldPath": "['m']['x'].y"}, ["fieldPath: Invalid value: \"['m']['x'].y\": must be a valid path"]),
         (
             {"fieldPath": ".m['a"},
-            ['fieldPath: Invalid value: ".m[\'a": fieldPath must be a valid path'],
+            ['fieldPath: Invalid value: ".m[\'a": must be a valid path'],
         ),
     ],
 )

@@ -211,7 +211,7 @@ def test_cluster_ip_is_immutable() -> None:
             {"trafficDistribution": "Odd"},
             [
                 'spec.trafficDistribution: Unsupported value: "Odd": supported values: "PreferClose", '
-                '"PreferSameNode", "PreferSameZone"'
+                '"PreferSameZone", "PreferSameNode"'
             ],
         ),
     ],
@@ -267,7 +267,7 @@ def test_endpoint_slice_defaults_generation_and_address_validation() -> None:
     relabelled = body | {"metadata": {"name": "e", "labels": {"a": "c"}}}
     assert run_update(old, relabelled)[0]["metadata"]["generation"] == 2
     invalid = body | {"endpoints": [{"addresses": ["2001:db8::1"]}]}
-    assert [error.field for error in run_create(invalid)[1]] == ["endpoints[0].addresses[0]"]
+    assert [error.field for error in run_create(invalid)[1]] == ["endpoints[0].addresses"]
     assert [error.field for error in run_update(old, body | {"addressType": "IPv6"})[1]][-1] == "addressType"
 
 

@@ -262,10 +262,9 @@ def test_explicit_node_port_is_shared_only_within_same_port() -> None:
     )
 
 
-def test_duplicate_node_port_error_takes_precedence_on_create() -> None:
+def test_node_port_cannot_be_allocated_twice_in_one_service() -> None:
     ports = [{"name": name, "port": port, "nodePort": 30001} for name, port in (("a", 80), ("b", 81))]
-    invalid, errors, *_ = run_create(service_manifest(type="NodePort", ports=ports, sessionAffinity="x"))
-    assert errors == []
+    invalid = run_create(service_manifest(type="NodePort", ports=ports))[0]
     taken = "spec.ports[1].nodePort: Invalid value: 30001: provided port is already allocated"
     assert allocation_error(invalid, None, ServiceAllocators()) == taken
 
