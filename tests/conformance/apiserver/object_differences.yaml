@@ -7,13 +7,25 @@ rewordings:
   pattern: '((previously negative\)|bound claims|after creation|may not be changed))\n.*'
   replacement: '\1'
 - reason: Errors show large values as API JSON, not as Go's internal structs.
-  pattern: ' (spec|spec\.template|status\.allocation): Invalid value: \{.*\}(: field is immutable)'
+  pattern: ' (spec|spec\.template(?:\.spec)?|status\.allocation): Invalid value: \{.*\}(: field is immutable)'
   replacement: ' \1\2'
+- reason: Errors show a device ID as text and an attribute as API JSON. Upstream's ID has only empty fields.
+  pattern: ' (status\.devices\[\d+\]|\S+\.attributes\[.*\]): (\w+ value): (\{.*\}|".+")'
+  replacement: ' \1 \2'
+- reason: The simulator uses cel-cpp, whose parser words its errors differently from cel-go's.
+  pattern: '(compilation failed): .*Syntax error.*'
+  replacement: '\1'
+- reason: 1.36 names the pod spec if the template of a suspended Job changes (validatePodTemplateUpdate).
+  pattern: 'spec.template.spec(: field is immutable)'
+  replacement: 'spec.template\1'
+- reason: 1.36 adds a device taint effect (validateDeviceTaint).
+  pattern: '"NoExecute", "NoSchedule", "None"$'
+  replacement: '"NoExecute", "NoSchedule"'
 - reason: Go escapes HTML characters in a value unless its type is a plain string. The simulator never does.
   pattern: '\\u003c'
   replacement: <
-- reason: Decoding drops most empty lists and maps, so errors show them as null.
-  pattern: '(value: |":)(\[\]|\{\})'
+- reason: Decoding drops most empty lists, maps and byte strings, so errors show them as null.
+  pattern: '(value: |":)(\[\]|\{\}|""(?=: PEM))'
   replacement: '\1null'
 - reason: 1.36 counts the length of labels in bytes (content.IsLabelKey, IsLabelValue).
   pattern: no more than 63 characters
@@ -27,6 +39,9 @@ rewordings:
 - reason: 1.36 rewords an error (validateResizePolicy).
   pattern: "'NotRequired' when `"
   replacement: "'NotRequired' when pod `"
+- reason: 1.36 fixes a path (validatePodResourceClaimStatuses).
+  pattern: '(resourceClaimStatuses\[\d+\]).resourceClaimName'
+  replacement: '\1.name'
 - reason: 1.36 fixes a RuntimeClass path (validateTolerations).
   pattern: tolerations\.tolerations
   replacement: tolerations
@@ -49,14 +64,81 @@ differences:
   path: ^(errors|warnings).order
   real: &resource '^(\w+ )?\S*\.(limits|requests|hard|used|max|min|default|defaultRequest|maxLimitRequestRatio)(\[\D|:)'
   simulated: *resource
-- reason: 1.36 no longer runs create validation before the update validation of these kinds (ValidateUpdate).
-  request: ^P(UT|ATCH) \S*/(persistentvolumeclaims|replicationcontrollers|networkpolicies|(cluster)?role(binding)?s|csinodes|volumeatt\w+|deviceclasses)/
+- reason: Metadata errors always come first. Upstream repeats them after other errors for some kinds.
+  request: ^P(UT|ATCH)
+  path: ^errors.order
+  simulated: ^\w+ metadata\.
+- reason: The simulator omits an internal error that only repeats that an address is invalid.
+  real: '^InternalError .*dual stack with error'
+- reason: The warning about duplicate owners is sent only if the write succeeds.
+  real: ^.metadata.ownerReferences contains duplicate
+- reason: Fields of disabled features are dropped before ownership is recorded, so nobody owns them.
+  request: '"(stopSignal|clusterTrustBundle|podCertificate|deprecatedTopology)"'
+  path: ^body.metadata.(managedFields|generation)
+- reason: Upstream serializes a missing API group as null, and records the writer as its owner.
+  path: f:dataSourceRef.f:apiGroup$
+- reason: Decoding drops empty lists and maps. Upstream rejects these fields even if they are empty.
+  request: '"(overhead|dependencies|parameters)":\{\}|ephemeralContainers.*(":\[\]|"(limits|requests)":\{\})|"claims":\[\]'
+  real: Pod Overhead set|dependencies is not|^parameters is|cannot be set for an Ephemeral|claims may not be set
+- reason: 1.36 does not validate the immutable spec again (ValidateResourceClaimUpdate).
+  request: ^PUT \S*/resourceclaims/
+  real: ^\w+ spec\.devices
+- reason: 1.36 allows restart rules for sidecars (validateInitContainerRestartPolicy).
+  real: restartPolicyRules are not allowed for init
+- reason: 1.36 validates the attacher once, and also on update (ValidateVolumeAttachment).
+  request: /volumeattachments
+  path: ^errors
+  real: &attacher '^None|spec.(attacher|source.persistentVolumeName):|spec.nodeName'
+  simulated: *attacher
+- reason: 1.36 does not apply the name rules of these kinds to generateName on update (ValidateUpdate).
+  request: ^PUT \S*/(replicationcontrollers|networkpolicies)/
+  real: metadata.generateName
+- reason: Decoding drops these empty values. Upstream does not store them either, but first counts them as a change.
+  request: '(/(\w*roles|endpointslices|limitranges|csinodes|\w+webhookconfigurations|flowschemas|resourceclaim\w+)\b.*(":\[\]|"(min|max\w*|default\w*|matchLabels)":\{\}|"caBundle":""))'
+  path: ^body.metadata.(managedFields|generation)
+- reason: Upstream fails to update managedFields if a Secret reference lacks its name, which is the list's key.
+  request: '/serviceaccounts.*"secrets":\[(\{[^}]*\},)*\{(?![^}]*"name":"[^"])'
+  path: managedFields
+- reason: The simulator does not aggregate APIs, and reports that when an APIService is created.
+  simulated: NotForwarded
+- reason: API Priority and Fairness is not simulated, so nothing sets the conditions of a FlowSchema.
+  request: /flowschemas
+  real: Dangling
+- reason: 1.36 allows several requests per container and resource (validatePodExtendedResourceClaimStatus).
+  path: ^errors$
+  real: '^None|requestMappings\[\d+\].\w+: Duplicate'
+  simulated: '^None|requestMappings\[\d+\].requestName: Duplicate'
+- reason: 1.36 applies restart rules to the status of init containers (ValidateInitContainerStateTransition).
+  simulated: 'initContainerStatuses\[\d+\].state: Forbidden'
+- reason: 1.36 can resize pods that have pod-level resources (ValidatePodResize).
+  request: '/resize.*"resources":\{"(limits|requests)[^\]]*"status":'
+  path: ^errors$
+- reason: 1.36 validates counters per slice, and no longer allows them next to devices (validateResourceSliceSpec).
+  request: /resourceslices
+  path: ^errors$
+  real: ^None|(shared|consumes)Counters
+  simulated: ^None|(shared|consumes)Counters
+- reason: 1.36 changes the paths and reasons of DRA errors (validateSet, validateMap, validateQualifiedName).
+  request: /resource.k8s.io/
+  path: ^errors
+  real: &dra '^None|Duplicate|\.(attributes|capacity)(\[.*\])?: |Attribute: '
+  simulated: *dra
+- reason: 1.36 does not look into a request that has both of its alternative fields (validateDeviceRequest).
+  request: '/resourceclaim(?=.*"exactly":\{).*"firstAvailable":\['
+  real: \.(exactly|firstAvailable)
+- reason: Upstream stores this policy for an ExternalName Service but hides it on most reads. The simulator drops it.
+  request: '"type":"ExternalName"'
+  path: managedFields|internalTrafficPolicy
+- reason: Upstream validates the node ports that it has just allocated, which adds an error to a duplicate port.
+  real: 'nodePort: Duplicate value: 30000'
+- reason: 1.36 validates updates of these kinds once instead of twice (ValidateUpdate).
+  request: ^P(UT|ATCH) \S*/(persistentvolumeclaims|replicationcontrollers|networkpolicies|(cluster)?role(binding)?s|csinodes|volumeatt\w+|deviceclasses|resourceclaimtemplates)/
   path: ^errors.repeated
   simulated: ^None
 - reason: 1.36 reports an empty driver name only as missing (ValidateCSIDriverName).
   real: '(driver|attacher|drivers\[\d+\]\.name): Invalid value: "": a lowercase'
-- reason: 1.36 has two more rules for init containers (validateInitContainers).
-  simulated: initContainers.*(must specify restartPolicy when|for non-sidecar initContainers)
+- reason: 1.36 checks the restart rules and resize policies of all init containers (validateInitContainers).
+  simulated: initContainers.*(must specify restartPolicy when|restartPolicyRules\[|for non-sidecar initContainers)
 - reason: 1.36 rejects a resize that adds other resources to an empty list (dropCPUMemoryUpdates).
   request: /resize
   simulated: only cpu and memory resources are mutable$

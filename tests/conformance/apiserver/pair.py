@@ -6,7 +6,7 @@ import re
 import ssl
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
-from http.client import HTTPConnection, HTTPSConnection
+from http.client import HTTPConnection, HTTPSConnection, RemoteDisconnected
 from pathlib import Path
 from typing import Any
 
@@ -59,7 +59,10 @@ class Connection:
             headers["Content-Type"] = f"application/{'merge-patch+json' if request.method == 'PATCH' else 'json'}"
             body = body if isinstance(body, bytes) else orjson.dumps(body)
         self._http.request(request.method, request.path, body, {**headers, **request.headers})
-        response = self._http.getresponse()
+        try:
+            response = self._http.getresponse()
+        except RemoteDisconnected:  # kube-apiserver does this if a handler panics.
+            return Response(500, "", [], {"message": "connection closed"})
         content = response.read()
         try:
             decoded = orjson.loads(content)

@@ -16,10 +16,21 @@ v1/Node:
   status: {capacity: {cpu: "1"}, conditions: [{type: Ready, status: "True"}], addresses: [{type: InternalIP, address: 10.1.0.1}]}
 v1/PersistentVolume:
 - spec: {capacity: {storage: 1Gi}, accessModes: [ReadWriteOnce], csi: {driver: example.com, volumeHandle: a}}
+- spec: {capacity: {storage: 1Gi}, accessModes: [ReadWriteMany], storageClassName: a, hostPath: {path: /a}}
 v1/PersistentVolumeClaim:
 - spec: &claim {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 v1/Pod:
 - spec: &pod {containers: [{name: web, image: "web:1"}]}
+- metadata: {labels: {app: web}}
+  spec:
+    nodeName: a
+    serviceAccountName: a
+    volumes: [{name: a, emptyDir: {}}, {name: b, persistentVolumeClaim: {claimName: a}}]
+    resourceClaims: [{name: a, resourceClaimName: a}]
+    initContainers: [{name: a, image: a, restartPolicy: Always}]
+    containers:
+    - {name: web, image: web, ports: [{containerPort: 80}], volumeMounts: [{name: a, mountPath: /a}], resources: {requests: {cpu: "1"}}}
+- spec: {<<: *pod, restartPolicy: Never, schedulingGates: [{name: a}], nodeSelector: {a: b}}
 v1/PodTemplate:
 - template: &template {metadata: {labels: {app: web}}, spec: *pod}
 v1/ReplicationController:
@@ -55,7 +66,8 @@ events.k8s.io/v1/Event:
 - {regarding: *regarding, eventTime: "2001-01-01T00:00:00.000000Z", action: Start, reason: Started, type: Normal,
    reportingController: example.com/a, reportingInstance: a}
 autoscaling/v2/HorizontalPodAutoscaler:
-- spec: &autoscaler {scaleTargetRef: &target {apiVersion: apps/v1, kind: Deployment, name: web}, maxReplicas: 3}
+- spec: &autoscaler {scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: web}, maxReplicas: 3}
+- spec: {<<: *autoscaler, behavior: {}}
 autoscaling/v1/HorizontalPodAutoscaler:
 - spec: *autoscaler
 batch/v1/Job:
@@ -106,6 +118,7 @@ storage.k8s.io/v1/StorageClass:
 - {provisioner: example.com/disk}
 storage.k8s.io/v1/VolumeAttachment:
 - spec: {attacher: example.com, nodeName: a, source: {persistentVolumeName: a}}
+- spec: {attacher: example.com, nodeName: a, source: {inlineVolumeSpec: {accessModes: [ReadWriteOnce], csi: {driver: a, volumeHandle: a}}}}
 storage.k8s.io/v1/VolumeAttributesClass:
 - {driverName: example.com, parameters: {a: b}}
 admissionregistration.k8s.io/v1/MutatingWebhookConfiguration:
@@ -137,6 +150,8 @@ node.k8s.io/v1/RuntimeClass:
 - {handler: runc}
 discovery.k8s.io/v1/EndpointSlice:
 - {addressType: IPv4, endpoints: [{addresses: [10.1.0.1]}], ports: *ports}
+- {addressType: IPv6, endpoints: [{addresses: ["2001:db8::1"]}]}
+- {addressType: FQDN, endpoints: [{addresses: [example.com]}]}
 flowcontrol.apiserver.k8s.io/v1/FlowSchema:
 - spec:
     priorityLevelConfiguration: {name: global-default}
@@ -153,4 +168,4 @@ resource.k8s.io/v1/ResourceClaim:
 resource.k8s.io/v1/ResourceClaimTemplate:
 - spec: {spec: *devices}
 resource.k8s.io/v1/ResourceSlice:
-- spec: {driver: example.com, nodeName: a, pool: {name: a, resourceSliceCount: 1}, devices: [{name: a}]}
+- spec: {driver: example.com, nodeName: a, pool: {name: a, resourceSliceCount: 1}, devices: [{name: a, allowMultipleAllocations: true}]}
