@@ -57,7 +57,7 @@ class Diagnosis:
     rejections: list[Rejection] = field(default_factory=list)
     pre_filter_reason: str = ""
 
-    def reject(self, rejections: list[Rejection]) -> None:
+    def reject(self, rejections: Iterable[Rejection]) -> None:
         """Record the result of one filter for the nodes that are still feasible."""
         candidates = self.feasible
         for nodes, reason, resolvable in rejections:
@@ -95,13 +95,13 @@ def run_filters(cycle: Cycle) -> Diagnosis:
     diagnosis = Diagnosis(snapshot.all_nodes())
     with_nominated = Cycle(snapshot, cycle.pod, _nominated_pods(cycle, snapshot.nominated))
     for plugin in NODE_FILTERS + CAPACITY_FILTERS:
-        diagnosis.reject(list(plugin(with_nominated)))
+        diagnosis.reject(plugin(with_nominated))
     for row in map(snapshot.rows.__getitem__, snapshot.nominated):
         if diagnosis.feasible[row] and (rejections := _filter_with_nominated_pods(cycle, row)):
             node = np.arange(len(snapshot.names)) == row
             diagnosis.reject([rejection._replace(nodes=node) for rejection in rejections])
     for plugin in TOPOLOGY_FILTERS:
-        diagnosis.reject(list(plugin(cycle)))
+        diagnosis.reject(plugin(cycle))
     return diagnosis
 
 
@@ -138,7 +138,7 @@ def _first_rejections(cycle: Cycle, row: int) -> list[Rejection]:
 def run_scores(cycle: Cycle, feasible: Mask) -> dict[str, Numbers]:
     """Return the weighted scores of the plugins that apply to the pod. At least one node must be feasible."""
     return {
-        name: scores * weight
+        name: scores if weight == 1 else scores * weight
         for name, (plugin, weight) in SCORES.items()
         if (scores := plugin(cycle, feasible)) is not None
     }

@@ -84,6 +84,7 @@ class Snapshot:
         self.anti_affinity: Counter[PodTerm] = Counter()
         self.scored_terms: Counter[PodTerm] = Counter()
         self._replicas: dict[KubernetesPod, Counter[str]] = {}
+        self._node_arrays: dict[tuple[Callable[..., int], tuple[Hashable, ...]], NDArray[Any]] = {}
         self._node_results: dict[Hashable, Any] = {}
         self._pod_sums: dict[Hashable, tuple[Numbers, int]] = {}  # with the log position that they include
         self._log: list[tuple[str, KubernetesPod, int]] = []
@@ -94,6 +95,8 @@ class Snapshot:
         """Update the snapshot with the nodes and pod assignments that have changed since the last call."""
         table = self.cache.table
         changed = table.changed_since(self._position)
+        if self._layout != table.layout:
+            self._node_arrays.clear()
         for name in {*self.nodes, *table.nodes} if changed is None else changed:
             self._update_node(name)
         if self._layout != table.layout:
@@ -112,6 +115,8 @@ class Snapshot:
             self.nodes[name], self.bound[name] = replace(cast(KubernetesNode, node), free=()), {}
             if self.nodes[name] != old_node:
                 self._node_results.clear()
+                for (function, args), values in self._node_arrays.items():
+                    values[self.rows[name]] = function(self.nodes[name], *args)
             for key, entry in self.cache.bindings.pods_on(name).items():
                 waiting = self.cache.waiting.get(key)
                 group = self.nominated if waiting and waiting.nominated == name else self.bound
@@ -143,11 +148,18 @@ class Snapshot:
 
     def select_nodes(self, predicate: Callable[..., bool], *args: Hashable) -> Mask:
         """Return `predicate(node, *args)` for each node."""
-        return self.cached(_map_nodes, np.bool_, predicate, args)
+        return self._get_node_array(np.bool_, predicate, args)
 
     def map_nodes(self, function: Callable[..., int], *args: Hashable) -> Numbers:
         """Return `function(node, *args)` for each node."""
-        return self.cached(_map_nodes, np.int64, function, args)
+        return self._get_node_array(np.int64, function, args)
+
+    def _get_node_array(self, dtype: type, function: Callable[..., int], args: tuple[Hashable, ...]) -> NDArray[Any]:
+        values = self._node_arrays.pop((function, args), None)
+        if values is None:
+            values = np.array([function(self.nodes[name], *args) for name in self.names], dtype)
+        _put_in_cache(self._node_arrays, (function, args), values)
+        return values
 
     def topology(self, key: str) -> Topology:
         return self.cached(_build_topology, key)
@@ -212,10 +224,6 @@ class Cycle:
         return sums
 
 
-def _map_nodes(snapshot: Snapshot, dtype: type, function: Callable[..., int], args: tuple[Hashable]) -> NDArray[Any]:
-    return np.array([function(snapshot.nodes[name], *args) for name in snapshot.names], dtype)
-
-
 def _build_topology(snapshot: Snapshot, key: str) -> Topology:
     values, numbers = [snapshot.nodes[name].labels.get(key) for name in snapshot.names], dict[str, int]()
     domains = [numbers.setdefault(value or "", len(numbers)) for value in values]
@@ -229,7 +237,7 @@ def _add(counts: Counter[T], key: T, amount: int) -> None:
         del counts[key]
 
 
-def _put_in_cache(cache: dict[Hashable, T], key: Hashable, value: T) -> None:
+def _put_in_cache(cache: dict[Any, T], key: Hashable, value: T) -> None:
     """Add an entry, evicting the least recently stored one if the cache is full."""
     cache[key] = value
     if len(cache) > MAX_CACHED_ARRAYS:
