@@ -209,8 +209,7 @@ class DisruptionController(Controller):
         budget = lister.get(BUDGETS, namespace, name)
         if budget is None:
             return ReconcileResult()
-        selector = _parse_selector(budget)
-        pods = [pod for pod in lister.list(PODS, namespace) if selector.matches(pod["metadata"].get("labels") or {})]
+        pods = lister.select(PODS, namespace, _parse_selector(budget))
         return reconcile_budget(budget, pods, self._get_scales(pods, lister), now)
 
     def _get_scales(self, pods: Iterable[JsonObject], lister: Lister) -> ScaleByUid:

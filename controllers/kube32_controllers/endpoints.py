@@ -15,6 +15,7 @@ from kube32_controllers.topology_hints import (
 )
 from kube32_controllers.util.ownership import controller_reference
 from kube32_sim.apimachinery.meta import annotations_of, labels_of
+from kube32_sim.apimachinery.selectors import selector_from_set
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.apis.discovery.endpoint_slices import MANAGED_BY, MANAGER, SERVICE_LABEL, build_slices, generate_names
@@ -163,9 +164,8 @@ class EndpointsController(Controller):
         if name not in selections or selections[name].service["spec"] != service["spec"]:
             selection = selections[name] = _Selection(service)
             if selects_pods(service):
-                selection.changed = {
-                    pod["metadata"]["name"] for pod in lister.list(PODS, namespace) if selection.matches(pod)
-                }
+                pods = lister.select(PODS, namespace, selector_from_set(service["spec"]["selector"]))
+                selection.changed = {pod["metadata"]["name"] for pod in pods}
         return selections[name]
 
 

@@ -100,6 +100,9 @@ class FakeLister:
                 return obj
         return None
 
+    def select(self, resource, namespace, selector):
+        return [obj for obj in self.list(resource, namespace) if selector.matches(obj["metadata"].get("labels", {}))]
+
     def exists(self, resource, namespace, name):
         return self.get(resource, namespace, name) is not None
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
@@ -23,15 +24,14 @@ class AllResourcesSource(StoreLister):
         super().__init__(store)
         self._keys_for_event = keys_for_event
         self._initial = initial
-        self._pending: dict[str, None] = {}
+        self._pending: OrderedDict[str, None] = OrderedDict()
 
     def subscribe(
         self, resources: Iterable[Resource], listener: Callable[[Event], None], heartbeats: Iterable[Resource] = ()
     ) -> Callable[[], None]:
         def on_event(event: Any) -> None:
-            keys = dict.fromkeys(self._keys_for_event(event))
-            if keys:
-                self._pending.update(keys)
+            if keys := tuple(self._keys_for_event(event)):
+                self._pending.update(dict.fromkeys(keys))
                 listener(event)
 
         return self._store.subscribe(on_event)
@@ -42,9 +42,7 @@ class AllResourcesSource(StoreLister):
         self._pending.update(dict.fromkeys(initial))
         done = 0
         while self._pending:
-            key = next(iter(self._pending))
-            del self._pending[key]
-            yield key
+            yield self._pending.popitem(last=False)[0]
             done += 1
             if done % YIELD_EVERY == 0:
                 yield None

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from kube32_sim.apimachinery.selectors import LabelSelector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
 from kube32_sim.client import Resource
@@ -138,6 +139,9 @@ class Lister(Protocol):
         """Return whether an object exists, without decoding it."""
 
     def list(self, resource: Resource, namespace: str = "") -> Sequence[JsonObject]: ...
+
+    def select(self, resource: Resource, namespace: str, selector: LabelSelector) -> Sequence[JsonObject]:
+        """Return the objects whose labels match a selector, without decoding the others."""
 
     def owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
         """Return the objects of a resource that have an ownerReference with this UID."""

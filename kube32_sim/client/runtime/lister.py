@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Protocol
 
+from kube32_sim.apimachinery.selectors import LabelSelector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client import Resource
@@ -72,6 +73,10 @@ class StoreLister:
     def owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
         group_resource = to_group_resource(resource)
         return [stored.object() for stored in self._store.by_owner(uid) if stored.group_resource == group_resource]
+
+    def select(self, resource: Resource, namespace: str, selector: LabelSelector) -> Sequence[JsonObject]:
+        candidates = self._store.list(to_group_resource(resource), namespace)
+        return [stored.object() for stored in candidates if selector.matches(stored.labels)]
 
     async def read(self, resource: Resource, uid: str) -> StoreLister:
         """Return a lister in which the objects owned by `uid` are already decoded.
