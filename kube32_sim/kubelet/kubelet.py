@@ -81,7 +81,7 @@ class ResetSchedule:
 class Kubelet:
     """A simulated kubelet. Routine heartbeats run in timer callbacks if the client supports that.
 
-    Kubelets that share a `throttle` take turns to register and to sync. Lease renewals do not wait for it.
+    Kubelets that share a `throttle` take turns to sync. Lease renewals do not wait for it.
 
     Attributes:
         registered: Set once the Node is registered.
@@ -176,7 +176,6 @@ class Kubelet:
             await self._report()
 
     async def _try_to_register(self) -> None:
-        await self._throttle.take()
         try:
             await self._register()
         except UnreachableError:

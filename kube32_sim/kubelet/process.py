@@ -22,8 +22,9 @@ from kube32_sim.options import DEFAULT_KUBELET_RULES, RENEWALS_PER_LEASE, Heartb
 
 START_INTERVAL = 0.003  # seconds between kubelet starts, to spread out registrations
 
+START_BATCH_SIZE = 8  # kubelets started per event loop iteration, so that the node controllers keep up
 RESUME_BATCH_SIZE = 4  # kubelets resumed per event loop iteration
-KUBELETS_PER_ITERATION = 32  # kubelets that may register or sync in one event loop iteration
+KUBELETS_PER_ITERATION = 32  # kubelets that may sync in one event loop iteration
 
 REGISTRATION_TIMEOUT = 5.0  # real seconds to wait for each kubelet's first registration attempt
 
@@ -107,8 +108,10 @@ class KubeletGroup:
 
         The wait times out so that slow admission webhooks cannot block startup.
         """
-        for kubelet in kubelets:
+        for number, kubelet in enumerate(kubelets, 1):
             kubelet.start()
+            if number % START_BATCH_SIZE == 0:
+                await yield_to_loop()
         with suppress(TimeoutError):
             for kubelet in kubelets:
                 if not kubelet.registration_attempted.is_set():

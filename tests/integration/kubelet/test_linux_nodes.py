@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import ipaddress
 from typing import Any
 
@@ -15,6 +16,7 @@ from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.kubelet import addresses
 from kube32_sim.kubelet.admission import Grant, Rejection, create_ledger
+from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.node_object import build_node
 from kube32_sim.kubelet.node_types import load_board_types, load_machine_types
 from kube32_sim.options import LINUX
@@ -65,6 +67,16 @@ def test_linux_node_has_no_board_resources_or_labels() -> None:
     assert labels.items() >= {"kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64"}.items()
     assert "node.kubernetes.io/instance-type" in labels
     assert not [label for label in labels if "esp32" in label or "kube32.io" in label]
+
+
+async def test_kubelet_holds_a_running_pod_only_as_the_stored_bytes() -> None:
+    async with Cluster(nodes=1, board=LINUX, clock="virtual") as cluster:
+        await cluster.client.create(PODS, "default", pod("web", pod_spec()))
+        await cluster.settle()
+        (stored,) = cluster.store.list(("", "pods"))
+        (cached,) = (holder for holder in gc.get_referrers(stored.raw) if isinstance(holder, CachedPod))
+        assert cached._decoded is None
+        assert cached.object()["status"]["phase"] == "Running"
 
 
 def test_node_info_reports_simulated_linux() -> None:
