@@ -9,6 +9,7 @@ import ipaddress
 
 from kube32_sim.apimachinery.errors import FieldError, go_value, invalid_value
 from kube32_sim.apimachinery.util.hosts import Address
+from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 
 INVALID_IP_MSG = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
 INVALID_CIDR_MSG = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
@@ -16,6 +17,7 @@ INVALID_CIDR_MSG = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 
+@memoize_short_strings
 def parse_ip(text: str) -> Address | None:
     """Parse an IP address. Return None if it is invalid or has a zone."""
     try:
