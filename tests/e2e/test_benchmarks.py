@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks import kube_apiserver
+from benchmarks import kube_apiserver, scale
 from benchmarks.kube_apiserver import Sample
 from benchmarks.measurement import Measurement
 from benchmarks.table import table
@@ -62,6 +62,17 @@ def test_comparison_reports_throughput_relative_to_kube_apiserver(tmp_path: Path
     kube_apiserver.draw_chart({"Create": samples}, tmp_path / "chart.svg")
     assert ">2.5x<" in (tmp_path / "chart.svg").read_text()
     assert kube_apiserver.GENERATED_SECTION.search(kube_apiserver.PAGE.read_text())
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reading another process's CPU clock requires Linux")
+@pytest.mark.slow
+async def test_scale_benchmark_starts_pods_and_draws_a_chart(tmp_path: Path) -> None:
+    result = await scale.measure("kubernetes", ROOT, 2, 10, "--profile", "kubernetes")
+    assert result.format_row().startswith("| kubernetes | 2 | 10 |")
+    assert min(result.cpu, result.memory, result.slowest_get) > 0
+    assert result.events > result.pods
+    scale.draw_chart(tmp_path / "chart.svg", [result])
+    assert ">kubernetes<" in (tmp_path / "chart.svg").read_text()
 
 
 def test_table_marks_met_and_missed_goals() -> None:
