@@ -153,13 +153,13 @@ def start_pod(pod: JsonObject, now: float) -> tuple[PodState, tuple[PodLifecycle
     events: list[PodLifecycleEvent] = []
     init = []
     for container in spec.get("initContainers") or ():
-        events.extend(_build_start_events(pod, container))
+        events.extend(_build_start_events(container, init=True))
         if is_sidecar(container):
             init.append(ContainerState(container["name"], running_since=now))
         else:
             init.append(ContainerState(container["name"], terminated=TerminatedState(0, now, now)))
     for container in spec["containers"]:
-        events.extend(_build_start_events(pod, container))
+        events.extend(_build_start_events(container))
     containers = tuple(ContainerState(container["name"], running_since=now) for container in spec["containers"])
     return PodState(now, now, tuple(init), containers), tuple(events)
 
@@ -258,7 +258,7 @@ def restart_after_reset(
     events = [PodLifecycleEvent("Normal", "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")]
     spec = pod["spec"]
 
-    def restart(container: JsonObject, before: ContainerState) -> ContainerState:
+    def restart(container: JsonObject, before: ContainerState, *, init: bool = False) -> ContainerState:
         terminated = before.last_terminated
         if before.running_since is not None:
             terminated = TerminatedState(EXIT_POWER_LOSS, before.running_since, reset_at, message)
@@ -267,10 +267,10 @@ def restart_after_reset(
         restartable = is_sidecar(container) or should_restart(pod, container, terminated.code)
         if not restartable or state.stopping_since is not None:
             return replace(before, running_since=None, waiting_until=None, terminated=terminated, last_terminated=None)
-        events.extend(_build_start_events(pod, container))
+        events.extend(_build_start_events(container, init))
         return ContainerState(before.name, running_since=now, last_terminated=terminated, restarts=before.restarts + 1)
 
-    init = tuple(restart(*pair) for pair in zip(spec.get("initContainers") or (), state.init, strict=True))
+    init = tuple(restart(*pair, init=True) for pair in zip(spec.get("initContainers") or (), state.init, strict=True))
     containers = tuple(restart(*pair) for pair in zip(spec["containers"], state.containers, strict=True))
     after = replace(state, init=init, containers=containers, updated_at=now)
     if after.is_terminal:
@@ -371,7 +371,7 @@ def _step_container(
     events: list[PodLifecycleEvent],
 ) -> ContainerState:
     if container.waiting_until is not None and container.waiting_until <= now:
-        events.extend(_build_start_events(pod, spec))
+        events.extend(_build_start_events(spec))
         return replace(container, running_since=now, waiting_until=None, restarts=container.restarts + 1)
     seconds = run_duration(pod, spec, behavior)
     if container.running_since is None or seconds is None or container.running_since + seconds > now:
@@ -415,10 +415,10 @@ def _restart(
     delay = _next_backoff(container, terminated.finished - terminated.started) or first_delay
     container = replace(container, last_terminated=terminated, backoff=delay)
     if delay == 0.0:
-        events.extend(_build_start_events(pod, spec))
+        events.extend(_build_start_events(spec))
         return replace(container, running_since=terminated.finished, restarts=container.restarts + 1)
     message = f"Back-off restarting failed container {container.name} in pod {format_pod(pod)}"
-    events.append(PodLifecycleEvent("Warning", "BackOff", message, _field_path(pod, spec)))
+    events.append(PodLifecycleEvent("Warning", "BackOff", message, _field_path(spec)))
     return replace(container, running_since=None, waiting_until=terminated.finished + delay)
 
 
@@ -451,8 +451,8 @@ def _stop_container(container: ContainerState, now: float, code: int = EXIT_SIGT
     return container
 
 
-def _build_start_events(pod: JsonObject, spec: JsonObject) -> Iterator[PodLifecycleEvent]:
-    field = _field_path(pod, spec)
+def _build_start_events(spec: JsonObject, init: bool = False) -> Iterator[PodLifecycleEvent]:
+    field = _field_path(spec, init)
     present = f'Container image "{spec.get("image", "")}" already present on machine and can be accessed by the pod'
     yield PodLifecycleEvent("Normal", "Pulled", present, field)
     yield PodLifecycleEvent("Normal", "Created", "Container created", field)
@@ -463,14 +463,14 @@ def killing_events(pod: JsonObject, state: PodState) -> Iterator[PodLifecycleEve
     """Yield a Killing event for each running container."""
     spec = pod["spec"]
     specs = (*(spec.get("initContainers") or ()), *spec["containers"])
-    for container, container_state in zip(specs, (*state.init, *state.containers), strict=True):
+    for index, (container, container_state) in enumerate(zip(specs, (*state.init, *state.containers), strict=True)):
         if container_state.running_since is not None:
             message = f"Stopping container {container['name']}"
-            yield PodLifecycleEvent("Normal", "Killing", message, _field_path(pod, container))
+            yield PodLifecycleEvent("Normal", "Killing", message, _field_path(container, index < len(state.init)))
 
 
-def _field_path(pod: JsonObject, spec: JsonObject) -> str:
-    section = "containers" if spec in pod["spec"]["containers"] else "initContainers"
+def _field_path(spec: JsonObject, init: bool = False) -> str:
+    section = "initContainers" if init else "containers"
     return f"spec.{section}{{{spec['name']}}}"
 
 
