@@ -383,11 +383,11 @@ class Cluster:
 
         def create_components(recorder: EventRecorder) -> tuple[ControllerManager, LocalKubelets]:
             parts = options, scheduler, table, self.store, self.client, recorder, self.clock
-            manager = ControllerManager(*parts, ca, key, self._metrics)
             is_fork = self._fork_state is not None
-            return manager, LocalKubelets(
+            kubelets = LocalKubelets(
                 options, self.profile, self.store, self.client, self.clock, self.ids, resume=is_fork
             )
+            return ControllerManager(*parts, ca, key, self._metrics, kubelets.next_renewal_time), kubelets
 
         if options.leader_election_enabled:
             parts = self.store, self.client, self.clock, self.ids, self.recorder, self.port

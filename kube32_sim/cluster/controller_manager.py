@@ -120,9 +120,13 @@ def create_recorder(client: LocalClient, clock: Clock) -> EventRecorder:
     )
 
 
-def node_timeouts(options: ServeOptions) -> NodeTimeouts:
+def node_timeouts(
+    options: ServeOptions, next_renewal_time: Callable[[str], float | None] | None = None
+) -> NodeTimeouts:
     not_ready, eviction = options.node_timeouts
-    return NodeTimeouts(not_ready, max(0.0, eviction - not_ready), options.lease_check_interval)
+    return NodeTimeouts(
+        not_ready, max(0.0, eviction - not_ready), options.lease_check_interval, next_renewal_time=next_renewal_time
+    )
 
 
 class MeteredBinder:
@@ -173,6 +177,7 @@ class ControllerManager:
         ca: str = "",
         key: SigningKey = PROCESS_SIGNING_KEY,
         cluster_metrics: ClusterMetrics | None = None,
+        next_renewal_time: Callable[[str], float | None] | None = None,
     ) -> None:
         """Create the runners. `ca` (PEM, or empty) and `key` are used to populate ServiceAccount token Secrets."""
         lister, profile = StoreLister(store), resolve_profile(options)
@@ -243,7 +248,9 @@ class ControllerManager:
         if "node-lifecycle" in profile.controllers:
             self._runners += [
                 runner(part, immediate if part.event_driven else options.lease_check_interval)
-                for part in profile.controller_rules.load_node_lifecycle(clock.now, node_timeouts(options))
+                for part in profile.controller_rules.load_node_lifecycle(
+                    clock.now, node_timeouts(options, next_renewal_time)
+                )
             ]
         if "root-ca-cert-publisher" in profile.controllers:
             from kube32_controllers.root_ca_publisher import RootCAPublisher

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine
+from math import inf
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -117,6 +118,7 @@ class Kubelet:
         self._report_at, self._report_backoff = 0.0, INITIAL_RETRY_DELAY
         self._report_succeeded = False  # the last report succeeded or was unnecessary
         self._renew_at = 0.0
+        self._renewing_since = inf  # when the renewal that `_renew_loop` is working on became due
         self._cancel_renewal: Callable[[], None] = lambda: None
         self._cancel_timer: Callable[[], None] = lambda: None
         self._fault, self._fault_since = NO_FAULT, 0.0
@@ -141,6 +143,18 @@ class Kubelet:
         await asyncio.gather(*self._tasks, return_exceptions=True)
         self._tasks.clear()
         await self._recorder.stop()
+
+    def next_renewal_time(self) -> float | None:
+        """Return when the next Lease renewal is due to be written, which is in the past if this process is late.
+
+        The result is infinity if a fault prevents renewals, and None if the node is unregistered, deleted or booting.
+        """
+        fault = self._node.fault
+        if fault.silent:
+            return inf
+        if not self.registered.is_set() or self._node.node is None or self._node.booting:
+            return None
+        return min(self._renewing_since, self._renew_at) + (fault.seconds if fault.kind == "slow" else 0)
 
     def _spawn(self, coroutine: Coroutine[Any, Any, None], task_name: str) -> None:
         self._tasks.append(self._clock.spawn(coroutine, f"board {self.name}: {task_name}"))
@@ -215,12 +229,15 @@ class Kubelet:
         self._cancel_renewal = self._clock.call_at(self._renew_at, self._on_renew_timer)
         while True:
             await self._renewal.wait()
+            self._renewing_since = min(self._renewing_since, self._clock.now())
             await try_call(self._node.renew, f"renewing the lease of {self.name}")
+            self._renewing_since = inf
 
     def _on_renew_timer(self) -> None:
-        if not self._node.renew_nowait():
-            self._renewal.set()
         now = self._clock.now()
+        if not self._node.renew_nowait():
+            self._renewing_since = min(self._renewing_since, self._renew_at)
+            self._renewal.set()
         self._renew_at = min(max(self._renew_at, now - self._renew_interval), now) + self._renew_interval
         self._cancel_renewal = self._clock.call_at(self._renew_at, self._on_renew_timer)
 

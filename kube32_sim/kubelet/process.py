@@ -54,12 +54,12 @@ class KubeletGroup:
         self._heartbeat = heartbeat_config
         self._rules = rules
         self._throttle = WriteThrottle(KUBELETS_PER_ITERATION)
-        self._kubelets = [
-            self._create_kubelet(
+        self._kubelets = {
+            name: self._create_kubelet(
                 name, replace(node_types[kind], control_plane=True) if name == control_plane else node_types[kind]
             )
             for name, kind in nodes
-        ]
+        }
 
     def _create_kubelet(self, name: str, node_type: NodeType) -> Kubelet:
         return Kubelet(
@@ -75,11 +75,14 @@ class KubeletGroup:
 
     async def start(self) -> None:
         """Start all kubelets and wait for their first registration attempts. Failed ones keep retrying."""
-        await self._start_kubelets(self._kubelets)
+        await self._start_kubelets(list(self._kubelets.values()))
 
     @property
     def names(self) -> frozenset[str]:
-        return frozenset(kubelet.name for kubelet in self._kubelets)
+        return frozenset(self._kubelets)
+
+    def get(self, name: str) -> Kubelet | None:
+        return self._kubelets.get(name)
 
     async def start_imported(self, nodes: Iterable[JsonObject]) -> int:
         """Start kubelets for imported nodes that have none, waiting as `start` does. Return their number."""
@@ -90,7 +93,7 @@ class KubeletGroup:
             for name, node_type in imported
             if node_type is not None and name not in running
         ]
-        self._kubelets += new
+        self._kubelets |= {kubelet.name: kubelet for kubelet in new}
         await self._start_kubelets(new)
         return len(new)
 
@@ -98,7 +101,7 @@ class KubeletGroup:
         """Start kubelets that adopt existing nodes without writing to them."""
         for number, (name, node_type) in enumerate(nodes, 1):
             kubelet = self._create_kubelet(name, node_type)
-            self._kubelets.append(kubelet)
+            self._kubelets[kubelet.name] = kubelet
             kubelet.start(resume=True)
             if number % RESUME_BATCH_SIZE == 0:
                 await yield_to_loop()
@@ -121,23 +124,23 @@ class KubeletGroup:
 
     async def wait_until_attempted(self) -> None:
         """Wait for every kubelet's first registration attempt, and log any rejections."""
-        for kubelet in self._kubelets:
+        for kubelet in list(self._kubelets.values()):
             await kubelet.registration_attempted.wait()
-        _log_unregistered(self._kubelets)
+        _log_unregistered(list(self._kubelets.values()))
 
     async def wait_until_registered(self) -> None:
         """Wait until every node is registered."""
-        for kubelet in self._kubelets:
+        for kubelet in list(self._kubelets.values()):
             await kubelet.registered.wait()
 
     async def start_staggered(self) -> None:
         """Start the kubelets at short intervals, without waiting for registration."""
-        for kubelet in self._kubelets:
+        for kubelet in list(self._kubelets.values()):
             kubelet.start()
             await self._clock.sleep(START_INTERVAL)
 
     async def stop(self) -> None:
-        await asyncio.gather(*(kubelet.stop() for kubelet in self._kubelets))
+        await asyncio.gather(*(kubelet.stop() for kubelet in self._kubelets.values()))
 
 
 async def run_kubelets(

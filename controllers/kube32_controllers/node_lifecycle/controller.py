@@ -54,11 +54,14 @@ class NodeTimeouts:
             duration takes precedence.
         eviction: Delay before an Unknown node gets the NoExecute taint.
         interval: Time between controller passes.
+        next_renewal_time: Maps a node name to the time at which its in-process kubelet is due to renew the Lease. The
+            time is infinity if the node has failed, and None if it is unknown.
     """
 
     not_ready: float = 15.0
     eviction: float = 15.0
     interval: float = 0.5
+    next_renewal_time: Callable[[str], float | None] | None = None
 
 
 class LeaseRenewal(NamedTuple):
@@ -362,6 +365,13 @@ class NodeLifecycleController(Controller):
         expires = self._last_heartbeat(health, node, is_unknown(node), now) + self._lease_duration(
             self._renewals.get(key)
         )
+        if (
+            now >= expires
+            and not is_unknown(node)
+            and (due := self._next_renewal_time(key)) is not None
+            and due < expires
+        ):
+            expires = now + self._timeouts.interval  # The renewal is late only because this process is.
         lost = now >= expires
         if not lost:
             health.lost_at = None
@@ -377,6 +387,10 @@ class NodeLifecycleController(Controller):
         health.watched, health.deadline = down or lost, inf if result.requeue_at is None else result.requeue_at
         return result
 
+    def _next_renewal_time(self, name: str) -> float | None:
+        lookup = self._timeouts.next_renewal_time
+        return None if lookup is None else lookup(name)
+
     def _is_down(self, node: JsonObject) -> bool:
         return is_unknown(node) or is_tainted(node)
 
@@ -387,7 +401,8 @@ class NodeLifecycleController(Controller):
         """Return the last time that the node was known to be alive.
 
         After the controller starts or stalls, or the clock is set back, a node gets a full lease duration because
-        renewals may have been missed. A node that is already Unknown recovers only through a fresh renewal.
+        renewals may have been missed. A stall does not extend the lease of an in-process node that has failed. A node
+        that is already Unknown recovers only through a fresh renewal.
         """
         name = node["metadata"]["name"]
         created = parse_optional_time(node["metadata"].get("creationTimestamp"))
@@ -396,7 +411,8 @@ class NodeLifecycleController(Controller):
         if not unknown:
             if renewal is not None and renewal.at > now:
                 renewal = self._renewals[name] = renewal._replace(at=now)
-            if health.grace_start > now or now > health.deadline + STALL_THRESHOLD + 2 * self._timeouts.interval:
+            stalled = now > health.deadline + STALL_THRESHOLD + 2 * self._timeouts.interval
+            if health.grace_start > now or (stalled and self._next_renewal_time(name) != inf):
                 health.grace_start = now
             times.append(health.grace_start)
         if renewal is not None and renewal.time and renewal.at <= now and (renewal.fresh or not unknown):

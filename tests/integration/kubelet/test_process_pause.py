@@ -1,0 +1,34 @@
+"""Test that a pause of the simulator expires the leases of failed in-process nodes only."""
+
+from __future__ import annotations
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.apis.sim.annotations import FAULT
+from kube32_sim.client import NODES
+from kube32_sim.kubelet.node_status import NodeStatusManager, is_ready
+
+
+@pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
+@pytest.mark.parametrize("overrun", [1, 60])
+async def test_pause_expires_only_the_lease_of_a_failed_node(
+    monkeypatch: pytest.MonkeyPatch, profile: str, overrun: int
+) -> None:
+    async with Cluster(profile=profile, clock="virtual") as cluster:
+        _, failed = (node["metadata"]["name"] for node in (await cluster.client.list(NODES)).items)
+        await cluster.client.patch(NODES, "", failed, {"metadata": {"annotations": {FAULT: "stopped"}}})
+        await cluster.settle()
+        not_ready = set()
+        cluster.store.subscribe(
+            lambda event: is_ready(event.stored.object()) or not_ready.add(event.stored.name), [("", "nodes")]
+        )
+        # As with etcd or a webhook, the controller's check runs before the kubelet's writes complete.
+        monkeypatch.setattr(NodeStatusManager, "renew_nowait", lambda self: False)
+        monkeypatch.setattr(NodeStatusManager, "report_nowait", lambda self: False)
+        monkeypatch.setattr(NodeStatusManager, "simulate_latency", lambda self: cluster.clock.sleep(2))
+        cluster.clock.jump_forward(cluster.clock.now() + cluster.options.node_timeouts[0] + overrun)
+        await cluster.advance(cluster.options.lease_check_interval)
+        assert not_ready == {failed}
+        await cluster.advance(60)
+        assert not_ready == {failed}
