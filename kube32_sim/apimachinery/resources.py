@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from copy import copy
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Protocol
 
@@ -199,6 +200,12 @@ class ResourceTable:
             if len(self._removed) > MAX_REMOVED_TYPES:
                 del self._removed[next(iter(self._removed))]
         self.generation += 1
+
+    def copy(self) -> ResourceTable:
+        """Return a table with the same types and generation, which later changes to this one do not affect."""
+        other = ResourceTable()
+        vars(other).update({name: copy(value) for name, value in vars(self).items()})
+        return other
 
     def by_path(self, group: str, version: str, plural: str) -> ResourceType | None:
         return self._by_path.get((group, version, plural))

@@ -169,7 +169,7 @@ class LocalClient(HeartbeatClient):
         await self._registry.ensure_fresh(resource_type)
         selection = _parse_selection(resource_type, namespace, label_selector, field_selector)
         if not resource_type.stored:
-            page = self._registry.virtual.page(resource_type, selection)
+            page = await self._registry.virtual.page(resource_type, selection)
         else:
             revision = parse_resource_version(at)
             await self._wait_for_revision(revision)

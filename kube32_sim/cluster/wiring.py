@@ -297,4 +297,4 @@ class _LazyPreviewResource:
 
             deps, profile = self._dependencies, resolve_profile(self._dependencies.options)
             self._previews = PreviewResource(deps.registry, deps.scheduler, profile.name, profile.scheduler)
-        return self._previews.preview(request, obj)
+        return await self._previews.preview(request, obj)

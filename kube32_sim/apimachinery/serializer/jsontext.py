@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.serializer.decode.leaves import ExactNumber
 from kube32_sim.apimachinery.types import JsonObject
 
 MAX_DEPTH_MSG = "exceeded max depth"
-MAX_VALUES = 100_000  # per body; the largest real objects have tens of thousands, but 3 MB could hold a million
+MAX_VALUES = 300_000  # per body; one for every five bytes of the largest object that is stored by default
 DEPTH_HEADROOM = 12  # nesting levels reserved for managedFields, which mirror the object inside its metadata
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _GO_ERROR_CONTEXTS = {
@@ -51,7 +51,7 @@ def loads_exact(data: bytes) -> Any:
 def check_limits(value: Any) -> bytes:
     """Encode a value, raising `JsonError` if it is nested too deeply to store or exceeds `MAX_VALUES`.
 
-    The limit bounds how long processing one object can block the event loop.
+    The limit bounds the time and memory needed to process one object.
     """
     try:
         encoded = orjson.dumps([[[[[[[[[[[[value]]]]]]]]]]]])[DEPTH_HEADROOM:-DEPTH_HEADROOM]

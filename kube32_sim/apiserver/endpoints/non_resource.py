@@ -59,7 +59,7 @@ class StoreCRDSource:
         self._store = store
 
     def all(self) -> dict[Hashable, Callable[[], JsonObject]]:
-        return {(stored.uid, stored.revision): stored.object for stored in self._store.list(CRD_RESOURCE)}
+        return {(stored.uid, stored.revision): stored.copy for stored in self._store.list(CRD_RESOURCE)}
 
 
 class NonResourceHandler:

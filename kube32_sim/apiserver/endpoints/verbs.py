@@ -194,7 +194,7 @@ class ResourceHandler:
         context.stale_reason = await self._registry.ensure_fresh(context.resource_type)
         selection = build_selection(context.resource_type, context.info.namespace, opts.labels, opts.fields)
         if not context.resource_type.stored:
-            page = self._registry.virtual.page(context.resource_type, selection, opts.continue_)
+            page = await self._registry.virtual.page(context.resource_type, selection, opts.continue_)
             return self._respond(context.accepted, response_format.encode_list(context.resource_type, page))
         page = list_page(
             self._registry.store,

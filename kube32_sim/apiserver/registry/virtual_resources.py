@@ -16,6 +16,7 @@ from kube32_sim.apimachinery.meta import object_key
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apiserver.registry.deletion import check_preconditions
 from kube32_sim.apiserver.registry.identity import check_unversioned
@@ -25,6 +26,7 @@ from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import DecodeCache, StoredObject
 from kube32_sim.storage.watch import Selection
 
+YIELD_EVERY = 8  # listed objects between yields to the event loop; a node's metrics require decoding all of its pods
 _USER_METADATA_FIELDS = ("labels", "annotations")  # the metadata that a client can set, besides the name
 
 
@@ -91,10 +93,10 @@ class VirtualRegistry:
 
     def register(self, group: str, plural: str, resource: VirtualResource) -> None:
         self._types[group, plural] = resource
-        self.register_source(group, plural, lambda namespace, name: resource.objects())
+        self.register_source(group, plural, lambda namespace, name: list(resource.objects()))
 
     def register_source(self, group: str, plural: str, source: ObjectSource) -> None:
-        """Register a read-only resource."""
+        """Register a read-only resource. Other tasks can run while a list request iterates over its objects."""
         self._sources[group, plural] = source
 
     def register_post_handler(self, group: str, plural: str, handler: PostHandler) -> None:
@@ -112,13 +114,18 @@ class VirtualRegistry:
             raise errors.not_found(resource_type.group, resource_type.plural, request.name)
         return found
 
-    def page(self, resource_type: ResourceType, selection: Selection, continue_token: str = "") -> Page:
+    async def page(self, resource_type: ResourceType, selection: Selection, continue_token: str = "") -> Page:
         """Return all matching objects in one page. Any valid continue token yields an empty page."""
         if continue_token:
             decode_continue(continue_token)
             return Page([], self._store.revision)
-        candidates = self._iter_objects(resource_type, selection.namespace)
-        return Page([stored for stored in candidates if selection.matches(stored)], self._store.revision)
+        items = []
+        for number, stored in enumerate(self._iter_objects(resource_type, selection.namespace), 1):
+            if selection.matches(stored):
+                items.append(stored)
+            if number % YIELD_EVERY == 0:
+                await yield_to_loop()
+        return Page(items, self._store.revision)
 
     async def create(self, request: WriteRequest, obj: JsonObject) -> WriteResult:
         """Create an object. Raises ApiError 405 if unsupported, 422 for an invalid name or 409 for a duplicate."""

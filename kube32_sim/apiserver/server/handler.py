@@ -22,6 +22,7 @@ from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 from kube32_sim.apimachinery.util.metrics import stopwatch
+from kube32_sim.apimachinery.util.offload import offload
 from kube32_sim.apis.builtin import deprecation_warning
 from kube32_sim.apiserver.authentication import impersonation, openid
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
@@ -201,7 +202,7 @@ class ApiHandler:
         if info.kind != "resource":
             if info.kind != "other":
                 holder.info = info
-            return self._handle_non_resource(request, info, query, accept)
+            return await self._handle_non_resource(request, info, query, accept)
         if request.method == "HEAD":
             return build_response(b"", 405)
         if paths.not_found_is_plain(self._registry.table, info):
@@ -251,7 +252,7 @@ class ApiHandler:
                     await self._audit.record(context, response.status, response)
                 return response
 
-    def _handle_non_resource(
+    async def _handle_non_resource(
         self, request: web.BaseRequest, info: RequestInfo, query: Query, accept: str
     ) -> web.Response:
         address, key = self._non_resource_handler.discovery.address, self._registry.signing_key
@@ -264,7 +265,10 @@ class ApiHandler:
         if request.method != "GET" and has_route(info):
             raise errors.method_not_allowed()
         documents = self._filter.select_documents(request, info) if self._filter else self._non_resource_handler
-        page = documents.handle(replace(info, verb="get"), query, accept, request.headers.get("If-None-Match", ""))
+        handle = partial(
+            documents.handle, replace(info, verb="get"), query, accept, request.headers.get("If-None-Match", "")
+        )
+        page = await offload(handle) if info.kind == "openapi" else handle()
         if page is None:
             return plain_not_found()
         return build_response(page.body, page.status, page.content_type, (), page.headers)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from typing import overload
 
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
@@ -56,8 +57,25 @@ class StoredObjects(Sequence[JsonObject]):
         return (stored.object() for stored in self._store.list(self._group_resource))
 
 
-def read_full_state(store: Store) -> ClusterState:
-    return build_state(store, StoredObjects(store, NODES), list(StoredObjects(store, PODS)))
+class CapturedState:
+    """The stored objects at one revision, which a worker thread can decode without accessing the store."""
+
+    def __init__(self, store: Store) -> None:
+        self.nodes, self.pods = store.list(NODES), store.list(PODS)
+        self._others = {key: store.list(key) for key in (PRIORITY_CLASSES, LIMIT_RANGES, *OTHER_KINDS.values())}
+        self._base = build_state(store, (), ())
+
+    def decode(self, translations: TranslationCache | None = None) -> ClusterState:
+        """Return the cluster state, with the nodes and pods of `translations` if given."""
+        others = {key: [stored.copy() for stored in items] for key, items in self._others.items()}
+        return replace(
+            self._base,
+            nodes=translations.nodes if translations else [stored.copy() for stored in self.nodes],
+            pods=translations.pods if translations else [stored.copy() for stored in self.pods],
+            priority_classes=others[PRIORITY_CLASSES],
+            limit_ranges=others[LIMIT_RANGES],
+            objects={kind: others[group_resource] for kind, group_resource in OTHER_KINDS.items()},
+        )
 
 
 def read_related_state(store: Store, manifests: Iterable[Manifest]) -> ClusterState:
@@ -157,8 +175,7 @@ class TranslationCache(Translator):
 
     releases_pods = True
 
-    def __init__(self, store: Store) -> None:
-        self._store = store
+    def __init__(self) -> None:
         self._pods: dict[str, tuple[int, JsonObject]] = {}
         self._nodes: dict[str, tuple[int, JsonObject]] = {}
         self._empty_nodes: dict[str, tuple[tuple[int, ...], JsonObject]] = {}
@@ -167,20 +184,15 @@ class TranslationCache(Translator):
         self.pods: list[JsonObject] = []
         self.nodes: list[JsonObject] = []
 
-    def refresh(self) -> None:
-        """Reload the pods and nodes from the store and drop stale translations."""
-        self._pods = _decode_changed(self._store.list(PODS), self._pods)
-        self._nodes = _decode_changed(self._store.list(NODES), self._nodes)
+    def refresh(self, captured: CapturedState) -> None:
+        """Reload the pods and nodes and drop stale translations."""
+        self._pods = _decode_changed(captured.pods, self._pods)
+        self._nodes = _decode_changed(captured.nodes, self._nodes)
         self.pods = [obj for _, obj in self._pods.values()]
         self.nodes = self._release_pods([obj for _, obj in self._nodes.values()])
         live_ids = {id(obj) for obj in (*self.pods, *self.nodes)}
         self._pod_translations = {key: value for key, value in self._pod_translations.items() if key in live_ids}
         self._node_translations = {key: value for key, value in self._node_translations.items() if key in live_ids}
-
-    @property
-    def size(self) -> int:
-        """The number of cached pods and nodes."""
-        return len(self._pods) + len(self._nodes)
 
     def _release_pods(self, nodes: list[JsonObject]) -> list[JsonObject]:
         pods_by_node: dict[str, list[JsonObject]] = {}
@@ -225,6 +237,6 @@ def _decode_changed(
     for entry in stored:
         cached = previous.get(entry.key)
         decoded[entry.key] = (
-            cached if cached is not None and cached[0] == entry.revision else (entry.revision, entry.object())
+            cached if cached is not None and cached[0] == entry.revision else (entry.revision, entry.copy())
         )
     return decoded

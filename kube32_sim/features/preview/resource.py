@@ -1,7 +1,7 @@
 """Serve SchedulingPreview requests from the server's current state.
 
-If the request and the scheduler both use the kube32 profile, a preview of new workloads runs on the live scheduler
-cache. A preview never yields to the event loop, so its size is limited.
+If the request and the scheduler both use the kube32 profile, a small preview of new workloads runs on the live
+scheduler cache. All other previews run in a worker thread on a copy of the state.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from kube32_sim.apimachinery.authorization import Attributes
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, offload, report_work, run_step
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.registry.identity import ensure_namespace_matches
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -24,9 +25,9 @@ from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
 from kube32_sim.client.manifests import Manifest, ManifestError, parse_manifests
 from kube32_sim.features.preview.live import (
+    NODES,
+    CapturedState,
     TranslationCache,
-    build_state,
-    read_full_state,
     read_related_state,
     simulate_live,
 )
@@ -46,7 +47,8 @@ from kube32_sim.scheduler import kestrel
 from kube32_sim.storage.gc_pause import pause_gc
 
 KIND = "SchedulingPreview"
-MAX_PODS = 5_000  # per request; each StatefulSet pod blocks the event loop for about 0.5 ms
+MAX_PODS = 5_000  # per request
+MAX_INLINE_PODS, MAX_INLINE_NODE_RESULTS = 200, 20_000  # per preview that runs on the event loop
 MAX_CACHED_OBJECTS = 20_000  # Kestrel translations are not cached for more nodes and pods than this
 CACHE_TTL = 60.0  # real seconds that translations stay cached after the last preview
 MAX_CAUSES = 50  # field errors per response
@@ -76,17 +78,19 @@ class PreviewResource:
         self._real_clock = RealClock()
         self._cancel_expiry: Callable[[], object] = lambda: None
 
-    def preview(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
+    async def preview(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """Compute a preview and return the object with its status. Raise ApiError (403 or 422) on failure."""
         for plural in ("nodes", "pods"):
             authorize_read(self._registry.authorizer, request, Attributes("list", "", "v1", plural), "a preview")
         metadata, spec = obj.setdefault("metadata", {}), obj.get("spec") or {}
         ensure_namespace_matches(request, metadata)
         name = metadata.get("name", "")
-        preview_request = _parse_request(name, spec, self._scheduler_profile)
+        preview_request = await run_step(_parse_request, name, spec, self._scheduler_profile, size=request.size)
         try:
             with pause_gc():
-                status = self._compute_status(preview_request)
+                status = self._preview_live(preview_request) if request.size < LARGE_INPUT_BYTES else None
+                if status is None:
+                    status = await self._preview_offloaded(preview_request)
         except PreviewError as error:
             raise errors.invalid(
                 GROUP, KIND, name, list(_to_field_errors(error, preview_request))[:MAX_CAUSES]
@@ -95,40 +99,55 @@ class PreviewResource:
         envelope = build_document((), preview_request.profile)
         return {**envelope, "metadata": echoed, "spec": {**spec, "profile": preview_request.profile}, "status": status}
 
-    def _compute_status(self, request: _PreviewRequest) -> JsonObject:
+    def _preview_live(self, request: _PreviewRequest) -> JsonObject | None:
+        """Return the status computed on the live scheduler cache, or None if that cannot serve the request."""
         store, scheduler = self._registry.store, self._scheduler
-        if scheduler is not None and request.profile == self._scheduler_profile == DEFAULT_PROFILE:
-            pods, state = self._expand_manifests(request, read_related_state(store, request.manifests))
-            if not needs_plan(pods, state, request.profile):
-                with simulate_live(scheduler.framework, store, state) as simulation:
-                    return _build_status(Placer(simulation), pods, state, request)
-        elif request.profile == kestrel.PLUGINS.name:
-            translations = self._refresh_translations()
-            pods, state = self._expand_manifests(request, build_state(store, translations.nodes, translations.pods))
+        if scheduler is None or not request.profile == self._scheduler_profile == DEFAULT_PROFILE:
+            return None
+        max_pods = min(MAX_INLINE_PODS, MAX_INLINE_NODE_RESULTS // max(1, store.count(NODES)))
+        try:
+            pods, state = self._expand_manifests(request, read_related_state(store, request.manifests), max_pods)
+        except PreviewError:
+            return None  # The preview is too large, or it has an error that `_compute_status` reports.
+        if needs_plan(pods, state, request.profile):
+            return None
+        with simulate_live(scheduler.framework, store, state) as simulation:
+            return _build_status(Placer(simulation), pods, state, request)
+
+    async def _preview_offloaded(self, request: _PreviewRequest) -> JsonObject:
+        """Compute the status in a worker thread. Cache Kestrel translations for `CACHE_TTL`, unless they are large."""
+        captured = CapturedState(self._registry.store)
+        if request.profile != kestrel.PLUGINS.name:
+            return await offload(self._compute_status, request, captured, None)
+        translations = self._translations or TranslationCache()
+        self._drop_translations()  # Concurrent previews must not share them.
+        status = await offload(self._compute_status, request, captured, translations)
+        if self._translations is None and len(captured.nodes) + len(captured.pods) <= MAX_CACHED_OBJECTS:
+            self._translations = translations
+            self._cancel_expiry = self._real_clock.call_at(self._real_clock.now() + CACHE_TTL, self._drop_translations)
+        return status
+
+    def _compute_status(
+        self, request: _PreviewRequest, captured: CapturedState, translations: TranslationCache | None
+    ) -> JsonObject:
+        if translations is not None:
+            translations.refresh(captured)
+            pods, state = self._expand_manifests(request, captured.decode(translations), MAX_PODS)
             if not needs_plan(pods, state, request.profile):
                 return _build_status(create_placer(request.profile, state, pods, translations), pods, state, request)
-        state = replace(read_full_state(store), server_profile=self._profile, server_scheduler=self._scheduler_profile)
-        planned, state = plan_changes(*self._expand_manifests(request, state), request.profile)
+        state = replace(captured.decode(), server_profile=self._profile, server_scheduler=self._scheduler_profile)
+        pods, state = self._expand_manifests(request, state, MAX_PODS)
+        planned, state = plan_changes(pods, state, request.profile)
         return _build_status(create_placer(request.profile, state, planned), planned, state, request)
 
     def _expand_manifests(
-        self, request: _PreviewRequest, state: ClusterState
+        self, request: _PreviewRequest, state: ClusterState, max_pods: int
     ) -> tuple[list[CandidatePod], ClusterState]:
-        max_pods = min(MAX_PODS, MAX_NODE_RESULTS // max(1, len(state.nodes)))
+        max_pods = min(max_pods, MAX_NODE_RESULTS // max(1, len(state.nodes)))
         upstream = not PROFILES[request.profile].models_boards
         return expand_manifests(
             request.manifests, state, upstream=upstream, lenient=PROFILES[request.profile].lenient, max_pods=max_pods
         )
-
-    def _refresh_translations(self) -> TranslationCache:
-        """Return up-to-date Kestrel translations, and cache them for `CACHE_TTL` unless they are too large."""
-        translations = self._translations or TranslationCache(self._registry.store)
-        translations.refresh()
-        self._drop_translations()
-        if translations.size <= MAX_CACHED_OBJECTS:
-            self._translations = translations
-            self._cancel_expiry = self._real_clock.call_at(self._real_clock.now() + CACHE_TTL, self._drop_translations)
-        return translations
 
     def _drop_translations(self) -> None:
         self._translations = None
@@ -138,7 +157,7 @@ class PreviewResource:
 def _build_status(
     placer: Placer, candidates: Sequence[CandidatePod], state: ClusterState, request: _PreviewRequest
 ) -> JsonObject:
-    placements = place_all(placer, candidates, details=True, limit=request.limit)
+    placements = place_all(placer, candidates, details=True, limit=request.limit, progress=report_work)
     status: JsonObject = build_document(placements, placer.profile, state.outcomes)["status"]
     warnings = dict.fromkeys(
         (*state.warnings, *missing_controller_warnings(candidates, placer.profile), *placer.warnings)

@@ -16,6 +16,7 @@ from kube32_sim.apimachinery import leniency
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer.negotiation import JSON
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.offload import on_event_loop
 from kube32_sim.apiserver.endpoints.discovery import groups_in_order
 from kube32_sim.apiserver.endpoints.openapi.custom import (
     GroupVersionKind,
@@ -76,7 +77,7 @@ class DocumentCache:
     """Cache of encoded OpenAPI documents, keyed by `v2` or by a v3 name such as `apis/apps/v1`."""
 
     def __init__(self, table: ResourceTable, crds: CRDSource) -> None:
-        self._table = table
+        self._live_table = self._table = table
         self._crds = crds
         self._table_version = -1
         self._revisions: dict[Hashable, dict[GroupVersionKind, PublishedVersion]] = {}
@@ -89,7 +90,7 @@ class DocumentCache:
 
     def refresh(self) -> None:
         """Invalidate outdated documents. Call this before reading from the cache."""
-        stored = self._crds.all()
+        self._table, stored = self._read_sources()
         if self._table_version == self._table.generation and self._revisions.keys() == stored.keys():
             return
         self._table_version = self._table.generation
@@ -105,6 +106,10 @@ class DocumentCache:
             unchanged = {name for name, source in sources.items() if self._sources.get(name) == source}
             self._bodies = {name: body for name, body in self._bodies.items() if name in unchanged}
             self._sources = sources
+
+    @on_event_loop
+    def _read_sources(self) -> tuple[ResourceTable, Mapping[Hashable, Callable[[], JsonObject]]]:
+        return self._live_table.copy(), self._crds.all()
 
     def index(self) -> bytes:
         """Return the index served at `/openapi/v3`."""

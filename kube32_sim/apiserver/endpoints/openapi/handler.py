@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Mapping
+from threading import Lock
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import method_not_allowed
@@ -36,12 +37,17 @@ class OpenAPIHandler:
 
     def __init__(self, table: ResourceTable, definitions: CRDSource | None = None) -> None:
         self._documents = DocumentCache(table, definitions or EmptyCRDSource())
+        self._lock = Lock()  # Requests are handled in worker threads.
 
     def handle(self, info: RequestInfo, query: Query, accept: str = "", if_none_match: str = "") -> OpenAPIResponse:
         """Handle a request under `/openapi`. Raise a 405 ApiError for methods other than GET."""
         if info.verb != "get":
             raise method_not_allowed()
-        self._documents.refresh()
+        with self._lock:
+            self._documents.refresh()
+            return self._route(info, query, accept, if_none_match)
+
+    def _route(self, info: RequestInfo, query: Query, accept: str, if_none_match: str) -> OpenAPIResponse:
         if info.rest == "v2":
             return self._handle_v2(accept, if_none_match)
         if info.rest == "v3":

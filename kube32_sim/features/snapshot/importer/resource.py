@@ -17,6 +17,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError, FieldError
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import MAX_TIME, RealClock, VirtualClock, parse_time
+from kube32_sim.apimachinery.util.offload import offload
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import RegistryHooks, WriteRequest
@@ -60,6 +61,7 @@ class _ImportSession:
     object_bytes: int = 0  # estimated size of `objects`
     index_bytes: int = 0  # estimated size of `keys` and `uids`
     failed: bool = False
+    staging: bool = False  # a part is being validated, or its request was cancelled during validation
     digest: int = 0
     keys: set[tuple[GroupResource, str]] = field(default_factory=set)
     uids: set[str] = field(default_factory=set)
@@ -175,8 +177,11 @@ class SnapshotResource:
         policy, time = _parse_conflict_policy(name, spec), _parse_snapshot_time(name, spec)
         self._check_profile(name, spec.get("profile", ""))
         session = self._get_session(name, spec)
+        data = spec.get("lines", "").encode("utf-8", "surrogatepass")
+        session.staging = True
         with pause_gc():
-            field_errors = session.add_part(spec.get("lines", "").encode("utf-8", "surrogatepass"))
+            field_errors = await offload(session.add_part, data)
+        session.staging = False
         if field_errors:
             raise _invalid_error(field_errors)
         if sum(other.size for other in self._sessions.values()) > MAX_BYTES:
@@ -220,8 +225,8 @@ class SnapshotResource:
                 validator, WorkloadConverter(keep_replica_sets=self._keep_replica_sets)
             )
         session = self._sessions.get(name)
-        if session is None or session.parts != part:
-            expected = 0 if session is None else session.parts
+        if session is None or session.staging or session.parts != part:
+            expected = 0 if session is None or session.staging else session.parts
             reason = f"received part {part} but expected part {expected}; restart from part 0"
             raise errors.conflict(GROUP, PLURAL, name, reason)
         session.parts += 1

@@ -1,0 +1,161 @@
+"""Test that expensive requests let others run, and stay atomic when they do."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import threading
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextvars import Context
+from typing import Any
+
+import aiohttp
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, offload, on_event_loop, report_work, run_step
+from kube32_sim.apis.cel.environment import Environment
+from kube32_sim.apiserver.endpoints import bodies
+from kube32_sim.apiserver.endpoints.openapi.documents import DocumentCache
+from kube32_sim.apiserver.registry.steps import WritePipeline
+from kube32_sim.client import Resource
+from kube32_sim.features.preview import resource as previews
+from kube32_sim.features.snapshot.importer.validation import ImportValidator
+from tests.support.objects import config_map, config_map_manifest, deployment, manifest, with_kind
+from tests.support.waiting import WAIT_TIMEOUT
+
+MAPS, NAMESPACES = Resource("", "v1", "configmaps"), Resource("", "v1", "namespaces")
+MAPS_PATH, SIM = "/api/v1/namespaces/default/configmaps", "/apis/sim.kube32.io/v1alpha1"
+LARGE = "x" * LARGE_INPUT_BYTES
+Interleave = Callable[[Any, str, Callable[[], Awaitable[Any]]], None]
+
+
+@pytest.fixture
+async def cluster() -> AsyncIterator[Cluster]:
+    async with Cluster(clock="virtual", nodes=1) as running:
+        await running.settle()
+        yield running
+
+
+@pytest.fixture
+async def interleave(monkeypatch: pytest.MonkeyPatch) -> Interleave:
+    """Return a function that makes the next call of `owner.name` wait for another request before it returns."""
+    loop, loop_thread = asyncio.get_running_loop(), threading.current_thread()
+
+    def install(owner: Any, name: str, request: Callable[[], Awaitable[Any]]) -> None:
+        original = getattr(owner, name)
+
+        def call_and_wait(*args: Any, **kwargs: Any) -> Any:
+            monkeypatch.setattr(owner, name, original)
+            assert threading.current_thread() is not loop_thread
+            result = original(*args, **kwargs)
+            Context().run(asyncio.run_coroutine_threadsafe, request(), loop).result(WAIT_TIMEOUT)
+            return result
+
+        monkeypatch.setattr(owner, name, call_and_wait)
+
+    return install
+
+
+async def send(cluster: Cluster, method: str, path: str, body: Any, content_type: str = "application/json") -> Any:
+    async with aiohttp.request(
+        method, cluster.url + path, json=body, headers={"Content-Type": content_type}
+    ) as response:
+        assert response.ok, await response.text()
+        return await response.json()
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "path", "body"),
+    [
+        (bodies, "decode_body", MAPS_PATH, config_map("c", a=LARGE)),
+        (DocumentCache, "json", "/openapi/v3/version", None),
+        (
+            previews,
+            "place_all",
+            f"{SIM}/schedulingpreviews",
+            {"spec": {"objects": [with_kind("Deployment", deployment("web", 201))]}},
+        ),
+        (
+            ImportValidator,
+            "validate",
+            f"{SIM}/snapshots",
+            {"metadata": {"name": "s"}, "spec": {"lines": json.dumps(manifest("Namespace", "new"))}},
+        ),
+    ],
+)
+async def test_another_write_completes_during_an_expensive_request(
+    cluster: Cluster, interleave: Interleave, owner: Any, name: str, path: str, body: Any
+) -> None:
+    interleave(owner, name, lambda: cluster.client.create(MAPS, "default", config_map("other")))
+    await send(cluster, "POST" if body else "GET", path, body)
+    assert await cluster.client.get(MAPS, "default", "other")
+
+
+@pytest.mark.parametrize("step", ["validate_create", "validate_update"])
+async def test_large_apply_merges_with_a_concurrent_apply(cluster: Cluster, interleave: Interleave, step: str) -> None:
+    def apply(manager: str, value: str) -> Awaitable[Any]:
+        body = config_map_manifest(**{manager: value})
+        return send(cluster, "PATCH", f"{MAPS_PATH}/c?fieldManager={manager}", body, "application/apply-patch+yaml")
+
+    if step == "validate_update":
+        await apply("small", "old")
+    interleave(WritePipeline, step, lambda: apply("small", "new"))
+    assert (await apply("large", LARGE))["data"] == {"small": "new", "large": LARGE}
+
+
+async def test_large_create_fails_if_its_namespace_is_deleted_meanwhile(
+    cluster: Cluster, interleave: Interleave
+) -> None:
+    await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "doomed", "finalizers": ["example.com/hold"]}})
+    await cluster.settle()
+    interleave(WritePipeline, "validate_create", lambda: cluster.client.delete(NAMESPACES, "", "doomed"))
+    with pytest.raises(ApiError, match="being terminated"):
+        await cluster.client.create(MAPS, "doomed", config_map("c", a=LARGE))
+
+
+async def test_concurrent_patches_of_a_large_object_all_succeed(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("kube32_sim.apiserver.registry.admission_runner.MAX_ATTEMPTS", 1)
+    await cluster.client.create(MAPS, "default", config_map("c", a=LARGE))
+    await asyncio.gather(*(cluster.client.patch(MAPS, "default", "c", {"data": {key: "1"}}) for key in "bcd"))
+    assert (await cluster.client.get(MAPS, "default", "c"))["data"].keys() == set("abcd")
+
+
+@pytest.mark.parametrize(("count", "offloaded"), [(10, False), (10_000, True)])
+async def test_only_expensive_cel_leaves_the_event_loop(count: int, offloaded: bool) -> None:
+    program = Environment({}).compile(f"lists.range({count}).all(i, i >= 0)")
+    result, thread = await run_step(lambda: (program.evaluate({}), threading.current_thread()))
+    assert (result, thread is not threading.current_thread()) == (True, offloaded)
+
+
+async def test_offloaded_step_calls_decorated_function_on_the_event_loop() -> None:
+    assert await offload(on_event_loop(threading.current_thread)) is threading.current_thread()
+
+
+async def test_task_of_a_virtual_clock_does_not_offload() -> None:
+    assert await VirtualClock().spawn(offload(threading.current_thread), "controller") is threading.current_thread()
+
+
+async def test_cancelling_the_caller_interrupts_an_offloaded_step() -> None:
+    started, cancelled, stopped, completed = (threading.Event() for _ in range(4))
+
+    def step() -> None:
+        started.set()
+        cancelled.wait(WAIT_TIMEOUT)
+        try:
+            report_work(1)
+            completed.set()
+        finally:
+            stopped.set()
+
+    task = asyncio.create_task(offload(step))
+    await asyncio.to_thread(started.wait, WAIT_TIMEOUT)
+    task.cancel()
+    await asyncio.wait([task])
+    cancelled.set()
+    assert await asyncio.to_thread(stopped.wait, WAIT_TIMEOUT)
+    assert not completed.is_set()
