@@ -29,6 +29,7 @@ from benchmarks import (
     requests,
     scheduling,
     snapshots,
+    stalls,
     ui,
     watches,
 )
@@ -67,6 +68,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "preview-api": previews.previews,
     "durable": durability.durable,
     "durable-start": durability.durable_start,
+    "stalls": stalls.stalls,
     "overload": overload.overload,
     "etcd-writes": etcd.writes,
     "etcd-lag": etcd.lag,
