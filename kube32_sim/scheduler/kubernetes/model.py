@@ -134,9 +134,12 @@ def read_pod(obj: JsonObject, previous: PodInfo | None = None) -> Requirements:
     """Return a pod's scheduling requirements. Pods with equal scheduling fields share a cached result."""
     metadata, spec, status = obj["metadata"], obj.get("spec") or {}, obj.get("status") or {}
     fields = {field: spec[field] for field in _SPEC_FIELDS if field in spec}
+    statuses = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
+    by_name = {entry.get("name"): entry for entry in statuses}
     for field in ("containers", "initContainers"):
         fields[field] = [
-            _extract_container_fields(entry, status, field == "containers") for entry in spec.get(field) or ()
+            _extract_container_fields(entry, by_name.get(entry.get("name"), {}), status, field == "containers")
+            for entry in spec.get(field) or ()
         ]
     fields["namespace"], fields["labels"] = metadata.get("namespace") or "default", metadata.get("labels") or {}
     fields["claims"] = dict(_iter_claims(metadata.get("name", ""), spec))
@@ -148,13 +151,15 @@ def read_pod(obj: JsonObject, previous: PodInfo | None = None) -> Requirements:
     return _parse_pod(orjson.dumps(fields))
 
 
-def _extract_container_fields(container: JsonObject, status: JsonObject, regular: bool) -> JsonObject:
+def _extract_container_fields(
+    container: JsonObject, reported: JsonObject, status: JsonObject, regular: bool
+) -> JsonObject:
     keeps_running = regular or container.get("restartPolicy") == "Always"
     return {
         "image": container.get("image") or "",
         "restartPolicy": container.get("restartPolicy"),
         "ports": container.get("ports") if keeps_running else None,
-        "resources": resized_resources(container, status) if keeps_running else container.get("resources"),
+        "resources": resized_resources(container, reported, status) if keeps_running else container.get("resources"),
     }
 
 

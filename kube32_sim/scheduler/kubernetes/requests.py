@@ -29,25 +29,23 @@ def pod_requests(spec: JsonObject, defaults: Mapping[str, str] | None = None) ->
     return _round_up(pod_totals(spec, container_nanos, {}))
 
 
-def resized_resources(container: JsonObject, status: JsonObject) -> JsonObject | None:
+def resized_resources(container: JsonObject, container_status: JsonObject, status: JsonObject) -> JsonObject | None:
     """Return a container's effective `resources`, taking an in-place resize into account.
 
     During a resize, each request is the maximum of the actual, allocated and desired amounts. The desired amount is
     ignored if the resize is infeasible.
     """
-    for entry in (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ())):
-        if entry.get("name") != container.get("name") or entry.get("resources") is None:
-            continue
-        desired = container_requests_or_limits(container)
-        sources = [entry["resources"].get("requests") or {}, entry.get("allocatedResources") or {}]
-        if sources[0] == desired and sources[1] in (desired, {}):
-            break
-        conditions = {(condition.get("type"), condition.get("reason")) for condition in status.get("conditions") or ()}
-        if ("PodResizePending", "Infeasible") not in conditions:
-            sources.append(desired)
-        ascending = sorted(item for source in sources for item in _parse_nanos(source).items())
-        return {"requests": {name: f"{nanos}n" for name, nanos in ascending}}
-    return container.get("resources")
+    if container_status.get("resources") is None:
+        return container.get("resources")
+    desired = container_requests_or_limits(container)
+    sources = [container_status["resources"].get("requests") or {}, container_status.get("allocatedResources") or {}]
+    if sources[0] == desired and sources[1] in (desired, {}):
+        return container.get("resources")
+    conditions = {(condition.get("type"), condition.get("reason")) for condition in status.get("conditions") or ()}
+    if ("PodResizePending", "Infeasible") not in conditions:
+        sources.append(desired)
+    ascending = sorted(item for source in sources for item in _parse_nanos(source).items())
+    return {"requests": {name: f"{nanos}n" for name, nanos in ascending}}
 
 
 def _parse_nanos(quantities: Mapping[str, object]) -> dict[str, int]:

@@ -173,7 +173,7 @@ async def test_translation_cache_is_dropped_above_size_limit(cluster: Cluster, m
     from kube32_sim.features.preview import live, resource
 
     created = []
-    monkeypatch.setattr(resource, "TranslationCache", lambda store: created.append(1) or live.TranslationCache(store))
+    monkeypatch.setattr(resource, "TranslationCache", lambda: created.append(1) or live.TranslationCache())
     for limit, expected in ((1, 2), (100, 1)):
         monkeypatch.setattr(resource, "MAX_CACHED_OBJECTS", limit)
         created.clear()
