@@ -40,7 +40,7 @@ REAL = "kube-apiserver"
 CONNECTIONS = 32
 STORED_PODS = 5000
 WATCHERS = 500
-ROUNDS = 5
+ROUNDS = 3
 QUICK_DIVISOR = 50
 MIN_ETCD_FOR_LISTS = (3, 5, 13)
 """With older releases, kube-apiserver may read lists from etcd instead of its watch cache, which is much slower."""

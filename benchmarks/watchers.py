@@ -58,7 +58,7 @@ class WatcherGroup:
         self._total = len(requests)
         for raw_request in requests:
             watcher = Watcher(raw_request, self)
-            await loop.create_connection(lambda watcher=watcher: watcher, "127.0.0.1", port, ssl=tls)  # type: ignore[misc]
+            await loop.create_connection(lambda watcher=watcher: watcher, "127.0.0.1", port, ssl=tls)
             self.watchers.append(watcher)
         await asyncio.wait_for(self._all_open.wait(), 60.0)
 
