@@ -9,7 +9,7 @@ from __future__ import annotations
 import base64
 import binascii
 import hashlib
-from functools import cached_property
+from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING
 
 import orjson
@@ -113,17 +113,25 @@ def verify_token(token: str, key: SigningKey = PROCESS_SIGNING_KEY) -> JsonObjec
     """
     if unverified_issuer(token) not in (ISSUER, LEGACY_ISSUER):
         return None
-    from jwt import PyJWTError, api_jws
+    from jwt import PyJWTError
 
     try:
-        verified = api_jws.decode_complete(token, key.private.public_key(), algorithms=[_ALGORITHM])
+        claims: JsonObject = orjson.loads(_verify_signature(token, key))
     except (PyJWTError, ValueError, RecursionError):
         return None
+    return claims
+
+
+@lru_cache(maxsize=64)
+def _verify_signature(token: str, key: SigningKey) -> bytes:
+    """Return a token's payload, or raise if `key` did not sign it. Cached because clients reuse their token."""
+    from jwt import api_jws
+
+    verified = api_jws.decode_complete(token, key.private.public_key(), algorithms=[_ALGORITHM])
     # PyJWT accepts several base64 spellings of one signature. Only the issued spelling is valid.
     if verified["header"].get("kid") != key.id or token.rpartition(".")[2] != _b64url_encode(verified["signature"]):
-        return None
-    claims: JsonObject = orjson.loads(verified["payload"])
-    return claims
+        raise ValueError("the token has the wrong key ID or a non-canonical signature")
+    return bytes(verified["payload"])
 
 
 def build_jwks(key: SigningKey = PROCESS_SIGNING_KEY) -> JsonObject:
