@@ -173,7 +173,7 @@ class AutoscalerController(Controller):
             run.selector = selector = parse_label_selector(text)
         except ApiError as error:
             raise ScalingError("ScalingActive", "InvalidSelector", error.message) from None
-        pods = lister.select(PODS, namespace, selector)
+        pods = list(lister.select(PODS, namespace, selector))
         owners = sorted(
             key
             for key, other in self._latest.items()

@@ -54,7 +54,7 @@ def _score_free_share(snapshot: Snapshot, rows: Rows, *requests: int) -> Numbers
         allocatable = snapshot.map_nodes(_allocatable_amount, resource)[rows]
         free = allocatable - snapshot.sum_pods(_scored_usage, resource)[rows] - request
         shares.append(np.maximum(free, 0) * MAX_SCORE // np.maximum(allocatable, 1))
-    total = shares[0] + shares[1]
+    total: Numbers = shares[0] + shares[1]
     return np.where(snapshot.select_nodes(_has_cpu_and_memory)[rows], total // 2, total)
 
 
