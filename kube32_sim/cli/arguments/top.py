@@ -17,7 +17,7 @@ def add(commands: Commands) -> None:
         ],
         examples={
             "Watch all nodes": "",
-            "List the nodes with the least free heap first": "--sort heap",
+            "List the nodes with the highest memory percentage first": "--sort memory",
             "Print the table once": "--once",
         },
     )
@@ -31,10 +31,11 @@ def add(commands: Commands) -> None:
     )
     parser.add_argument(
         "--sort",
-        choices=("name", "heap", "psram", "pins", "pods"),
+        choices=("name", "cpu", "memory", "heap", "psram", "pins", "pods"),
         default="name",
         metavar="COLUMN",
-        help="Sort by name, by heap, psram or pins (least free first), or by pods (most first). (default: %(default)s)",
+        help="Sort by name, by cpu, memory, heap, psram or pins (highest percentage first), "
+        "or by pods (most first). (default: %(default)s)",
     )
     parser.add_argument(
         "--once",

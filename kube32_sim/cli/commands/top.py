@@ -66,7 +66,7 @@ def _render(cache: ClusterCache, watcher: ClusterWatcher, sort: str, output: str
 
 
 def _to_json(cache: ClusterCache, watcher: ClusterWatcher, sort: str) -> dict[str, Any]:
-    """Build the JSON output. Memory is in bytes, and pins are a count."""
+    """Build the JSON output. CPU is in millicores, memory is in bytes, and pins are a count."""
     nodes = [
         {
             "name": node.name,

@@ -3,28 +3,51 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from itertools import pairwise
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import WatchEvent
 from kube32_sim.scheduler import kube32
 from kube32_sim.scheduler.cache import SchedulerCache, pod_key
 from kube32_sim.scheduler.kube32 import amounts_by_name
+from kube32_sim.scheduler.kubernetes.requests import parse_amounts, pod_requests
 
-MEMORY, PSRAM, PINS = "memory", "esp32.io/psram", "esp32.io/gpio"
-DISPLAYED_RESOURCES = (MEMORY, PSRAM, PINS)
-SORT_KEYS = ("name", "heap", "psram", "pins", "pods")
-_RESOURCE_BY_SORT_KEY = {"heap": MEMORY, "psram": PSRAM, "pins": PINS}
+CPU, MEMORY, PSRAM, PINS = "cpu", "memory", "esp32.io/psram", "esp32.io/gpio"
+_RESOURCE_BY_SORT_KEY = {"cpu": CPU, "memory": MEMORY, "heap": MEMORY, "psram": PSRAM, "pins": PINS}
+
+
+@dataclass(frozen=True, slots=True)
+class Layout:
+    """The columns of the node table.
+
+    Attributes:
+        noun: The word for a node in headings.
+        titles: Column titles by resource name. The lowercase title is the column's sort key.
+    """
+
+    noun: str
+    titles: dict[str, str]
+
+    def next_sort_key(self, current: str) -> str:
+        """Return the sort key of the column after `current`, or "name" if that column is last or not displayed."""
+        keys = ["name", *map(str.lower, self.titles.values()), "pods"]
+        return dict(pairwise(keys)).get(current, "name")
+
+
+BOARD_LAYOUT = Layout("board", {MEMORY: "HEAP", PSRAM: "PSRAM", PINS: "PINS"})
+NODE_LAYOUT = Layout("node", {CPU: "CPU", MEMORY: "MEMORY"})
 
 
 @dataclass(frozen=True, slots=True)
 class NodeRow:
     """A row of the node table.
 
-    `free` and `capacity` hold bytes or pin counts for the displayed resources that the node has.
+    `free` and `capacity` hold millicores, bytes or pin counts for the displayed resources that the node has.
     """
 
     name: str
@@ -57,6 +80,9 @@ class PendingPod:
 class _NodeSummary:
     kind: str
     status: str
+    is_board: bool
+    capacity: dict[str, int]
+    allocatable: dict[str, int]
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +91,7 @@ class _PodSummary:
     running: bool
     pending: PendingPod | None
     finished: bool
+    requests: dict[str, int]
 
 
 class ClusterCache:
@@ -120,7 +147,15 @@ class ClusterCache:
         metadata = node["metadata"]
         labels = metadata.get("labels") or {}
         kind = labels.get("kube32.io/board") or labels.get("node.kubernetes.io/instance-type") or ""
-        self._nodes[metadata["name"]] = _NodeSummary(kind, _format_node_status(node))
+        status = node.get("status") or {}
+        capacity, allocatable = (parse_amounts(status.get(field) or {}) for field in ("capacity", "allocatable"))
+        self._nodes[metadata["name"]] = _NodeSummary(
+            kind,
+            _format_node_status(node),
+            reports_free_resources(node),
+            allocatable | capacity,
+            allocatable or capacity,
+        )
         self._cache.put_node(node, int(metadata.get("resourceVersion") or 0))
 
     def _drop_node(self, name: str) -> None:
@@ -139,16 +174,32 @@ class ClusterCache:
         prefix = f"{self._namespace}/" if self._namespace else ""
         return (pod for key, pod in self._pods.items() if key.startswith(prefix))
 
+    def layout(self) -> Layout:
+        """Return the columns for boards if the cluster has any, and otherwise the CPU and memory columns."""
+        return BOARD_LAYOUT if any(node.is_board for node in self._nodes.values()) else NODE_LAYOUT
+
+    def _free_by_node(self, layout: Layout) -> Mapping[str, Mapping[str, int]]:
+        """Return each node's free resources, by kube32's rules for the board layout and kube-scheduler's otherwise."""
+        if layout is BOARD_LAYOUT:
+            return {name: amounts_by_name(node.free) for name, node in self._cache.table.nodes.items()}
+        free = {name: Counter(node.allocatable) for name, node in self._nodes.items()}
+        for pod in self._pods.values():
+            if pod.node in free and not pod.finished:
+                free[pod.node].subtract(pod.requests)
+        return free
+
     def node_rows(self, sort: str = "name") -> list[NodeRow]:
         """Return the node rows, sorted by name, by highest resource usage or by most pods."""
         pods = [pod for pod in self._visible_pods() if not pod.finished]
         count, running = Counter(pod.node for pod in pods), Counter(pod.node for pod in pods if pod.running)
+        layout = self.layout()
+        free_by_node = self._free_by_node(layout)
         rows = []
         for name in sorted(self._nodes, key=_natural_sort_key):
             node, amounts = self._nodes[name], self._cache.table.nodes[name]
-            capacity, free = amounts_by_name(amounts.capacity), amounts_by_name(amounts.free)
-            capacity = {resource: capacity[resource] for resource in DISPLAYED_RESOURCES if capacity[resource]}
-            free = {resource: free[resource] for resource in capacity}
+            capacity = amounts_by_name(amounts.capacity) if layout is BOARD_LAYOUT else node.capacity
+            capacity = {resource: capacity[resource] for resource in layout.titles if capacity.get(resource)}
+            free = {resource: free_by_node[name][resource] for resource in capacity}
             rows.append(NodeRow(name, node.kind, node.status, free, capacity, count[name], running[name]))
         if sort == "pods":
             rows.sort(key=lambda row: -row.pods)
@@ -186,7 +237,11 @@ def _summarize_pod(pod: JsonObject) -> _PodSummary:
     message = conditions.get("PodScheduled", {}).get("message") or status.get("message") or ""
     pending = not node and not done
     return _PodSummary(
-        node, ready and status.get("phase") == "Running", PendingPod(pod_key(pod), message) if pending else None, done
+        node,
+        ready and status.get("phase") == "Running",
+        PendingPod(pod_key(pod), message) if pending else None,
+        done,
+        pod_requests(spec),
     )
 
 

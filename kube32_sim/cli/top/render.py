@@ -13,9 +13,8 @@ from rich.table import Table
 from rich.text import Text
 
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
-from kube32_sim.cli.top.cache import DISPLAYED_RESOURCES, MEMORY, PINS, PSRAM, ClusterCache, NodeRow, PendingPod
+from kube32_sim.cli.top.cache import CPU, MEMORY, PINS, ClusterCache, Layout, NodeRow, PendingPod
 
-TITLES = {MEMORY: "HEAP", PSRAM: "PSRAM", PINS: "PINS"}
 KEY_HELP = "q quit   s sort   arrows, page keys scroll"
 WIDE_LAYOUT_WIDTH, NARROW_LAYOUT_WIDTH = 110, 56  # minimum widths for the KIND column and for all resources
 MAX_BAR_WIDTH, MIN_BAR_WIDTH, AMOUNT_WIDTH, COLUMN_GAP = 10, 3, 7, 2  # in characters
@@ -44,7 +43,9 @@ class Viewport:
 
 
 def format_amount(resource: str, value: int) -> str:
-    """Format a resource amount, such as `240Ki`, `8Mi` or `30`."""
+    """Format a resource amount, such as `240Ki`, `500m` or `30`."""
+    if resource == CPU:
+        return f"{value}m" if value % 1000 else str(value // 1000)
     if resource == PINS:
         return str(value)
     sign, scaled = ("-" if value < 0 else ""), float(abs(value))
@@ -57,9 +58,10 @@ def format_amount(resource: str, value: int) -> str:
 
 def render_plain(cache: ClusterCache, sort: str) -> str:
     """Render the nodes and the pending pods as kubectl-style tables."""
-    nodes = cache.node_rows(sort)
-    header = ["BOARD", "STATUS", "HEAP-FREE", "HEAP%", "PSRAM-FREE", "PSRAM%", "PINS-FREE", "PINS%", "PODS"]
-    lines = format_table([header, *map(_format_plain_row, nodes)]) if nodes else ["No boards."]
+    nodes, layout = cache.node_rows(sort), cache.layout()
+    titles = [title + suffix for title in layout.titles.values() for suffix in ("-FREE", "%")]
+    header = [layout.noun.upper(), "STATUS", *titles, "PODS"]
+    lines = format_table([header, *(_format_plain_row(node, layout) for node in nodes)]) if nodes else ["No nodes."]
     pending = cache.pending()
     if pending:
         rows = [["PENDING", "MESSAGE"], *([entry.pod, entry.message] for entry in pending)]
@@ -67,9 +69,9 @@ def render_plain(cache: ClusterCache, sort: str) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
-def _format_plain_row(node: NodeRow) -> list[str]:
+def _format_plain_row(node: NodeRow, layout: Layout) -> list[str]:
     cells = [node.name, node.status]
-    for resource in DISPLAYED_RESOURCES:
+    for resource in layout.titles:
         if resource in node.capacity:
             cells += [format_amount(resource, node.free[resource]), f"{node.used(resource):.0%}"]
         else:
@@ -97,7 +99,7 @@ def render_screen(cache: ClusterCache, view: Viewport) -> RenderableType:
     nodes, pending = cache.node_rows(view.sort), cache.pending()
     lines = visible_rows(view, len(pending))
     visible = nodes[view.offset : view.offset + lines]
-    parts: list[RenderableType] = [_render_summary(nodes, cache, view), _render_table(visible, view)]
+    parts: list[RenderableType] = [_render_summary(nodes, cache, view), _render_table(visible, cache.layout(), view)]
     parts += [Text("")] * (lines - len(visible))
     parts += _render_pending(pending, _pending_height(view, len(pending)))
     position = f"{view.offset + 1}-{view.offset + len(visible)} of {len(nodes)}   " if len(visible) < len(nodes) else ""
@@ -114,7 +116,7 @@ def _render_summary(nodes: Sequence[NodeRow], cache: ClusterCache, view: Viewpor
     running, pods = cache.pods()
     pending = len(cache.pending())
     line = Text(no_wrap=True, overflow="ellipsis")
-    line.append("kube32-sim", style="bold").append("   boards ").append(
+    line.append("kube32-sim", style="bold").append(f"   {cache.layout().noun}s ").append(
         f"{ready}/{len(nodes)}", _alert_style(ready < len(nodes))
     )
     line.append("   pods ").append(f"{running}/{pods}").append("   pending ").append(
@@ -129,13 +131,15 @@ def _alert_style(alert: bool) -> str:
     return "bold red" if alert else "bold"
 
 
-def _render_table(nodes: Sequence[NodeRow], view: Viewport) -> Table:
+def _render_table(nodes: Sequence[NodeRow], layout: Layout, view: Viewport) -> Table:
     table = Table(box=None, padding=(0, COLUMN_GAP, 0, 0), expand=False, header_style="bold", show_edge=False)
-    resources = DISPLAYED_RESOURCES if view.width >= NARROW_LAYOUT_WIDTH else (MEMORY,)
-    columns: list[tuple[str, Callable[[NodeRow], Text]]] = [("BOARD", lambda node: _render_line(node.name))]
+    resources = tuple(layout.titles) if view.width >= NARROW_LAYOUT_WIDTH else (MEMORY,)
+    columns: list[tuple[str, Callable[[NodeRow], Text]]] = [(layout.noun.upper(), lambda node: _render_line(node.name))]
     columns.append(("STATUS", lambda node: _render_line(node.status, "" if node.ready else "yellow")))
     length = _bar_width(nodes, view, len(resources))
-    columns += [(TITLES[resource], _build_gauge_renderer(resource, length, view.ascii)) for resource in resources]
+    columns += [
+        (layout.titles[resource], _build_gauge_renderer(resource, length, view.ascii)) for resource in resources
+    ]
     columns.append(("PODS", lambda node: Text(f"{node.running}/{node.pods}")))
     if view.width >= WIDE_LAYOUT_WIDTH:
         columns.append(("KIND", lambda node: _render_line(node.kind, "dim")))

@@ -15,7 +15,7 @@ from rich.console import Console
 from rich.live import Live
 
 from kube32_sim.apimachinery.util.clock import RealClock
-from kube32_sim.cli.top.cache import SORT_KEYS, ClusterCache
+from kube32_sim.cli.top.cache import ClusterCache
 from kube32_sim.cli.top.render import Viewport, render_screen, visible_rows
 from kube32_sim.cli.top.watch import ClusterWatcher
 
@@ -57,7 +57,7 @@ class Screen:
             if key == "quit":
                 self.ended.set()
             elif key == "sort":
-                self._sort = SORT_KEYS[(SORT_KEYS.index(self._sort) + 1) % len(SORT_KEYS)]
+                self._sort = self._cache.layout().next_sort_key(self._sort)
             else:
                 page = self._count_visible_rows(self.view())
                 row_count = len(self._cache.node_rows())

@@ -61,8 +61,35 @@ def test_plain_output_lists_nodes_and_pending_pods() -> None:
     )
 
 
+def linux_node(name: str) -> JsonObject:
+    return objects.node(name, capacity={"cpu": "4", "memory": "16Gi"}, allocatable={"cpu": "4", "memory": "15Gi"})
+
+
+def test_cluster_without_boards_shows_cpu_and_memory() -> None:
+    running, finished = pod("running", "b"), pod("finished", "a")
+    finished["status"]["phase"] = "Succeeded"
+    for item in (running, finished):
+        item["spec"]["initContainers"] = [objects.container(resources={"requests": {"cpu": "1200m", "memory": "7Gi"}})]
+    cache = build_cache([linux_node("a"), linux_node("b")], [running, finished, pod("orphan", "deleted")])
+    assert render_plain(cache, "cpu") == (
+        "NODE   STATUS   CPU-FREE   CPU%   MEMORY-FREE   MEMORY%   PODS\n"
+        "b      Ready    2800m      30%    8Gi           50%       1/1\n"
+        "a      Ready    4          0%     15Gi          6%        0/0\n"
+    )
+    lines = render_lines(cache, Viewport(100, 10))
+    assert "nodes 2/2" in lines[0]
+    assert lines[2].split() == ["NODE", "STATUS", "CPU", "MEMORY", "PODS"]
+
+
+def test_sort_key_cycles_through_displayed_columns() -> None:
+    layout = build_cache([linux_node("a")]).layout()
+    expected = {"name": "cpu", "cpu": "memory", "memory": "pods", "pods": "name", "pins": "name"}
+    assert {key: layout.next_sort_key(key) for key in expected} == expected
+    assert build_cache([linux_node("a"), node("b")]).layout().next_sort_key("name") == "heap"
+
+
 def test_plain_output_reports_empty_cluster() -> None:
-    assert render_plain(build_cache([]), "name") == "No boards.\n"
+    assert render_plain(build_cache([]), "name") == "No nodes.\n"
 
 
 @pytest.mark.parametrize(
