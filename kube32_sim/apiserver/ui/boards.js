@@ -99,12 +99,12 @@ export class Boards {
   }
 
   drawBars(card, node) {
-    const indexes = RESOURCES.map((_, index) => index).filter((index) => node.capacity[index]);
+    const indexes = RESOURCES.map((_, index) => index).filter((index) => node.capacity[index] && barTitle(node, index));
     sync(card.bars, indexes, (index) => bar(node, index), (element, index) => {
-      const { bytes } = RESOURCES[index];
+      const resource = RESOURCES[index];
       const [capacity, free] = [node.capacity[index], node.free[index] ?? 0];
       const used = Math.min(100, Math.max(0, Math.round((100 * (capacity - free)) / capacity)));
-      const text = `${formatAmount(free, bytes)} free of ${formatAmount(capacity, bytes)}`;
+      const text = `${formatAmount(free, resource)} free of ${formatAmount(capacity, resource)}`;
       const [, amount, meter] = element.children;
       setText(amount, text);
       set(meter, "aria-valuenow", String(used));
@@ -178,9 +178,13 @@ export class Boards {
   }
 }
 
-function bar({ name, chip }, index) {
-  const title = chip ? RESOURCES[index].title : RESOURCES[index].ordinary;
-  const meter = h("div", { role: "meter", class: "meter", "aria-label": `${title} of ${name}`,
+function barTitle(node, index) {
+  return node.reportsFree ? RESOURCES[index].title : RESOURCES[index].ordinary;
+}
+
+function bar(node, index) {
+  const title = barTitle(node, index);
+  const meter = h("div", { role: "meter", class: "meter", "aria-label": `${title} of ${node.name}`,
     "aria-valuemin": "0", "aria-valuemax": "100", "aria-valuenow": "0" }, h("div", { class: "used" }));
   return h("div", { class: "bar" }, h("span", { class: "resource" }, title), h("span", { class: "amount" }), meter);
 }

@@ -14,7 +14,6 @@ export function nodeRecord(node) {
     name: metadata.name,
     revision: Number(metadata.resourceVersion),
     board: labels["kube32.io/board"] ?? labels["node.kubernetes.io/instance-type"] ?? "",
-    chip: "kube32.io/board" in labels,
     words: Object.entries(labels).map(([key, value]) => `${key}=${value}`).join(" "),
     ready: conditions.find((entry) => entry.type === "Ready")?.value ?? "Unknown",
     conditions,

@@ -6,23 +6,24 @@ const BINARY_EXPONENTS = { Ki: 10, Mi: 20, Gi: 30, Ti: 40, Pi: 50, Ei: 60 };
 const MAX_EXPONENT = 60; // caps the cost of parsing huge exponents
 const QUANTITY = /^([+-]?(?:\d+\.?\d*|\.\d+))(?:([eE][+-]?\d+)|(n|u|m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei))?$/;
 
-/** Resources shown on a card, in order. `ordinary` is the title on nodes that are not boards. */
+/** Resources shown on a card, in order. `ordinary` is the title on nodes that are not boards. Boards omit CPU. */
 export const RESOURCES = [
   { name: "memory", title: "Heap", ordinary: "Memory", bytes: true },
   { name: "esp32.io/psram", title: "PSRAM", ordinary: "PSRAM", bytes: true },
   { name: "esp32.io/gpio", title: "Pins", ordinary: "Pins", bytes: false },
+  { name: "cpu", title: null, ordinary: "CPU", bytes: false },
 ];
 const ALIASES = { "esp.io/psram": "esp32.io/psram", "esp.io/gpio": "esp32.io/gpio" };
 const DEFAULT_MEMORY = 16 * 1024; // for pods that declare no memory
 
-/** Parse a quantity, rounding away from zero. Invalid quantities count as 0. */
-export function parseQuantity(text) {
+/** Parse a quantity, rounding away from zero. The resource `cpu` is in millicores. Invalid quantities count as 0. */
+export function parseQuantity(text, resource) {
   const match = QUANTITY.exec(String(text));
   if (!match) return 0;
   const [, number, exponent = "e0", suffix = ""] = match;
   const [whole, part = ""] = number.replace(/^[+-]/, "").split(".");
   const digits = BigInt(whole + part) << BigInt(BINARY_EXPONENTS[suffix] ?? 0);
-  const power = Number(exponent.slice(1)) + (DECIMAL_EXPONENTS[suffix] ?? 0) - part.length;
+  const power = Number(exponent.slice(1)) + (DECIMAL_EXPONENTS[suffix] ?? 0) - part.length + (resource === "cpu" ? 3 : 0);
   const scale = 10n ** BigInt(Math.min(Math.abs(power), MAX_EXPONENT));
   const value = Number(power < 0 ? (digits + scale - 1n) / scale : digits * scale);
   return number.startsWith("-") && value ? -value : value;
@@ -39,14 +40,15 @@ export function formatBytes(bytes) {
   return "";
 }
 
-export function formatAmount(value, bytes) {
+export function formatAmount(value, { name, bytes }) {
+  if (name === "cpu") return value % 1000 ? `${value}m` : String(value / 1000);
   return bytes ? formatBytes(value) : String(value);
 }
 
 /** Return the amount of each entry in RESOURCES, or null if it is in neither map. */
 export function amounts(map, fallback) {
   const resolved = { ...resolveAliases(fallback), ...resolveAliases(map) };
-  return RESOURCES.map(({ name }) => (name in resolved ? parseQuantity(resolved[name]) : null));
+  return RESOURCES.map(({ name }) => (name in resolved ? parseQuantity(resolved[name], name) : null));
 }
 
 /** Return a pod's requests as kube32 counts them. Keep in sync with `pod_request` in `scheduler/kube32.py`. */
@@ -66,15 +68,15 @@ export function podRequests(spec) {
     let peak = null;
     const start = (resources, keepsRunning) => {
       if (!(name in resources)) return;
-      const total = running + parseQuantity(resources[name]);
+      const total = running + parseQuantity(resources[name], name);
       peak = Math.max(peak ?? 0, total);
       if (keepsRunning) running = total;
     };
     for (const init of spec?.initContainers ?? []) start(declared(init), init.restartPolicy === "Always");
     for (const resources of containers) start(resources, true);
     const fallback = name === "memory" ? DEFAULT_MEMORY : 0;
-    const request = name in requests ? parseQuantity(requests[name]) : (peak ?? parseQuantity(limits[name] ?? fallback));
-    return request + (name in overhead ? parseQuantity(overhead[name]) : 0);
+    const request = name in requests ? parseQuantity(requests[name], name) : (peak ?? parseQuantity(limits[name] ?? fallback, name));
+    return request + (name in overhead ? parseQuantity(overhead[name], name) : 0);
   });
 }
 

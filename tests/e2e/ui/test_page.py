@@ -33,7 +33,8 @@ def test_board_cards_show_free_resources(page: Browser) -> None:
         "Pins of esp32-s3-0": "0% used, 34 free of 34",
     }
     assert bars(page, "esp32-s3-psram8-0")["PSRAM of esp32-s3-psram8-0"] == "0% used, 8Mi free of 8Mi"
-    assert list(bars(page, "linux-0")) == ["Memory of linux-0"]
+    assert list(bars(page, "linux-0")) == ["Memory of linux-0", "CPU of linux-0"]
+    assert bars(page, "linux-0")["CPU of linux-0"] == "0% used, 4 free of 4"
     assert page.text("#total-boards") == "4 of 4"
 
 
