@@ -12,7 +12,7 @@ def add(commands: Commands) -> None:
         "Inject node failures and API errors",
         usage="ACTION [OPTION]...",
         examples={
-            "Disconnect a node": "board esp32-node-01 partitioned",
+            "Disconnect a node": "node esp32-node-01 partitioned",
             "Inject the API errors defined in a file": "set flaky.yaml",
             "Stop injecting API errors": "clear",
         },
@@ -23,18 +23,19 @@ def add(commands: Commands) -> None:
 
 
 def _add_node_faults(actions: Commands) -> None:
-    board = add_action(
+    node = add_action(
         actions,
-        "board",
+        "node",
         "Inject or clear a fault on nodes",
+        aliases=["board"],
         usage="NODE... FAULT [OPTION]...",
         examples={
             "Reset two nodes every 20 seconds": "esp32-node-01 esp32-node-02 brownout:20s",
             "Clear the fault": "esp32-node-01 esp32-node-02 none",
         },
     )
-    board.add_argument("nodes", nargs="+", metavar="NODE", help="Name of a node.")
-    board.add_argument(
+    node.add_argument("nodes", nargs="+", metavar="NODE", help="Name of a node.")
+    node.add_argument(
         "fault",
         metavar="FAULT",
         help="One of partitioned, stopped, brownout[:INTERVAL] (periodic resets), slow[:DELAY], or none to clear "

@@ -154,10 +154,12 @@ def add_actions(parser: Parser) -> Commands:
     return parser.add_subparsers(title="actions", description=hint, prog=parser.prog, metavar="ACTION", required=True)
 
 
-def add_action(actions: Commands, name: str, summary: str, *, usage: str, examples: Mapping[str, str]) -> Parser:
+def add_action(
+    actions: Commands, name: str, summary: str, *, usage: str, examples: Mapping[str, str], aliases: Sequence[str] = ()
+) -> Parser:
     """Add a subcommand that connects to a server."""
     settings = parser_settings(summary, [SERVER_LOOKUP_HELP], examples)
-    parser = actions.add_parser(name, help=summary, usage=f"%(prog)s {usage}", **settings)
+    parser = actions.add_parser(name, aliases=aliases, help=summary, usage=f"%(prog)s {usage}", **settings)
     parser.set_defaults(action=name, error=parser.error)
     add_server(parser)
     return parser

@@ -118,7 +118,7 @@ def _clear(parsed: argparse.Namespace) -> ClientCall:
     return call
 
 
-_ACTIONS = {"board": _set_node_fault, "set": _set_scenario, "show": _show, "clear": _clear}
+_ACTIONS = {"node": _set_node_fault, "set": _set_scenario, "show": _show, "clear": _clear}
 
 
 def _render(obj: JsonObject, output: str) -> str:

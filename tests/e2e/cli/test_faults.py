@@ -63,13 +63,13 @@ def get_node_fault(http: Http, number: int) -> str | None:
 
 
 def test_board_sets_and_clears_node_faults(faults: Callable[..., CommandResult], http: Http) -> None:
-    assert faults("board", "esp32-node-01", "esp32-node-02", "slow:1ms") == (
+    assert faults("node", "esp32-node-01", "esp32-node-02", "slow:1ms") == (
         0,
         "node/esp32-node-01 slow:1ms\nnode/esp32-node-02 slow:1ms\n",
         "",
     )
     assert (get_node_fault(http, 0), get_node_fault(http, 1)) == ("slow:1ms", "slow:1ms")
-    assert faults("board", "esp32-node-01", "esp32-node-02", "none") == (
+    assert faults("node", "esp32-node-01", "esp32-node-02", "none") == (
         0,
         "node/esp32-node-01 healed\nnode/esp32-node-02 healed\n",
         "",
@@ -78,7 +78,7 @@ def test_board_sets_and_clears_node_faults(faults: Callable[..., CommandResult],
 
 
 def test_unknown_node_leaves_all_nodes_unchanged(faults: Callable[..., CommandResult], http: Http) -> None:
-    code, _, stderr = faults("board", "esp32-node-01", "esp32-node-08", "stopped")
+    code, _, stderr = faults("node", "esp32-node-01", "esp32-node-08", "stopped")
     assert (code, stderr) == (1, "kube32-sim: node not found: esp32-node-08; nothing was changed\n")
     assert get_node_fault(http, 0) is None
 

@@ -48,7 +48,8 @@ def _render_command(
     yield f"{heading} `{title}`\n\n{str(parser.description) % {'prog': title}}\n"
     if subcommands := _subcommands(parser):
         for name, subparser in subcommands.items():
-            yield from _render_command(f"{title} {name}", subparser, heading + "#", connection)
+            if subparser.prog.endswith(f" {name}"):  # Skip aliases.
+                yield from _render_command(f"{title} {name}", subparser, heading + "#", connection)
         return
     yield f"```text\n{' '.join(parser.format_usage().split()).removeprefix('usage: ')}\n```\n"
     rows = list(_arguments(parser))
