@@ -601,6 +601,11 @@ def _check_numbers(options: ServeOptions) -> None:
             raise OptionError(invalid_value(option, f"{seconds:g}s", "must be at least 10ms"))
 
 
+def default_node_type(profile: str) -> str:
+    """Return the default of `--board` for a profile."""
+    return _first_and_other_types(ServeOptions(profile=profile))[0]
+
+
 def _first_and_other_types(options: ServeOptions) -> tuple[str, str]:
     board = options.board or (LINUX if options.profile == "kubernetes" else None)
     return board or DEFAULT_BOARD, options.worker_board or board or DEFAULT_WORKER_BOARD
@@ -653,6 +658,10 @@ class KubeletRules(NamedTuple):
 
 
 DEFAULT_KUBELET_RULES = KubeletRules()
+KUBELET_RULES_BY_PROFILE = {
+    DEFAULT_PROFILE: DEFAULT_KUBELET_RULES,
+    "kubernetes": KubeletRules(waits_for_volumes=True, survives_power_loss=True, checks_placement=True),
+}
 
 
 def resolve_heartbeat(lease: int | None, report: float, renew: float | None) -> HeartbeatConfig:

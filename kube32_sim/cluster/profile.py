@@ -15,7 +15,13 @@ from kube32_controllers.node_lifecycle.controller import NodeLifecycleController
 from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.cluster.on_demand_controllers import BOARD_SCHEDULER_OVERRIDES, UPSTREAM_ON_DEMAND, LazyController
-from kube32_sim.options import CONTROLLER_NAMES, DEFAULT_KUBELET_RULES, KubeletRules, ServeOptions
+from kube32_sim.options import (
+    CONTROLLER_NAMES,
+    DEFAULT_KUBELET_RULES,
+    KUBELET_RULES_BY_PROFILE,
+    KubeletRules,
+    ServeOptions,
+)
 from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
 
 if TYPE_CHECKING:
@@ -183,7 +189,7 @@ KUBERNETES = Profile(
     ),
     controllers=frozenset(CONTROLLER_NAMES),
     scheduler="kubernetes",
-    kubelet=KubeletRules(waits_for_volumes=True, survives_power_loss=True, checks_placement=True),
+    kubelet=KUBELET_RULES_BY_PROFILE["kubernetes"],
     load_node_types=_load_builtin_node_types,
 )
 

@@ -149,12 +149,19 @@ async def run_kubelets(
     type_name: str,
     heartbeat_config: HeartbeatConfig,
     node_types: Mapping[str, NodeType] | None = None,
+    rules: KubeletRules = DEFAULT_KUBELET_RULES,
 ) -> None:
     """Run kubelets over HTTP until cancelled, retrying and failing over among the replicas in `servers`."""
     clock = RealClock()
     async with _connect(servers, clock, heartbeat_config) as client:
         kubelets = KubeletGroup(
-            lambda _: client, clock, IdGenerator(), [(name, type_name) for name in names], heartbeat_config, node_types
+            lambda _: client,
+            clock,
+            IdGenerator(),
+            [(name, type_name) for name in names],
+            heartbeat_config,
+            node_types,
+            rules=rules,
         )
         urls = ", ".join(access.server for access in servers)
         log.info("starting %s nodes for %s: %s", type_name, urls, _format_name_range(names))

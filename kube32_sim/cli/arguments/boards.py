@@ -14,7 +14,8 @@ def add_board_option(group: argparse._ActionsContainer) -> None:
     group.add_argument(
         "--board",
         metavar="NAME",
-        help=f"Node type: {boards}, or {LINUX} for an ordinary node. (default: {DEFAULT_BOARD})",
+        help=f"Node type: {boards}, or {LINUX} for an ordinary node. "
+        f"(default: {DEFAULT_BOARD}, or {LINUX} with --profile kubernetes)",
     )
     add_board_file_option(group)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from kube32_sim.cli.arguments.boards import add_board_option, add_heartbeat_options
 from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_servers
+from kube32_sim.options import DEFAULT_PROFILE, PROFILES
 
 
 def add(commands: Commands) -> None:
@@ -15,6 +16,7 @@ def add(commands: Commands) -> None:
         details=["The nodes communicate with the API server only through its HTTP API.", SERVER_LOOKUP_HELP],
         examples={
             "Add one ESP32-C6 node": "--name bench --board esp32-c6",
+            "Add a Linux node to a server with the kubernetes profile": "--name worker --profile kubernetes",
             "Add the nodes board-0 to board-999": "--server http://127.0.0.1:6443 --name board --count 1000",
             "Fail over between two replicas": "--server http://one:6443,http://two:6443 --name board",
         },
@@ -27,6 +29,13 @@ def add(commands: Commands) -> None:
         default=1,
         metavar="N",
         help="Number of nodes. Multiple nodes are named NAME-0, NAME-1 and so on. (default: %(default)s)",
+    )
+    parser.add_argument(
+        "--profile",
+        choices=PROFILES,
+        default=DEFAULT_PROFILE,
+        metavar="NAME",
+        help="Kubelet behavior to simulate: kube32 or kubernetes. Use the server's profile. (default: %(default)s)",
     )
     add_board_option(parser)
     add_heartbeat_options(parser)

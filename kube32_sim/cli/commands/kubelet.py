@@ -5,7 +5,14 @@ from __future__ import annotations
 import argparse
 
 from kube32_sim.apimachinery.types import Work
-from kube32_sim.options import DEFAULT_BOARD, OptionError, invalid_value, one_of, resolve_heartbeat
+from kube32_sim.options import (
+    KUBELET_RULES_BY_PROFILE,
+    OptionError,
+    ServeOptions,
+    default_node_type,
+    invalid_value,
+    one_of,
+)
 
 
 def run(parsed: argparse.Namespace) -> int:
@@ -21,7 +28,7 @@ def _prepare(parsed: argparse.Namespace) -> Work:
     from kube32_sim.kubelet.node_types import load_node_types
 
     node_types = load_node_types(parsed.board_file)
-    board = DEFAULT_BOARD if parsed.board is None else parsed.board
+    board = default_node_type(parsed.profile) if parsed.board is None else parsed.board
     if board not in node_types:
         raise OptionError(invalid_value("--board", board, one_of(node_types)))
     if parsed.count < 1:
@@ -30,9 +37,12 @@ def _prepare(parsed: argparse.Namespace) -> Work:
     names = [parsed.name] if count == 1 else [f"{parsed.name}-{number}" for number in range(count)]
     if not all(_is_node_name(name) for name in names):
         raise OptionError(invalid_value("--name", parsed.name, "must be a lowercase RFC 1123 subdomain such as node-1"))
-    heartbeat = resolve_heartbeat(
-        parsed.node_lease_duration_seconds, parsed.node_status_update_frequency, parsed.lease_interval
-    )
+    heartbeat = ServeOptions(
+        profile=parsed.profile,
+        node_lease_duration_seconds=parsed.node_lease_duration_seconds,
+        node_status_update_frequency=parsed.node_status_update_frequency,
+        lease_interval=parsed.lease_interval,
+    ).heartbeat
     from kube32_sim.client.kubeconfig import find_servers
 
     servers = find_servers(parsed.server, parsed.kubeconfig, context=parsed.context)
@@ -40,7 +50,7 @@ def _prepare(parsed: argparse.Namespace) -> Work:
     async def work() -> None:
         from kube32_sim.kubelet.process import run_kubelets
 
-        await run_kubelets(servers, names, board, heartbeat, node_types)
+        await run_kubelets(servers, names, board, heartbeat, node_types, KUBELET_RULES_BY_PROFILE[parsed.profile])
 
     return work
 

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from tests.support import objects
 from tests.support.http import Http
 from tests.support.ports import reserve_port
 from tests.support.servers import Server, running_server, start_command
@@ -103,6 +104,23 @@ def test_kubelet_process_registers_nodes_and_runs_pods(tmp_path: Path) -> None:
             until(lambda: http.get(f"{PODS}/a")["status"]["phase"] == "Running", "the pod runs")
             http("DELETE", f"{PODS}/a")
             until(lambda: http.request("GET", f"{PODS}/a")[0] == 404, "the pod is deleted")
+
+
+@pytest.mark.slow
+def test_kubelet_profile_selects_node_type_lease_and_volume_checks(tmp_path: Path) -> None:
+    with (
+        running_server(tmp_path, "--profile", "kubernetes", "--nodes", "0") as server,
+        http_client(server) as http,
+        running_kubelets(tmp_path, "--profile", "kubernetes", "--name", "a", "--kubeconfig", str(server.kubeconfig)),
+    ):
+        mounts = [{"name": "settings", "mountPath": "/etc/app"}]
+        volumes = [{"name": "settings", "configMap": {"name": "missing"}}]
+        http.post(PODS, objects.pod_manifest({"volumeMounts": mounts}, volumes=volumes))
+        until(lambda: http.get("/api/v1/events?fieldSelector=reason=FailedMount")["items"], "the mount fails")
+        assert http.get("/api/v1/nodes/a")["metadata"]["labels"]["kubernetes.io/os"] == "linux"
+        lease = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/a"
+        until(lambda: http.request("GET", lease)[0] == 200, "the Lease exists")
+        assert http.get(lease)["spec"]["leaseDurationSeconds"] == 40
 
 
 @pytest.mark.slow
