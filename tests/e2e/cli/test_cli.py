@@ -121,7 +121,7 @@ def test_command_help_shows_defaults_and_examples(command: str, capsys: pytest.C
     assert caught.value.code == 0
     text = capsys.readouterr().out
     assert "examples:" in text
-    assert "(default: generic)" in " ".join(text.split())
+    assert "(default: generic, or linux with --profile kubernetes)" in " ".join(text.split())
 
 
 @pytest.mark.parametrize(
