@@ -99,7 +99,7 @@ def parse_field_selector(text: str) -> FieldSelector:
     """Parse a `fieldSelector` query parameter, raising a 400 `ApiError` if it is malformed."""
     requirements = []
     for term in sorted(_split_terms(text)):
-        if not term:
+        if term in ("", "=", "==", "!="):
             continue
         match = _TERM(term)
         if match is None:

@@ -114,3 +114,15 @@ def without_managed_fields(obj: JsonObject) -> JsonObject:
 
 def managed_fields_of(obj: JsonObject | None) -> Any:
     return ((obj or {}).get("metadata") or {}).get("managedFields")
+
+
+def set_condition(status: JsonObject, condition: JsonObject) -> None:
+    """Add or replace a condition, preserving lastTransitionTime if its status is unchanged."""
+    conditions = status["conditions"] = list(status.get("conditions") or ())
+    for index, old in enumerate(conditions):
+        if old.get("type") == condition["type"]:
+            if old.get("status") == condition["status"] and "lastTransitionTime" in old:
+                condition = {**condition, "lastTransitionTime": old["lastTransitionTime"]}
+            conditions[index] = condition
+            return
+    conditions.append(condition)

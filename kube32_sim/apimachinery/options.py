@@ -81,6 +81,7 @@ class DeleteOptions:
     Attributes:
         grace: The requested gracePeriodSeconds, which may be negative.
         propagation: The propagationPolicy, or the equivalent of the deprecated orphanDependents.
+        orphan: The value of orphanDependents, if it was set.
     """
 
     dry_run: bool = False
@@ -88,6 +89,7 @@ class DeleteOptions:
     propagation: str | None = None
     uid: str | None = None
     resource_version: str | None = None
+    orphan: bool | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,7 +159,11 @@ def _raise_if_invalid(kind: str, errors: Sequence[FieldError]) -> None:
 
 def parse_get_options(query: Query) -> int | None:
     """Return the minimum resourceVersion of a get request, or None if unset. 0 means any version."""
-    return parse_resource_version(_first_param(query, "resourceVersion")) if query else None
+    if not query:
+        return None
+    if _bool_param(query, "export"):
+        raise bad_request("the export parameter, deprecated since v1.14, is no longer supported")
+    return parse_resource_version(_first_param(query, "resourceVersion"))
 
 
 def parse_list_options(
@@ -172,7 +178,9 @@ def parse_list_options(
         _first_param(query, key) for key in ("resourceVersion", "resourceVersionMatch", "continue")
     )
     initial = _bool_param(query, "sendInitialEvents")
-    errors = (_validate_watch_options if watch else _validate_list_options)(match, version, continue_, initial)
+    errors = (_validate_watch_options if watch or _bool_param(query, "watch") else _validate_list_options)(
+        match, version, continue_, initial
+    )
     _raise_if_invalid("ListOptions", errors)
     fields = field_selector_for(_first_param(query, "fieldSelector"), resource_type)
     if name:
@@ -307,7 +315,7 @@ def parse_delete_options(query: Query, body: JsonObject | None = None) -> Delete
         _parse_int_param(query, "gracePeriodSeconds"),
         query["propagationPolicy"][0] if query.get("propagationPolicy") else None,
         _bool_param(query, "orphanDependents"),
-        {},
+        {key: _first_param(query, key) for key in ("uid", "resourceVersion") if key in query},
     )
 
 
@@ -324,6 +332,8 @@ def parse_log_options(query: Query, name: str) -> LogOptions:
         errors.append(forbidden_field("[]", "at most one of `sinceTime` or `sinceSeconds` may be specified"))
     elif since is not None and since < 1:
         errors.append(invalid_value("sinceSeconds", since, "must be greater than 0"))
+    if "stream" in query:
+        errors.append(forbidden_field("stream", "may not be specified"))
     if errors:
         raise invalid("", "PodLogOptions", name, errors)
     previous, follow, timestamps = (is_true(query.get(key)) for key in ("previous", "follow", "timestamps"))
@@ -407,4 +417,4 @@ def _build_delete_options(
     if orphan is not None:
         policy = "Orphan" if orphan else "Background"
     uid, version = preconditions.get("uid"), preconditions.get("resourceVersion")
-    return DeleteOptions(bool(dry_run), grace, policy, uid, version)
+    return DeleteOptions(bool(dry_run), grace, policy, uid, version, orphan)

@@ -11,7 +11,7 @@ through `WriteContext.cluster`.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -65,6 +65,7 @@ class WriteContext:
     user: User = ADMIN
     subresource: str = ""
     authorizer: Authorizer = ALWAYS_ALLOW
+    warn: Callable[[Sequence[str]], None] = lambda warnings: None  # sends warnings even if the write fails
 
 
 class Strategy:
@@ -84,6 +85,10 @@ class Strategy:
     returns_deleted = False
     # DELETE without a propagationPolicy orphans dependents (upstream's old default of some kinds).
     orphans_by_default = False
+    # A DELETE sets the garbage collector's finalizers according to its propagation policy.
+    propagates_deletion = True
+    # The first DELETE only marks the object, even if it has no finalizers.
+    deleted_in_two_steps = False
     # The warning for a DELETE that orphans dependents by default.
     orphan_warning = ""
     # Validation compiles or evaluates CEL, which can be slow even for a small object.

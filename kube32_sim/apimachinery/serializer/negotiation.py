@@ -174,7 +174,7 @@ def negotiate(
     *,
     watch: bool = False,
     collection: bool = False,
-    created: bool = False,
+    table: bool = True,
 ) -> NegotiatedFormat:
     """Choose the response format for a resource request, raising a 406 if none is acceptable.
 
@@ -183,13 +183,14 @@ def negotiate(
         resource_type: The requested type. If None, protobuf and tables are assumed to be supported.
         watch: The request is a watch.
         collection: The request is a GET on a collection, whose route also offers stream types.
-        created: The request is for a create-only subresource, which has no table form.
+        table: False for a subresource that has no table form.
     """
     if not accept or accept == JSON:
         return DEFAULT_FORMAT
     protobuf = resource_type is None or has_protobuf(resource_type)
-    table = not created and (resource_type is None or "list" in resource_type.verbs)
-    return _negotiate(accept, protobuf, table, watch, watch or collection)
+    table = table and (resource_type is None or "list" in resource_type.verbs)
+    routed = resource_type is None or not resource_type.unstructured  # Custom resources have no routes upstream.
+    return _negotiate(accept, protobuf, table, watch, watch or collection, routed)
 
 
 def has_protobuf(resource_type: ResourceType) -> bool:
@@ -200,8 +201,9 @@ def has_protobuf(resource_type: ResourceType) -> bool:
 
 
 @lru_cache(maxsize=512)
-def _negotiate(accept: str, protobuf: bool, table: bool, watch: bool, streams: bool) -> NegotiatedFormat:
-    check_route_accept(accept, *(_ROUTE_STREAMS if streams else _ROUTE_MEDIA_TYPES))
+def _negotiate(accept: str, protobuf: bool, table: bool, watch: bool, streams: bool, routed: bool) -> NegotiatedFormat:
+    if routed:
+        check_route_accept(accept, *(_ROUTE_STREAMS if streams else _ROUTE_MEDIA_TYPES))
     accepted = _select_format(accept, partial(_select_meta_transform, protobuf, table), "v1")
     if accepted is None:
         raise _not_acceptable_error(*_ROUTE_MEDIA_TYPES)

@@ -10,7 +10,15 @@ from kube32_sim.apimachinery.types import JsonObject
 
 
 def decode_custom(value: JsonObject, kind: str, resource_type: ResourceType) -> tuple[JsonObject, list[str]]:
-    """Decode a custom resource's metadata and prune the rest, raising `ApiError` if it is malformed.
+    """Call `coerce_custom`, and convert a DecodeError to a 400 ApiError."""
+    try:
+        return coerce_custom(value, kind, resource_type)
+    except DecodeError as error:
+        raise decode_error(resource_type.kind, resource_type.version, resource_type.kind, str(error)) from None
+
+
+def coerce_custom(value: JsonObject, kind: str, resource_type: ResourceType) -> tuple[JsonObject, list[str]]:
+    """Decode a custom resource's metadata and prune the rest. Raise DecodeError or ApiError if it is malformed.
 
     Returns:
         The object without apiVersion and kind, and the paths of its unknown fields.
@@ -18,10 +26,7 @@ def decode_custom(value: JsonObject, kind: str, resource_type: ResourceType) -> 
     metadata = value.get("metadata")
     if metadata is not None and not isinstance(metadata, dict):
         raise bad_request("metadata must be an object")
-    try:
-        typed, unknown = decode_value(metadata or {}, OBJECT_META)
-    except DecodeError as error:
-        raise decode_error(resource_type.kind, resource_type.version, resource_type.kind, str(error)) from None
+    typed, unknown = decode_value(metadata or {}, OBJECT_META)
     if kind and kind != resource_type.kind:
         field_error = invalid_value("kind", kind, f"must be {resource_type.kind}")
         raise invalid(resource_type.group, kind, str(typed.get("name", "")), [field_error])
@@ -29,8 +34,5 @@ def decode_custom(value: JsonObject, kind: str, resource_type: ResourceType) -> 
     obj, paths = {"metadata": typed, **content}, [f"metadata.{path}" for path in unknown]
     if resource_type.custom is None:
         return obj, paths
-    try:
-        obj, dropped = resource_type.custom.prune(obj)
-    except DecodeError as error:
-        raise decode_error(resource_type.kind, resource_type.version, resource_type.kind, str(error)) from None
+    obj, dropped = resource_type.custom.prune(obj)
     return obj, [*paths, *dropped]

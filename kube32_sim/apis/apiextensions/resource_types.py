@@ -173,10 +173,10 @@ class CustomResourceStrategy(Strategy):
         return self._version.validate(obj, None)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return self._version.validate(obj, old)
+        return self._version.validate(obj, old, warn=context.warn)
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return self._version.validate(obj, old, only_status=True)
+        return self._version.validate(obj, old, only_status=True, warn=context.warn)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return finalizer_warnings(obj["metadata"], old["metadata"] if old else {})

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -149,21 +149,29 @@ class CustomVersion:
             self.schema.default(migrated)
         return migrated
 
-    def validate(self, obj: JsonObject, old: JsonObject | None, *, only_status: bool = False) -> list[FieldError]:
+    def validate(
+        self,
+        obj: JsonObject,
+        old: JsonObject | None,
+        *,
+        only_status: bool = False,
+        warn: Callable[[Sequence[str]], None] | None = None,
+    ) -> list[FieldError]:
         """Validate an object against the schema and then, unless there are blocking errors, the CEL rules.
 
-        Set `only_status` for a write to the status subresource, which skips the check of the desired replicas.
+        Set `only_status` for a write to the status subresource. `warn` receives the violations of rules by
+        unchanged values.
         """
         new = self.from_storage(obj)
         previous = None if old is None else self.from_storage(old)
-        errors = self.schema.validate(new, previous)
+        errors = self.schema.validate(new, previous, only_status=only_status)
         if self.scale is not None:
             errors += validate_scale(self.scale, new, only_status=only_status)
         if self.rules is None:
             return errors
         if any(error.reason in _BLOCKING_REASONS for error in errors):
             return [*errors, invalid_value("<nil>", None, _RULES_SKIPPED_MSG)]
-        return errors + self.rules.validate(new, previous, api_version=self.api_version, kind=self._kind)
+        return errors + self.rules.validate(new, previous, api_version=self.api_version, kind=self._kind, warn=warn)
 
 
 def _parse_scale_paths(scale: JsonObject | None) -> ScalePaths | None:

@@ -16,6 +16,8 @@ from kube32_sim.apimachinery.meta import parse_revision
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import label_selector, selector_from_set
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.validation.meta import validate_finalizer_names, validate_object_metadata
+from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
 from kube32_sim.apis.apiextensions.scale import AccessError, ScalePaths, nested_int, nested_string
 
 API_VERSION, KIND = "autoscaling/v1", "Scale"
@@ -94,7 +96,7 @@ def apply_scale(resource_type: ResourceType, obj: JsonObject, scale: JsonObject)
 
     Raises:
         ApiError: 400 for a wrong name or namespace or missing replicas, 409 for a UID or resourceVersion mismatch, or
-            422 for a negative count.
+            422 for invalid metadata or a negative count.
     """
     metadata, scale_metadata = obj["metadata"], scale.get("metadata") or {}
     name = metadata.get("name", "")
@@ -102,12 +104,20 @@ def apply_scale(resource_type: ResourceType, obj: JsonObject, scale: JsonObject)
     replicas = (scale.get("spec") or {}).get("replicas", 0)
     if resource_type.custom is not None and replicas == UNSET_REPLICAS:
         raise bad_request(f'the spec replicas field ".{".".join(replicas_path(resource_type))}" cannot be empty')
-    if replicas < 0 and resource_type.custom is None:
-        raise invalid("autoscaling", KIND, name, [invalid_value("spec.replicas", replicas, NON_NEGATIVE_MSG)])
     version, uid = scale_metadata.get("resourceVersion", ""), scale_metadata.get("uid", "")
     if uid not in ("", metadata.get("uid")):
         reason = f"Precondition failed: UID in precondition: {uid}, UID in object meta: {metadata.get('uid', '')}"
         raise conflict(resource_type.group, f"{resource_type.plural}/scale", name, reason)
+    if resource_type.custom is None:
+        with_namespace = {"namespace": metadata.get("namespace"), **scale_metadata}
+        field_errors = validate_object_metadata(with_namespace, True, validate_dns1123_subdomain, "metadata")
+        field_errors += validate_finalizer_names(
+            scale_metadata.get("finalizers") or [], resource_type, "metadata.finalizers"
+        )
+        if replicas < 0:
+            field_errors.append(invalid_value("spec.replicas", replicas, NON_NEGATIVE_MSG))
+        if field_errors:
+            raise invalid("autoscaling", KIND, name, field_errors)
     if parse_revision(version) not in (0, parse_revision(metadata.get("resourceVersion", ""))):
         raise conflict(resource_type.group, resource_type.plural, name, OPTIMISTIC_LOCK_MSG)
     *parents, last = replicas_path(resource_type)

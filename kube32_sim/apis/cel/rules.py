@@ -1,12 +1,13 @@
 """Compile and evaluate a schema's `x-kubernetes-validations` rules.
 
-Follows `schema/cel/validation.go` in apiextensions-apiserver, with two differences. Set and map lists are unordered
-only when `self` is compared with `oldSelf`, and `+` appends to them. Ratcheted errors do not produce warnings.
+Follows `schema/cel/validation.go` in apiextensions-apiserver, with one difference. Set and map lists are unordered
+only when `self` is compared with `oldSelf`, and `+` appends to them.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from contextlib import suppress
 from functools import cache, lru_cache, partial
 from typing import Any, NamedTuple, NoReturn
@@ -185,10 +186,18 @@ class SchemaRules:
     def __bool__(self) -> bool:
         return has_rules(self._schema)
 
-    def validate(self, obj: JsonObject, old: JsonObject | None, *, api_version: str, kind: str) -> list[FieldError]:
+    def validate(
+        self,
+        obj: JsonObject,
+        old: JsonObject | None,
+        *,
+        api_version: str,
+        kind: str,
+        warn: Callable[[list[str]], None] | None = None,
+    ) -> list[FieldError]:
         """Evaluate the rules on an object and return the field errors.
 
-        `obj` and `old` must be pruned, defaulted and in this version. Errors in unchanged values are ignored
+        `obj` and `old` must be pruned, defaulted and in this version. Errors in unchanged values only go to `warn`
         (ratcheting), except for those of transition rules.
         """
         root = self._compile()
@@ -200,6 +209,8 @@ class SchemaRules:
         correlation = _Correlation(None if old_root is None else CorrelatedObject(self._schema, new, old_root), None)
         with suppress(_CostBudgetExceededError):
             evaluator.validate(root, "", new, old_root, correlation)
+        if warn is not None:
+            warn([str(error) for error in evaluator.ratcheted])
         return evaluator.errors
 
 
@@ -256,6 +267,7 @@ class _RuleEvaluator:
 
     def __init__(self) -> None:
         self.errors: list[FieldError] = []
+        self.ratcheted: list[FieldError] = []
         self._budget = Budget()
 
     def validate(self, node: RuleNode, path: str, new: Any, old: Any, correlation: _Correlation) -> None:
@@ -326,8 +338,6 @@ class _RuleEvaluator:
     def _add_violation(
         self, node: RuleNode, path: str, rule: CompiledRule, variables: JsonObject, correlation: _Correlation
     ) -> None:
-        if correlation.should_ratchet and not rule.uses_old:
-            return
         if rule.field:
             path = rule.field if path == NIL_PATH else f"{path}.{rule.field}"
         message = "" if rule.message is None else self._run(rule.message, variables)
@@ -336,7 +346,8 @@ class _RuleEvaluator:
         if isinstance(message, EvaluationError) and str(message) == LIMIT_EXCEEDED:
             reason = "no further validation rules will be run due to call cost exceeds limit for messageExpression"
             self._abort(path, node.type, f'{reason}: "{rule.rule["messageExpression"]}"')
-        self.errors.append(_field_error(path, node.type, _failure_message(rule, message), rule.rule.get("reason")))
+        target = self.ratcheted if correlation.should_ratchet and not rule.uses_old else self.errors
+        target.append(_field_error(path, node.type, _failure_message(rule, message), rule.rule.get("reason")))
 
 
 def _build_variables(node: RuleNode, new: Any, old: Any) -> JsonObject:

@@ -31,6 +31,7 @@ class EventStrategy(Strategy):
     """Write strategy for Event objects."""
 
     create_on_update = True
+    propagates_deletion = False
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
         return validate_path_segment(name, prefix=prefix)

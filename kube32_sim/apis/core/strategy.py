@@ -71,6 +71,7 @@ class NamespaceStrategy(Strategy):
     """Strategy for Namespaces. A deleted namespace stays Terminating until `spec.finalizers` is empty."""
 
     returns_deleted = True
+    deleted_in_two_steps = True
 
     def default(self, obj: JsonObject) -> None:
         if name := obj["metadata"].get("name"):

@@ -213,6 +213,8 @@ def _find_unknown_fields(body: _Body, resource_type: ResourceType) -> list[str]:
     if resource_type.custom is None or not body.kind or body.api_version in ("", resource_type.api_version):
         return []
     other = resource_type.custom.sibling(body.api_version)
+    if not body.api_version.startswith(f"{resource_type.group}/"):
+        return []
     if other is None:
         return [strictness.unknown_field(name) for name in sorted(body.value) if name != "metadata"]
     try:

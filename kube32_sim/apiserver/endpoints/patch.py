@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.serializer import jsontext
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
 from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.decoding import decode_custom
+from kube32_sim.apis.apiextensions.decoding import coerce_custom
 
 _PATCH_TYPES = {
     "application/json-patch+json": "json",
@@ -29,15 +29,30 @@ _PATCH_TYPES = {
 }
 
 
+def select_patch_type(content_type: str, resource_type: ResourceType) -> str:
+    """Return the patch type for a media type, or raise a 415 ApiError if the resource does not support it."""
+    kind = _PATCH_TYPES.get(content_type.partition(";")[0].strip())
+    if kind is None or (kind == "strategic" and not resource_type.schema):
+        raise _unsupported_patch_error(resource_type, known=kind is not None)
+    return kind
+
+
+def _drop_nulls_in_lists(value: Any, *, in_list: bool = False) -> Any:
+    """Return a merge patch without the null fields inside its lists, which upstream drops despite RFC 7396."""
+    if isinstance(value, list):
+        return [_drop_nulls_in_lists(item, in_list=True) for item in value]
+    if isinstance(value, dict):
+        names = [name for name in value if value[name] is not None or not in_list]
+        return {name: _drop_nulls_in_lists(value[name], in_list=in_list) for name in names}
+    return value
+
+
 class Patcher:
     """A patch that can be applied repeatedly, so that a write can be retried if the object changes."""
 
     def __init__(self, data: bytes, content_type: str, resource_type: ResourceType) -> None:
         """Select the patch type. Raise a 415 ApiError if the resource does not support the media type."""
-        kind = _PATCH_TYPES.get(content_type.partition(";")[0].strip())
-        if kind is None or (kind == "strategic" and not resource_type.schema):
-            raise _unsupported_patch_error(resource_type, known=kind is not None)
-        self.kind = kind
+        self.kind = select_patch_type(content_type, resource_type)
         self.data = data
         self._resource_type = resource_type
         self.may_expose_secrets = False  # the patch may copy secret values into fields that errors quote
@@ -99,7 +114,7 @@ class Patcher:
         if self.kind == "json":
             patched = apply_json_patch(document, patch)
         elif self.kind == "merge":
-            patched = apply_merge_patch(document, patch)
+            patched = apply_merge_patch(document, _drop_nulls_in_lists(patch) if b"null" in self.data else patch)
         else:
             patched = apply_strategic(document, patch, self._resource_type.schema)
         if not isinstance(patched, dict):
@@ -113,7 +128,7 @@ class Patcher:
         try:
             jsontext.check_limits(patched)
             if not resource_type.schema:
-                return decode_custom(patched, error_context.kind_of(resource_type), resource_type)
+                return coerce_custom(patched, error_context.kind_of(resource_type), resource_type)
             self._check_type(error_context)
             obj, unknown = decode_value(
                 patched,

@@ -33,6 +33,7 @@ from kube32_sim.apiserver.endpoints.formats import (
 from kube32_sim.apiserver.endpoints.list_stream import send_list
 from kube32_sim.apiserver.endpoints.log_stream import LogStream
 from kube32_sim.apiserver.endpoints.non_resource import TEXT_CONTENT_TYPE
+from kube32_sim.apiserver.endpoints.patch import select_patch_type
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
 from kube32_sim.apiserver.endpoints.responses import JSON_HEADERS, EncodedResponse, build_response
 from kube32_sim.apiserver.endpoints.watch import StreamTracker, WatchOptions, WatchStream
@@ -83,6 +84,8 @@ class ResourceHandler:
             return await board_requests.upload(self._registry, context)
         if context.resource_type.unlisted or context.info.subresource in ("activate", "data"):
             return await self._kube32_handler(context)
+        if context.resource_type.custom is not None and context.info.verb == "patch":
+            select_patch_type(context.request.headers.get("Content-Type", ""), context.resource_type)  # also for /scale
         if context.subresource is not None:
             return await self._handle_subresource(context, accept)
         verb = context.info.verb
@@ -153,7 +156,7 @@ class ResourceHandler:
             body = response_format.encode_object(context.resource_type, result.stored)
         else:
             body = response_format.encode_unstored(context.resource_type, result.object())
-        return self._respond(context.accepted, body, status, list(dict.fromkeys(result.warnings)))
+        return self._respond(context.accepted, body, status, list(dict.fromkeys((*context.warnings, *result.warnings))))
 
     def _respond_with_object(
         self, context: RequestContext, obj: JsonObject, status: int = 200, warnings: Sequence[str] = ()
@@ -174,9 +177,9 @@ class ResourceHandler:
 
     async def _get(self, context: RequestContext) -> web.StreamResponse:
         await self._wait_for_revision(options.parse_get_options(context.query))
-        response_format = self._select_format(context, is_list=False)
         context.stale_reason = await self._registry.ensure_fresh(context.resource_type)
         stored = self._registry.get(context.to_write_request())
+        response_format = self._select_format(context, is_list=False)
         context.observed_revision = stored.revision
         if context.resource_type.converter is not None:
             stored = await convert_stored(context.resource_type, stored)
@@ -270,11 +273,11 @@ class ResourceHandler:
 
     async def _create(self, context: RequestContext) -> web.StreamResponse:
         opts = options.parse_create_options(context.query)
-        obj, warnings = await self._decode_body(context, opts.field_validation)
+        obj, _ = await self._decode_body(context, opts.field_validation)
         request = context.to_write_request(opts)
         if not context.resource_type.stored and "get" in context.resource_type.verbs:
             result = await self._registry.virtual.create(request, obj)
-            return self._respond_with_result(context, replace(result, warnings=warnings))
+            return self._respond_with_result(context, result)
         if not context.resource_type.stored:
             review = await reviews.handle_review(self._registry, request, obj, context.user, self._tokens)
             return self._respond_with_object(context, review, 201, context.warnings)
@@ -282,7 +285,7 @@ class ResourceHandler:
             result = await board_requests.create(self._registry, request, obj)
         else:
             result = await self._registry.create(request, self._codec.to_storage_version(context.resource_type, obj))
-        return self._respond_with_result(context, _prepend_warnings(result, warnings))
+        return self._respond_with_result(context, result)
 
     async def _update(self, context: RequestContext) -> web.StreamResponse:
         opts = options.parse_update_options(context.query)
@@ -294,7 +297,7 @@ class ResourceHandler:
             result = await board_requests.update(self._registry, request, obj)
         else:
             result = await self._registry.update(request, self._codec.to_storage_version(context.resource_type, obj))
-        return self._respond_with_result(context, _prepend_warnings(result, warnings))
+        return self._respond_with_result(context, result)
 
     async def _patch(self, context: RequestContext) -> web.StreamResponse:
         patcher, opts = await self._read_patch(context, context.resource_type)
@@ -302,7 +305,8 @@ class ResourceHandler:
             return await self._patch_virtual(context, patcher, opts)
         if isinstance(patcher, ApplyConfiguration):
             result = await self._registry.apply(context.to_write_request(opts), patcher, force=opts.force)
-            return self._respond_with_result(context, _prepend_warnings(result, patcher.warnings))
+            context.warnings.extend(patcher.warnings)
+            return self._respond_with_result(context, result)
         warnings, request = context.warnings, context.to_write_request(opts)
         if context.resource_type.lenient:
             request = board_requests.route_patch(self._registry, request, patcher.data)
@@ -319,7 +323,7 @@ class ResourceHandler:
             raise (redact_error_values(error) if patcher.may_expose_secrets else error) from None
         if patcher.may_expose_secrets and result.warnings:
             result.warnings = [REDACTED]
-        return self._respond_with_result(context, _prepend_warnings(result, warnings))
+        return self._respond_with_result(context, result)
 
     async def _patch_virtual(
         self, context: RequestContext, patcher: bodies.Patcher | ApplyConfiguration, opts: options.WriteOptions
@@ -359,7 +363,10 @@ class ResourceHandler:
         backend = self._registry if context.resource_type.stored else self._registry.virtual
         result = await backend.delete(context.to_write_request(), opts)
         if not result.removed or context.resource_type.strategy.returns_deleted:
-            return self._respond_with_result(context, result)
+            response = self._respond_with_result(context, result)
+            if not result.removed and opts.orphan is False:
+                response.set_status(202)
+            return response
         return self._respond_with_object(
             context, success_status(context.resource_type, context.info.name, result.object()), 200, result.warnings
         )
@@ -392,7 +399,7 @@ class ResourceHandler:
             container = (context.query.get("container") or ("",))[0]
             await connections.admit(self._registry, context.to_write_request(), context.query)
             raise await connections.connect_error(self._registry, context.to_write_request(), container)
-        context.accepted = negotiation.negotiate(accept, context.resource_type, created=verb == "create")
+        context.accepted = negotiation.negotiate(accept, context.resource_type, table=name in ("status", "scale"))
         if name == "scale":
             return await self._handle_scale(context)
         if verb == "create" and context.subresource is not None:
@@ -429,12 +436,8 @@ class ResourceHandler:
         elif context.info.verb == "update":
             opts = options.parse_update_options(context.query)
             body, _ = await self._decode_body(context, opts.field_validation, expected)
-            obj = await subresources.put_scale(self._registry, context.to_write_request(opts), lambda _: body)
+            obj = await subresources.update(self._registry, context.to_write_request(opts), body)
         else:
             patcher, opts = await self._read_patch(context, expected)
             obj = await subresources.patch_scale(self._registry, context.to_write_request(opts), patcher, opts)
         return self._respond_with_object(context, obj, 200, list(dict.fromkeys(context.warnings)))
-
-
-def _prepend_warnings(result: WriteResult, warnings: Sequence[str]) -> WriteResult:
-    return replace(result, warnings=[*warnings, *result.warnings]) if warnings else result

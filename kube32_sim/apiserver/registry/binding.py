@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.meta import set_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins.pod_topology import NODES, select_topology_labels
 from kube32_sim.apiserver.admission.request import CREATE
@@ -30,6 +31,8 @@ async def bind(registry: Registry, request: WriteRequest, binding: JsonObject) -
     if metadata.get("name", "") != request.name:
         raise errors.bad_request("name in URL does not match name in Binding object")
     node = _validate_target(request, binding.get("target") or {})
+    if not request.name:
+        raise errors.bad_request("Name parameter required.")
     stored_node = registry.store.get(NODES, node)
     labels = select_topology_labels(stored_node.labels) if stored_node else {}
 
@@ -45,9 +48,8 @@ async def bind(registry: Registry, request: WriteRequest, binding: JsonObject) -
             pod["metadata"]["labels"] = added | (pod["metadata"].get("labels") or {})
         status = pod.setdefault("status", {})
         status.pop("nominatedNodeName", None)
-        others = [c for c in status.get("conditions", ()) if c.get("type") != "PodScheduled"]
-        scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": registry.clock.timestamp()}
-        status["conditions"] = [*others, scheduled]
+        times = {"lastProbeTime": None, "lastTransitionTime": registry.clock.timestamp()}
+        set_condition(status, {"type": "PodScheduled", "status": "True", **times})
         return pod
 
     await registry.update_without_strategy(request, assign_node, guarded=True)

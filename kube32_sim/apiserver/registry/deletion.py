@@ -17,6 +17,14 @@ MAX_TIMESTAMP = 253_402_300_799.0  # 9999-12-31T23:59:59Z, the RFC 3339 maximum;
 
 def check_preconditions(resource_type: ResourceType, name: str, metadata: JsonObject, options: DeleteOptions) -> None:
     """Raise a 409 if the object does not match the UID or resourceVersion precondition."""
+    if resource_type.strategy.deleted_in_two_steps:  # Upstream's handlers for these kinds use other words.
+        for label, expected, actual in (
+            ("UID", options.uid, metadata.get("uid")),
+            ("ResourceVersion", options.resource_version, metadata["resourceVersion"]),
+        ):
+            if expected not in (None, actual):
+                reason = f"Precondition failed: {label} in precondition: {expected}, {label} in object meta: {actual}"
+                raise errors.conflict(resource_type.group, resource_type.plural, name, reason)
     if options.uid is not None and options.uid != metadata.get("uid"):
         reason = (
             f"the UID in the precondition ({options.uid}) does not match the UID in record ({metadata.get('uid')}). "
@@ -33,14 +41,14 @@ def check_preconditions(resource_type: ResourceType, name: str, metadata: JsonOb
 
 def _compute_gc_finalizers(finalizers: list[str], resource_type: ResourceType, options: DeleteOptions) -> list[str]:
     """Return the finalizers with the garbage collector's entries set according to the propagation policy."""
-    propagation = options.propagation
+    propagation = options.propagation if resource_type.strategy.propagates_deletion else "Background"
     if not propagation:
         if ORPHAN in finalizers or FOREGROUND in finalizers:
             return finalizers
         propagation = "Orphan" if resource_type.strategy.orphans_by_default else "Background"
     others = [finalizer for finalizer in finalizers if finalizer not in (FOREGROUND, ORPHAN)]
     added = {"Foreground": [FOREGROUND], "Orphan": [ORPHAN]}.get(propagation, [])
-    return others + added
+    return finalizers if {*finalizers} == {*others, *added} else others + added
 
 
 def plan_deletion(
@@ -48,51 +56,47 @@ def plan_deletion(
 ) -> tuple[JsonObject, bool]:
     """Return an object's state after a DELETE, and whether to remove it from the store now.
 
-    If the object has no grace period and nothing blocks its deletion, the returned state is `current` itself.
+    If the DELETE does not modify the object, the returned state is `current` itself.
     If `finalize` is false, finalizers and the propagation policy have no effect.
     """
     strategy = resource_type.strategy
     old: dict[str, Any] = current["metadata"]
+    deleting = "deletionTimestamp" in old
+    if deleting and finalize and not strategy.can_delete(current):
+        return current, False
     metadata = dict(old)
     obj = {**current, "metadata": metadata}
     finalizers = _compute_gc_finalizers(list(metadata.get("finalizers", [])), resource_type, options)
-    if "deletionTimestamp" not in old:
+    if not deleting:
         finalizers += [name for name in strategy.deletion_finalizers(current) if name not in finalizers]
     metadata.pop("finalizers", None)
     if finalizers and finalize:
         metadata["finalizers"] = finalizers
     grace = strategy.grace_period(current, options.grace)
     graceful = grace is not None
-    if not graceful and (not finalize or (not finalizers and strategy.can_delete(current))):
+    blocked = bool(finalizers) or not strategy.can_delete(current) or (strategy.deleted_in_two_steps and not deleting)
+    blocked = blocked and finalize
+    if not graceful and not blocked:
         return current, True
     seconds = grace or 0
-    if "deletionTimestamp" in old and not strategy.waits_for_grace_period:
+    if deleting and strategy.waits_for_grace_period and (old_seconds := old.get("deletionGracePeriodSeconds")):
+        if options.grace is None or (seconds := 1 if options.grace < 0 else options.grace) >= old_seconds:
+            return current, False
+        deadline = parse_time(old["deletionTimestamp"]) - old_seconds + seconds
+        if deadline < now:
+            deadline, seconds = now, min(seconds, 1)
+        metadata["deletionTimestamp"] = rfc3339(deadline)
+    elif deleting:
         seconds = 0
-    elif "deletionTimestamp" in old:
-        old_seconds = old.get("deletionGracePeriodSeconds", 0)
-        if options.grace is None or seconds >= old_seconds:
-            seconds = old_seconds
-        else:
-            metadata["deletionTimestamp"] = _add_seconds(
-                parse_time(old["deletionTimestamp"]) - old_seconds, seconds, now
-            )
     else:
-        metadata["deletionTimestamp"] = _add_seconds(now, seconds if strategy.waits_for_grace_period else 0, now)
-        if "generation" in metadata and (resource_type.generation or graceful) and strategy.deletion_bumps_generation:
+        deadline = now + (seconds if strategy.waits_for_grace_period else 0)
+        metadata["deletionTimestamp"] = rfc3339(min(deadline, MAX_TIMESTAMP))
+        if "generation" in metadata and not strategy.deleted_in_two_steps and strategy.deletion_bumps_generation:
             metadata["generation"] += 1
     if strategy.deletion_bumps_generation:
         metadata["deletionGracePeriodSeconds"] = seconds
     strategy.mark_deleting(obj)
-    remove_now = "finalizers" not in metadata and seconds == 0 and strategy.can_delete(obj)
-    return obj, remove_now
-
-
-def _add_seconds(start: float, seconds: int, now: float) -> str:
-    """Return the RFC 3339 timestamp `seconds` after `start`, but no later than the end of the year 9999.
-
-    If `start` is not positive, `now` is used instead.
-    """
-    return rfc3339(min((start if start > 0 else now) + seconds, MAX_TIMESTAMP))
+    return obj, not blocked and seconds == 0
 
 
 def success_status(resource_type: ResourceType, name: str, obj: JsonObject) -> JsonObject:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.meta import annotations_of, set_condition
 from kube32_sim.apimachinery.options import DeleteOptions, parse_delete_options
 from kube32_sim.apimachinery.selectors import label_selector
 from kube32_sim.apimachinery.types import JsonObject
@@ -91,6 +91,7 @@ async def _mark_disruption_target(registry: Registry, request: WriteRequest, opt
     target = {
         "type": "DisruptionTarget",
         "status": "True",
+        "lastProbeTime": None,
         "lastTransitionTime": registry.clock.timestamp(),
         "reason": "EvictionByEvictionAPI",
         "message": "Eviction API: evicting",
@@ -98,25 +99,13 @@ async def _mark_disruption_target(registry: Registry, request: WriteRequest, opt
 
     def add_condition(current: JsonObject) -> JsonObject:
         check_preconditions(request.resource_type, request.name, current["metadata"], options)
-        _set_condition(current.setdefault("status", {}), target)
+        set_condition(current.setdefault("status", {}), target)
         return current
 
     result = await registry.update_without_strategy(request, add_condition)
     if not options.resource_version:
         return options
     return replace(options, resource_version=result.object()["metadata"]["resourceVersion"])
-
-
-def _set_condition(status: JsonObject, condition: JsonObject) -> None:
-    """Add or replace a condition, preserving lastTransitionTime if its status is unchanged."""
-    conditions = status["conditions"] = list(status.get("conditions") or ())
-    for index, old in enumerate(conditions):
-        if old.get("type") == condition["type"]:
-            if old.get("status") == condition["status"] and "lastTransitionTime" in old:
-                condition = {**condition, "lastTransitionTime": old["lastTransitionTime"]}
-            conditions[index] = condition
-            return
-    conditions.append(condition)
 
 
 async def _consume_budget(registry: Registry, request: WriteRequest, pod: JsonObject, dry_run: bool) -> None:
@@ -165,7 +154,7 @@ def _check_and_decrement(budget: JsonObject, pod_name: str, now: str) -> JsonObj
         raise _budget_violation_error(f"The disruption budget {name} {_describe_violation(status)}", None)
     status["disruptionsAllowed"] -= 1
     if status["disruptionsAllowed"] == 0:
-        _set_condition(status, _insufficient_pods_condition(status, now))
+        set_condition(status, _insufficient_pods_condition(status, now))
     status["disruptedPods"] = {**(status.get("disruptedPods") or {}), pod_name: now}
     return budget
 

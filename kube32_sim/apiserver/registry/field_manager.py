@@ -385,9 +385,9 @@ class FieldManager:
     def update_scale(self, writer: ManagerInfo, obj: JsonObject, before: JsonObject, after: JsonObject) -> None:
         """Set an object's managedFields in place for an update of its Scale from `before` to `after`."""
         owners = decode_managed_fields(obj["metadata"].get("managedFields"), trusted=True)
-        if owners:
+        if scale_owners := to_subresource(owners, _replicas_field_path(writer)):
             write = _build_scale_write(writer)
-            new_owners = track_update(write, to_subresource(owners, _replicas_field_path(writer)), before, after)
+            new_owners = track_update(write, scale_owners, before, after)
             _set_managed_fields(
                 obj, to_parent(owners, new_owners, writer.resource_type.api_version, _replicas_field_path(writer))
             )
@@ -400,7 +400,10 @@ class FieldManager:
         write = _build_scale_write(writer)
         _validate_configuration(write.shape, SCALE_VERSION, "Scale", config)
         owners = decode_managed_fields(obj["metadata"].get("managedFields"), trusted=True)
-        merged, new_owners = self._apply(write, to_subresource(owners, path), before, config, force=force)
+        scale_owners = to_subresource(owners, path) or track_update(
+            replace(write, manager=BEFORE_FIRST_APPLY), {}, {"spec": {}}, {"spec": before["spec"]}
+        )
+        merged, new_owners = self._apply(write, scale_owners, before, config, force=force)
         _set_managed_fields(obj, to_parent(owners, new_owners, writer.resource_type.api_version, path))
         return before if merged is None else merged
 

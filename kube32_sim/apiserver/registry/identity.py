@@ -70,8 +70,9 @@ def precondition_failed(request: WriteRequest, field: str, expected: str, actual
     resource_type = request.resource_type
     group, plural = resource_type.group_resource
     prefix = f"{group}/{plural}" if resource_type.unstructured else _STORAGE_PREFIXES.get((group, plural), plural)
+    root = "" if request.dry_run else "/registry"  # A dry run fails before upstream adds the etcd prefix.
     reason = (
-        f"StorageError: invalid object, Code: 4, Key: /registry/{prefix}/{request.key}, ResourceVersion: 0, "
+        f"StorageError: invalid object, Code: 4, Key: {root}/{prefix}/{request.key}, ResourceVersion: 0, "
         f"AdditionalErrorMsg: Precondition failed: {field} in precondition: {expected}, "
         f"{field} in object meta: {actual}"
     )

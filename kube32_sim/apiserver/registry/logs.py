@@ -71,7 +71,8 @@ def read(registry: Registry, request: WriteRequest, options: LogOptions) -> Cont
 
 def check_node(registry: Registry, pod: JsonObject) -> None:
     """Raise a 404 if the pod's node does not exist, as a real API server does when it looks up the kubelet."""
-    registry.get(WriteRequest(registry.table.by_group_resource(("", "nodes")), "", pod["spec"]["nodeName"]))
+    if registry.store.get(("", "nodes"), node := pod["spec"]["nodeName"]) is None:
+        raise errors.not_found("", "pods", node)  # Upstream names the requested resource, not `nodes`.
 
 
 def current_run(pod: JsonObject, container: str) -> ContainerRun | None:

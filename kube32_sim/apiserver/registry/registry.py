@@ -244,8 +244,13 @@ class Registry:
             obj = await converter.to_storage(obj)
             converted = await converter.convert(obj)  # before the write, so that a failure stores nothing
             self.pipeline.readmit(request, obj, None)
-        stored, obj, new_warnings = await self._persist_new(request, obj, modules)
-        warnings += new_warnings
+        try:
+            stored, obj, new_warnings = await self._persist_new(request, obj, modules)
+        except errors.ApiError as error:
+            if error.reason == "AlreadyExists":
+                request.warn([*resource_type.strategy.warnings(obj, None, self.context(request)), *warnings])
+            raise
+        warnings[:0] = new_warnings
         if stored is None:
             return WriteResult(None, converted or obj, created=True, warnings=warnings)
         await self._hooks.after_create(request, stored)
@@ -420,7 +425,7 @@ class Registry:
                 stored = await write(updater)
         except KeyNotFoundError:
             expected_uid = "" if mode.patch else transform({})["metadata"].get("uid", "")
-            if expected_uid and (resource_type.strategy.create_on_update or not request.dry_run):
+            if expected_uid and resource_type.strategy.create_on_update:
                 raise identity.precondition_failed(request, "UID", expected_uid, "") from None
             if not mode.patch and resource_type.strategy.create_on_update and not request.subresource:
                 return await self.create(request, identity.prepare_upsert(request, transform({})))
@@ -438,7 +443,7 @@ class Registry:
         self, request: WriteRequest, obj: JsonObject, current: StoredObject, outcome: _UpdateOutcome
     ) -> JsonObject | Remove | None:
         """Run the last update steps, fill in `outcome` and return the updater's result for the store."""
-        outcome.warnings += self.pipeline.complete_update(request, obj, current.object())
+        outcome.warnings[:0] = self.pipeline.complete_update(request, obj, current.object())
         outcome.obj, outcome.revision = obj, str(current.revision)
         outcome.removed = current.deleting and self._should_delete(request.resource_type, obj)
         if request.dry_run:
@@ -554,7 +559,7 @@ class Registry:
             outcome.obj, outcome.removed = plan_deletion(
                 resource_type, old, options, now, finalize=resource_type.group_resource not in self.without_finalizers
             )
-            outcome.immediate = outcome.obj is old
+            outcome.immediate = outcome.removed and outcome.obj is old
             if options.dry_run:
                 return None
             return Remove() if outcome.immediate else outcome.obj

@@ -87,6 +87,7 @@ class WritePipeline:
             request.user,
             request.subresource,
             self._authorizer,
+            request.warn,
         )
 
     def invalid(self, request: WriteRequest, field_errors: Sequence[errors.FieldError]) -> errors.ApiError:

@@ -23,7 +23,7 @@ from kube32_sim.apiserver.endpoints.bodies import Patcher, build_body_type
 from kube32_sim.apiserver.registry.binding import SUCCESS, bind
 from kube32_sim.apiserver.registry.dynamic_admission import SubresourceView
 from kube32_sim.apiserver.registry.eviction import evict
-from kube32_sim.apiserver.registry.identity import ensure_namespace_matches
+from kube32_sim.apiserver.registry.identity import check_name, ensure_namespace_matches
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.lists import convert_stored
 from kube32_sim.apiserver.registry.registry import Registry
@@ -73,6 +73,8 @@ async def _admit(registry: Registry, request: WriteRequest, body: JsonObject) ->
 async def update(registry: Registry, request: WriteRequest, body: JsonObject) -> JsonObject:
     """Handle a PUT to a subresource and return the resulting object."""
     if request.subresource == "scale":
+        ensure_namespace_matches(request, body.setdefault("metadata", {}))
+        check_name(body["metadata"], request.name)
         return await put_scale(registry, request, lambda _: body)
     if request.subresource == "recreate":  # Like `unbind`, this is available only in process.
         return (await registry.recreate(request, body)).copy()

@@ -147,6 +147,8 @@ def _build_bound_object_claims(registry: Registry, request: WriteRequest, refere
     kind, name = reference.get("kind", ""), reference.get("name", "")
     if group or kind not in BINDABLE_KINDS:
         raise errors.bad_request(f"cannot bind token to object of type {group}/{version}, Kind={kind}")
+    if not name:
+        raise errors.bad_request("Name parameter required.")
     plural = BINDABLE_KINDS[kind]
     obj = registry.lookup.get(("", plural), "" if kind == "Node" else request.namespace, name)
     if obj is None:

@@ -35,16 +35,14 @@ class KnownDifference:
         return all(re.search(pattern, str(value)) for pattern, value in zip(patterns, values, strict=True))
 
 
-INTENDED = (KnownDifference("Bad input gets a 4xx response, never a 500.", path="^code$", real="^500", simulated="^4"),)
-
-VERSION_CHANGES: tuple[KnownDifference, ...] = ()
-
+_PROTOCOL = yaml.safe_load(Path(__file__).with_name("protocol_differences.yaml").read_text())
+PROTOCOL_DIFFERENCES = tuple(KnownDifference(**entry) for entry in _PROTOCOL["differences"])
 _OBJECTS = yaml.safe_load(Path(__file__).with_name("object_differences.yaml").read_text())
 OBJECT_DIFFERENCES = tuple(KnownDifference(**entry) for entry in _OBJECTS["differences"])
 
 
 def _reword(error: str) -> str:
-    for entry in _OBJECTS["rewordings"]:
+    for entry in _OBJECTS["rewordings"] + _PROTOCOL["rewordings"]:
         error = re.sub(entry["pattern"], entry["replacement"], error, flags=re.DOTALL)
     return error
 
@@ -53,5 +51,5 @@ def unexplained_differences(exchange: Exchange) -> list[Difference]:
     return [
         difference
         for difference in exchange.differences(_reword)
-        if not any(known.explains(exchange, difference) for known in INTENDED + VERSION_CHANGES + OBJECT_DIFFERENCES)
+        if not any(known.explains(exchange, difference) for known in PROTOCOL_DIFFERENCES + OBJECT_DIFFERENCES)
     ]

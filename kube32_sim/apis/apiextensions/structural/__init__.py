@@ -87,26 +87,33 @@ class StructuralSchema:
             obj["metadata"] = deep_copy(obj["metadata"])
         self._defaulter.apply(obj, defaulting.DefaultingBudget(MAX_VALUES))
 
-    def validate(self, obj: JsonObject, old: JsonObject | None = None) -> list[FieldError]:
+    def validate(
+        self, obj: JsonObject, old: JsonObject | None = None, *, only_status: bool = False
+    ) -> list[FieldError]:
         """Validate an object against the schema, excluding CEL rules.
 
         With `old`, errors in unchanged values are ignored (ratcheting), except in embedded resources and for missing or
-        excess fields at the root.
+        excess fields at the root. With `only_status`, the status is the root, and embedded resources are not checked.
         """
         try:
-            errors = [] if self._checker.is_valid(obj) else self._collect_errors(obj, old)
+            errors = [] if self._checker.is_valid(obj) else self._collect_errors(obj, old, only_status)
         except RecursionError:
             return [invalid_value(NIL_PATH, "", MAX_DEPTH_MSG)]
-        if self._embedded is not None:
+        if self._embedded is not None and not only_status:
             self._embedded.visit(obj, "", lambda _, value, path: errors.extend(validate_embedded(value, path)))
         if self._lists is not None and (old is None or not _validate_unique_items(self._lists, old)):
             errors += _validate_unique_items(self._lists, obj)
         return errors
 
-    def _collect_errors(self, obj: JsonObject, old: JsonObject | None) -> list[FieldError]:
-        schema = self._validation_schema
+    def _collect_errors(self, obj: JsonObject, old: JsonObject | None, only_status: bool) -> list[FieldError]:
+        schema, path = self._validation_schema, ""
+        if only_status:
+            if "status" not in obj:
+                return []
+            path = "status"
+            schema, obj, old = (schema.get("properties") or {}).get(path, {}), obj[path], (old or {}).get(path)
         result = validate_value(schema, obj) if old is None else validate_object(schema, obj, old)
-        return [violation.error("") for violation in result.violations.values()]
+        return [violation.error(path) for violation in result.violations.values()]
 
     def shape(self) -> Shape:
         """Return the object's shape for field ownership tracking."""

@@ -89,7 +89,7 @@ def _validate_string_field(value: Any, path: str, check: Callable[[str], str]) -
     if not isinstance(value, str):
         return [invalid_value(path, to_go_json(value), _NOT_STRING_MSG)]
     if not value:
-        return [required(path)]
+        return [invalid_value(path, value, "must not be empty")]
     reason = check(value)
     return [invalid_value(path, value, reason)] if reason else []
 

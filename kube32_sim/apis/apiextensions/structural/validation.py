@@ -218,13 +218,13 @@ def _coerce_numbers(value: float, bound: float, *, exact: bool) -> tuple[float, 
 
 
 def _check_multiple_of(name: str, value: float, factor: float, _: bool) -> SchemaViolation | None:
-    if factor < 0:
+    if factor <= 0:
         message = f"factor MultipleOf declared for {name} must be positive: {format_number(factor)}"
         return SchemaViolation(ViolationCode.INVALID, name, message, factor)
-    if isinstance(value, int) and factor:
+    if isinstance(value, int):
         is_valid = value % factor == 0
     else:
-        is_valid = bool(factor) and is_integral(1 / factor * value if factor < 1 else value / factor)
+        is_valid = is_integral(1 / factor * value if factor < 1 else value / factor)
     return None if is_valid else invalid(name, f"should be a multiple of {format_number(factor)}", value)
 
 

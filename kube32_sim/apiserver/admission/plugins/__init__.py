@@ -53,6 +53,8 @@ def mutate(
     """Mutate `obj` in place for a create or update, and return warnings. Raise ApiError to reject it."""
     lifecycle.check_namespace(verb, obj, context, required=config.require_namespace)
     if context.subresource:
+        if context.subresource == "resize":
+            limit_ranger.mutate(verb, obj, old, context, config)
         return ()
     group_resource = context.resource_type.group_resource
     for mutator in _MUTATORS.get(group_resource, ()):

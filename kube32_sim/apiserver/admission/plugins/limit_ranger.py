@@ -22,8 +22,8 @@ def _get_limits(limit_range: JsonObject, *kinds: str) -> list[JsonObject]:
 
 
 def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:
-    """Set default requests and limits on a new pod's containers, and record them in an annotation."""
-    if verb != "create":
+    """Set default requests and limits on a new or resized pod's containers, and record them in an annotation."""
+    if verb != "create" and context.subresource != "resize":
         return
     for limit_range in context.cluster.list(LIMIT_RANGES, context.namespace):
         changes: list[str] = []

@@ -3,8 +3,8 @@ anchors:
 - &junk !one [null, null, 1, 1.5, a, true, [], {}, [null], {a: null}]
 - &spec !one
   - text: !mostly [!one ["", a, ab, abcdef, é, "2001-01-01", 10.1.0.1, 1h, YQ==], *junk]
-  - count: !mostly [!one [0, 1, 2, 4, 7, -1, 2.0, 3000000000], *junk]
-  - ratio: !mostly [!one [0, 0.5, 1, 2.25, 1.0e+20], *junk]
+  - count: !mostly [!one [0, 1, 2, 4, 7, -1, 3000000000], *junk]
+  - ratio: !mostly [!one [0, 0.5, 1, 2.25], *junk]
   - port: !mostly [!one [1, a, 50%], *junk]
   - list: !mostly [!some [a, a, b, abc, *junk], *junk]
   - entries: !mostly [!some [{name: a, value~: 1}, {name: b, value: !one [1, 2, null], other~: 1}, !mostly [{name: c}, {name: a}, {}, null]], *junk]

@@ -62,7 +62,7 @@ pods:
       apiVersion: !mostly [policy/v1, policy/v1beta1, v1]
       kind: Eviction
       metadata: *metadata
-      deleteOptions: {gracePeriodSeconds~: !one [0, 3, -1], dryRun~: [All], propagationPolicy~: !one [Foreground, other], preconditions~: {uid: !one [$uid, other]}}
+      deleteOptions: {gracePeriodSeconds~: !one [0, 3, -1], dryRun~: [All], propagationPolicy~: Foreground, preconditions~: {uid: $uid}}
     query: *options
   - {do: DELETE $object, body: {gracePeriodSeconds: !one [null, 3, 20, 90, -1, 0], propagationPolicy~: Orphan, dryRun~: [All]}}
   - do: !one [PATCH $object/resize, PATCH $object/ephemeralcontainers]

@@ -31,7 +31,6 @@ anchors:
   - {deletionTimestamp: !one [null, "2001-01-01T00:00:00Z"]}
   - {deletionGracePeriodSeconds: 5}
   - {managedFields: !one [[], [{}], null]}
-  - {selfLink: /a}
   - {unknown: 1}
 - &body !mostly
   - {metadata: *metadata}

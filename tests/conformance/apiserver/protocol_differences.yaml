@@ -1,0 +1,58 @@
+# Accepted differences in verbs, subresources and custom resources, in the format of object_differences.yaml.
+rewordings:
+- reason: The patched document that an error quotes has sorted keys, whereas upstream sorts only the maps that changed.
+  pattern: ' patch: Invalid value: "\{.*?\}": '
+  replacement: ' patch: '
+
+differences:
+- reason: Bad input gets a 4xx response, never a 500.
+  path: ^code$
+  real: ^500
+  simulated: ^4
+- reason: Errors about Secrets omit their contents.
+  request: ^P\w+ \S*/secrets
+  simulated: secret contents redacted
+- reason: Errors about Secrets omit the patched document.
+  request: ^PATCH \S*/secrets
+  real: ' patch: '
+- reason: The error quotes the request body, whose key order comes from each server's earlier response.
+  request: ^PUT
+  real: &quoted Object '\w+' is missing in
+  simulated: *quoted
+- reason: Go iterates over conflicting field managers in random order. The message is sorted, and is compared.
+  request: apply-patch
+  path: ^body.details.causes.\d+.(message|field)
+- reason: Objects that are not stored have no managedFields.
+  request: ^POST \S*(reviews|/token)\b
+  path: ^body.metadata.managedFields$
+- reason: The server does not record itself as a field manager when it charges a quota or a disruption budget.
+  request: /(resourcequotas|poddisruptionbudgets)/
+  path: ^body.metadata.managedFields$
+  real: kube-apiserver
+- reason: Server-side apply to the scale of a custom resource works. Upstream fails to convert the Scale.
+  real: 'convert CR to an invalid group/version: autoscaling/v1'
+- reason: Messages do not name the Go types and files of upstream's custom resource handling.
+  path: ^body.message
+  real: customresource_handler.go|but is int64 in converted object
+- reason: Upstream warns about the old template of an updated ReplicationController, because it swaps two arguments.
+  request: ^P(UT|ATCH) \S*/replicationcontrollers/
+  path: ^warnings
+- reason: A write to the status of a missing Service does not try to create the Service.
+  request: /services/\w+/status
+  simulated: ^404
+- reason: An apply configuration is checked before the object is looked up.
+  request: /(status|scale)\b.*apply-patch
+  real: ^404
+  simulated: ^400 invalid object type
+- reason: Upstream discards all managedFields if a part of the request that it ignores does not match the schema.
+  request: /widgets
+  path: ^body.metadata.managedFields$
+  real: ^None
+- reason: 1.36 also checks the format of integers (recorded in cases/crd/schema.json).
+  request: /widgets
+  real: ^None
+  simulated: Checked value must be of type
+- reason: 1.36 does not track the metadata in status writes to custom resources (GetResetFields).
+  request: /widgets
+  path: metadata.managedFields
+  real: "'f:metadata'[^]]*'subresource': 'status'"
