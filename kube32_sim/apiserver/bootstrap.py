@@ -161,6 +161,7 @@ log = logging.getLogger(__name__)
 
 API_SERVER_MANAGER = "kube-apiserver"  # field manager of bootstrap objects
 SYSTEM_NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease")
+SYSTEM_CONFIG_MAPS = ("extension-apiserver-authentication", "kube-apiserver-legacy-service-account-token-tracking")
 KUBE32_NAMESPACE = "kube32-cluster"
 SERVICE_CIDRS = Resource("networking.k8s.io", "v1", "servicecidrs")
 PRIORITY_CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
@@ -303,6 +304,21 @@ async def bootstrap(
     for obj in build_api_services():
         await bootstrapper.ensure(API_SERVICES, "", obj)
     await _ensure_flow_control(client, store)
+
+
+async def ensure_config_maps(client: LocalClient, store: Store, ca: str, now: str) -> None:
+    """Create the ConfigMaps that kube-apiserver publishes in kube-system. `ca` is empty without TLS."""
+    authentication = {
+        "client-ca-file": ca,
+        "requestheader-client-ca-file": ca,
+        "requestheader-allowed-names": '["front-proxy-client"]',
+        "requestheader-extra-headers-prefix": '["X-Remote-Extra-"]',
+        "requestheader-group-headers": '["X-Remote-Group"]',
+        "requestheader-username-headers": '["X-Remote-User"]',
+    }
+    for name, data in zip(SYSTEM_CONFIG_MAPS, (authentication, {"since": now.partition("T")[0]}), strict=True):
+        obj = {"metadata": {"name": name}, "data": data}
+        await Bootstrapper(client, store).ensure(Resource("", "v1", "configmaps"), "kube-system", obj)
 
 
 async def ensure_storage_class(client: LocalClient, store: Store) -> None:

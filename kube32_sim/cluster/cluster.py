@@ -30,6 +30,7 @@ from kube32_sim.apiserver.bootstrap import (
     API_SERVER_MANAGER,
     bootstrap,
     create_rules_writer,
+    ensure_config_maps,
     ensure_default_roles,
     ensure_endpoints,
     ensure_storage_class,
@@ -266,6 +267,8 @@ class Cluster:
         await bootstrap(
             client, self.store, self.options.service_network, self.port, api.extra_namespaces, service=not api.strict
         )
+        if api.system_config_maps:
+            await ensure_config_maps(client, self.store, (self.access.ca or b"").decode(), self.clock.timestamp())
         if "persistentvolume-binder" in self.profile.controllers:
             await ensure_storage_class(client, self.store)
 

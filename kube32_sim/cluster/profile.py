@@ -45,6 +45,7 @@ class ApiRules:
         warn_about_boards: Warn about writes that real kube32 would reject or partly ignore.
         strict: Serve only kube32's API, with a board's limits, no Service addresses and no namespace checks.
         skip_simulated_webhooks: Skip, with a warning, admission webhooks that only ready simulated pods back.
+        system_config_maps: Publish kube-apiserver's ConfigMaps in kube-system.
         service_accounts: Run ServiceAccount admission.
     """
 
@@ -59,6 +60,7 @@ class ApiRules:
     warn_about_boards: bool = False
     strict: bool = False
     skip_simulated_webhooks: bool = False
+    system_config_maps: bool = False
     service_accounts: bool = True
     kube32_group: bool = False
 
@@ -180,6 +182,7 @@ KUBERNETES = Profile(
     ),
     api=ApiRules(
         skip_simulated_webhooks=True,
+        system_config_maps=True,
         bind_on_create=True,
         computed_endpoints=False,
         taint_new_nodes=True,

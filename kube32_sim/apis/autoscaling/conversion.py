@@ -293,6 +293,8 @@ def _status_to_v2(status: JsonObject, annotations: JsonObject) -> JsonObject:
     if utilization is not None and not metrics:
         metrics.append(_cpu_metric("current", {"averageUtilization": utilization}))
     result["currentMetrics"] = metrics or None
+    if result.get("currentReplicas") == 0:  # Only v2 omits a zero.
+        del result["currentReplicas"]
     parsed = _try_parse_json(annotations.get(CONDITIONS))
     decoded = (
         [_try_decode(item, "HorizontalPodAutoscalerCondition") for item in parsed] if isinstance(parsed, list) else []

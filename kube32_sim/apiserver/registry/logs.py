@@ -72,7 +72,8 @@ def read(registry: Registry, request: WriteRequest, options: LogOptions) -> Cont
 def check_node(registry: Registry, pod: JsonObject) -> None:
     """Raise a 404 if the pod's node does not exist, as a real API server does when it looks up the kubelet."""
     if registry.store.get(("", "nodes"), node := pod["spec"]["nodeName"]) is None:
-        raise errors.not_found("", "pods", node)  # Upstream names the requested resource, not `nodes`.
+        lenient = registry.table.by_group_resource(("", "pods")).lenient
+        raise errors.not_found("", "nodes" if lenient else "pods", node)  # Upstream names the requested resource.
 
 
 def current_run(pod: JsonObject, container: str) -> ContainerRun | None:

@@ -123,7 +123,11 @@ class WritePipeline:
         if field_errors:
             self._hooks.before_rejection(obj, None, context)
             raise self.invalid(request, field_errors)
-        plugins.validate("create", obj, None, context, self._config_without_quota if defer_quota else self._config)
+        try:
+            plugins.validate("create", obj, None, context, self._config_without_quota if defer_quota else self._config)
+        except errors.ApiError:
+            request.warn(resource_type.strategy.warnings(obj, None, context))
+            raise
 
     def complete_create(self, request: WriteRequest, obj: JsonObject, *, recheck_quota: bool) -> list[str]:
         """Run the final create steps that depend on cluster state, such as address allocation and binding."""

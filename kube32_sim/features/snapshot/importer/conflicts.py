@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apis.default_classes import LOCAL_PROVISIONER, STANDARD_CLASS
 from kube32_sim.apis.kube32 import is_sha256
-from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE, SYSTEM_NAMESPACES
+from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE, SYSTEM_CONFIG_MAPS, SYSTEM_NAMESPACES
 from kube32_sim.apiserver.registry.inline_images import BLOBS
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 from kube32_sim.storage.objects import StoredObject
@@ -41,6 +41,7 @@ _BOOTSTRAP_GROUPS = frozenset(("flowcontrol.apiserver.k8s.io", "apiregistration.
 """API groups in which every object is treated as a bootstrap object."""
 _BOOTSTRAP_KEYS: Mapping[GroupResource, Collection[str]] = {
     ("", "namespaces"): (*SYSTEM_NAMESPACES, KUBE32_NAMESPACE),
+    ("", "configmaps"): [f"kube-system/{name}" for name in SYSTEM_CONFIG_MAPS],
     ("", "services"): ("default/kubernetes",),
     ("", "endpoints"): ("default/kubernetes",),
     ("discovery.k8s.io", "endpointslices"): ("default/kubernetes",),

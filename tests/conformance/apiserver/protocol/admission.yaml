@@ -19,7 +19,7 @@ anchors:
   body: {metadata: {generateName: generated-}, spec: {accessModes: [ReadWriteOnce], storageClassName: !one [a, b], resources: {requests: {storage: !one [1Gi, 3G, 9Gi]}}}}
 - &runtimeClass
   do: POST /apis/node.k8s.io/v1/runtimeclasses
-  body: {metadata: {name: $id}, handler: a, overhead: {podFixed: {cpu: 250m}}, scheduling~: {nodeSelector: {a: b}, tolerations: !some [{operator: Exists}, {key: a}]}}
+  body: {metadata: {name: $id}, handler: a, overhead: {podFixed: {cpu: 250m}}, scheduling: {nodeSelector: {a: b}, tolerations: !some [{operator: Exists}, {key: a}]}}
 
 quota:
   kinds: /Pod$
@@ -109,3 +109,43 @@ pod-security:
   - {do: POST /api/v1/namespaces/$namespace/podtemplates, body: {metadata: {name: !one [a, b, c]}, template: {spec: *secured}}}
   - {do: PATCH $object, type: strategic-merge-patch+json, body: {metadata: {labels: {a: b}}, spec: {containers: [{name: web, image: !one [a, b]}]}}}
   - {do: PATCH /api/v1/namespaces/$namespace, query: {dryRun: All}, body: {metadata: {labels: {pod-security.kubernetes.io/enforce: !one [restricted, other], pod-security.kubernetes.io/audit-version~: "1"}}}}
+
+terminating-namespace:
+  kinds: /(Pod|Event|Lease|ServiceAccount)$
+  count: 8
+  setup:
+  - {do: POST $collection, base: sample}
+  - {do: DELETE /api/v1/namespaces/$namespace}
+  - {do: POST $collection, base: sample, until: being terminated}
+  steps:
+  - {do: POST $collection, base: sample, body: {metadata: {name: !one [a, "!", null], generateName~: a-}}}
+  - {do: PUT $collection/a, base: sample, body: {metadata: {name: a}}}
+  - {do: PATCH $collection/a, type: apply-patch+yaml, query: {fieldManager: a}, base: sample, body: {metadata: {name: a}}}
+  - {do: PATCH $object, body: {metadata: {labels: {a: b}}}}
+  - {do: POST $object/binding, body: {metadata: {name: $name}, target: {name: a}}}
+  - {do: POST $object/eviction, body: {apiVersion: policy/v1, kind: Eviction, metadata: {name: $name}}}
+  - {do: POST $object/token, body: {spec: {audiences: [a]}}}
+  - {do: !join [!one ["PATCH ", "DELETE "], /api/v1/namespaces/missing/, !one [pods/a, pods/a/status, pods]], body: {}}
+  - {do: !one [PUT /api/v1/namespaces/missing/configmaps/a, POST /api/v1/namespaces/missing/pods/a/binding], body: {metadata: {name: a}}}
+
+pod-classes:
+  kinds: /Pod$
+  count: 10
+  setup:
+  - *runtimeClass
+  - {do: POST /apis/scheduling.k8s.io/v1/priorityclasses, body: {metadata: {name: $id}, value: 5, preemptionPolicy~: Never}}
+  - {do: POST $collection, base: sample, body: {spec: {priorityClassName: $id}}, until: Pending}
+  steps:
+  - do: POST $collection
+    base: sample
+    query: {dryRun: All}
+    body:
+      metadata: {name: !mostly [a, $name]}
+      spec:
+        priorityClassName~: !mostly [$id, other]
+        priority~: !one [0, 5]
+        preemptionPolicy~: Never
+        runtimeClassName: !mostly [$id, other, null]
+        overhead~: {cpu: !one [250m, 1]}
+        nodeSelector~: !one [{a: c}, {beta.kubernetes.io/os: linux}]
+        tolerations: !some [{key: a, effect~: NoSchedule}, {operator: Exists, effect~: NoExecute}, {key: node.kubernetes.io/unreachable, effect~: NoExecute}]

@@ -99,3 +99,20 @@ conversion:
       fault: !one [none, none, failure, html, status, uid, result, empty, version, kind, name, labels, label-type, relabel]
   - {do: *v2, body: {<<: *faulty, metadata: {}}}
   - {do: GET /apis/$id.example.com/v2/namespaces/$namespace/widgets/a}
+
+definitions:
+  <<: *custom
+  count: 14
+  versions: [{<<: *open, subresources~: {status: {}}}, {<<: *open, name: !one [v2, v1beta1], storage: false}]
+  setup:
+  - {do: POST $collection, base: sample, body: {metadata: {finalizers: [example.com/a]}}}
+  - {do: GET /apis/$id.example.com/v1, until: widgets}
+  - !one [{do: GET $object}, {do: DELETE /apis/apiextensions.k8s.io/v1/customresourcedefinitions/widgets.$id.example.com, query: {dryRun: All}}]
+  steps:
+  - {do: !one [GET /apis/$id.example.com/v1, GET /apis/$id.example.com/v9, GET /apis/$id.example.com/v1/other, GET /apis/$id.example.com/v1/widgets/a]}
+  - do: !one [PUT $collection, PATCH $collection, POST $object, POST $object/status, DELETE $object/status, OPTIONS $object, GET $object/scale,
+      GET $object/status/a, POST /apis/$id.example.com/v1/widgets, DELETE /apis/$id.example.com/v1/widgets]
+    base: sample
+  - {do: !one [POST $collection, PUT $object, PATCH $object], raw: !one ["", "null", "[]", "{}", '{"kind":"Widget"}', '{"apiVersion":"$apiVersion","kind":"Widget"}']}
+  - {do: POST $collection, base: sample, body: {metadata: !one [{name: A_b}, {name: b, finalizers: [a]}, {name: c, labels: {a: 1}}, {name: d, labels: {"!": a}}, null]}}
+  - {do: DELETE /apis/apiextensions.k8s.io/v1/customresourcedefinitions/widgets.$id.example.com, body: {preconditions: {uid: other}}}

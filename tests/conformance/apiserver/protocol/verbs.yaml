@@ -205,3 +205,14 @@ merging:
     query: {fieldManager: !one [a, b]}
     body: {apiVersion: $apiVersion, kind: $kind, metadata: {name: $name, annotations~: {a: x}}, spec~: {minReadySeconds: 9},
       status: {conditions: !some [{type: A, status: !one ["True", "False"]}, {type: B, status: "True"}]}}
+
+event-groups:
+  kinds: /Event$
+  count: 16
+  steps:
+  - do: !join ["GET ", !one [/api/v1, /apis/events.k8s.io/v1], /namespaces/$namespace/events]
+    query: {fieldSelector~: !one [reason=Started, source=example.com/a, regarding.name=web, involvedObject.kind=Pod, reportingController=example.com/a]}
+    accept~: *accept
+  - do: !join ["PATCH ", !one [/api/v1, /apis/events.k8s.io/v1], /namespaces/$namespace/events/$name]
+    body: !one [{note: a}, {message: b}, {count: 2}, {deprecatedCount: 3}, {source: {host: a}}, {related: {name: a}}, {metadata: {labels: {a: b}}},
+      {series: {count: !one [1, 2], lastObservedTime: "2001-01-02T00:00:00.000000Z"}}]
