@@ -77,8 +77,6 @@ class Strategy:
     unconditional_update = True
     # A status write counts as a report even if it changes nothing (see `Registry`).
     status_is_report = False
-    # A DELETE that only marks the object also increments its generation and sets its grace period.
-    deletion_bumps_generation = True
     # If false, a graceful DELETE sets `deletionTimestamp` to now, and a second one removes the object.
     waits_for_grace_period = True
     # DELETE returns the deleted object instead of a Status (upstream: ReturnDeletedObject).
@@ -87,7 +85,7 @@ class Strategy:
     orphans_by_default = False
     # A DELETE sets the garbage collector's finalizers according to its propagation policy.
     propagates_deletion = True
-    # The first DELETE only marks the object, even if it has no finalizers.
+    # The first DELETE only marks the object, even without finalizers, and sets no generation or grace period.
     deleted_in_two_steps = False
     # The warning for a DELETE that orphans dependents by default.
     orphan_warning = ""

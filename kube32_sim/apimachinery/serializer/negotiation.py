@@ -305,7 +305,7 @@ def body_encoding(content_type: str, *, protobuf: bool = True) -> str:
     match = _MEDIA_TYPE.fullmatch(content_type)
     media = _BODY_ENCODINGS.get(match[1].lower() if match else content_type)
     if media is None or (media == "protobuf" and not protobuf):
-        supported = ", ".join(_ROUTE_MEDIA_TYPES if protobuf else (JSON, YAML))
+        supported = ", ".join(_ROUTE_MEDIA_TYPES if media is None else (JSON, YAML))
         raise unsupported_media_type(
             f"the body of the request was in an unknown format - accepted media types include: {supported}"
         )

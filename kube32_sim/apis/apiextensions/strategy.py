@@ -7,6 +7,7 @@ maintains the CRD's conditions and accepted names.
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError
+from kube32_sim.apimachinery.meta import conditions_of
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.naming import FINALIZER
@@ -18,7 +19,7 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
 
     returns_deleted = True
     uses_cel = True
-    deletion_bumps_generation = False
+    deleted_in_two_steps = True
 
     def default(self, obj: JsonObject) -> None:
         super().default(obj)
@@ -69,6 +70,18 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
         from kube32_sim.apis.apiextensions.validation import validate_crd_status
 
         return validate_crd_status(obj)
+
+    def mark_deleting(self, obj: JsonObject) -> None:
+        if any(condition["type"] == "Terminating" for condition in conditions_of(obj)):
+            return
+        condition = {
+            "type": "Terminating",
+            "status": "True",
+            "lastTransitionTime": obj["metadata"]["deletionTimestamp"],
+            "reason": "InstanceDeletionPending",
+            "message": "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon",
+        }
+        obj["status"] = {**obj["status"], "conditions": [*conditions_of(obj), condition]}
 
     def deletion_finalizers(self, obj: JsonObject) -> tuple[str, ...]:
         return (FINALIZER,)

@@ -97,7 +97,6 @@ class NamespaceStrategy(Strategy):
         obj["status"] = {"phase": "Active", **obj["status"]}
 
     def mark_deleting(self, obj: JsonObject) -> None:
-        obj["metadata"].pop("deletionGracePeriodSeconds", None)
         obj["status"] = {**obj.get("status", {}), "phase": "Terminating"}
 
     def can_delete(self, obj: JsonObject) -> bool:

@@ -225,10 +225,11 @@ def _find_unknown_fields(body: _Body, resource_type: ResourceType) -> list[str]:
 
 def _require_type_meta(body: _Body, resource_type: ResourceType) -> None:
     """Require the explicit apiVersion and kind that a custom resource must have."""
-    for name, value in (("Kind", body.kind), ("apiVersion", body.api_version)):
-        if not value:
-            text = body.data.decode("utf-8", "replace")
-            raise _unrecognized_error(body.data, resource_type, f"Object '{name}' is missing in '{text}'")
+    if not body.kind:
+        text = body.data.decode("utf-8", "replace")
+        raise _unrecognized_error(body.data, resource_type, f"Object 'Kind' is missing in '{text}'")
+    if not body.api_version:
+        raise groupkinds.version_mismatch_error("", resource_type.api_version)
 
 
 def _decode(body: _Body, resource_type: ResourceType) -> tuple[JsonObject, list[str]]:

@@ -21,6 +21,7 @@ from kube32_sim.apimachinery.tables import parse_include
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, run_step
 from kube32_sim.apis.printers import columns_for
+from kube32_sim.apiserver.admission.plugins.lifecycle import check_namespace
 from kube32_sim.apiserver.endpoints import board_requests, bodies, reviews
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
 from kube32_sim.apiserver.endpoints.formats import (
@@ -422,7 +423,10 @@ class ResourceHandler:
         opts = options.parse_create_options(context.query)
         resource_type = bodies.get_subresource_body_type(context.resource_type, sub, await read_body(context.request))
         body, _ = await self._decode_body(context, opts.field_validation, resource_type)
-        obj = await subresources.create(self._registry, context.to_write_request(opts), body)
+        request = context.to_write_request(opts)
+        if not context.resource_type.lenient:
+            check_namespace("create", {"metadata": {"name": request.name}}, self._registry.context(request))
+        obj = await subresources.create(self._registry, request, body)
         return self._respond_with_object(context, obj, 201, context.warnings)
 
     async def _handle_scale(self, context: RequestContext) -> web.StreamResponse:

@@ -25,18 +25,19 @@ def check_preconditions(resource_type: ResourceType, name: str, metadata: JsonOb
             if expected not in (None, actual):
                 reason = f"Precondition failed: {label} in precondition: {expected}, {label} in object meta: {actual}"
                 raise errors.conflict(resource_type.group, resource_type.plural, name, reason)
+    group = resource_type.group_resource[0] if resource_type.stored else resource_type.group
     if options.uid is not None and options.uid != metadata.get("uid"):
         reason = (
             f"the UID in the precondition ({options.uid}) does not match the UID in record ({metadata.get('uid')}). "
             "The object might have been deleted and then recreated"
         )
-        raise errors.conflict(resource_type.group, resource_type.kind, name, reason)
+        raise errors.conflict(group, resource_type.kind, name, reason)
     if options.resource_version is not None and options.resource_version != metadata["resourceVersion"]:
         reason = (
             f"the ResourceVersion in the precondition ({options.resource_version}) does not match the ResourceVersion "
             f"in record ({metadata['resourceVersion']}). The object might have been modified"
         )
-        raise errors.conflict(resource_type.group, resource_type.kind, name, reason)
+        raise errors.conflict(group, resource_type.kind, name, reason)
 
 
 def _compute_gc_finalizers(finalizers: list[str], resource_type: ResourceType, options: DeleteOptions) -> list[str]:
@@ -91,9 +92,9 @@ def plan_deletion(
     else:
         deadline = now + (seconds if strategy.waits_for_grace_period else 0)
         metadata["deletionTimestamp"] = rfc3339(min(deadline, MAX_TIMESTAMP))
-        if "generation" in metadata and not strategy.deleted_in_two_steps and strategy.deletion_bumps_generation:
+        if "generation" in metadata and not strategy.deleted_in_two_steps:
             metadata["generation"] += 1
-    if strategy.deletion_bumps_generation:
+    if deleting or not strategy.deleted_in_two_steps:
         metadata["deletionGracePeriodSeconds"] = seconds
     strategy.mark_deleting(obj)
     return obj, not blocked and seconds == 0

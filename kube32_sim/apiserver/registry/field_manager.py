@@ -149,6 +149,8 @@ class TableVersionConverter:
         if version == self._resource_type.api_version:
             return self._resource_type
         group, _, name = version.rpartition("/")
+        if group != self._resource_type.group:  # As upstream, a write to an Event drops the other group's managers.
+            return None
         other = self._table.by_kind(group, name, self._resource_type.kind)
         return other if other is not None and other.group_resource == self._resource_type.group_resource else None
 

@@ -169,7 +169,7 @@ def issue_token(
     return {
         "kind": "TokenRequest",
         "apiVersion": f"{_AUTHENTICATION}/v1",
-        "metadata": {**metadata, "creationTimestamp": rfc3339(now)},
+        "metadata": {**request.get("metadata", {}), **metadata, "creationTimestamp": rfc3339(now)},
         "spec": spec,
         "status": {"token": token, "expirationTimestamp": rfc3339(now + seconds)},
     }

@@ -152,7 +152,11 @@ class WritePipeline:
             ensure_namespace_matches(request, metadata)
             check_name(metadata, request.name)
         check_update_preconditions(request, metadata, old["metadata"], mode.patch)
-        if request.subresource != "status" or not _is_status_only_update(obj, old):
+        if (
+            request.subresource != "status"
+            or request.resource_type.unstructured
+            or not _is_status_only_update(obj, old)
+        ):
             request.resource_type.strategy.default(obj)
         warnings = drop_duplicate_owners(metadata)
         if not mode.managed:

@@ -23,7 +23,7 @@ from kube32_sim.apiserver.endpoints.bodies import Patcher, build_body_type
 from kube32_sim.apiserver.registry.binding import SUCCESS, bind
 from kube32_sim.apiserver.registry.dynamic_admission import SubresourceView
 from kube32_sim.apiserver.registry.eviction import evict
-from kube32_sim.apiserver.registry.identity import check_name, ensure_namespace_matches
+from kube32_sim.apiserver.registry.identity import check_name, ensure_namespace_matches, precondition_failed
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.lists import convert_stored
 from kube32_sim.apiserver.registry.registry import Registry
@@ -75,6 +75,8 @@ async def update(registry: Registry, request: WriteRequest, body: JsonObject) ->
     if request.subresource == "scale":
         ensure_namespace_matches(request, body.setdefault("metadata", {}))
         check_name(body["metadata"], request.name)
+        if (uid := body["metadata"].get("uid")) and uid != (actual := registry.get(request).uid):
+            raise precondition_failed(request, "UID", uid, actual)
         return await put_scale(registry, request, lambda _: body)
     if request.subresource == "recreate":  # Like `unbind`, this is available only in process.
         return (await registry.recreate(request, body)).copy()
@@ -101,6 +103,8 @@ async def put_scale(
         after = transform(scale.to_scale(resource_type, current, scale.UNSET_REPLICAS))
         if request.strict:
             after["metadata"].pop("resourceVersion", None)
+        if after.get("spec") == {"replicas": 0}:  # Go omits the zero, so no manager owns it.
+            after["spec"] = {}
         registry.fields.update_scale(writer, current, before, after)
         return scale.apply_scale(resource_type, current, after)
 

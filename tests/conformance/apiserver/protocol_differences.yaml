@@ -56,3 +56,24 @@ differences:
   request: /widgets
   path: metadata.managedFields
   real: "'f:metadata'[^]]*'subresource': 'status'"
+- reason: 1.36 renames qualified names (content.IsLabelKey).
+  request: labelSelector
+  real: a qualified name must
+  simulated: a valid label key must
+- reason: A review with metadata is quoted without the managedFields that upstream has added to it.
+  request: '^POST \S*accessreviews\S* +\{"metadata":\{"'
+  path: ^errors$
+  real: &reviewMetadata '^None|metadata: Invalid value: .*: must be empty'
+  simulated: *reviewMetadata
+- reason: A scale write that keeps the replica count does not split its owner into two entries with the same name.
+  path: ^body.metadata.managedFields$
+  real: >-
+    \{('manager': '[\w-]+', 'operation': 'Update', )?'apiVersion': '[^']*', 'fieldsType': 'FieldsV1', 'fieldsV1':
+    \{'f:spec': \{'f:replicas': \{\}\}\}(, 'manager': '[\w-]+', 'operation': 'Update')?\}
+- reason: Custom resources have the same routes as built-in kinds, whereas upstream dispatches them by verb alone.
+  request: ^(OPTIONS \S*/widgets/a|POST \S*/widgets/a|P(UT|ATCH) \S*/widgets)\s
+  path: ^(code|body.message|body.details)
+  simulated: ^None|does not allow this method
+- reason: The Scale of a custom resource has the same column types as that of a built-in kind.
+  request: /widgets/a/scale
+  path: ^body.columnDefinitions.\d.(format|type)

@@ -68,7 +68,7 @@ def _check_pod(limit_range: JsonObject, spec: JsonObject) -> list[str]:
     violations: list[str] = []
     for limit in _get_limits(limit_range, "Container", "Pod"):
         if limit["type"] == "Pod":
-            violations += _check_constraints("Pod", limit, *pod_requests_and_limits(spec))
+            violations += _check_constraints("Pod", limit, *pod_requests_and_limits({**spec, "overhead": None}))
             continue
         for field in ("containers", "initContainers"):
             for container in spec.get(field) or ():

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from math import inf
+
 from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
@@ -33,7 +35,8 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
         spec["overhead"] = dict(overhead)
     scheduling = runtime_class.get("scheduling") or {}
     _merge_node_selector(obj, scheduling.get("nodeSelector") or {}, context)
-    _merge_tolerations(spec, scheduling.get("tolerations") or [])
+    if "scheduling" in runtime_class:
+        _merge_tolerations(spec, scheduling.get("tolerations") or [])
 
 
 _OVERHEAD_MISMATCH = "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead"
@@ -67,10 +70,24 @@ def _merge_node_selector(obj: JsonObject, selector: JsonObject, context: WriteCo
 
 
 def _merge_tolerations(spec: JsonObject, tolerations: list[JsonObject]) -> None:
-    existing = spec.get("tolerations") or []
-    added = [toleration for toleration in tolerations if toleration not in existing]
-    if added:
-        spec["tolerations"] = [*existing, *added]
+    """Add tolerations to a pod spec, and drop those that another toleration covers."""
+    merged: list[JsonObject] = []
+    for new in (*spec.get("tolerations", ()), *tolerations):
+        if not any(_covers(other, new) for other in merged):
+            merged = [*(other for other in merged if not _covers(new, other)), new]
+    if merged:
+        spec["tolerations"] = merged
+
+
+def _covers(wide: JsonObject, narrow: JsonObject) -> bool:
+    """Return whether `wide` tolerates every taint that `narrow` does, for at least as long."""
+    exists = wide.get("operator") == "Exists"
+    return wide == narrow or (
+        (wide.get("key") == narrow.get("key") or (exists and not wide.get("key")))
+        and wide.get("effect") in (None, narrow.get("effect"))
+        and wide.get("tolerationSeconds", inf) >= narrow.get("tolerationSeconds", inf)
+        and (exists or (narrow.get("operator") == "Equal" and wide.get("value") == narrow.get("value")))
+    )
 
 
 def validate(obj: JsonObject, context: WriteContext) -> None:

@@ -160,7 +160,7 @@ class Scenario:
         exchange = self._exchange(step)
         if exchange.request.method == "GET" or min(exchange.real.code, exchange.simulated.code) >= 300:
             return not step.get("required")
-        if not step["do"].split()[1].startswith("/") or "widgets/a" in step["do"]:
+        if exchange.succeeded and re.search(r"\$object|\$collection|/widgets/a", step["do"]):
             return not self._exchange({"do": "GET $object"}).differences()
         return exchange.succeeded
 

@@ -147,7 +147,7 @@ lists:
       watch: !one ["true", "", x]
       timeoutSeconds: 1
       fieldSelector: metadata.name=a
-      resourceVersion: !one [$stale, ""]
+      resourceVersion: !one [$stale, "0"]
       resourceVersionMatch~: !mostly [NotOlderThan, Exact]
       sendInitialEvents~: !one ["true", "false"]
       limit~: 1
@@ -190,7 +190,7 @@ merging:
     type: strategic-merge-patch+json
     body: !one
     - metadata:
-        finalizers: !some [a.io/a, a.io/b, a.io/c]
+        finalizers: [!one [a.io/a, a.io/b], a.io/c]
         $deleteFromPrimitiveList/finalizers~: [a.io/d]
         $setElementOrder/finalizers~: !some [a.io/a, a.io/b, a.io/c]
         labels~: {$patch: !one [replace, delete, merge, other], a~: x}
