@@ -75,6 +75,8 @@ class Strategy:
     create_on_update = False
     # PUT without resourceVersion is accepted (upstream: AllowUnconditionalUpdate).
     unconditional_update = True
+    # `default` also fills in fields of the status.
+    defaults_status = False
     # A status write counts as a report even if it changes nothing (see `Registry`).
     status_is_report = False
     # If false, a graceful DELETE sets `deletionTimestamp` to now, and a second one removes the object.

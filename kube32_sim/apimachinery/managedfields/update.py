@@ -93,8 +93,13 @@ class FieldFilter(NamedTuple):
         return recursive_difference(fields, self.exclude) if fields else fields
 
 
+_CUSTOM_STATUS_FILTER = FieldFilter(union(STRIPPED_FIELDS, _SPEC_AND_METADATA))
+
+
 def field_filter_for(resource_type: ResourceType, subresource: str) -> FieldFilter:
     """Return the filter for writes to a resource or one of its subresources."""
+    if subresource == "status" and resource_type.unstructured:
+        return _CUSTOM_STATUS_FILTER
     endpoint = (resource_type.group_resource, subresource)
     return _build_filter(
         subresource, endpoint if endpoint in _RESET_FIELDS else None, resource_type.subresource("status") is not None

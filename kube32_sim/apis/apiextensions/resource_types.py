@@ -129,6 +129,7 @@ class CustomResourceStrategy(Strategy):
     """Strategy for one version of a custom resource."""
 
     unconditional_update = False
+    defaults_status = True
 
     def __init__(self, version: CustomVersion) -> None:
         self._version = version

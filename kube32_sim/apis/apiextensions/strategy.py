@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.meta import conditions_of
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.naming import FINALIZER
+from kube32_sim.apis.apiextensions.naming import FINALIZER, terminating_status
 from kube32_sim.apis.base_strategies import ConditionalUpdateStrategy
 
 
@@ -72,16 +72,10 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
         return validate_crd_status(obj)
 
     def mark_deleting(self, obj: JsonObject) -> None:
-        if any(condition["type"] == "Terminating" for condition in conditions_of(obj)):
-            return
-        condition = {
-            "type": "Terminating",
-            "status": "True",
-            "lastTransitionTime": obj["metadata"]["deletionTimestamp"],
-            "reason": "InstanceDeletionPending",
-            "message": "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon",
-        }
-        obj["status"] = {**obj["status"], "conditions": [*conditions_of(obj), condition]}
+        if all(condition.get("type") != "Terminating" for condition in conditions_of(obj)):
+            message = "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon"
+            now = obj["metadata"]["deletionTimestamp"]
+            obj["status"] = terminating_status(obj, "True", "InstanceDeletionPending", message, now)
 
     def deletion_finalizers(self, obj: JsonObject) -> tuple[str, ...]:
         return (FINALIZER,)

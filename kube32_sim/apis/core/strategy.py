@@ -20,6 +20,7 @@ class NodeStrategy(Strategy):
     """Strategy for Nodes, which, unlike most kinds, may be created with a status."""
 
     status_is_report = True
+    defaults_status = True
 
     def default(self, obj: JsonObject) -> None:
         spec = obj.setdefault("spec", {})

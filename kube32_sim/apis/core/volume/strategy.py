@@ -14,6 +14,7 @@ class PersistentVolumeStrategy(SpecStrategy):
     """Write strategy for PersistentVolume objects."""
 
     returns_deleted = True
+    defaults_status = True
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         if not spec.get("persistentVolumeReclaimPolicy"):
@@ -56,6 +57,7 @@ class PersistentVolumeClaimStrategy(SpecStrategy):
     """Write strategy for PersistentVolumeClaim objects."""
 
     returns_deleted = True
+    defaults_status = True
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("volumeMode", "Filesystem")

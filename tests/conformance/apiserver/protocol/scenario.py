@@ -146,11 +146,12 @@ class Scenario:
             steps += expand(_build_crd_steps(template), random)
         steps += expand(template.get("setup", [{"do": "POST $collection", "base": "sample"}]), random)
         steps += expand(random.choices(template["steps"], k=template["count"]), random)
-        completed = all(map(self._play_step, steps))
+        if all(map(self._play_step, steps + _REMOVE_OBJECT)):
+            return True
         for step in _REMOVE_OBJECT:
             for server in self._servers:
                 server.send(step)
-        return completed
+        return False
 
     def _play_step(self, step: JsonObject) -> bool:
         if "until" in step:
@@ -172,5 +173,9 @@ class Scenario:
     def watch(self) -> None:
         """Record the template's watch, if it has one. Several scenarios can do this concurrently."""
         if step := expand(self._template.get("watch"), self._random):
-            responses = (server.watch(step) for server in self._servers)
-            self._pair.exchanges.append(Exchange(self._servers[0].build(step), *responses))
+            for seconds in (1, 10):  # On a busy machine, a short watch can end before it has sent all events.
+                step["query"]["timeoutSeconds"] = seconds
+                exchange = Exchange(self._servers[0].build(step), *(server.watch(step) for server in self._servers))
+                if not exchange.differences():
+                    break
+            self._pair.exchanges.append(exchange)

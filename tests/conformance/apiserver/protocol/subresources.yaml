@@ -1,4 +1,4 @@
-# Subresources other than status, and the kinds that are not stored.
+# Subresources and the kinds that are not stored.
 anchors:
 - &options {dryRun~: All, fieldValidation~: Strict}
 - &table application/json;as=Table;v=v1;g=meta.k8s.io
@@ -80,7 +80,7 @@ pods:
   - {do: !one [GET $object/resize, GET $object/ephemeralcontainers, GET $object/binding, GET $object/eviction], accept~: *table}
   - {do: GET $object/log, query: {container~: !one [web, x, d], tailLines~: !one [1, -1, x], sinceSeconds~: !one [0, 1], limitBytes~: 0, stream~: Stdout}}
   - {do: !one [POST $object/exec, GET $object/attach, GET $object/portforward, GET $object/proxy], query: {container~: x, ports~: !one ["80", x, "99999"], stdout~: 1}}
-  watch: {do: GET $collection, query: {watch: 1, timeoutSeconds: 1, resourceVersion: $stale, fieldSelector~: !one [spec.nodeName=, status.phase=Running]}}
+  watch: {do: GET $collection, query: {watch: 1, resourceVersion: $stale, fieldSelector~: !one [spec.nodeName=, status.phase=Running]}}
 
 tokens:
   kinds: /ServiceAccount$
@@ -159,3 +159,11 @@ discovery:
   - do: !one [GET /api/v1, GET /api/v2, GET /healthz, GET /livez/ping, GET /readyz/etcd, GET /readyz/other, GET /api/v1/pods/a, POST /api/v1/pods, DELETE /api/v1/pods,
       GET /api/v1/namespaces/a/nodes, GET /api/v1/namespaces/kube-public, GET /api/v1/namespaces/A_b/pods, GET /api/v1/namespaces/a%25/pods,
       GET /apis/scheduling.k8s.io/v1/priorityclasses/system-node-critical, GET /apis/apiregistration.k8s.io/v1/apiservices/v1.apps]
+
+status-defaults:
+  kinds: /(Node|PersistentVolume|PersistentVolumeClaim|Service|Namespace|Pod)$
+  count: 6
+  steps:
+  - {do: PATCH $object, body: {spec: {type: LoadBalancer}}}
+  - do: PATCH $object/status
+    body: {status: !mostly [{phase: null, allocatable: null, loadBalancer: {ingress: [{ip: 192.0.2.1}]}, podIP: 10.1.0.1}, null]}

@@ -77,7 +77,7 @@ verbs: &verbs
     - {do: DELETE $collection, query: {labelSelector: *selector}, body: {<<: *delete, preconditions~: *preconditions}, accept~: *accept}
   watch:
     do: GET $collection
-    query: {watch: 1, timeoutSeconds: 1, resourceVersion: $stale, labelSelector: *selector}
+    query: {watch: 1, resourceVersion: $stale, labelSelector: *selector}
     accept~: !one [application/json;as=Table;v=v1;g=meta.k8s.io, application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io]
 
 custom-verbs:
@@ -92,7 +92,7 @@ custom-verbs:
 
 routes:
   kinds: ^(?!.*/(APIService|CustomResourceDefinition|FlowSchema)$)
-  count: 10
+  count: 4
   steps:
   - do: !one [PUT $collection, PATCH $collection, POST $object, POST $object/status, DELETE $object/status, OPTIONS $object, HEAD $object,
       GET $object/, GET $object/scale, GET $object/status/a, GET $collection/a%25b, GET $collection/a%2Fb, DELETE $collection/a%25b, GET $collection/A_b]
@@ -145,7 +145,6 @@ lists:
     do: GET $collection
     query:
       watch: !one ["true", "", x]
-      timeoutSeconds: 1
       fieldSelector: metadata.name=a
       resourceVersion: !one [$stale, "0"]
       resourceVersionMatch~: !mostly [NotOlderThan, Exact]

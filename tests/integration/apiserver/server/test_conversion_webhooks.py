@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
+from tests.support.etcd import fresh_prefix
 from tests.support.snapshots import load_objects, save_all
 from tests.support.webhook import MUTATING, WebhookServer, expect_api_error, patch_response, rule
 from tests.support.wire import connected
@@ -65,6 +66,20 @@ def fail(request: JsonObject) -> JsonObject:
 
 def with_metadata(**fields: object):
     return lambda request: convert(request, metadata=request["objects"][0]["metadata"] | fields)
+
+
+@pytest.fixture(params=["memory", *(pytest.param(kind, marks=pytest.mark.slow) for kind in ("sqlite", "etcd"))])
+def store(request: pytest.FixtureRequest, tmp_path) -> str:
+    if request.param == "etcd":
+        return f"{request.getfixturevalue('etcd').url}/{fresh_prefix().strip('/')}"
+    return f"sqlite:{tmp_path}/bare" if request.param == "sqlite" else "memory"
+
+
+@pytest_asyncio.fixture
+async def bare(store: str) -> AsyncIterator[Cluster]:
+    """A cluster without controllers or nodes, on each kind of store."""
+    async with Cluster(nodes=0, controllers="none", profile="kubernetes", store=store) as cluster:
+        yield cluster
 
 
 @pytest_asyncio.fixture
@@ -163,7 +178,7 @@ FAILURES = {
 
 
 async def test_failed_conversion_stores_nothing(bare, wire, hook) -> None:
-    revision = bare.store.revision
+    before = (await bare.client.list(V1)).items
     for message, handler in FAILURES.items():
         hook.handlers["convert"] = handler
         for response in (
@@ -174,7 +189,7 @@ async def test_failed_conversion_stores_nothing(bare, wire, hook) -> None:
         ):
             assert response.status == 500
             assert message in response.json()["message"]
-    assert bare.store.revision == revision
+    assert (await bare.client.list(V1)).items == before
 
 
 async def test_webhook_changes_only_labels_and_annotations_in_metadata(bare, hook) -> None:
@@ -215,6 +230,6 @@ async def test_mixed_stored_versions_survive_restart_and_fork(hook, tmp_path) ->
 
 async def test_snapshot_preserves_objects_saved_in_another_version(bare, hook) -> None:
     header, *objects = await save_all(bare)
-    async with Cluster(bare.options) as other:
+    async with Cluster(nodes=0, controllers="none", profile="kubernetes") as other:
         await load_objects(other, [obj for obj in objects if obj["metadata"]["name"] in (NAME, "a")], header)
         assert (await other.client.get(V1, "", "a"))["spec"] == {"size": 1}

@@ -1,0 +1,31 @@
+"""The simulator handles verbs, subresources, admission and custom resources as kube-apiserver does.
+
+Set `KUBE32_SIM_API_SEEDS` to a comma-separated list of numbers to generate other requests.
+"""
+
+from __future__ import annotations
+
+import os
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.conformance.apiserver.pair import ServerPair
+from tests.conformance.apiserver.protocol.scenario import Scenario, kinds_for
+from tests.conformance.apiserver.protocol.templates import TEMPLATES
+from tests.conformance.apiserver.protocol.webhook import running_webhook
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.mark.parametrize("seed", os.environ.get("KUBE32_SIM_API_SEEDS", "1").split(","))
+def test_generated_requests_get_same_responses(pair: ServerPair, seed: str) -> None:
+    with running_webhook() as variables, ThreadPoolExecutor(32) as pool:
+        scenarios = [
+            Scenario(pair, name, kind, int(seed), **variables) for name in TEMPLATES for kind in kinds_for(name)
+        ]
+        watches = [pool.submit(scenario.watch) for scenario in scenarios if scenario.play()]
+        for watch in watches:
+            watch.result()
+    pair.assert_agreement()
+    assert len(watches) > 0.9 * len(scenarios), "too many scenarios ended early at a known difference"
