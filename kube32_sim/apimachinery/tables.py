@@ -186,11 +186,12 @@ def partial_list(
     version: str = "v1",
 ) -> bytes:
     """Build a PartialObjectMetadataList from the encoded metadata of its items."""
-    head = b'{"kind":"PartialObjectMetadataList","apiVersion":"meta.k8s.io/%b","metadata":%b,"items":[' % (
+    head = b'{"kind":"PartialObjectMetadataList","apiVersion":"meta.k8s.io/%b","metadata":%b,"items":' % (
         version.encode(),
         list_meta(resource_version, continue_, remaining),
     )
-    return head + b",".join([partial_object(metadata, version) for metadata in metadatas]) + b"]}"
+    items = b",".join([partial_object(metadata, version) for metadata in metadatas])
+    return head + (b"[%b]}" % items if items else b"null}")
 
 
 def _encode_header(columns: bytes, meta: bytes, version: str) -> bytes:

@@ -206,8 +206,8 @@ def resolve_profile(options: ServeOptions) -> Profile:
         base = replace(base, kubelet=KubeletRules(wasm_only=True))
         api, controllers = replace(api, strict=True, service_accounts=False), controllers - {"serviceaccount"}
     if base is KUBERNETES and not controllers:
-        # A standalone kube-apiserver, as in envtest, runs without this plugin because nothing creates the accounts.
-        api = replace(api, service_accounts=False)
+        # A standalone kube-apiserver, as in envtest: nothing creates ServiceAccounts, and no add-on needs the CA.
+        api = replace(api, service_accounts=False, system_config_maps=False)
     if base is KUBERNETES and options.scheduler_profile in ("kube32", "kestrel"):
         on_demand = {**base.controller_rules.on_demand, **BOARD_SCHEDULER_OVERRIDES}
         base = replace(base, controller_rules=replace(base.controller_rules, on_demand=on_demand))

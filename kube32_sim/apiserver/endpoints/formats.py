@@ -96,7 +96,7 @@ class ResponseFormat(Protocol):
 def build_lazy_list(response_format: ResponseFormat, resource_type: ResourceType, page: Page) -> LazyList:
     """Return the equivalent of `encode_list` as a LazyList, whose items are encoded on demand."""
     empty = response_format.encode_list(resource_type, replace(page, items=())).removesuffix(b"\n")
-    head = empty.removesuffix(b',"%b":[]}' % response_format.items_key.encode()) + b"}"
+    head = empty.rpartition(b',"%b":' % response_format.items_key.encode())[0] + b"}"
     return LazyList(head, response_format.items_key, response_format.items(resource_type, page))
 
 

@@ -83,10 +83,11 @@ def plan_deletion(
     if deleting and strategy.waits_for_grace_period and (old_seconds := old.get("deletionGracePeriodSeconds")):
         if options.grace is None or (seconds := 1 if options.grace < 0 else options.grace) >= old_seconds:
             return current, False
-        deadline = parse_time(old["deletionTimestamp"]) - old_seconds + seconds
+        old_deadline = parse_time(old["deletionTimestamp"])
+        deadline = (old_deadline - old_seconds if old_deadline < MAX_TIMESTAMP else now) + seconds
         if deadline < now:
             deadline, seconds = now, min(seconds, 1)
-        metadata["deletionTimestamp"] = rfc3339(deadline)
+        metadata["deletionTimestamp"] = rfc3339(min(deadline, MAX_TIMESTAMP))
     elif deleting:
         seconds = 0
     else:

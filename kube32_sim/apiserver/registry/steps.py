@@ -154,7 +154,7 @@ class WritePipeline:
         check_update_preconditions(request, metadata, old["metadata"], mode.patch)
         if (
             request.subresource != "status"
-            or request.resource_type.unstructured
+            or request.resource_type.strategy.defaults_status
             or not _is_status_only_update(obj, old)
         ):
             request.resource_type.strategy.default(obj)

@@ -167,7 +167,7 @@ def test_partial_object_and_list_wrap_metadata() -> None:
         "metadata": {"resourceVersion": "5", "continue": "c", "remainingItemCount": 1},
         "items": [expected, expected],
     }
-    assert orjson.loads(partial_list([], "5"))["items"] == []
+    assert orjson.loads(partial_list([], "5"))["items"] is None
 
 
 def test_parse_include_accepts_only_known_values() -> None:

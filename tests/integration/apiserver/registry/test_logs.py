@@ -142,7 +142,7 @@ async def test_container_name_is_required_and_validated(cluster: Cluster) -> Non
 async def test_log_returns_404_if_node_is_missing(cluster: Cluster) -> None:
     await create_pod(cluster, RUNNING)
     await cluster.client.delete(NODES, "", "n")
-    with pytest.raises(ApiError, match=r'^nodes "n" not found$') as caught:
+    with pytest.raises(ApiError, match=r'^pods "n" not found$') as caught:
         read_log(cluster)
     assert caught.value.code == 404
 

@@ -164,7 +164,7 @@ async def test_service_proxy_resolves_target_before_returning_501(
 async def test_valid_pod_connection_returns_501(cluster: Cluster) -> None:
     created = await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
     for subresource in ("exec", "attach", "portforward"):
-        with pytest.raises(ApiError, match=r'^nodes "n" not found$'):
+        with pytest.raises(ApiError, match=r'^pods "n" not found$'):
             await connections.connect_error(cluster.registry, write_request(cluster, "pods", "p", subresource))
     await cluster.client.create(NODES, "", node("n"))
     ip = {"status": {"podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}]}}

@@ -305,13 +305,11 @@ async def test_validation_error_message_is_size_limited(cluster: Cluster) -> Non
 @pytest.mark.parametrize(
     ("resource", "namespace", "key"),
     [
-        (MAPS, "default", "configmaps/default/x"),
-        (NODES, "", "minions/x"),
         (SERVICES, "default", "services/specs/default/x"),
-        (Resource("networking.k8s.io", "v1", "ingresses"), "default", "ingress/default/x"),
+        (Resource("", "v1", "limitranges"), "default", "limitranges/default/x"),
     ],
 )
-async def test_update_of_missing_object_with_uid_conflicts(
+async def test_update_of_missing_object_with_uid_conflicts_only_if_it_could_create(
     cluster: Cluster, resource: Resource, namespace: str, key: str
 ) -> None:
     body = {"metadata": {"name": "x", "uid": "old"}}
@@ -319,9 +317,7 @@ async def test_update_of_missing_object_with_uid_conflicts(
     assert error.code == 409
     assert f"Code: 4, Key: /registry/{key}, ResourceVersion: 0, AdditionalErrorMsg" in error.message
     assert error.message.endswith("Precondition failed: UID in precondition: old, UID in object meta: ")
-    assert (
-        await expect_error(cluster.registry.update(write_request(cluster, MAPS, "x"), {"metadata": {"name": "x"}}))
-    ).code == 404
+    assert (await expect_error(cluster.registry.update(write_request(cluster, MAPS, "x"), body))).code == 404
 
 
 @pytest.mark.parametrize("name", ["", None])
