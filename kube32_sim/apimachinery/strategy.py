@@ -75,8 +75,6 @@ class Strategy:
     create_on_update = False
     # PUT without resourceVersion is accepted (upstream: AllowUnconditionalUpdate).
     unconditional_update = True
-    # `default` also fills in fields of the status.
-    defaults_status = False
     # A status write counts as a report even if it changes nothing (see `Registry`).
     status_is_report = False
     # If false, a graceful DELETE sets `deletionTimestamp` to now, and a second one removes the object.
@@ -106,6 +104,9 @@ class Strategy:
 
     def default(self, obj: JsonObject) -> None:
         """Fill in the defaults of the kind's schema version (idempotent; runs after every decode)."""
+
+    def default_status(self, obj: JsonObject) -> None:
+        """Fill in the defaults of the status. Runs instead of `default` if a status write left the spec untouched."""
 
     def check_served(self, context: WriteContext) -> None:
         """Check that the resource type is still served, just before a new object is stored.

@@ -129,7 +129,6 @@ class CustomResourceStrategy(Strategy):
     """Strategy for one version of a custom resource."""
 
     unconditional_update = False
-    defaults_status = True
 
     def __init__(self, version: CustomVersion) -> None:
         self._version = version
@@ -137,6 +136,9 @@ class CustomResourceStrategy(Strategy):
     @cached_property
     def uses_cel(self) -> bool:  # type: ignore[override]
         return self._version.rules is not None
+
+    def default_status(self, obj: JsonObject) -> None:
+        self.default(obj)
 
     def default(self, obj: JsonObject) -> None:
         self._version.apply_defaults(obj)

@@ -20,7 +20,9 @@ class NodeStrategy(Strategy):
     """Strategy for Nodes, which, unlike most kinds, may be created with a status."""
 
     status_is_report = True
-    defaults_status = True
+
+    def default_status(self, obj: JsonObject) -> None:
+        self.default(obj)
 
     def default(self, obj: JsonObject) -> None:
         spec = obj.setdefault("spec", {})

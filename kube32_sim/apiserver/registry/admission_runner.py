@@ -101,7 +101,7 @@ class DynamicAdmissionRunner:
         attempt = self._dynamic.create_attempt(request, UPDATE, obj, old, options, view=view)
         warnings += await attempt.mutate(lambda changed: pipeline.mutate_update(request, changed, old))
         validate = partial(pipeline.validate_update, defer_quota=True)
-        await run_step(validate, request, attempt.obj, old, update, size=request.size)
+        await run_step(validate, request, attempt.obj, old, size=request.size)
         warnings += await attempt.validate(request.name, attempt.obj)
         if converter is None:
             return AdmissionResult(attempt.obj, old, current.revision, warnings)

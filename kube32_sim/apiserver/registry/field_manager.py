@@ -265,13 +265,17 @@ def _new_object_field_set(resource_type: ResourceType, obj: JsonObject) -> Field
 
 def preserve_timestamps(obj: JsonObject, old: JsonObject) -> None:
     """Restore the old managedFields if a write changes nothing but their timestamps."""
+    for name, value in obj.items():
+        if name != "metadata" and value is not old.get(name) and value != old.get(name):
+            return
     old_entries, new_entries = managed_fields_of(old), managed_fields_of(obj)
+    ignored = {"managedFields": None, "resourceVersion": None}
     if (
         new_entries
         and old_entries
-        and new_entries != old_entries
+        and obj.keys() == old.keys()
+        and obj["metadata"] | ignored == old["metadata"] | ignored
         and _strip_timestamps(new_entries) == _strip_timestamps(old_entries)
-        and without_managed_fields(obj) == without_managed_fields(old)
     ):
         obj["metadata"]["managedFields"] = old_entries
 

@@ -383,7 +383,7 @@ class Registry:
             old = current.object()
             obj = transform(old) if mode.patch else transform({})
             outcome.warnings = self.pipeline.begin_update(request, obj, old, mode)
-            self.pipeline.validate_update(request, obj, old, mode, defer_quota=False)
+            self.pipeline.validate_update(request, obj, old, defer_quota=False)
             return self._finish_update(request, obj, current, outcome)
 
         def admitted_updater(admitted: AdmissionResult, current: StoredObject) -> JsonObject | Remove | None:

@@ -152,11 +152,9 @@ class WritePipeline:
             ensure_namespace_matches(request, metadata)
             check_name(metadata, request.name)
         check_update_preconditions(request, metadata, old["metadata"], mode.patch)
-        if (
-            request.subresource != "status"
-            or request.resource_type.strategy.defaults_status
-            or not _is_status_only_update(obj, old)
-        ):
+        if request.subresource == "status" and _is_status_only_update(obj, old):
+            request.resource_type.strategy.default_status(obj)
+        else:
             request.resource_type.strategy.default(obj)
         warnings = drop_duplicate_owners(metadata)
         if not mode.managed:
@@ -166,12 +164,8 @@ class WritePipeline:
     def mutate_update(self, request: WriteRequest, obj: JsonObject, old: JsonObject) -> list[str]:
         return list(plugins.mutate("update", obj, old, self.context(request), self._config))
 
-    def validate_update(
-        self, request: WriteRequest, obj: JsonObject, old: JsonObject, mode: UpdateMode, *, defer_quota: bool
-    ) -> None:
+    def validate_update(self, request: WriteRequest, obj: JsonObject, old: JsonObject, *, defer_quota: bool) -> None:
         strategy, context = request.resource_type.strategy, self.context(request)
-        if mode.managed:
-            preserve_timestamps(obj, old)
         _preserve_system_fields(obj["metadata"], old["metadata"])
         if request.subresource == "status":
             strategy.prepare_status_update(obj, old, context)
@@ -201,6 +195,7 @@ class WritePipeline:
         warnings = [*plugins.collect_warnings(obj, old, context, self._config)]
         warnings += request.resource_type.strategy.warnings(obj, old, context)
         warnings += self._hooks.before_update(request.resource_type, obj, old, context)
+        preserve_timestamps(obj, old)
         return warnings
 
     def check_size(self, obj: JsonObject, old: JsonObject | None = None) -> None:

@@ -77,3 +77,20 @@ differences:
 - reason: The Scale of a custom resource has the same column types as that of a built-in kind.
   request: /widgets/a/scale
   path: ^body.columnDefinitions.\d.(format|type)
+- reason: 1.36 does not track the metadata in status writes to custom resources, even for a manager with other fields.
+  request: /widgets
+  path: managedFields.\d.fieldsV1.f:metadata$
+  simulated: ^None
+- reason: Go iterates over the properties of a schema in random order.
+  request: /widgets
+  path: ^(errors|warnings).order
+- reason: Extra path segments after a custom resource's subresource are not ignored.
+  request: /widgets/a/status/a
+  simulated: ^404
+- reason: UID preconditions are honored in `bindings` and in the Scale of a custom resource, where upstream ignores them.
+  request: /bindings|/widgets/a/scale
+  simulated: UID in precondition
+- reason: Tables and metadata-only responses include the template generation, which upstream adds to whole objects only.
+  request: /daemonsets.*as=
+  path: metadata.annotations
+  real: ^None

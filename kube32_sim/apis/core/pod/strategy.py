@@ -29,6 +29,9 @@ class PodStrategy(Strategy):
 
     def default(self, obj: JsonObject) -> None:
         default_pod(obj, self.explicit_requests)
+        self.default_status(obj)
+
+    def default_status(self, obj: JsonObject) -> None:
         status = obj.get("status")
         if status and ("podIP" in status or "podIPs" in status):
             sync_pod_ips(status)

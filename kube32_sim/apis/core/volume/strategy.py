@@ -14,7 +14,9 @@ class PersistentVolumeStrategy(SpecStrategy):
     """Write strategy for PersistentVolume objects."""
 
     returns_deleted = True
-    defaults_status = True
+
+    def default_status(self, obj: JsonObject) -> None:
+        self.default(obj)
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         if not spec.get("persistentVolumeReclaimPolicy"):
@@ -57,7 +59,9 @@ class PersistentVolumeClaimStrategy(SpecStrategy):
     """Write strategy for PersistentVolumeClaim objects."""
 
     returns_deleted = True
-    defaults_status = True
+
+    def default_status(self, obj: JsonObject) -> None:
+        self.default(obj)
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("volumeMode", "Filesystem")

@@ -65,7 +65,8 @@ schemas: &custom
   - {do: PUT $object, base: current, body: {spec: *spec, status~: *spec}, query: *options}
   - {do: PATCH $object, body: {spec: *spec}}
   - {do: PATCH $object/status, body: {status: *spec, spec~: *spec}}
-  - &apply {do: !mostly [PATCH $object, PATCH $object/status], type: apply-patch+yaml, base: sample, body: {spec: *spec, status~: *spec}, query: {fieldManager: !one [a, b], force~: "true"}}
+  - {do: PATCH $object/status, type: apply-patch+yaml, base: sample, body: {metadata: {labels: null}, spec: null, status: *spec}, query: {fieldManager: a}}
+  - &apply {do: PATCH $object, type: apply-patch+yaml, base: sample, body: {spec: *spec, status~: *spec}, query: {fieldManager: !one [a, b], force~: "true"}}
   - {do: GET $collection, accept: *table, query: {fieldSelector~: !one [spec.count=2, spec.text=, spec.ratio=1]}}
 
 versions:

@@ -21,6 +21,7 @@ import re
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import replace
+from itertools import pairwise
 from random import Random
 from string import Template
 from urllib.parse import urlencode
@@ -30,7 +31,7 @@ import yaml
 
 from kube32_sim.apimachinery.patch import apply_merge_patch
 from kube32_sim.apimachinery.types import JsonObject
-from tests.conformance.apiserver.comparison import Exchange, Request, Response
+from tests.conformance.apiserver.comparison import Exchange, Request, Response, normalize
 from tests.conformance.apiserver.pair import Connection, ServerPair
 from tests.conformance.apiserver.protocol.templates import TEMPLATES, expand
 from tests.conformance.apiserver.samples import SAMPLES
@@ -70,6 +71,13 @@ def _build_crd_steps(template: JsonObject) -> list[JsonObject]:
         },
         {"do": "GET $collection", "until": "WidgetList"},
     ]
+
+
+def _only_reorders_managers(old: JsonObject, new: JsonObject) -> bool:
+    """Return whether an event only reorders managedFields, which depends on the second in which a write arrives."""
+    before, after = (normalize(Response(200, "", [], obj)) for obj in (old, new))
+    managers = [re.findall(r"'(?:manager|subresource)': '[^']*'", str(obj)) for obj in (old, new)]
+    return before == after and managers[0] != managers[1]
 
 
 class _ServerState:
@@ -118,7 +126,9 @@ class _ServerState:
         if response.code != 200:
             return response
         events = map(orjson.loads, response.body.splitlines()) if isinstance(response.body, str) else [response.body]
-        return replace(response, body={"items": [event["object"] | {"event": event["type"]} for event in events]})
+        items = [event["object"] | {"event": event["type"]} for event in events]
+        items[1:] = [new for old, new in pairwise(items) if not _only_reorders_managers(old, new)]
+        return replace(response, body={"items": items})
 
 
 class Scenario:

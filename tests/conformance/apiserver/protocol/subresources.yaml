@@ -13,12 +13,12 @@ anchors:
 - &scale {apiVersion: !mostly [autoscaling/v1, autoscaling/v1, apps/v1], kind: Scale, metadata: *metadata, spec: {replicas: !one [0, 1, 2, 3, -1, null]}, status~: {replicas: 9}}
 - &resources {requests~: {cpu: !one [100m, "1", "3", null]}, limits~: {cpu: !one ["2", "4", null], memory~: 1Gi}}
 
-scale: &scaling
+scale:
   kinds: /(Deployment|ReplicaSet|StatefulSet|ReplicationController)$
   count: 20
   steps:
-  - {do: !mostly [GET $object/scale, GET $object-x/scale, DELETE $object/scale], accept~: *table}
-  - {do: !mostly [PUT $object/scale, PUT $object-x/scale], body: *scale, query: *options}
+  - &getScale {do: !mostly [GET $object/scale, GET $object-x/scale, DELETE $object/scale], accept~: *table}
+  - &putScale {do: !mostly [PUT $object/scale, PUT $object-x/scale], body: *scale, query: *options}
   - {do: !mostly [PATCH $object/scale, PATCH $object-x/scale], type: *patchType, body: *scale, query: *patchOptions}
   - {do: PATCH $object/scale, type: apply-patch+yaml, body: *scale, query: {fieldManager: a, force: "true"}}
   - {do: PATCH $object/scale, type: json-patch+json, body: [{op: !one [add, replace, remove, test], path: /spec/replicas, value: 2}]}
@@ -26,8 +26,8 @@ scale: &scaling
   - {do: PATCH $object, body: {spec: {template: {spec: {nodeSelector: {beta.kubernetes.io/os: linux}}}}}}
 
 custom-scale:
-  <<: *scaling
-  kinds: /ConfigMap
+  count: 15
+  steps: [*getScale, *putScale, {do: PATCH $object/scale, type~: *patchType, body: *scale, query: *patchOptions}]
   collection: /apis/$id.example.com/v1/namespaces/$namespace/widgets
   sample: {apiVersion: $id.example.com/v1, kind: Widget, metadata: {name: a}, spec: {replicas: 1, selector: a=b}}
   versions:

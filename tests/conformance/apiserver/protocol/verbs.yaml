@@ -69,12 +69,13 @@ verbs: &verbs
     type: json-patch+json
     body: [{op: !mostly [!one [add, remove, replace, test], copy, move, other], path: *pointer, from~: *pointer, value: !mostly [x, null]}]
     query: *write
-  - {do: *patch, type: apply-patch+yaml, base: sample, body: *change, query: *apply}
+  - {do: PATCH $object, type: apply-patch+yaml, base: sample, body: *change, query: *apply}
   - {do: *patch, type: apply-patch+yaml, body: {apiVersion: $apiVersion, kind: $kind, metadata: {name: $name, labels~: {b: !one [x, z]}}}, query: *apply}
   - !one
     - {do: DELETE $object, query: *delete, accept~: *accept}
     - {do: DELETE $object, body: {<<: *delete, preconditions: *preconditions}}
-    - {do: DELETE $collection, query: {labelSelector: *selector}, body: {<<: *delete, preconditions~: *preconditions}, accept~: *accept}
+    - {do: DELETE $collection, query: {labelSelector: *selector}, body: {<<: *delete, preconditions~: *preconditions}}
+    - {do: DELETE $collection, query: {labelSelector: *selector, dryRun: All}, accept: *accept}
   watch:
     do: GET $collection
     query: {watch: 1, resourceVersion: $stale, labelSelector: *selector}
@@ -197,7 +198,7 @@ merging:
         template:
           spec:
             containers: !some [{name: b, $patch: delete}, {name: c, image: c}, {name: d, image: d, env~: [{name: A, $patch: delete}]}, !mostly [{name: web}, {$patch: replace}, {image: a}, 1]]
-            $setElementOrder/containers~: !some [{name: web}, {name: c}, {name: d}]
+            $setElementOrder/containers~: [{name: !one [web, d]}, {name: c}]
             volumes~: [{name: a, $retainKeys: !mostly [[name, hostPath], [name], 1], hostPath: {path: /a}}]
   - do: PATCH $object/status
     type: !one [apply-patch+yaml, strategic-merge-patch+json]

@@ -158,5 +158,19 @@ async def test_second_delete_changes_a_pod_only_if_it_shortens_the_grace_period(
 
 async def test_terminating_namespace_rejects_evictions(bare, wire) -> None:
     await bare.client.create(NAMESPACES, "", named("n"))
-    await bare.client.delete(NAMESPACES, "", "n")
+    assert "deletionGracePeriodSeconds" not in (await bare.client.delete(NAMESPACES, "", "n"))["metadata"]
     assert (await wire("POST", "/api/v1/namespaces/n/pods/p/eviction", {"metadata": {"name": "p"}})).status == 403
+
+
+async def test_status_patch_fills_in_pod_ips(bare, wire) -> None:
+    await bare.client.create(PODS, "default", pod_manifest())
+    response = await wire("PATCH", f"{CORE}/pods/p/status", {"status": {"podIP": "10.1.0.1"}}, **MERGE)
+    assert response.json()["status"]["podIPs"] == [{"ip": "10.1.0.1"}]
+
+
+async def test_update_that_changes_only_a_manager_timestamp_stores_nothing() -> None:
+    async with Cluster(profile="kubernetes", nodes=0, clock="virtual", controllers="none") as cluster:
+        discarded = {"spec": {"finalizers": ["example.com/a"]}}
+        first = await cluster.client.patch(NAMESPACES, "", "default", discarded)
+        await cluster.advance(5)
+        assert await cluster.client.patch(NAMESPACES, "", "default", discarded) == first

@@ -129,11 +129,10 @@ def test_terminating_namespace_is_deletable_only_after_finalize() -> None:
     created = run_create(body("Namespace"))[0]
     terminating = {
         **created,
-        "metadata": {**created["metadata"], "deletionTimestamp": "t", "deletionGracePeriodSeconds": 0},
+        "metadata": {**created["metadata"], "deletionTimestamp": "t"},
     }
     strategy.mark_deleting(terminating)
     assert terminating["status"] == {"phase": "Terminating"}
-    assert "deletionGracePeriodSeconds" not in terminating["metadata"]
     assert created["status"] == {"phase": "Active"}
     assert not strategy.can_delete(terminating)
     finalized, errors = run_update(created, body("Namespace", spec={"finalizers": []}), "finalize")

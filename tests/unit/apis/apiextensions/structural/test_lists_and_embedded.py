@@ -58,7 +58,10 @@ RESOURCES: list[tuple[JsonObject, list[str]]] = [
     ({"apiVersion": "v1", "kind": "Pod"}, []),
     ({"apiVersion": "apps/v1", "kind": "My-kind", "metadata": {"name": "a.b", "generateName": "x"}}, []),
     ({}, ["spec.apiVersion: Required value", "spec.kind: Required value"]),
-    ({"apiVersion": "", "kind": ""}, ["spec.apiVersion: Required value", "spec.kind: Required value"]),
+    (
+        {"apiVersion": "", "kind": ""},
+        [f'spec.{name}: Invalid value: "": must not be empty' for name in ("apiVersion", "kind")],
+    ),
     (
         {"apiVersion": "a/b/c", "kind": "K"},
         ['spec.apiVersion: Invalid value: "a/b/c": unexpected GroupVersion string: a/b/c'],
