@@ -79,7 +79,8 @@ class JournalIndex:
         if entry.action == REMOVED and not entry.starts_deletion:
             deletions = [item for item in self.by_uid(entry.uid) if item.entry.action == DELETED]
             return self._as_list(self._find_last(deletions, write.position, _starts_deletion))
-        if entry.group_resource == PODS and entry.action == CHANGED and entry.node and not entry.previous_node:
+        binds = entry.group_resource == PODS and entry.action == CHANGED and entry.node and not entry.previous_node
+        if binds or _reason(entry) == "FailedScheduling":
             return self._as_list(self._find_last(self.by_uid(entry.uid), write.position, lambda item: True))
         if entry.starts_deletion and entry.manager == KUBELET:  # The node was powered off.
             node_history = self._by_name.get((NODES, "", entry.node), ())

@@ -119,6 +119,14 @@ async def test_scheduled_link_reports_only_feasible_node(cluster: Cluster) -> No
     assert last_link(cluster, obj).message.endswith(", the only feasible node")
 
 
+@pytest.mark.parametrize("cluster", ["kubernetes"], indirect=True)
+async def test_failed_scheduling_is_linked_to_pod_creation(cluster: Cluster) -> None:
+    obj = await cluster.client.create(PODS, "default", pod("a", spec={"nodeSelector": {"new": "yes"}}))
+    await cluster.advance("1s")
+    _, failure = chain_of(cluster, obj)
+    assert (failure.reason, failure.cause_indexes) == ("FailedScheduling", (0,))
+
+
 async def test_chain_includes_failed_scheduling_before_success(cluster: Cluster) -> None:
     await cluster.client.create(PODS, "default", pod("a", spec={"nodeSelector": {"new": "yes"}}))
     await cluster.advance("5s")
