@@ -98,8 +98,8 @@ class NodeInfo:
     revision: int = 0
     reports_free: bool = False
 
-    def includes(self, pod: PodInfo) -> bool:
-        """Return whether the node's last reported allocatable resources already exclude the pod's usage."""
+    def accounts_for(self, pod: PodInfo) -> bool:
+        """Return whether the pod's usage is already subtracted from the allocatable amounts that the node reported."""
         return self.reports_free and not pod.unsettled and pod.revision <= self.revision
 
 
@@ -324,7 +324,7 @@ class SchedulerCache:
         credits, uncountable = [], []
         self._outdated.discard(node.name)
         for pod in self._assigned.get(node.name, {}).values():
-            if info.includes(pod):
+            if info.accounts_for(pod):
                 credits.append(pod.requirements.usage)
             elif info.reports_free and not pod.unsettled:
                 self._outdated.add(node.name)
@@ -433,7 +433,7 @@ class SchedulerCache:
         """
         if pod.requirements.uncountable:
             self._rebuild_node_entry(info)
-        elif info.includes(pod):
+        elif info.accounts_for(pod):
             node, usage = self.table.nodes[info.node.name], pod.requirements.usage
             if self.model.capacity_is_allocatable:
                 node.capacity = tuple(total + sign * used for total, used in zip(node.capacity, usage, strict=True))

@@ -226,7 +226,7 @@ def _decode_expr(message: Message) -> Expr:
         reader = _EXPR_DECODERS.get(number)
         if reader is not None:
             return reader(message.number(2), read(message.raw(number)))
-    raise ValueError("expression has no kind")
+    raise ValueError("invalid CEL syntax tree: expression has no kind")
 
 
 def _decode_constant(id_: int, message: Message) -> Expr:
@@ -234,7 +234,7 @@ def _decode_constant(id_: int, message: Message) -> Expr:
         if 0 < number < len(_CONSTANT_KINDS):
             kind = _CONSTANT_KINDS[number]
             return Constant(id_, kind, _decode_constant_value(kind, message, number))
-    raise ValueError("constant has no kind")
+    raise ValueError("invalid CEL syntax tree: constant has no kind")
 
 
 def _decode_constant_value(kind: str, message: Message, number: int) -> bool | int | float | str | bytes | None:

@@ -89,7 +89,7 @@ def build_explanation(state: ClusterState, candidate: CandidatePod, profile: str
             placement, profile, limits=tuple(_compute_headroom(simulation, candidate.obj)), warnings=warnings
         )
     verifier = ChangeVerifier(state, candidate, profile, simulation, translator)
-    verified = verifier.verify_all(_propose_changes(state, simulation, candidate.obj))
+    verified = verifier.select_verified(_propose_changes(state, simulation, candidate.obj))
     changes = tuple(sorted(verified, key=lambda change: change.sort_key))
     pair = () if changes else verifier.find_pair()
     return Explanation(placement, profile, changes, pair, warnings=warnings)
@@ -172,7 +172,8 @@ class ChangeVerifier:
         self._translator = translator
         self._state, self._candidate, self._profile, self._simulation = state, candidate, profile, simulation
 
-    def verify_all(self, candidates: Iterable[tuple[int | None, Iterator[Change]]]) -> Iterator[Change]:
+    def select_verified(self, candidates: Iterable[tuple[int | None, Iterator[Change]]]) -> Iterator[Change]:
+        """Yield the changes that let the pod run, up to the limit of each category (None for no limit)."""
         for limit, changes in candidates:
             verified = 0
             for attempt, change in enumerate(changes, 1):

@@ -37,7 +37,7 @@ class Message:
             return 0
         if isinstance(values[-1], int):
             return values[-1]
-        raise ValueError(f"field {number} is not a number")
+        raise ValueError(f"protobuf field {number} is not a number")
 
     def raw(self, number: int) -> bytes:
         """Return a bytes field's last value, or empty bytes if absent. Raise ValueError for a varint."""
@@ -62,7 +62,7 @@ class Message:
 def _require_bytes(value: int | bytes, number: int) -> bytes:
     if isinstance(value, bytes):
         return value
-    raise ValueError(f"field {number} is a number, expected bytes")
+    raise ValueError(f"protobuf field {number} is a number, expected bytes")
 
 
 def read(data: bytes) -> Message:

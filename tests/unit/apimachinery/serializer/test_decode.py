@@ -96,7 +96,7 @@ def test_type_errors_match_go(key: str, value: dict[str, Any], message: str) -> 
     assert str(raised.value) == f"json: cannot unmarshal {message}"
 
 
-def test_first_type_error_is_reported_unless_parser_fails() -> None:
+def test_first_type_error_is_reported_unless_a_quantity_is_invalid() -> None:
     two_errors = {"data": {"n": 5}, "metadata": {"name": 7}}
     with pytest.raises(DecodeError, match=r"ConfigMap\.data"):
         decode_value(two_errors, CONFIG_MAP)
