@@ -314,7 +314,7 @@ class Cluster:
         computed = COMPUTED_RESOURCES if self.profile.api.computed_endpoints else ()
         crds, health_error = StoreCRDSource(self.store), lambda: self.store.health_error
         parts = self.registry.table, metrics.text, lambda: self._ready, crds, computed, health_error
-        non_resource_handler = NonResourceHandler(*parts, needs_store=self.store.optimistic)
+        non_resource_handler = NonResourceHandler(*parts, liveness_error=lambda: self.store.connection_error)
         tokens = BearerTokenAuthenticator(
             self._users_by_token, self.clock.now, self.registry.lookup, self.registry.signing_key
         )

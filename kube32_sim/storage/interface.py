@@ -166,6 +166,10 @@ class Store(Protocol):
     def health_error(self) -> str:
         """The reason why the store is unhealthy, or "" if it is healthy."""
 
+    @property
+    def connection_error(self) -> str:
+        """The reason why the store cannot watch its remote backend, or "" if it can or has none."""
+
     async def wait_until_durable(self, revision: int) -> None:
         """Wait until `revision` is durable. Raise `StoreUnavailableError` if it is rolled back."""
 

@@ -164,6 +164,10 @@ class MemoryStore:
     def health_error(self) -> str:
         return ""
 
+    @property
+    def connection_error(self) -> str:
+        return ""
+
     async def wait_until_durable(self, revision: int) -> None:
         return
 

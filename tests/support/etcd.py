@@ -1,4 +1,4 @@
-"""Run a real single-member etcd on free loopback ports."""
+"""Run a real etcd on free loopback ports."""
 
 from __future__ import annotations
 
@@ -34,6 +34,7 @@ class Etcd:
         self.directory = directory
         self._tls, self._executable, self._fsync = tls, executable, fsync
         self.port, self._peer, self._health = reserve_port(), reserve_port(), reserve_port()
+        self.members = [self]
         self._process: subprocess.Popen[bytes] | None = None
 
     @property
@@ -45,6 +46,14 @@ class Etcd:
         return f"etcd://127.0.0.1:{self.port}"
 
     def start(self) -> None:
+        """Start all `members` of this etcd's cluster that are not running, and wait until this one is healthy."""
+        peers = ",".join(f"{member.port}=http://127.0.0.1:{member._peer}" for member in self.members)
+        for member in self.members:
+            if member._process is None:
+                member._spawn(peers)
+        until(self._is_healthy, "etcd is healthy")
+
+    def _spawn(self, peers: str) -> None:
         client = f"http{'s' * bool(self._tls)}://127.0.0.1:{self.port}"
         peer = f"http://127.0.0.1:{self._peer}"
         with (self.directory / "etcd.log").open("ab") as log:
@@ -52,18 +61,17 @@ class Etcd:
                 [
                     self._executable or ETCD.path(),
                     f"--unsafe-no-fsync={not self._fsync}",
-                    *("--data-dir", str(self.directory / "data")),
+                    *("--name", str(self.port), "--data-dir", str(self.directory / "data")),
                     *("--listen-client-urls", client, "--advertise-client-urls", client),
                     *("--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer),
                     *("--listen-metrics-urls", f"http://127.0.0.1:{self._health}"),  # Serves /health without TLS.
                     *self._tls,
-                    *("--initial-cluster", f"default={peer}", "--logger", "zap", "--log-level", "warn"),
+                    *("--initial-cluster", peers, "--logger", "zap", "--log-level", "warn"),
                 ],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
             )
-        until(self._is_healthy, "etcd is healthy")
 
     def _is_healthy(self) -> bool:
         """Return whether etcd has a leader, which happens well after it starts listening."""

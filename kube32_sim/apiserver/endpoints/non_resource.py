@@ -71,8 +71,7 @@ class NonResourceHandler:
         definitions: Source of the CRDs to publish in OpenAPI.
         computed: Group-resources that discovery lists as read-only.
         health_error: Returns the store's error, or an empty string if it is healthy.
-        needs_store: Whether a store error also fails `/livez`. Disable it if a restart would not help, as with a full
-            disk.
+        liveness_error: Replaces `health_error` for `/livez`, which must ignore problems such as a full disk.
     """
 
     def __init__(
@@ -84,7 +83,7 @@ class NonResourceHandler:
         computed: discovery.GroupResources = (),
         health_error: Callable[[], str] = str,
         *,
-        needs_store: bool = True,
+        liveness_error: Callable[[], str] = str,
     ) -> None:
         self.discovery = discovery.DiscoveryHandler(table, read_only=computed)
         self._table = table
@@ -93,7 +92,7 @@ class NonResourceHandler:
         self._metrics = metrics
         self._ready = ready
         self._health_error = health_error
-        self._store_independent_probes = () if needs_store else ("livez",)
+        self._liveness_error = liveness_error
 
     def handle(self, info: RequestInfo, query: Query, accept: str, if_none_match: str) -> NonResourceResponse | None:
         """Return the response to a GET, or None if the path is unknown."""
@@ -142,7 +141,7 @@ class NonResourceHandler:
 
     def _run_check(self, prefix: str, check: str) -> bool:
         if check in _STORE_CHECKS:
-            return prefix in self._store_independent_probes or not self._health_error()
+            return not (self._liveness_error() if prefix == "livez" else self._health_error())
         return check != STARTUP_CHECK or self._ready()
 
     def _handle_discovery(self, info: RequestInfo, accept: str, if_none_match: str) -> NonResourceResponse:

@@ -104,7 +104,7 @@ class EtcdConnection:
         self._targets = [f"{format_url_host(host)}:{port}" for host, port in endpoints]
         self._tls = tls
         self._members: list[_Member] = []
-        self._current = 0
+        self.current = 0  # index of the member that receives requests
         self.name = ", ".join(self._targets)
 
     def open(self) -> None:
@@ -116,16 +116,17 @@ class EtcdConnection:
         for member in self._members:
             await member.channel.close()
 
-    def fail_over(self) -> None:
-        """Send future requests to the next member."""
-        self._current = (self._current + 1) % len(self._members)
+    def fail_over(self, failed: int) -> None:
+        """Send future requests to the next member, unless they no longer go to the member with index `failed`."""
+        if self.current == failed:
+            self.current = (failed + 1) % len(self._members)
 
     def txn(self, request: Message) -> Awaitable[Message]:
         """Run a write transaction. It may have been committed even if `StoreUnavailableError` is raised."""
         return self._call("Txn", request, writes=True)
 
     def read_txn(self, request: Message) -> Awaitable[Message]:
-        """Run a read-only transaction, which is safe to retry on another member."""
+        """Run a transaction that changes nothing, and is therefore safe to retry on another member."""
         return self._call("Txn", request)
 
     def range(self, request: Message) -> Awaitable[Message]:
@@ -137,13 +138,13 @@ class EtcdConnection:
     async def _call(self, method: str, request: Message, *, writes: bool = False) -> Message:
         last_error: rpc.AioRpcError | None = None
         for _ in self._members:
-            stub = self._members[self._current].kv
+            member = self.current
             try:
-                return await getattr(stub, method)(request, timeout=self.timeout)
+                return await getattr(self._members[member].kv, method)(request, timeout=self.timeout)
             except rpc.AioRpcError as error:
                 last_error = error
                 if error.code() in _FAILOVER_CODES:
-                    self.fail_over()
+                    self.fail_over(member)
                 if not self._is_retryable(error, writes=writes):
                     break
         assert last_error is not None
@@ -169,7 +170,7 @@ class EtcdConnection:
 
     def watch(self) -> Any:
         """Open a bidirectional watch stream to the current member."""
-        return self._members[self._current].watches.Watch(metadata=_REQUIRE_LEADER)
+        return self._members[self.current].watches.Watch(metadata=_REQUIRE_LEADER)
 
 
 def _was_never_sent(error: rpc.AioRpcError) -> bool:

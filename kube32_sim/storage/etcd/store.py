@@ -48,6 +48,7 @@ log = logging.getLogger(__name__)
 PAGE_SIZE = 500  # keys per request
 RECONNECT_TIMEOUT = 1.0  # seconds that a write waits for failover to another member
 REVISION_WAIT_TIMEOUT = 3.0  # seconds to wait for a revision that is not cached yet, as in kube-apiserver
+COMMIT_PROBE_INTERVAL = 1.0  # seconds
 COMPACTION_INTERVAL = 300.0  # seconds, as in kube-apiserver
 
 
@@ -61,7 +62,8 @@ class EtcdStore(WatchCache):
         self._etcd = connection
         self._if_same_history = b""  # pre-encoded condition that is added to every object write
         self._watcher = EtcdWatcher(connection, self.keys, lambda: self.revision, self.handle_response, self._relist)
-        self._compaction_task: asyncio.Task[None] | None = None
+        self._commit_error = ""  # set by a failed probe or object write, and cleared by a successful probe
+        self._tasks: list[asyncio.Task[None]] = []
 
     @classmethod
     async def open(
@@ -108,20 +110,26 @@ class EtcdStore(WatchCache):
                 if kv.key == store.keys.clock:
                     clock.resume(float(kv.value))
         store._watcher.start()
-        store._compaction_task = asyncio.get_running_loop().create_task(
-            store._compact(compaction), name="etcd compaction"
-        )
+        store._tasks = [
+            asyncio.create_task(store._compact(compaction), name="etcd compaction"),
+            asyncio.create_task(store._probe_commits(), name="etcd commit probe"),
+        ]
         return store
 
     @property
     def health_error(self) -> str:
+        """The reason why the etcd watch is down or etcd cannot commit, or "" if both work."""
+        return self.connection_error or self._commit_error
+
+    @property
+    def connection_error(self) -> str:
         """The reason why the etcd watch is down, or "" if it is healthy."""
         return self._watcher.health_error
 
     async def close(self) -> None:
-        if self._compaction_task is not None:
-            self._compaction_task.cancel()
-            await asyncio.wait([self._compaction_task])
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
         await self._watcher.stop()
         await self._etcd.close()
 
@@ -163,6 +171,26 @@ class EtcdStore(WatchCache):
                 await self._etcd.compact(requests.compaction_request(revision))
             except StoreUnavailableError as error:
                 log.debug("etcd compaction failed: %s", error.message)
+
+    async def _probe_commits(self) -> None:
+        """Periodically check that etcd can commit, because watches and reads still work when it is out of space.
+
+        The probe's condition never holds, so it creates no revision. etcd still replicates it and checks its quota.
+        """
+        probe = Transaction().if_mod_revision(self.keys.opened, -1).put(self.keys.opened, b"").message
+        while True:
+            await sleep(COMMIT_PROBE_INTERVAL)
+            try:
+                await self._etcd.read_txn(probe)
+            except StoreUnavailableError as error:
+                self._record_commit_error(error)
+            else:
+                self._commit_error = ""
+
+    def _record_commit_error(self, error: StoreUnavailableError) -> None:
+        if not self.health_error:
+            log.warning("%s; /readyz fails until etcd can commit again", error.message)
+        self._commit_error = error.message
 
     async def wait_for_revision(self, revision: int) -> bool:
         return await self.wait_until_synced(revision, REVISION_WAIT_TIMEOUT)
@@ -283,10 +311,10 @@ class EtcdStore(WatchCache):
     ) -> int:
         """Commit a write and return its revision, or 0 if it conflicted and should be retried.
 
-        Nothing is sent while etcd is unhealthy, because etcd might commit the write long after we reported a failure.
+        Nothing is sent while the watch is down, because etcd might commit the write long after we reported a failure.
         """
-        if self.health_error and not await self._watcher.wait_for_reconnect(RECONNECT_TIMEOUT):
-            raise StoreUnavailableError(f"{self.health_error}; nothing was written")
+        if self.connection_error and not await self._watcher.wait_for_reconnect(RECONNECT_TIMEOUT):
+            raise StoreUnavailableError(f"{self.connection_error}; nothing was written")
         before, scope, term = self.revision, current_scope(), CURRENT_TERM.get()
         txn.if_mod_revision(name, current.revision if current is not None else 0)
         guards = scope.revisions if scope is not None else {}
@@ -296,7 +324,11 @@ class EtcdStore(WatchCache):
             txn.put(guard, b"")
         if term:
             txn.if_value(self.keys.leader, term.encode())
-        response = await self._etcd.txn(txn.merge(self._if_same_history).message)
+        try:
+            response = await self._etcd.txn(txn.merge(self._if_same_history).message)
+        except StoreUnavailableError as error:
+            self._record_commit_error(error)
+            raise
         if not response.succeeded:
             await self._handle_conflict(name, object_key, current, scope, term)
             return 0
@@ -381,7 +413,7 @@ class EtcdStore(WatchCache):
         return f"etcd at {self._etcd.name} has lost data that this server read earlier; restart kube32-sim"
 
     def _stale_cache_error(self) -> StoreUnavailableError:
-        reason = f": {self.health_error}" if self.health_error else ""
+        reason = f": {self.connection_error}" if self.connection_error else ""
         return StoreUnavailableError(f"timed out waiting for this server's cache to catch up with etcd{reason}")
 
 

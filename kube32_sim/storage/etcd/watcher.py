@@ -80,7 +80,7 @@ class EtcdWatcher:
     async def _run(self) -> None:
         delay = INITIAL_BACKOFF
         while True:
-            before = self._position()
+            before, member = self._position(), self._connection.current
             try:
                 await self._watch()
             except rpc.AioRpcError as error:
@@ -95,7 +95,7 @@ class EtcdWatcher:
                 log.exception("unexpected error while watching etcd")
                 self._mark_unhealthy(f"cannot watch etcd at {self._connection.name}: {error!r}")
             delay = INITIAL_BACKOFF if self._position() > before else min(2 * delay, MAX_BACKOFF)
-            self._connection.fail_over()
+            self._connection.fail_over(member)
             await sleep(delay)
 
     def _mark_unhealthy(self, reason: str) -> None:

@@ -100,7 +100,8 @@ def test_health_reports_failed_startup_check() -> None:
 
 def test_store_error_fails_health_checks() -> None:
     store_errors = ["etcd is away"]
-    handler = NonResourceHandler(builtin_table(), lambda: "", lambda: True, health_error=lambda: "".join(store_errors))
+    checks = dict.fromkeys(("health_error", "liveness_error"), lambda: "".join(store_errors))
+    handler = NonResourceHandler(builtin_table(), lambda: "", lambda: True, **checks)
 
     def get(path: str) -> tuple[int, bytes]:
         response = handler.handle(paths.parse("GET", path), {}, "", "")

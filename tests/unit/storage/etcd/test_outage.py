@@ -13,6 +13,7 @@ import pytest_asyncio
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.etcd import requests, watcher
+from kube32_sim.storage.etcd.connection import EtcdConnection
 from kube32_sim.storage.etcd.store import EtcdStore
 from kube32_sim.storage.interface import CompactedError, StoreError, StoreUnavailableError
 from tests.support.etcd import Etcd, Stores, running_etcd, stores_on
@@ -77,7 +78,7 @@ async def test_writes_are_not_sent_to_unresponsive_etcd(
     store = await stores.open()
     own_etcd.pause()
     try:
-        await eventually(lambda: store.health_error, "the hang is detected")
+        await eventually(lambda: store.connection_error, "the hang is detected")
         with pytest.raises(StoreUnavailableError, match=r"; nothing was written$"):
             await store.create(MAPS, "a/refused", config_map("refused"))
         monkeypatch.setattr("kube32_sim.storage.etcd.store.RECONNECT_TIMEOUT", WAIT_TIMEOUT)
@@ -208,6 +209,16 @@ async def test_store_fails_over_to_next_endpoint(own_etcd: Etcd) -> None:
         await eventually(lambda: not store.health_error, "the watch is established")
     finally:
         await store.close()
+
+
+async def test_concurrent_failures_of_one_endpoint_fail_over_once(own_etcd: Etcd) -> None:
+    connection = EtcdConnection([("127.0.0.1", 1), own_etcd.endpoint], timeout=WAIT_TIMEOUT)
+    connection.open()
+    try:
+        await asyncio.gather(*(connection.range(requests.key_request(b"x")) for _ in range(2)))
+        assert connection.current == 1
+    finally:
+        await connection.close()
 
 
 async def test_open_fails_if_no_endpoint_is_reachable(tmp_path: Path) -> None:
