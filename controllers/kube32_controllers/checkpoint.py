@@ -53,17 +53,20 @@ class CheckpointController(Controller):
         checkpoint = lister.get(CHECKPOINTS, namespace, name)
         if checkpoint is None:
             return ReconcileResult()
-        if checkpoint["status"].get("phase") in FINISHED_PHASES:
+        pod_name = checkpoint["spec"].get("podName", "")
+        pod = lister.get(PODS, namespace, pod_name)
+        phase = checkpoint["status"].get("phase")
+        replaced = pod is not None and annotations_of(pod).get(RESTORE_FROM) == name
+        if pod and replaced and phase == "Completed":  # The server stopped before it could unmark the pod.
+            return ReconcileResult((_unmark(pod),))
+        if phase in FINISHED_PHASES:
             expiry = _time_of(checkpoint, "finishedAt") + RETENTION
             if now < expiry:
                 return ReconcileResult(requeue_at=expiry)
             return ReconcileResult((Delete(CHECKPOINTS, namespace, name, checkpoint["metadata"]["uid"]),))
-        pod_name = checkpoint["spec"].get("podName", "")
-        pod = lister.get(PODS, namespace, pod_name)
         if pod is None:
             return ReconcileResult((_finish(checkpoint, "Failed", f"pod {pod_name} not found", now),))
         # The phase is still Saving if the server stopped right after replacing the pod.
-        phase, replaced = checkpoint["status"].get("phase"), annotations_of(pod).get(RESTORE_FROM) == name
         if phase == "Moving" or (phase == "Saving" and replaced):
             return _track_move(checkpoint, pod, lister, now)
         other = lister.get(CHECKPOINTS, namespace, annotations_of(pod).get(RESTORE_FROM, ""))
@@ -140,10 +143,8 @@ def _track_move(checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: fl
     source, target = checkpoint["status"].get("nodeName", ""), checkpoint["status"].get("targetNode", "")
     if is_running(pod):
         message = f"moved from node {source} to node {target}"
-        patch = {"metadata": {"annotations": {RESTORE_FROM: None}}}
-        unmark = Patch(PODS, pod["metadata"]["namespace"], name_of(pod), patch)
         moved = _build_event(checkpoint, pod, "Moved", message)
-        return ReconcileResult((_finish(checkpoint, "Completed", message, now), unmark, moved))
+        return ReconcileResult((_finish(checkpoint, "Completed", message, now), _unmark(pod), moved))
     deadline = _time_of(checkpoint, "takenAt") + MOVE_TIMEOUT
     if not is_finished(pod) and now < deadline:
         return ReconcileResult(requeue_at=deadline)
@@ -152,6 +153,10 @@ def _track_move(checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: fl
     back = _build_recreate_action(checkpoint, pod, source if _is_node_ready(source, lister) else "", now, restore=False)
     failed = _build_event(checkpoint, pod, "MoveFailed", message)
     return ReconcileResult((back, _finish(checkpoint, "Failed", message, now), failed))
+
+
+def _unmark(pod: JsonObject) -> Patch:
+    return Patch(PODS, pod["metadata"]["namespace"], name_of(pod), {"metadata": {"annotations": {RESTORE_FROM: None}}})
 
 
 def _build_recreate_action(checkpoint: JsonObject, pod: JsonObject, node: str, now: float, *, restore: bool) -> Update:

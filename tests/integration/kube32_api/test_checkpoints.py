@@ -161,3 +161,13 @@ async def test_eviction_deletes_pods_that_cannot_move(cluster, api):
         await run_pod(cluster, pod)
         await evict(cluster, api, pod["metadata"]["name"])
     assert await names(cluster, PODS) == ["movable"]
+
+
+async def test_pod_is_unmarked_if_server_stopped_right_after_completing_its_move(cluster):
+    await run_pod(cluster, wasm_pod(annotations={"kube32.io/restore-from": "c"}))
+    move = {"metadata": {"name": "c"}, "spec": {"podName": "p", "action": "Move"}}
+    await cluster.client.create(CHECKPOINTS, "default", move)
+    await cluster.client.patch(CHECKPOINTS, "default", "c", {"status": {"phase": "Completed"}}, subresource="status")
+    await cluster.advance(5)
+    pod = await cluster.client.get(PODS, "default", "p")
+    assert (pod["spec"]["nodeName"], pod["metadata"].get("annotations")) == (CONTROL_PLANE, None)
