@@ -1,4 +1,4 @@
-"""Create, change and delete many kinds of objects, leaving nothing but Events behind."""
+"""Create, change and delete many kinds of objects, leaving only Events and the staged firmware behind."""
 
 from __future__ import annotations
 
@@ -9,11 +9,39 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Resource
+from kube32_sim.client import (
+    AUTOSCALERS,
+    CHECKPOINTS,
+    CRON_JOBS,
+    DAEMONSETS,
+    DEPLOYMENTS,
+    DEVICES,
+    FIRMWARE_ROLLOUTS,
+    JOBS,
+    NAMESPACES,
+    NODES,
+    PODS,
+    REPLICATION_CONTROLLERS,
+    SERVICES,
+    Resource,
+)
 from kube32_sim.cluster.cluster import Cluster
 from tests.support import policies
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
-from tests.support.objects import BUDGETS, ENDPOINTS, MAPS, SLICES, config_map, node, pod, service
+from tests.support.firmware import stage_firmware
+from tests.support.objects import (
+    BUDGETS,
+    CLAIMS,
+    ENDPOINTS,
+    MAPS,
+    SLICES,
+    STATEFUL_SETS,
+    claim_manifest,
+    config_map,
+    node,
+    pod,
+    service,
+)
 from tests.support.scenario import FAULT, template, workload
 from tests.support.wire import RawConnection, connected
 
@@ -23,11 +51,11 @@ BINDINGS = Resource(ADMISSION, "v1", "validatingadmissionpolicybindings")
 ROLES = Resource("rbac.authorization.k8s.io", "v1", "roles")
 ROLE_BINDINGS = Resource("rbac.authorization.k8s.io", "v1", "rolebindings")
 QUOTAS = Resource("", "v1", "resourcequotas")
-CLAIMS = Resource("", "v1", "persistentvolumeclaims")
+INGRESSES = Resource("networking.k8s.io", "v1", "ingresses")
 
 
 class ChurnRound:
-    """One round of churn with unique names. Requires a virtual clock and the nodes esp32-node-01 and esp32-node-02."""
+    """One round of churn with unique names. Requires a virtual clock and at least two nodes."""
 
     def __init__(self, cluster: Cluster, number: int) -> None:
         self._cluster = cluster
@@ -39,14 +67,19 @@ class ChurnRound:
         self._things = crd_resource(f"thing{number}s", group=self._group)
 
     async def run(self) -> None:
+        first, second, *_ = (item["metadata"]["name"] for item in (await self._client.list(NODES)).items)
         async with AsyncExitStack() as watchers:
             await self._client.create(NAMESPACES, "", {"metadata": {"name": self._namespace}})
             await self._create_crd_and_policy()
             await self._watch(watchers)
+            if self._cluster.profile.api.kube32_group:
+                await self._exercise_kube32_controllers(second)
+            else:
+                await self._exercise_upstream_controllers()
             await self._create_objects()
             await self._advance("40s")
             await self._change()
-            await self._inject_faults()
+            await self._inject_faults(stopped=second, partitioned=first)
         await self._abandon_requests()
         await self._clean_up()
 
@@ -100,6 +133,57 @@ class ChurnRound:
         volume = {"name": "disk", "persistentVolumeClaim": {"claimName": "disk"}}
         await self._create(PODS, pod("user", spec={"volumes": [volume]}))
         await self._create(NODES, node(self._namespace), "")
+
+    async def _exercise_kube32_controllers(self, board: str) -> None:
+        """Run a discovered and a declared Device, save and move a pod, and update the firmware of all boards."""
+        client, namespace = self._client, self._namespace
+        await client.patch(NODES, "", board, {"metadata": {"labels": {"i2c.kube32.io/0x77": "bus-0"}}})
+        await self._create(DEVICES, {"metadata": {"name": "temp"}, "spec": {"driver": "chip-temp", "nodeName": board}})
+        await self._create(PODS, pod("reader", annotations={"kube32.io/event-topics": "device.temp"}))
+        backend = {"service": {"name": "web", "port": {"number": 80}}}
+        await self._create(INGRESSES, {"metadata": {"name": "web"}, "spec": {"defaultBackend": backend}})
+        for action in ("Save", "Move"):
+            await self._advance("10s")
+            spec = {"podName": "reader", "action": action}
+            await self._create(CHECKPOINTS, {"metadata": {"name": action.lower()}, "spec": spec})
+        digest = await stage_firmware(self._cluster.url, namespace)
+        await self._create(FIRMWARE_ROLLOUTS, {"metadata": {"name": namespace}, "spec": {"sha256": digest}}, "")
+        await self._advance("4m")
+        assert await self._list_phases(DEVICES) == ["Idle", "Running"]
+        assert await self._list_phases(CHECKPOINTS) == ["Completed", "Saved"]
+        assert await self._list_phases(FIRMWARE_ROLLOUTS) == ["Complete"]
+        await client.delete(FIRMWARE_ROLLOUTS, "", namespace)
+        await client.patch(NODES, "", board, {"metadata": {"labels": {"i2c.kube32.io/0x77": None}}})
+        for device in (await client.list(DEVICES, "default")).items:
+            await client.delete(DEVICES, "default", device["metadata"]["name"])
+
+    async def _exercise_upstream_controllers(self) -> None:
+        """Create the objects that only upstream's controllers reconcile, and roll out a StatefulSet with volumes."""
+        claim = claim_manifest("data")
+        term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": self._namespace}}}
+        affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+        database = workload("db", self._template(self._namespace, affinity=affinity), volumeClaimTemplates=[claim])
+        await self._create(STATEFUL_SETS, database)
+        target = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db"}
+        scratch = {"name": "scratch", "ephemeral": {"volumeClaimTemplate": {"spec": claim["spec"]}}}
+        run = {"spec": {"template": self._template("cron", restartPolicy="Never")}}
+        for resource, spec in (
+            (AUTOSCALERS, {"scaleTargetRef": target, "minReplicas": 2, "maxReplicas": 3}),
+            (REPLICATION_CONTROLLERS, {"template": self._template("legacy", volumes=[scratch])}),
+            (CRON_JOBS, {"schedule": "*/2 * * * *", "successfulJobsHistoryLimit": 1, "jobTemplate": run}),
+        ):
+            await self._create(resource, {"metadata": {"name": "extra"}, "spec": spec})
+        await self._create(SERVICES, service("db", {"app": self._namespace}, type="LoadBalancer"))
+        await self._advance("1m")
+        update = {"spec": {"template": self._template(self._namespace, "j")}}
+        await self._client.patch(STATEFUL_SETS, self._namespace, "db", update)
+        await self._advance("2m")
+        assert await self._list_phases(CLAIMS) == ["Bound"] * 3
+        assert (await self._client.get(STATEFUL_SETS, self._namespace, "db"))["status"]["updatedReplicas"] == 2
+        assert (await self._client.get(CRON_JOBS, self._namespace, "extra"))["status"]["lastSuccessfulTime"]
+
+    async def _list_phases(self, resource: Resource) -> list[str]:
+        return [item["status"]["phase"] for item in (await self._client.list(resource)).items]
 
     def _template(self, app: str, image: str = "i", **fields: Any) -> JsonObject:
         pod_template = template(app, image, **fields)
@@ -163,9 +247,9 @@ class ChurnRound:
         await self._client.delete(self._things, self._namespace, "two")
         await self._advance("60s")
 
-    async def _inject_faults(self) -> None:
+    async def _inject_faults(self, stopped: str, partitioned: str) -> None:
         """Stop one node until its pods are evicted, partition another briefly, and delete a third."""
-        for name, fault, duration in (("esp32-node-02", "stopped", "400s"), ("esp32-node-01", "partitioned", "30s")):
+        for name, fault, duration in ((stopped, "stopped", "400s"), (partitioned, "partitioned", "30s")):
             await self._client.patch(NODES, "", name, {"metadata": {"annotations": {FAULT: fault}}})
             await self._advance(duration)
             await self._client.patch(NODES, "", name, {"metadata": {"annotations": {FAULT: None}}})

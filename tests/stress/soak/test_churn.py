@@ -29,7 +29,6 @@ pytestmark = pytest.mark.slow
 WEEK = 7 * 24 * 3600.0
 WARM_UP = 10  # rounds until memory usage is stable
 PAUSE = "6h"
-STORES = ("memory", "sqlite")
 
 
 @pytest.fixture
@@ -40,9 +39,10 @@ def refreeze_gc() -> Iterator[None]:
     gc.freeze()
 
 
-def cluster(store: str, folder: Path) -> Cluster:
+def cluster(profile: str, store: str, folder: Path) -> Cluster:
+    url = store if store == "memory" else f"{store}:{folder / 'state'}"
     return Cluster(
-        nodes=4, board="generic", clock="virtual", store=store if store == "memory" else f"{store}:{folder / 'state'}"
+        profile=profile, nodes=4, board="generic" if profile == "kube32" else None, clock="virtual", store=url
     )
 
 
@@ -61,8 +61,19 @@ async def replace_last_seen_pods(cluster: Cluster) -> None:
         await cluster.advance("1m")
 
 
+async def reset_scheduler_snapshot(cluster: Cluster) -> None:
+    """Schedule a pod after a node was removed, which empties the `kubernetes` scheduler's size-limited caches."""
+    await cluster.client.create(NODES, "", {"metadata": {"name": "last"}})
+    await cluster.client.delete(NODES, "", "last")
+    await cluster.client.create(PODS, "default", pod("last"))
+    await cluster.advance("10s")
+    await cluster.client.delete(PODS, "default", "last")
+    await cluster.advance("1m")
+
+
 async def take_idle_census(cluster: Cluster) -> Census:
     """Take a census after expiring events, clearing the history and journal, and flushing the store."""
+    await reset_scheduler_snapshot(cluster)
     await replace_last_seen_pods(cluster)
     await cluster.advance("2h")
     cluster.store.compact(cluster.store.revision)
@@ -72,19 +83,20 @@ async def take_idle_census(cluster: Cluster) -> Census:
 
 
 @pytest.mark.usefixtures("refreeze_gc")
-@pytest.mark.parametrize("store", STORES)
-async def test_churn_leaves_nothing_behind(store: str, tmp_path: Path) -> None:
-    async with cluster(store, tmp_path) as sim:
+@pytest.mark.parametrize(("profile", "store"), [("kube32", "memory"), ("kube32", "sqlite"), ("kubernetes", "sqlite")])
+async def test_churn_leaves_nothing_behind(profile: str, store: str, tmp_path: Path) -> None:
+    async with cluster(profile, store, tmp_path) as sim:
         await churn(sim, range(1000, 1001), "1m")
         before = await take_idle_census(sim)
         await churn(sim, range(2000, 2002), "5h")
         after = await take_idle_census(sim)
-    assert not changed_counts(before, after), "internal state leaked"
+    leaked = changed_counts(before, after)
+    assert not leaked, f"internal state leaked: {leaked}"
 
 
-async def run_week(store: str, folder: Path) -> None:
+async def run_week(profile: str, store: str, folder: Path) -> None:
     """Churn for a virtual week, and print the changed counts and the memory usage before and after."""
-    async with cluster(store, folder) as sim:
+    async with cluster(profile, store, folder) as sim:
         await churn(sim, range(1000, 1000 + WARM_UP), PAUSE)
         before, memory = await take_idle_census(sim), [*in_use(), resident_bytes()]
         start, number = sim.clock.now(), 2000
@@ -94,10 +106,10 @@ async def run_week(store: str, folder: Path) -> None:
         print(json.dumps([changed_counts(before, await take_idle_census(sim)), memory, [*in_use(), resident_bytes()]]))
 
 
-@pytest.mark.parametrize("store", STORES)
-def test_week_of_churn_keeps_memory_stable(store: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("profile", "store"), [("kube32", "sqlite"), ("kubernetes", "memory")])
+def test_week_of_churn_keeps_memory_stable(profile: str, store: str, tmp_path: Path) -> None:
     """Runs in a dedicated process, on the same event loop implementation as `serve`."""
-    command = [sys.executable, "-m", "tests.stress.soak.test_churn", store, str(tmp_path)]
+    command = [sys.executable, "-m", "tests.stress.soak.test_churn", profile, store, str(tmp_path)]
     result = subprocess.run(
         command,
         cwd=CLONE,
@@ -109,11 +121,11 @@ def test_week_of_churn_keeps_memory_stable(store: str, tmp_path: Path) -> None:
     )
     assert result.returncode == 0, result.stderr
     leaked, before, after = json.loads(result.stdout)
-    assert not leaked, "internal state leaked"
+    assert not leaked, f"internal state leaked: {leaked}"
     growth = [later / earlier - 1 for earlier, later in zip(before, after, strict=True)]
     assert max(map(abs, growth)) <= 0.05, f"memory changed from {before} to {after}"
 
 
 if __name__ == "__main__":
     with asyncio.Runner(loop_factory=_loop_factory()) as runner:
-        runner.run(run_week(sys.argv[1], Path(sys.argv[2])))
+        runner.run(run_week(sys.argv[1], sys.argv[2], Path(sys.argv[3])))
