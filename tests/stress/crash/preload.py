@@ -1,0 +1,25 @@
+"""Fill the imports and schema caches of the process from which crashing servers are forked. Do not import this."""
+
+import asyncio
+import gc
+
+import kube32_sim.storage.etcd.store
+import kube32_sim.storage.sqlite.store  # noqa: F401
+from kube32_sim import Cluster
+from tests.stress.crash.rollouts import ROLLOUTS
+
+
+async def warm_up() -> None:
+    for profile, rollouts_class in ROLLOUTS.items():
+        async with Cluster(profile=profile, clock="virtual") as cluster:
+            rollouts = rollouts_class()
+            rollouts.client, rollouts.url = cluster.client, cluster.url
+            await rollouts.set_up()
+            for number in range(5):
+                await rollouts.change(number)
+                await cluster.advance(2)
+
+
+asyncio.run(warm_up())
+gc.collect()
+gc.freeze()
