@@ -36,7 +36,7 @@ async def collect_chains(seed: int) -> list[str]:
             links = build_causal_chain(index, entry.uid)
             own = [link for link in links if link.about.uid == entry.uid]
             assert own[0].revision == entry.revision
-            assert own[0].reason in ("Created", "ScaledUp", "Missing", "RolledOut")
+            assert own[0].reason in ("Created", "ScaledUp", "Missing", "RolledOut", "DriverNeeded", "Moved")
             assert next((link.node for link in reversed(own) if link.node), "") == nodes.get(entry.uid, ""), entry.name
             assert all(earlier < position for position, link in enumerate(links) for earlier in link.cause_indexes)
             assert entry.uid in existing or own[-1].reason not in ("Scheduled", "Evicted"), entry.name
