@@ -18,7 +18,7 @@ from typing import Any
 
 from benchmarks.measurement import Bench, Measurement
 from kube32_sim.kestrel import run
-from kube32_sim.kestrel.models import PodSpec
+from kube32_sim.kestrel.models import PodSpec, Request
 from kube32_sim.scheduler import kube32
 from kube32_sim.scheduler.framework import Framework
 from kube32_sim.scheduler.kube32 import pod_request
@@ -174,24 +174,28 @@ async def choose(bench: Bench) -> list[Measurement]:
     results = []
     for nodes, goal in ((1000, 0.2), (5000, 0.6)):
         count = bench.amount(2000)
-        cpu_time = 1000 * (_cost_of_choices(nodes, WARM_UP + count) - _cost_of_choices(nodes, WARM_UP)) / count
+        cpu_time = 1000 * _cost_of_choices(nodes, count) / count
         title = f"choose one of {nodes:,} nodes in the simulator, pods all different"
         results.append(Measurement(f"choose-{nodes}", title, cpu_time, "ms", goal))
     return results
 
 
 def _cost_of_choices(nodes: int, pods: int) -> float:
+    """Return the CPU seconds to place `pods` pods, after `WARM_UP` others."""
     framework = Framework(kube32.PLUGINS)
     cache = framework.cache
     for number in range(nodes):
         cache.put_node(_board(f"n{number:05}"), number + 1)
-    requests = [pod_request(_spec(number)) for number in range(pods)]
-    before = time.process_time()
-    for request in requests:
-        node = framework.decide(PodSpec(request)).node
-        assert node is not None
-        cache.table.reserve(cache.table.nodes[node], request.amounts)
-    return time.process_time() - before
+    requests = [pod_request(_spec(number)) for number in range(WARM_UP + pods)]
+
+    def place(batch: list[Request]) -> None:
+        for request in batch:
+            node = framework.decide(PodSpec(request)).node
+            assert node is not None
+            cache.table.reserve(cache.table.nodes[node], request.amounts)
+
+    place(requests[:WARM_UP])
+    return best_cpu_time(partial(place, requests[WARM_UP:]), 1)
 
 
 def _board(name: str) -> dict[str, Any]:
