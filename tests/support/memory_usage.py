@@ -18,6 +18,7 @@ from collections import Counter, deque
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from kube32_sim.apimachinery.util import memoize
 from kube32_sim.kestrel.ranking import Ranking
 from kube32_sim.storage.objects import DecodeCache
 
@@ -62,7 +63,7 @@ def census() -> Census:
         kind = type(obj)
         if kind is _CACHE:
             if obj.cache_info().maxsize is None:
-                counts[f"cache {obj.__module__}.{obj.__qualname__}"] += obj.cache_info().currsize
+                counts[f"cache {obj.__module__}.{getattr(obj, '__qualname__', '')}"] += obj.cache_info().currsize
         elif str(kind.__module__).partition(".")[0] in PROJECT_PACKAGES:
             name = f"{kind.__module__}.{kind.__qualname__}"
             counts[name] += 1
@@ -81,6 +82,8 @@ def _clear_bounded_caches() -> None:
     for obj in gc.get_objects():
         if type(obj) is _CACHE and obj.cache_info().maxsize is not None:
             obj.cache_clear()
+        elif type(obj) is memoize._Results:
+            obj.clear()
         elif type(obj) is DecodeCache:
             while obj._entries:
                 obj._entries.popleft().decoded = None
