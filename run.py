@@ -58,7 +58,7 @@ def run_tests(options: list[str]) -> NoReturn:
         # The last -m wins, so this overrides the one in pyproject.toml but not the user's.
         options = ["-m", "", *(option for option in options if option != "--all")]
     if subprocess.call(install_programs) != 0:
-        log("some programs could not be installed; the tests that need them will fail")
+        log("some test tools could not be installed; the tests that need them will fail")
     execute([PYTHON, "-m", "pytest", *PARALLEL, *options])
 
 

@@ -139,7 +139,7 @@ def _track_move(checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: fl
     node, or left to the scheduler if that node is not ready.
     """
     if annotations_of(pod).get(RESTORE_FROM) != name_of(checkpoint) or is_terminating(pod):
-        return ReconcileResult(_reject(checkpoint, pod, "the pod was changed or deleted while moving", now))
+        return ReconcileResult(_reject(checkpoint, pod, "the pod was changed or deleted during the move", now))
     source, target = checkpoint["status"].get("nodeName", ""), checkpoint["status"].get("targetNode", "")
     if is_running(pod):
         message = f"moved from node {source} to node {target}"
@@ -171,7 +171,7 @@ def _build_recreate_action(checkpoint: JsonObject, pod: JsonObject, node: str, n
     status = {"phase": "Pending", "qosClass": pod["status"].get("qosClass", "BestEffort")}
     if node:
         spec["nodeName"], status["conditions"] = node, [build_scheduled_condition(rfc3339(now))]
-    outcome = f"moved it from {pod['spec']['nodeName']} to {node}" if restore else "failed and was rolled back"
+    outcome = f"moved the pod from {pod['spec']['nodeName']} to {node}" if restore else "failed and was rolled back"
     text = f"Checkpoint {name_of(checkpoint)} {outcome}"
     cause = Cause(COMPONENT, "Moved" if restore else "MoveFailed", text, object_ref("Checkpoint", checkpoint))
     return Update(

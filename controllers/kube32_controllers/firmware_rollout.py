@@ -93,7 +93,7 @@ class FirmwareRolloutController(Controller):
         if failed:  # The failure is from an earlier rollout. The node clears it when its target is removed.
             actions = (_set_target(node, None),)
         elif annotations.get(kube32.FIRMWARE_TARGET) != digest:
-            reference, text = object_reference("v1", "Node", node), f"Updating to image {digest[:12]}"
+            reference, text = object_reference("v1", "Node", node), f"Updating the firmware to image {digest[:12]}"
             actions = _set_target(node, digest), Emit(reference, "Normal", "FirmwareUpdateStarted", text, COMPONENT)
         status |= {"node": "" if failed else name, "message": f"updating node {name}{_describe_update(node)}"}
         progress = patch_status(FIRMWARE_ROLLOUTS, rollout, phase="Progressing", **status)

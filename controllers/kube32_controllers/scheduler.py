@@ -332,7 +332,7 @@ def _evict(victim: JsonObject, preemptor: JsonObject, node: str, now: str) -> tu
     target = disruption_target("PreemptionByScheduler", PREEMPTING, now)
     message = f"Preempted by pod {preemptor['metadata']['uid']} on node {node}"
     preemptor_key = f"{preemptor['metadata']['namespace']}/{preemptor['metadata']['name']}"
-    text = f"it made room on {node} for the higher-priority pod {preemptor_key}"
+    text = f"the pod was preempted to make room on {node} for the higher-priority pod {preemptor_key}"
     cause = Cause(COMPONENT, "Preempted", text, trigger=object_ref("Pod", preemptor))
     return (
         replace(_update(victim, with_condition(status, target)), cause=cause),

@@ -254,7 +254,7 @@ async def _ensure_service_cidr(bootstrapper: Bootstrapper, network: ipaddress.IP
     current = await bootstrapper.ensure(SERVICE_CIDRS, "", desired)
     if current is not None and current["spec"] != desired["spec"]:
         log.warning(
-            "ServiceCIDR kubernetes has %s, but --service-cluster-ip-range is %s; Services get IPs from both",
+            "the default ServiceCIDR is %s, but --service-cluster-ip-range is %s; Services get IPs from both",
             ", ".join(current["spec"]["cidrs"]),
             network,
         )

@@ -260,7 +260,7 @@ def _flatten(obj: JsonObject) -> Iterator[JsonObject]:
         return
     for name in ("apiVersion", "kind"):
         if not isinstance(obj.get(name), str):
-            raise ValueError(f"the object has no {name}: {obj!r:.200}")
+            raise ValueError(f"the manifest has no {name}: {obj!r:.200}")
     yield obj
 
 

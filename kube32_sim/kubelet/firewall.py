@@ -112,7 +112,7 @@ def _add_volumes(claims: Claims, volumes: list[JsonObject]) -> None:
         claims.problem = f"a pod can use only one volume claim, but this pod has {', '.join(names)}"
     elif names and not re.fullmatch("[a-z0-9][a-z0-9-]{0,31}", names[0]):
         claims.problem = (
-            f"volume claim '{names[0]}' must be named with 1 to 32 characters (a-z, 0-9, '-') and not start with '-'"
+            f"volume claim name '{names[0]}' must have 1 to 32 characters (a-z, 0-9, '-') and not start with '-'"
         )
     elif claims.needs_card and not names:
         claims.problem = f"{SD} requires a persistentVolumeClaim or {SD_VOLUME} volume"

@@ -157,7 +157,7 @@ class Kubelet:
         return min(self._renewing_since, self._renew_at) + (fault.seconds if fault.kind == "slow" else 0)
 
     def _spawn(self, coroutine: Coroutine[Any, Any, None], task_name: str) -> None:
-        self._tasks.append(self._clock.spawn(coroutine, f"board {self.name}: {task_name}"))
+        self._tasks.append(self._clock.spawn(coroutine, f"kubelet {self.name}: {task_name}"))
 
     async def _sync_loop(self) -> None:
         delay = INITIAL_RETRY_DELAY

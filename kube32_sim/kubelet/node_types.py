@@ -216,7 +216,10 @@ class _BoardParser:
         if not memory:
             self._fail("memory", 'must be set to a positive size such as "256Ki"')
         if reserved + extra >= memory:
-            self._fail("reserved" if reserved >= memory else "control-plane-reserved", "must leave memory for pods")
+            self._fail(
+                "reserved" if reserved >= memory else "control-plane-reserved",
+                "must leave memory for pods; reserve less or increase memory",
+            )
         return NodeType(
             name=self._name,
             arch=self._parse_label_value("arch", self._table.get("arch", "xtensa")),

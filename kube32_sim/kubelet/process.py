@@ -164,7 +164,7 @@ async def run_kubelets(
             rules=rules,
         )
         urls = ", ".join(access.server for access in servers)
-        log.info("starting %s nodes for %s: %s", type_name, urls, _format_name_range(names))
+        log.info("starting %s nodes for the API server at %s: %s", type_name, urls, _format_name_range(names))
         await _warn_if_virtual_clock(client)
         try:
             await kubelets.start_staggered()

@@ -190,7 +190,7 @@ def test_pytest_still_runs_if_programs_cannot_be_installed(
     monkeypatch.chdir(CLONE)
     with pytest.raises(SystemExit, match="pytest"):
         run.main(["test"])
-    assert "some programs could not be installed" in capsys.readouterr().err
+    assert "some test tools could not be installed" in capsys.readouterr().err
 
 
 def test_version_key_prefers_newest_stable_pip() -> None:

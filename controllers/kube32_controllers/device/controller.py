@@ -195,7 +195,7 @@ def _run_driver(
     namespace = device["metadata"]["namespace"]
     if pod is None:
         created = _build_event(device, "SuccessfulCreate", "Created pod: {name}")
-        cause = _build_cause(device, "DriverNeeded", "needs a driver")
+        cause = _build_cause(device, "DriverNeeded", "needs a driver pod")
         return _DriverResult("Pending", actions=(Create(PODS, namespace, desired, created, cause=cause),))
     if is_terminating(pod):
         return _DriverResult("Pending", "the previous driver pod is terminating")
@@ -207,7 +207,7 @@ def _run_driver(
         if now < state.replace_at[uid]:
             return _DriverResult("Failed", _describe_problem(pod), requeue_at=state.replace_at[uid])
     if outdated or is_finished(pod):
-        cause = _build_cause(device, "Replacing", "has changed" if outdated else "has a failed driver")
+        cause = _build_cause(device, "Replacing", "has changed" if outdated else "has a failed driver pod")
         return _DriverResult(
             "Pending", "", (*_delete(PODS, pod, cause), _build_event(device, "Replacing", cause.message))
         )

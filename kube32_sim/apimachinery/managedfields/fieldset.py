@@ -294,7 +294,7 @@ def _normalize_element(text: str) -> str | None:
     """Return the canonical form of a path element, or None for an unknown type. Raise ValueError if malformed."""
     kind, value = text[:2], text[2:]
     if kind[1:] != ":":
-        raise ValueError("a path element must have a type prefix")
+        raise ValueError("a FieldsV1 key must start with a type prefix such as 'f:'")
     if kind == "f:":
         return text
     if kind == "v:":
@@ -302,10 +302,10 @@ def _normalize_element(text: str) -> str | None:
     if kind == "k:":
         keys = orjson.loads(value)
         if not isinstance(keys, dict):
-            raise ValueError("a k: element must contain a JSON object")
+            raise ValueError("the FieldsV1 prefix 'k:' must be followed by a JSON object")
         return key_element(keys)
     if kind == "i:":
         if not _INDEX.fullmatch(value):
-            raise ValueError("an i: element must contain an integer")
+            raise ValueError("the FieldsV1 prefix 'i:' must be followed by an integer")
         return f"i:{int(value)}"
     return None

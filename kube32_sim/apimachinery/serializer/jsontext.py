@@ -58,7 +58,7 @@ def check_limits(value: Any) -> bytes:
     except (orjson.JSONEncodeError, RecursionError):
         raise JsonError(MAX_DEPTH_MSG) from None
     if len(encoded) > 2 * MAX_VALUES and count_values(value) > MAX_VALUES:
-        raise JsonError(f"exceeded max number of values: {MAX_VALUES}")
+        raise JsonError(f"the document contains more than {MAX_VALUES} values")
     return encoded
 
 

@@ -24,7 +24,7 @@ def parse_duration(text: str) -> float:
     else:
         raise ValueError(f"invalid duration {text!r}: use a value such as 500ms, 15s or 1m30s, or a number of seconds")
     if not math.isfinite(seconds):
-        raise ValueError(f"invalid duration {text!r}: too long")
+        raise ValueError(f"invalid duration {text!r}: the value is too large")
     return seconds
 
 

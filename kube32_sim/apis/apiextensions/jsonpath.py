@@ -156,7 +156,7 @@ def _parse_operand(text: str) -> Callable[[Any], Sequence[Any]]:
         return JSONPath(text[1:]).find
     match = _LITERAL.fullmatch(text)
     if match is None:
-        raise PathError(f"unrecognized operand {text!r} of a filter")
+        raise PathError(f"unrecognized operand {text!r} in a JSONPath filter")
     single, double, boolean, number = match.groups()
     if boolean is not None:
         literal: Any = boolean == "true"

@@ -127,7 +127,7 @@ class CustomVersion:
         try:
             self.schema.default(obj)
         except DefaultingLimitError:
-            raise too_large("the object would be too large with its defaults") from None
+            raise too_large("the object would be too large after applying the defaults in its CRD schema") from None
 
     def migrate(self, obj: JsonObject) -> JsonObject:
         """Prune and default an object that was stored under an earlier schema."""

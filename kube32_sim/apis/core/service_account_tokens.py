@@ -81,7 +81,7 @@ def _b64url_decode(text: str) -> bytes:
     """Decode unpadded base64url. Raise `ValueError` if the encoding is not canonical."""
     data = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
     if _b64url_encode(data) != text:
-        raise ValueError("non-canonical base64url encoding")
+        raise ValueError("the token has a non-canonical base64url encoding")
     return data
 
 

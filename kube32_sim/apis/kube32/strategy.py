@@ -168,7 +168,7 @@ class FirmwareRolloutStrategy(SpecStrategy):
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         spec, errors = obj["spec"], []
         if "sha256" not in spec:
-            errors.append(required("spec.sha256", "the digest of the staged firmware image"))
+            errors.append(required("spec.sha256", "must be the SHA-256 digest of the staged firmware image"))
         elif not is_sha256(spec["sha256"].lower()):
             errors.append(invalid_value("spec.sha256", spec["sha256"], "must be 64 hexadecimal digits"))
         if spec["nodeTimeoutSeconds"] < 0:

@@ -80,7 +80,7 @@ COLUMNS = {
         _print_rollout,
         NAME,
         string_column("Version", "The firmware version."),
-        string_column("Image", "The start of the image's digest."),
+        string_column("Image", "The abbreviated digest of the firmware image."),
         _PHASE,
         string_column("Node", "The node that is being updated."),
         string_column("Updated", "Updated nodes out of all nodes."),

@@ -186,7 +186,7 @@ COLUMNS = {
         AGE,
     ),
     ("storage.k8s.io", "VolumeAttributesClass"): build_table(
-        _print_attributes_class, NAME, string_column("DriverName", "The driver the attributes are for."), AGE
+        _print_attributes_class, NAME, string_column("DriverName", "The CSI driver that the attributes apply to."), AGE
     ),
     ("storage.k8s.io", "VolumeAttachment"): build_table(
         _print_attachment,
@@ -219,7 +219,7 @@ COLUMNS = {
     ("resource.k8s.io", "ResourceSlice"): build_table(
         _print_resource_slice,
         NAME,
-        string_column("Node", "The node with the devices."),
+        string_column("Node", "The node that provides the devices."),
         string_column("Driver", "The driver of the devices."),
         string_column("Pool", "The pool the devices belong to."),
         AGE,

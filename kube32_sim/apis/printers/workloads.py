@@ -268,7 +268,7 @@ COLUMNS = {
         _print_priority_class,
         NAME,
         integer_column("Value", "The priority of pods in this class."),
-        boolean_column("Global-Default", "Whether pods without a class get this one."),
+        boolean_column("Global-Default", "Whether this is the default class for pods."),
         AGE,
         string_column("PreemptionPolicy", "Whether pods in this class can preempt other pods."),
     ),

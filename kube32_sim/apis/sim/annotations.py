@@ -159,4 +159,6 @@ def _unknown_annotation_message(name: str, kind: str) -> str:
     for other, known in KNOWN_ANNOTATIONS.items():
         if name in known:
             return f"annotation {name} belongs on a {other}, not on a {kind}"
-    return f"annotation {name} is unknown on a {kind}; supported annotations: {', '.join(KNOWN_ANNOTATIONS[kind])}"
+    return (
+        f"annotation {name} is not recognized on a {kind}; supported annotations: {', '.join(KNOWN_ANNOTATIONS[kind])}"
+    )

@@ -48,10 +48,10 @@ def _split_fields(line: str) -> list[str]:
     if _VALID_QUOTING.fullmatch(line) is None:
         raise ValueError('a quote (") is not closed or does not enclose a whole field')
     if _has_control_characters(line.replace("\t", " ")):
-        raise ValueError("a field contains control characters")
+        raise ValueError("a CSV field contains control characters")
     (fields,) = csv.reader([line], skipinitialspace=True, strict=True)
     if any("\t" in field.strip(" \t") for field in fields):
-        raise ValueError("a field contains a tab")
+        raise ValueError("a CSV field contains a tab")
     return fields
 
 

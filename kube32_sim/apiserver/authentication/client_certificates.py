@@ -69,7 +69,7 @@ class X509Authenticator:
             return None
         identity = _parse_identity(certificate)
         if not identity.not_before <= self._clock.now() <= identity.not_after:
-            raise ValueError("the certificate has expired or is not yet valid")
+            raise ValueError("the client certificate has expired or is not yet valid")
         return identity.user
 
 

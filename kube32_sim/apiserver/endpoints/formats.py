@@ -197,7 +197,7 @@ class TableFormat:
 
     def _get_columns(self, resource_type: ResourceType) -> tables.Columns:
         if resource_type.columns is None:
-            raise ValueError(f"{resource_type.plural} has no columns")
+            raise ValueError(f"no table columns are defined for {resource_type.plural}")
         return resource_type.columns
 
     def _get_row_template(self, resource_type: ResourceType, stored: StoredObject) -> tables.RowTemplate:

@@ -88,7 +88,7 @@ class Kube32Handler:
         digest, offset, status = _parse_digest(query), _parse_bytes(query, "offset"), self._get_status()
         length = _parse_bytes(query, "length") if "length" in query else MAX_RANGE_BYTES
         if (status["phase"], status["sha256"]) != ("Staged", digest):
-            raise ApiError(409, "Conflict", f"firmware image {digest} is not staged")
+            raise ApiError(409, "Conflict", f"firmware image {digest} is not staged; upload it first")
         if offset >= status["size"]:
             raise ApiError(
                 416, "RequestedRangeNotSatisfiable", f"offset must be less than {status['size']}, the image size"

@@ -173,7 +173,7 @@ class MetricsCollector:
 
     def _collect_process(self) -> Iterator[Metric]:
         times = os.times()
-        help_text = "Processor time of the process, in seconds."
+        help_text = "Total user and system CPU time of the process, in seconds."
         yield build_family(
             "process_cpu_seconds_total", "counter", help_text, [({}, round(times.user + times.system, 3))]
         )

@@ -163,7 +163,7 @@ class TableVersionConverter:
             return obj
         source_type, target_type = self._find_type(source), self._find_type(target)
         if source_type is None or target_type is None:
-            raise ValueError(f"no conversion from {source} to {target}")
+            raise ValueError(f"cannot convert the object from API version {source} to {target}")
         if target_type.converter is not None:
             return conversion.convert_by_webhook(obj, source_type, target_type)
         return conversion.from_storage_version(target_type, conversion.to_storage_version(source_type, obj))

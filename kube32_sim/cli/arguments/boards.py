@@ -29,8 +29,8 @@ def add_heartbeat_options(group: argparse._ActionsContainer) -> None:
         "--lease-interval",
         type=duration_or_milliseconds,
         metavar="DURATION",
-        help="Interval between a node's Lease renewals. If only the Lease duration is set, a third of it is used. "
-        "With --profile kubernetes, it is a quarter. (default: 5s, or 10s with --profile kubernetes)",
+        help="Interval between a node's Lease renewals. If only the Lease duration is set, the interval is "
+        "a third of it, or a quarter with --profile kubernetes. (default: 5s, or 10s with --profile kubernetes)",
     )
     group.add_argument(
         "--node-lease-duration-seconds",

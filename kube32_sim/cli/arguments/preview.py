@@ -85,7 +85,7 @@ def _add_scheduling_options(parser: argparse.ArgumentParser) -> None:
         "--verify",
         action="store_true",
         help="Check the result against kube32-sim's own scheduler by creating the pods in a private simulator. "
-        "Exit with 1 if they differ.",
+        "Exit with status 1 if the placements differ.",
     )
     add_analysis_options(parser)
     parser.add_argument(

@@ -103,12 +103,12 @@ def read_operations(path: str) -> list[Any]:
     except OSError as error:
         raise PreviewError(f"cannot read {path}: {error.strerror}") from None
     except UnicodeDecodeError:
-        raise PreviewError(f"{path} is not UTF-8") from None
+        raise PreviewError(f"{path} is not valid UTF-8") from None
     except RecursionError:
         raise PreviewError(f"{path} is nested too deeply") from None
     except json.JSONDecodeError as error:
         position = f"line {error.lineno}, column {error.colno}"
-        raise PreviewError(f"{path} is not JSON: {error.msg} ({position})") from None
+        raise PreviewError(f"{path} is not valid JSON: {error.msg} ({position})") from None
     except ValueError:
         raise PreviewError(f"{path}: a number has more than {MAX_INT_DIGITS} digits") from None
     if not isinstance(operations, list):

@@ -95,4 +95,4 @@ def _report_loaded(loaded: LoadResult, options: LoadOptions) -> None:
 def _require_loaded_objects(loaded: LoadResult, objects: SnapshotContents, options: LoadOptions) -> None:
     """Raise CommandError if a non-empty snapshot loaded no objects, unless the conflict policy is Skip."""
     if objects.lines and not loaded.loaded and options.on_conflict != "Skip":
-        raise CommandError(f"none of the {len(objects.lines)} objects can be loaded")
+        raise CommandError(f"no object in the snapshot can be loaded ({len(objects.lines)} skipped)")

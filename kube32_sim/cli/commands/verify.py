@@ -182,7 +182,7 @@ def message_mismatch(placement: Placement, pending_pod: JsonObject) -> str:
     if not message or message == placement.message:
         return ""
     pod = placement.pod
-    return f"{pod.namespace}/{pod.name}: the preview reported {placement.message!r}, the scheduler {message!r}"
+    return f"{pod.namespace}/{pod.name}: the preview reported {placement.message!r}, the scheduler reported {message!r}"
 
 
 class PreemptionVerifier:

@@ -177,7 +177,10 @@ class LeaderElector:
         """Release the Lease and wait for one lease duration, so that another replica can try to lead."""
         seconds = self._config.lease_duration
         log.warning(
-            "the leader's work for %s failed %d times; backing off for %d s", self._config.name, self._failures, seconds
+            "leader callbacks for the lease %s failed %d times; backing off for %d s",
+            self._config.name,
+            self._failures,
+            seconds,
         )
         self._failures = 0
         await self._release()
@@ -258,10 +261,10 @@ class LeaderElector:
             await self._clock.signal().wait()
         except ApiError as error:
             self._failures += 1
-            log.warning("failed to start leading %s: %s", self._config.name, error.message)
+            log.warning("failed to start the leader callbacks for the lease %s: %s", self._config.name, error.message)
         except Exception:
             self._failures += 1
-            log.exception("unexpected error while leading %s", self._config.name)
+            log.exception("unexpected error while holding the lease %s", self._config.name)
         finally:
             if callbacks is not None:
                 await self._stop_callbacks(callbacks)
@@ -270,7 +273,7 @@ class LeaderElector:
         try:
             await callbacks.stop()
         except Exception:
-            log.exception("failed to stop the leader's work for %s", self._config.name)
+            log.exception("failed to stop the leader callbacks for the lease %s", self._config.name)
 
     async def _renew(self, term: asyncio.Task[None]) -> None:
         """Renew the Lease until the renew deadline passes, the Lease is lost, or `term` finishes."""

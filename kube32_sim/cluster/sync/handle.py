@@ -94,7 +94,9 @@ class AsyncCluster:
             asyncio.get_running_loop()
         except RuntimeError:
             coroutine.close()
-            raise RuntimeError("aio requires an asyncio event loop; call the blocking methods in a thread") from None
+            raise RuntimeError(
+                "the .aio methods require a running asyncio event loop; without one, call the blocking methods"
+            ) from None
         return await asyncio.wrap_future(self._loop.submit(coroutine))
 
     settle = _build_async_method(ClusterOperations.settle)

@@ -137,4 +137,4 @@ async def load_from_server(name: str, client: RestClient, progress: Callable[[in
             return state
         except RevisionExpiredError:
             continue
-    raise CommandError(f"{name}: the revision expired before all objects were read; retry under lower write load")
+    raise CommandError(f"{name}: the server compacted its history during the read; try again when it is less busy")

@@ -301,7 +301,9 @@ class _ScenarioParser:
     def validate_after(self, path: str, status: int | None, watch: JsonObject | None) -> None:
         if status in STATUSES and status not in POST_WRITE_STATUSES:
             allowed = ", ".join(map(str, POST_WRITE_STATUSES))
-            self.forbid(f"{path}.when", f"{status} implies that nothing was written; After requires {allowed} or reset")
+            self.forbid(
+                f"{path}.when", f"After requires status {allowed} or reset; {status} implies that nothing was written"
+            )
         if watch is not None:
             self.forbid(f"{path}.when", "After cannot be combined with watch")
 

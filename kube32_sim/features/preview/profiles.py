@@ -168,7 +168,7 @@ def detect_profile(nodes: Sequence[JsonObject]) -> tuple[str, str]:
     """Return a scheduler profile and the reason for it: kube32 if any node is a board, or else kubernetes."""
     if any(map(reports_free_resources, nodes)):
         return kube32.PLUGINS.name, "the cluster has kube32 boards"
-    return kubernetes.PLUGINS.name, "no node is a board"
+    return kubernetes.PLUGINS.name, "the cluster has no kube32 boards"
 
 
 def _translate_candidate(pod: CandidatePod, translator: Translator) -> TranslatedPod:
@@ -274,7 +274,7 @@ def _assume_existing(
 def kube32_warnings(nodes: Sequence[JsonObject], pending: Sequence[str]) -> Iterator[str]:
     """Yield warnings about pending pods and about using the kube32 profile without boards."""
     if nodes and not any(map(reports_free_resources, nodes)):
-        yield "no node is a board: this profile ignores cpu, taints and affinity; use --profile kubernetes instead"
+        yield "no boards found, and the kube32 profile ignores cpu, taints and affinity; use --profile kubernetes"
     yield from pending_pod_warnings(pending)
 
 
@@ -329,4 +329,4 @@ def _pod_warnings(
             yield f"{pod.source}: {note}"
     for pod in bound:
         if pod.obj["spec"]["nodeName"] not in nodes:
-            yield f"{pod.source}: the node does not exist, so the pod is ignored"
+            yield f"{pod.source}: the pod is ignored because its node does not exist"

@@ -89,7 +89,7 @@ def read_file(path: str) -> ClusterState:
     if collector.problems:
         raise PreviewError("\n".join(collector.problems))
     if not collector.by_kind["Node"]:
-        raise PreviewError(f"{path}: the file contains no Node")
+        raise PreviewError(f"{path}: the file contains no Node objects")
     return ClusterState(
         collector.by_kind["Node"],
         collector.by_kind["Pod"],

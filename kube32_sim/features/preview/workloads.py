@@ -120,7 +120,9 @@ def expand_manifests(
         generated = (claim for pod in pods for claim in generate_claims(sources[pod.source], pod.obj))
         claims = [*collected.claims, *generated]
         if claims and state.namespaces is None and not state.objects.get(STORAGE_CLASS):
-            skipped.append("no StorageClass is known, so no volume can be provisioned; include `sc` in a --nodes file")
+            skipped.append(
+                "no StorageClass was found, so no volume can be provisioned; add StorageClasses to the --nodes file"
+            )
         state = with_claims(state, claims)
     parse_warnings = [f"{manifest.source}: {text}" for manifest in manifests for text in manifest.warnings]
     missing = _namespace_warnings(manifests, workloads, state)

@@ -87,7 +87,7 @@ def _get_profile(header: JsonObject) -> str:
 def read_snapshot(files: Sequence[str]) -> SnapshotContents:
     """Read objects from files (`-` is stdin). Raises CommandError with one line for each problem."""
     if list(files).count(STDIO) > 1:
-        raise CommandError("stdin can be read only once")
+        raise CommandError("standard input can be read only once; specify - at most once")
     parser = _SnapshotParser()
     with pause_gc():
         for file in files:

@@ -72,7 +72,7 @@ def _find_wasm_mistakes(blobs: BlobStore, result: bytes, dry_run: bool) -> Itera
     pod = surface.lookup(obj, "spec", "template") or obj
     for container in surface.lookup(pod, "spec", "containers") or ():
         if kinds := ", ".join(kind for kind in PROBES if omits_probe_handler(container, kind)):
-            yield f"container {container['name']} has no handler in {kinds}, but kube32 runs no probes"
+            yield f"container {container['name']} has no handler in {kinds}; accepted because kube32 runs no probes"
     annotations = surface.lookup(pod, "metadata", "annotations") or {}
     if annotations.keys() & (WASM_SHA256, WASM_SIZE) and not dry_run:  # A dry run does not store its module.
         digest = annotations.get(WASM_SHA256, "")

@@ -117,12 +117,12 @@ class EtcdWatcher:
                 finally:
                     probe_task.cancel()
         except TimeoutError:
-            raise _WatchEndedError("no response") from None
+            raise _WatchEndedError("no response before the timeout") from None
         finally:
             stream.cancel()
         log.warning("etcd compacted events that this server has not seen; reloading all objects")
         await self._relist()
-        raise _WatchEndedError("its history was compacted")
+        raise _WatchEndedError("etcd compacted the revision that the watch needs")
 
     async def _listen(self, stream: Any, position: int) -> None:
         """Forward watch responses. Return if the next revision has been compacted."""
@@ -165,11 +165,11 @@ class EtcdWatcher:
         revision = response.header.revision
         if revision < position:
             raise _WatchEndedError(
-                f"its revision went back from {position} to {revision}, so data was lost; restart kube32-sim"
+                f"etcd has lost data: its revision went back from {position} to {revision}; restart kube32-sim"
             )
         if [kv.value for kv in response.kvs] != [self.origin]:
             raise _WatchEndedError(
-                "the cluster's origin key is missing or changed, so data was lost; restart kube32-sim"
+                "etcd has lost data: the key that identifies this cluster is missing or changed; restart kube32-sim"
             )
 
     def _mark_healthy(self) -> None:

@@ -206,7 +206,7 @@ class StoreFile:
             if row_id == 1 and compute_checksum(1, header, b"") == crc:
                 state: JsonObject = orjson.loads(header)
                 return state
-        raise CorruptRecordError("invalid state record")
+        raise CorruptRecordError("the state record is missing or has a checksum mismatch")
 
     def read_private(self) -> dict[str, bytes]:
         values = {}

@@ -369,7 +369,9 @@ class _LogLoader:
         base, text, field, base_text, occurrences = details
         stored = self._states.get(base)
         if stored is None:
-            raise CorruptRecordError(f"the row of revision {base} is missing")
+            raise CorruptRecordError(
+                f"the heartbeat at revision {revision} refers to revision {base}, which is missing"
+            )
         self._ledger.add_heartbeat_ref(stored)
         return stored.with_heartbeat(revision, Heartbeat(field, base_text, occurrences), text)
 

@@ -123,7 +123,7 @@ def test_load_fails_if_no_object_is_loadable(
         code, out, stderr = snapshot("load", str(unknown_kind_file), *flags, *server_args)
         assert (code, out.split()[0]) == (1, "0")
         assert "Thing" in stderr[0]
-        assert stderr[-1] == "kube32-sim: none of the 1 objects can be loaded"
+        assert stderr[-1] == "kube32-sim: no object in the snapshot can be loaded (1 skipped)"
     assert snapshot("load", str(unknown_kind_file), "--on-conflict", "skip", *server_args)[0] == 0
 
 

@@ -5,7 +5,9 @@ import pytest
 from kube32_sim.apis.sim.annotations import FAULT_SYNTAX
 from tests.support.waiting import until
 
-UNKNOWN_ANNOTATION = "sim.kube32.io/run-secs is unknown on a Pod; supported annotations: sim.kube32.io/run-seconds, "
+UNKNOWN_ANNOTATION = (
+    "sim.kube32.io/run-secs is not recognized on a Pod; supported annotations: sim.kube32.io/run-seconds, "
+)
 
 
 def test_misspelled_annotation_produces_warning_and_event(kubectl):

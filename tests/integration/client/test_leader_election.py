@@ -369,7 +369,7 @@ async def test_term_stops_all_components_even_if_one_fails(
     await election.cluster.clock.settle()
     await elector.stop()
     assert stopped == ["boards", "loops", "recorder"]
-    assert "failed to stop the leader's work for kube32-sim" in caplog.text
+    assert "failed to stop the leader callbacks for the lease kube32-sim" in caplog.text
 
 
 def make_borrower(election: Election, identity: str) -> LeaderElector:

@@ -134,7 +134,7 @@ def test_apply_accepts_text_paths_and_dicts_and_rejects_invalid_input(cluster: B
     assert {"a", "b", "c"} <= {obj["metadata"]["name"] for obj in cluster.list("cm")}
     assert cluster.get("pod/led")["spec"]["nodeName"]
     for invalid, message in (
-        ({"kind": "Pod"}, "the object has no apiVersion"),
+        ({"kind": "Pod"}, "the manifest has no apiVersion"),
         ({**POD, "kind": "Pot"}, "unknown kind Pot in version v1"),
         ({**POD, "metadata": {}}, "metadata.name must be a string"),
         ("a: [\n", "document 1: "),

@@ -198,7 +198,7 @@ def test_preview_counts_a_running_pod_once_on_a_simulated_linux_node() -> None:
     for placer in (create_placer("kube32", state), create_placer("kestrel", state, candidates)):
         assert [placer.place(item, details=False).node for item in candidates] == ["linux-0", ""], placer.profile
     (warning,) = create_placer("kube32", state).warnings
-    assert warning.startswith("no node is a board")
+    assert warning.startswith("no boards found")
 
 
 def test_preview_warns_about_kubelet_rejection() -> None:

@@ -269,7 +269,7 @@ def _drop_zeroed_limits(resources: dict[str, Any], original: dict[str, Any]) -> 
 
 def _get_elem(go_type: GoType) -> GoType:
     if go_type.elem is None:
-        raise TypeError(f"{go_type.go_name} has no elements")
+        raise TypeError(f"Go type {go_type.go_name} has no element type")
     return go_type.elem
 
 

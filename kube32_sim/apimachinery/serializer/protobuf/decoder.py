@@ -89,7 +89,7 @@ def _build_field_reader(field: Field) -> tuple[str | None, Reader]:
 def _check_item_limit(items: Any) -> Any:
     """Reject oversized lists. An empty message takes two bytes, so a 3 MB body could hold 1.5 million."""
     if len(items) > MAX_VALUES:
-        raise ValueError(f"exceeded max number of values: {MAX_VALUES}")
+        raise ValueError(f"a repeated protobuf field contains more than {MAX_VALUES} values")
     return items
 
 
@@ -115,7 +115,7 @@ def _to_datetime(value: Any) -> datetime | None:
     try:
         return _EPOCH + timedelta(seconds=value.f1, microseconds=value.f2 // 1000)
     except OverflowError:
-        raise ValueError("timestamp is outside of the years 1 to 9999") from None
+        raise ValueError("a protobuf timestamp is outside the years 1 to 9999") from None
 
 
 def _read_time(value: Any) -> str | None:

@@ -87,9 +87,9 @@ def read(data: bytes) -> Message:
         elif kind in _FIXED_SIZES:
             value, offset = data[offset : offset + _FIXED_SIZES[kind]], offset + _FIXED_SIZES[kind]
         else:
-            raise ValueError(f"unsupported wire type {kind}")
+            raise ValueError(f"unsupported protobuf wire type {kind}")
         if offset > end:
-            raise ValueError("unexpected end of message")
+            raise ValueError("unexpected end of protobuf message")
         number = tag >> 3
         if number in fields:
             fields[number].append(value)
@@ -110,7 +110,7 @@ def _read_varint(data: bytes, offset: int) -> tuple[int, int]:
         if byte < 0x80:
             return result % _UINT64_MODULUS, offset
         shift += 7
-    raise ValueError("unexpected end of message")
+    raise ValueError("unexpected end of protobuf message")
 
 
 def to_signed(number: int) -> int:
@@ -120,7 +120,7 @@ def to_signed(number: int) -> int:
 
 def decode_double(raw: bytes) -> float:
     if len(raw) != 8:
-        raise ValueError("a double must be eight bytes long")
+        raise ValueError("a protobuf double must be eight bytes long")
     return float(struct.unpack("<d", raw)[0])
 
 

@@ -270,5 +270,5 @@ async def _read_limited(response: aiohttp.ClientResponse) -> bytes:
         size += len(chunk)
         if size > MAX_RESPONSE_BYTES:
             response.close()
-            raise WebhookUnreachableError(f"the response is larger than {MAX_RESPONSE_BYTES} bytes")
+            raise WebhookUnreachableError(f"the webhook response is larger than {MAX_RESPONSE_BYTES} bytes")
     return b"".join(parts)

@@ -145,7 +145,7 @@ _STREAM_PARAMETERS = (
     ("stderr", "boolean", "Stream the standard error of the process."),
     ("stdin", "boolean", "Forward standard input to the process."),
     ("stdout", "boolean", "Stream the standard output of the process."),
-    ("tty", "boolean", "Give the process a terminal."),
+    ("tty", "boolean", "Allocate a terminal for the process."),
 )
 _BY_SUBRESOURCE: dict[str, tuple[Parameter, ...]] = {
     "log": _build_query_parameters(

@@ -227,7 +227,7 @@ class ImportValidator:
 
 def _parse_type_meta(value: Any) -> tuple[str, str]:
     if not isinstance(value, dict):
-        raise InvalidObjectError([FieldError("FieldValueInvalid", "", "expected an object")])
+        raise InvalidObjectError([FieldError("FieldValueInvalid", "", "a snapshot item must be a JSON object")])
     api_version, kind = value.get("apiVersion"), value.get("kind")
     named = isinstance(api_version, str) and isinstance(kind, str) and api_version and kind
     if named and isinstance(value.get("metadata"), dict):

@@ -261,7 +261,10 @@ async def test_object_with_excessive_defaults_is_rejected(cluster: Cluster) -> N
     items = {"type": "array", "items": {"type": "object", "properties": fields}}
     await create_crd(cluster, version(schema=object_schema(items=items)))
     error = await expect_error(cluster.client.create(WIDGETS, "default", custom_object("a", items=[{}] * 50_000)))
-    assert (error.code, error.message) == (413, "the object would be too large with its defaults")
+    assert (error.code, error.message) == (
+        413,
+        "the object would be too large after applying the defaults in its CRD schema",
+    )
     await cluster.client.create(WIDGETS, "default", custom_object("a", items=[{}] * 1000))
 
 

@@ -114,12 +114,12 @@ def test_invalid_token_file_error_names_file_and_line(tmp_path: Path, text: str 
         ('a,b"c",1,"x,y"', "a quote"),
         ("a,b,1," + '"' * 99_999, "a quote"),
         ("a,b," + "c" * 200_000, "field larger than field limit"),
-        ("a,b\tc,1", "a field contains a tab"),
-        ("a\rb,c,1", "a field contains control characters"),
-        ('a,b,1,"x\x00"', "a field contains control characters"),
-        ("a,b,1,x\x1b[2J", "a field contains control characters"),
-        ("a,b,1,x\u2028y", "a field contains control characters"),
-        ("a,b,1,x\x85y", "a field contains control characters"),
+        ("a,b\tc,1", "a CSV field contains a tab"),
+        ("a\rb,c,1", "a CSV field contains control characters"),
+        ('a,b,1,"x\x00"', "a CSV field contains control characters"),
+        ("a,b,1,x\x1b[2J", "a CSV field contains control characters"),
+        ("a,b,1,x\u2028y", "a CSV field contains control characters"),
+        ("a,b,1,x\x85y", "a CSV field contains control characters"),
     ],
 )
 def test_token_file_lines_are_parsed_as_strict_csv(line: str, fields: list[str] | str | None) -> None:

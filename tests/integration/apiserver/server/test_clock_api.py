@@ -179,7 +179,7 @@ MAX_TIME_MESSAGE = "the clock cannot advance past 9999-12-31T23:59:59Z"
         ({}, "FieldValueRequired", "Required value: must specify how far to advance, such as 330s"),
         (advance("-5s"), "FieldValueInvalid", "Invalid value: \"-5s\": invalid duration '-5s': use a value"),
         (advance("soon"), "FieldValueInvalid", "Invalid value: \"soon\": invalid duration 'soon': use a value"),
-        (advance("9" * 400), "FieldValueInvalid", "too long"),
+        (advance("9" * 400), "FieldValueInvalid", "too large"),
         (advance("90000000h"), "FieldValueInvalid", f'Invalid value: "90000000h": {MAX_TIME_MESSAGE}'),
     ],
 )

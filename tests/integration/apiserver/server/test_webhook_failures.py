@@ -115,7 +115,7 @@ INVALID_RESPONSES: dict[str, tuple[Any, str]] = {
     "500": (500, 'failed to call webhook: an error on the server ("broken") has prevented the request from succeeding'),
     "404": (404, "failed to call webhook: the server could not find the requested resource"),
     "302": (302, "failed to call webhook: the server responded with the status code 302"),
-    "huge": (b"[" + b" " * (MAX_RESPONSE_BYTES + 1), f"the response is larger than {MAX_RESPONSE_BYTES} bytes"),
+    "huge": (b"[" + b" " * (MAX_RESPONSE_BYTES + 1), f"the webhook response is larger than {MAX_RESPONSE_BYTES} bytes"),
 }
 
 

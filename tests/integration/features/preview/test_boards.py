@@ -143,7 +143,7 @@ def test_pending_pods_cause_warning() -> None:
 def test_cluster_without_boards_causes_warning() -> None:
     node = {"metadata": {"name": "vm"}, "status": {"allocatable": {"memory": "100Mi", "cpu": "1"}}}
     (warning,) = create_placer("kube32", ClusterState([node], [])).warnings
-    assert warning.startswith("no node is a board")
+    assert warning.startswith("no boards found")
 
 
 def test_replaced_pod_does_not_raise_capacity_of_ordinary_node() -> None:

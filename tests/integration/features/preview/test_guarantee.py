@@ -60,7 +60,8 @@ async def test_find_mismatches_reports_every_difference() -> None:
     assert await find_mismatches(wrong, state) == [
         "default/x: previewed on b, scheduled on a",
         "default/y: previewed on <none>, scheduled on b",
-        "default/z: the preview reported 'no', the scheduler '0/2 nodes are available: 2 Insufficient memory.'",
+        "default/z: the preview reported 'no', the scheduler reported "
+        "'0/2 nodes are available: 2 Insufficient memory.'",
     ]
 
 

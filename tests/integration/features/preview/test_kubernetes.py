@@ -352,5 +352,5 @@ def test_node_without_cpu_accepts_only_pods_without_cpu_requests():
 def test_pod_on_missing_node_produces_warning():
     state = ClusterState([node_object("n", NODE_SPEC)], [on_node(pod_object("lost", SMALL), "gone")])
     assert list(create_placer("kestrel", state, []).warnings) == [
-        "pod default/lost on node gone: the node does not exist, so the pod is ignored"
+        "pod default/lost on node gone: the pod is ignored because its node does not exist"
     ]

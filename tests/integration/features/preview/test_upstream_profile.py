@@ -156,7 +156,7 @@ def test_priority_class_is_inferred_from_pods_in_the_file(preview_files):
 
 
 def test_new_claim_warns_if_the_file_has_no_storage_class(preview_files):
-    assert "no StorageClass is known" in preview_files([machine("a")], [web(1), objects.claim_manifest("data")])[2]
+    assert "no StorageClass was found" in preview_files([machine("a")], [web(1), objects.claim_manifest("data")])[2]
 
 
 @pytest.mark.parametrize("spec", [HOST_PORT, {"containers": [container(resources={"requests": {"cpu": "3"}})]}])

@@ -25,7 +25,7 @@ def create_kubelets(cluster: Cluster) -> LocalKubelets:
 
 
 def kubelet_task_names() -> list[str]:
-    return [task.get_name() for task in asyncio.all_tasks() if task.get_name().startswith("board")]
+    return [task.get_name() for task in asyncio.all_tasks() if task.get_name().startswith("kubelet ")]
 
 
 async def test_imported_node_kubelet_writes_under_leader_term(monkeypatch: pytest.MonkeyPatch) -> None:

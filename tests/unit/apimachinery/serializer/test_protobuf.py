@@ -248,7 +248,7 @@ def test_missing_kind_without_default_returns_400() -> None:
 
 def test_out_of_range_time_is_rejected() -> None:
     seconds = b"\x08" + b"\xff" * 8 + b"\x7f"  # 2**63 - 1
-    with pytest.raises(ApiError, match="timestamp is outside of the years 1 to 9999"):
+    with pytest.raises(ApiError, match="timestamp is outside the years 1 to 9999"):
         decode(body("v1", "ConfigMap", field(1, field(8, seconds))))
 
 

@@ -64,7 +64,7 @@ def test_annotation_values_are_validated(kind: str, name: str, good: list[str], 
 def test_unknown_or_misplaced_annotation_is_reported() -> None:
     (problem,) = sim_annotations.validate_sim_annotations("Pod", annotated(run_secs="1", log="x") | {"labels": {}})
     assert (
-        problem == f"annotation {PREFIX}run-secs is unknown on a Pod; supported annotations: "
+        problem == f"annotation {PREFIX}run-secs is not recognized on a Pod; supported annotations: "
         f"{', '.join(sim_annotations.KNOWN_ANNOTATIONS['Pod'])}"
     )
     (problem,) = sim_annotations.validate_sim_annotations("Node", annotated(run_seconds="1"))

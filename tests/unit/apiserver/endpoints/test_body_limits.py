@@ -74,7 +74,7 @@ def test_body_with_too_many_values_is_rejected(media: str) -> None:
     if media == "protobuf":
         spec = b"\x12\x00" * count
         body = b"k8s\0" + wrap_unknown("v1", "Pod", b"\x12" + varint(len(spec)) + spec)
-    with pytest.raises(ApiError, match="exceeded max number of values: 300000") as caught:
+    with pytest.raises(ApiError, match="contains more than 300000 values") as caught:
         decode_body(body, media, resource_type, "Strict")
     assert caught.value.code == 400
 

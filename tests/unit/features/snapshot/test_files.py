@@ -88,7 +88,7 @@ def test_corrupt_file_error_includes_path_and_location(tmp_path: Path, data: byt
 def test_missing_file_and_repeated_stdin_are_rejected(tmp_path: Path) -> None:
     with pytest.raises(CommandError, match="gone: No such file or directory"):
         read_snapshot([str(tmp_path / "gone")])
-    with pytest.raises(CommandError, match="stdin can be read only once"):
+    with pytest.raises(CommandError, match="standard input can be read only once"):
         read_snapshot(["-", "-"])
 
 

@@ -119,7 +119,7 @@ async def test_hanging_etcd_is_detected_without_writes(
     own_etcd.pause()
     try:
         await eventually(lambda: store.health_error, "the hang is detected")
-        assert store.health_error == f"cannot watch etcd at 127.0.0.1:{own_etcd.port}: no response"
+        assert store.health_error == f"cannot watch etcd at 127.0.0.1:{own_etcd.port}: no response before the timeout"
     finally:
         own_etcd.resume()
     await eventually(lambda: not store.health_error, "the watch recovers")
@@ -196,7 +196,7 @@ async def test_watcher_detects_etcd_data_loss(stores: Stores, own_etcd: Etcd) ->
     own_etcd.kill()
     shutil.rmtree(own_etcd.directory / "data")
     own_etcd.start()
-    await eventually(lambda: "so data was lost; restart kube32-sim" in store.health_error, "data loss is detected")
+    await eventually(lambda: "etcd has lost data: " in store.health_error, "data loss is detected")
     assert store.count(MAPS) == 5
 
 
@@ -255,6 +255,6 @@ async def test_writes_are_rejected_after_etcd_data_loss(stores: Stores, own_etcd
         await fresh.create(MAPS, f"b/{number}", config_map(str(number)))
     assert f"{message}; nothing was written" in await write_error()
     store._watcher.start()
-    await eventually(lambda: "origin key is missing or changed" in store.health_error, "data loss is detected")
-    assert (await write_error()).endswith("so data was lost; restart kube32-sim; nothing was written")
+    await eventually(lambda: "cluster is missing or changed" in store.health_error, "data loss is detected")
+    assert (await write_error()).endswith("is missing or changed; restart kube32-sim; nothing was written")
     assert {stored.namespace for stored in store.list(MAPS)} == {"a"}, "the new data is not synced"
