@@ -33,7 +33,7 @@ IGNORED_FIELDS: Mapping[GroupResource, Mapping[str, Any]] = {
         "updateStrategy": {"rollingUpdate": {"maxSurge": None}},
         "template": {"spec": {**_POD_FIELDS, "nodeName": None}},
     },
-    ("batch", "jobs"): {**_JOB_FIELDS, "template": {"spec": _POD_FIELDS}},
+    ("batch", "jobs"): {**_JOB_FIELDS, "template": {"spec": {**_POD_FIELDS, "nodeName": None}}},
 }
 """A tree of the fields under `spec` for each resource. The leaves are None."""
 

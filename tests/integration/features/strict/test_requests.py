@@ -101,6 +101,7 @@ async def test_only_kube32_profile_adds_one_warning(profile: str) -> None:
         ("apps/deployments", deployment("d", template=pod_template("d", priority=1)), "spec.template.spec.priority"),
         ("apps/deployments", [{"op": "add", "path": "/spec/paused", "value": True}], "spec.paused"),
         ("apps/deployments", [{"op": "test", "path": "/spec/paused", "value": True}], ""),
+        ("batch/jobs", {"spec": {"template": pod_template("j", nodeName="a")}}, "spec.template.spec.nodeName"),
         ("apps/daemonsets", {"spec": {"updateStrategy": {"type": "OnDelete"}}}, ""),
         ("batch/jobs", {"spec": {"ttlSecondsAfterFinished": 0}}, "spec.ttlSecondsAfterFinished"),
     ],
