@@ -104,10 +104,6 @@ def apply_scale(resource_type: ResourceType, obj: JsonObject, scale: JsonObject)
     replicas = (scale.get("spec") or {}).get("replicas", 0)
     if resource_type.custom is not None and replicas == UNSET_REPLICAS:
         raise bad_request(f'the spec replicas field ".{".".join(replicas_path(resource_type))}" cannot be empty')
-    version, uid = scale_metadata.get("resourceVersion", ""), scale_metadata.get("uid", "")
-    if uid not in ("", metadata.get("uid")):
-        reason = f"Precondition failed: UID in precondition: {uid}, UID in object meta: {metadata.get('uid', '')}"
-        raise conflict(resource_type.group, f"{resource_type.plural}/scale", name, reason)
     if resource_type.custom is None:
         with_namespace = {"namespace": metadata.get("namespace"), **scale_metadata}
         field_errors = validate_object_metadata(with_namespace, True, validate_dns1123_subdomain, "metadata")
@@ -118,6 +114,10 @@ def apply_scale(resource_type: ResourceType, obj: JsonObject, scale: JsonObject)
             field_errors.append(invalid_value("spec.replicas", replicas, NON_NEGATIVE_MSG))
         if field_errors:
             raise invalid("autoscaling", KIND, name, field_errors)
+    version, uid = scale_metadata.get("resourceVersion", ""), scale_metadata.get("uid", "")
+    if uid not in ("", metadata.get("uid")):
+        reason = f"Precondition failed: UID in precondition: {uid}, UID in object meta: {metadata.get('uid', '')}"
+        raise conflict(resource_type.group, f"{resource_type.plural}/scale", name, reason)
     if parse_revision(version) not in (0, parse_revision(metadata.get("resourceVersion", ""))):
         raise conflict(resource_type.group, resource_type.plural, name, OPTIMISTIC_LOCK_MSG)
     *parents, last = replicas_path(resource_type)

@@ -64,12 +64,12 @@ class ApplyConfiguration:
             ) from None
         if value is not None and not isinstance(value, dict):
             raise _not_an_object_error(value)
-        if duplicates and field_validation == strictness.STRICT:
-            raise _duplicate_keys_error(duplicates)
         self.value: JsonObject = value or {}
         self.warnings: list[str] = [] if field_validation == strictness.IGNORE else list(duplicates)
         self._resource_type = resource_type
         self._check_type(self.value.pop("apiVersion", ""), self.value.pop("kind", ""))
+        if duplicates and field_validation == strictness.STRICT:
+            raise _duplicate_keys_error(duplicates)
 
     def _check_type(self, api_version: Any, kind: Any) -> None:
         resource_type = self._resource_type

@@ -102,7 +102,10 @@ def to_parent(owners: ManagedFields, scale_owners: ManagedFields, version: str, 
     """Merge a Scale's owners back into those of its parent, whose replicas field is at `path`."""
     replicas = from_path(path)
     merged: ManagedFields = {}
-    new = dict(scale_owners)
+    # As upstream, an applier keeps the replicas while it owns any field of the Scale. Only updaters have a version.
+    new = {
+        owner: owned for owner, owned in scale_owners.items() if not owner.version or has(owned.fields, _SCALE_REPLICAS)
+    }
     for manager, ownership in owners.items():
         if has(ownership.fields, path) and new.pop(_to_scale_manager(manager), None) is None:
             merged[manager] = ownership._replace(fields=difference(ownership.fields, replicas))

@@ -603,9 +603,13 @@ class Registry:
                 await yield_to_loop()  # a large collection must not block other requests
             item_request = request._replace(namespace=stored.namespace, name=stored.name)
             try:
-                warnings += (await self.delete(item_request, replace(options, uid=options.uid or stored.uid))).warnings
+                warnings += (
+                    await self.delete(
+                        item_request, replace(options, uid=stored.uid if options.uid is None else options.uid)
+                    )
+                ).warnings
             except errors.ApiError as error:
-                recreated = error.code == 409 and not (options.uid or options.resource_version)
+                recreated = error.code == 409 and options.uid is None and options.resource_version is None
                 if error.code != 404 and not recreated:
                     raise
         return list(dict.fromkeys(warnings))

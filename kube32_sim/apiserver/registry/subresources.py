@@ -103,8 +103,6 @@ async def put_scale(
         after = transform(scale.to_scale(resource_type, current, scale.UNSET_REPLICAS))
         if request.strict:
             after["metadata"].pop("resourceVersion", None)
-        if after.get("spec") == {"replicas": 0}:  # Go omits the zero, so no manager owns it.
-            after["spec"] = {}
         registry.fields.update_scale(writer, current, before, after)
         return scale.apply_scale(resource_type, current, after)
 

@@ -262,6 +262,12 @@ class ApiHandler:
         if info.kind == "other" or (info.kind == "discovery" and paths.not_found_is_plain(self._registry.table, info)):
             reject_aggregated(self._registry.store, info)
             return plain_not_found()
+        if (
+            info.kind == "discovery"
+            and info.version
+            and not self._registry.table.resource_types(info.group, info.version)
+        ):
+            raise errors.path_not_found()
         if request.method != "GET" and has_route(info):
             raise errors.method_not_allowed()
         documents = self._filter.select_documents(request, info) if self._filter else self._non_resource_handler

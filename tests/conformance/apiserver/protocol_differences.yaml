@@ -94,3 +94,23 @@ differences:
   request: /daemonsets.*as=
   path: metadata.annotations
   real: ^None
+- reason: Upstream picks the JSON or YAML decoder at random for a webhook response of type text/plain.
+  real: &garbage "failed: couldn't get version/kind"
+  simulated: *garbage
+- reason: A PUT or apply that creates an object drops its deletion fields, as a POST does.
+  request: ^P(UT|ATCH) .*"deletion(Timestamp|GracePeriodSeconds)":("2001|5)|^GET
+  path: deletion(Timestamp|GracePeriodSeconds)$
+  real: ^(5$|2001|\{\})
+  simulated: ^None
+- reason: Server-side apply drops the nulls of a custom resource as other writes do, whereas upstream rejects them.
+  request: /widgets.*apply-patch
+  real: 'Invalid value: "null"|some validation rules were not checked'
+  simulated: ^None
+- reason: An IPAddress with generateName is rejected under a generated name, whereas upstream adds no suffix.
+  request: ^POST \S*/ipaddresses.*generateName
+  path: ^(errors|body.message|body.details.name)$
+- reason: 1.36 has no Secrets column in watches either (printServiceAccount).
+  request: /serviceaccounts
+  path: ^body.items.\d+.(columnDefinitions|rows.0.cells)$
+- reason: Storage version hashes are opaque.
+  path: storageVersionHash$
