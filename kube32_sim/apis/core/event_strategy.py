@@ -121,7 +121,7 @@ def _validate_names(metadata: JsonObject) -> list[FieldError]:
         invalid_value("metadata.generateName", prefix, reason)
         for reason in (validate_dns1123_subdomain(prefix, prefix=True) if prefix else ())
     ]
-    return errors + validate_format(name, validate_dns1123_subdomain, "metadata.name")
+    return errors + validate_format(name, validate_dns1123_subdomain, "metadata.name") if name else errors
 
 
 def _validate_strict(event: JsonObject) -> list[FieldError]:
