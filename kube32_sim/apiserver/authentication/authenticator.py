@@ -121,7 +121,7 @@ def _parse_record(record: Sequence[str], number: int) -> tuple[bytes, User]:
 class Authenticator:
     """Authenticator that identifies the sender of an HTTP request by certificate or bearer token.
 
-    If no token file is configured, requests without credentials are authenticated as the administrator.
+    Unless TLS or a token file is configured, requests without credentials are authenticated as the administrator.
 
     Args:
         certificates: Client certificate authenticator, or None if certificates are not requested.

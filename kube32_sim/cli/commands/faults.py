@@ -10,7 +10,7 @@ from pathlib import Path
 from kube32_sim.apimachinery.errors import ApiError, invalid
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
-from kube32_sim.apimachinery.util.terminal import format_table
+from kube32_sim.apimachinery.util.terminal import format_table, pluralize
 from kube32_sim.apis.sim import API_VERSION, GROUP, VERSION
 from kube32_sim.apis.sim.annotations import FAULT, FAULT_SYNTAX, parse_fault
 from kube32_sim.cli.commands.output import format_document, write_stdout
@@ -128,7 +128,7 @@ def _render(obj: JsonObject, output: str) -> str:
     rows = [("RULE", "EFFECT", "MATCHED", "HIT")]
     for rule, counts in zip(obj["spec"]["rules"], status["rules"], strict=True):
         rows.append((rule["name"], _format_effect(rule), str(counts["matched"]), str(counts["hit"])))
-    heading = f"seed {obj['spec'].get('seed') or 0}, {status['requests']} requests since {status['since']}"
+    heading = f"seed {obj['spec'].get('seed') or 0}, {pluralize(status['requests'], 'request')} since {status['since']}"
     return "\n".join([heading, *format_table(rows)]) + "\n"
 
 

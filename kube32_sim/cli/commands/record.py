@@ -10,7 +10,7 @@ import sys
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apimachinery.util.terminal import print_stderr
+from kube32_sim.apimachinery.util.terminal import pluralize, print_stderr
 from kube32_sim.client import UnreachableError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access, find_access
@@ -38,7 +38,8 @@ def run(parsed: argparse.Namespace) -> int:
             ) from error
         raise CommandError(f"{access.server}: {error.message}") from error
     destination = "" if parsed.file == files.STDIO else f" in {parsed.file}"
-    print_stderr(f"{stats.requests} requests and {stats.steps} placement changes recorded{destination}")
+    requests, changes = pluralize(stats.requests, "request"), pluralize(stats.steps, "placement change")
+    print_stderr(f"{requests} and {changes} recorded{destination}")
     if stats.lost:
         raise CommandError(f"the recording is incomplete: the recorder fell behind and {stats.lost} lines were lost")
     return 0

@@ -8,7 +8,7 @@ import sys
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apimachinery.util.terminal import escape_unprintable, print_stderr
+from kube32_sim.apimachinery.util.terminal import escape_unprintable, pluralize, print_stderr
 from kube32_sim.cli.progress import percent_bar, progress_bar
 from kube32_sim.client import Resource, UnreachableError
 from kube32_sim.client.http import HttpClient
@@ -80,7 +80,7 @@ def _report_saved(saved: SaveResult, file: str) -> None:
     for warning in saved.warnings:
         print_stderr(f"kube32-sim: {warning}")
     destination = "" if file == files.STDIO else f" in {file}"
-    print_stderr(f"{saved.objects} objects as of {saved.header['spec']['time']} saved{destination}")
+    print_stderr(f"{pluralize(saved.objects, 'object')} as of {saved.header['spec']['time']} saved{destination}")
 
 
 def _report_loaded(loaded: LoadResult, options: LoadOptions) -> None:
@@ -89,7 +89,7 @@ def _report_loaded(loaded: LoadResult, options: LoadOptions) -> None:
     verb = "would be loaded" if options.dry_run else "loaded"
     replaced = f", {loaded.replaced} of them replacing existing objects" if loaded.replaced else ""
     if sys.stdout is not None:
-        print(escape_unprintable(f"{loaded.loaded} objects {verb}{replaced}"))
+        print(escape_unprintable(f"{pluralize(loaded.loaded, 'object')} {verb}{replaced}"))
 
 
 def _require_loaded_objects(loaded: LoadResult, objects: SnapshotContents, options: LoadOptions) -> None:

@@ -1,6 +1,6 @@
 """Check whether all pods can be rescheduled after a node or zone fails.
 
-The displaced pods are placed one at a time, by priority and then by age, without preemption. All other pods stay where
+The displaced pods are placed one at a time, by priority, node and age, without preemption. All other pods stay where
 they are. DaemonSet pods and static pods are lost with their node.
 
 Greedy placement is not monotonic: fewer pods can fail where more succeed. The search therefore counts down from the
@@ -213,7 +213,7 @@ class NodeFailureAnalyzer:
         return DomainFailure(domain, nodes, len(displaced), tuple(stranded))
 
     def _movable_pods(self, nodes: Sequence[str]) -> Iterator[BoundPod]:
-        """Yield the reschedulable pods on these nodes: existing pods, oldest first, and then new pods."""
+        """Yield the reschedulable pods on these nodes: existing pods by node and age, and then new pods."""
         for node in nodes:
             yield from filter(_is_movable, self._simulation.existing_pods.get(node, ()))
         for node in nodes:
