@@ -8,6 +8,7 @@ encoded on the fly and use chunked transfer encoding.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterator, Sequence
+from functools import partial
 
 import orjson
 from aiohttp import web
@@ -16,6 +17,7 @@ from multidict import CIMultiDict
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer.negotiation import NegotiatedFormat
 from kube32_sim.apimachinery.util.clock import yield_to_loop
+from kube32_sim.apimachinery.util.offload import on_event_loop, run_step
 from kube32_sim.apiserver.endpoints import responses
 from kube32_sim.apiserver.endpoints.formats import JsonFormat, ResponseFormat, build_lazy_list
 from kube32_sim.apiserver.endpoints.responses import (
@@ -74,7 +76,10 @@ async def send_list(
         return build_response(response_format.encode_list(resource_type, page), content_type=accepted.content_type)
     headers["Content-Type"] = accepted.content_type
     lazy_list = build_lazy_list(response_format, resource_type, page)
-    return await _send_lazy_list(request, headers, lazy_list, "pretty" if pretty else accepted.encoding)
+    # Formatting an item uses the store's caches, so only its transcoding can be offloaded.
+    lazy_list = lazy_list._replace(items=iter(on_event_loop(partial(next, iter(lazy_list.items), b"")), b""))
+    item_size = max((stored.size for stored in page.items), default=0)
+    return await _send_lazy_list(request, headers, lazy_list, "pretty" if pretty else accepted.encoding, item_size)
 
 
 async def _send_json(request: web.BaseRequest, headers: CIMultiDict[str], parts: Sequence[bytes]) -> web.StreamResponse:
@@ -89,7 +94,7 @@ async def _send_json(request: web.BaseRequest, headers: CIMultiDict[str], parts:
 
 
 async def _send_lazy_list(
-    request: web.BaseRequest, headers: CIMultiDict[str], lazy_list: LazyList, encoding: str
+    request: web.BaseRequest, headers: CIMultiDict[str], lazy_list: LazyList, encoding: str, item_size: int
 ) -> web.StreamResponse:
     compressor = create_compressor() if accepts_gzip(request) else None
     if compressor is not None:
@@ -98,9 +103,9 @@ async def _send_lazy_list(
     response = web.StreamResponse(headers=headers)
     await response.prepare(request)
     async for chunk in (
-        _encode_protobuf_chunks(lazy_list)
+        _encode_protobuf_chunks(lazy_list, item_size)
         if encoding == "protobuf"
-        else _coalesce_chunks(responses.encode_chunks(lazy_list, encoding))
+        else _coalesce_chunks(responses.encode_chunks(lazy_list, encoding), item_size)
     ):
         await response.write(chunk if compressor is None else compressor.compress(chunk))
     if compressor is not None:
@@ -109,29 +114,31 @@ async def _send_lazy_list(
     return response
 
 
-async def _coalesce_chunks(fragments: Iterator[bytes]) -> AsyncIterator[bytes]:
-    """Combine small fragments into larger chunks, yielding to the event loop after each."""
-    pending: list[bytes] = []
-    size = 0
-    for chunk in fragments:
-        pending.append(chunk)
-        size += len(chunk)
-        if size >= SMALL_CHUNK_BYTES:
-            yield b"".join(pending)
-            pending, size = [], 0
-            await yield_to_loop()
-    if pending:
-        yield b"".join(pending)
+async def _coalesce_chunks(fragments: Iterator[bytes], item_size: int) -> AsyncIterator[bytes]:
+    """Combine small fragments into larger chunks, yielding to the event loop after each.
+
+    The fragments are produced in a worker thread if `item_size`, the size of the largest item, calls for it.
+    """
+    while chunk := await run_step(_take_chunk, fragments, size=item_size):
+        yield chunk
+        await yield_to_loop()
 
 
-async def _encode_protobuf_chunks(lazy_list: LazyList) -> AsyncIterator[bytes]:
+def _take_chunk(fragments: Iterator[bytes]) -> bytes:
+    pending, size = [], 0
+    while size < SMALL_CHUNK_BYTES and (fragment := next(fragments, None)) is not None:
+        pending.append(fragment)
+        size += len(fragment)
+    return b"".join(pending)
+
+
+async def _encode_protobuf_chunks(lazy_list: LazyList, item_size: int) -> AsyncIterator[bytes]:
     """Yield a list as protobuf. All items are encoded first because the message starts with its length."""
     from kube32_sim.apimachinery.serializer.protobuf.list_encoder import ListWriter
 
     writer = ListWriter(orjson.loads(lazy_list.head))
-    items = [
-        chunk async for chunk in _coalesce_chunks(writer.encode_item(orjson.loads(item)) for item in lazy_list.items)
-    ]
+    fragments = (writer.encode_item(orjson.loads(item)) for item in lazy_list.items)
+    items = [chunk async for chunk in _coalesce_chunks(fragments, item_size)]
     before, after = writer.framing(sum(map(len, items)))
     yield before
     for chunk in items:

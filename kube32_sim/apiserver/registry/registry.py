@@ -599,7 +599,7 @@ class Registry:
         self.reject_if_computed(request.resource_type, "deletecollection")
         warnings = list(self.deletion_warnings(request.resource_type, options))
         for index, stored in enumerate(items):
-            if index % YIELD_EVERY == YIELD_EVERY - 1:
+            if index % YIELD_EVERY == YIELD_EVERY - 1 or stored.size >= LARGE_INPUT_BYTES:
                 await yield_to_loop()  # a large collection must not block other requests
             item_request = request._replace(namespace=stored.namespace, name=stored.name)
             try:

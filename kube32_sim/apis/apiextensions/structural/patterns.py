@@ -11,6 +11,8 @@ from collections.abc import Callable, Iterator
 from functools import lru_cache, partial
 from typing import Protocol
 
+from kube32_sim.apimachinery.util.memoize import memoize_short_strings
+
 # Error messages and limits follow Go's regexp/syntax package.
 
 TOO_LARGE = "expression too large"
@@ -94,7 +96,7 @@ def find_go_only_error(pattern: str) -> PatternError | None:
     return None
 
 
-@lru_cache(maxsize=256)
+@memoize_short_strings
 def estimate_program_size(pattern: str) -> int:
     """Return the approximate number of instructions in a compiled pattern."""
     classes = sum(1 for _ in _CLASSES.finditer(pattern))

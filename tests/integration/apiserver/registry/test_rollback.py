@@ -68,7 +68,7 @@ async def test_kubelet_clears_rolled_back_fault(tmp_path: Path, monkeypatch: pyt
         assert isinstance(store, SqliteStore)
         (local,) = (part for part in cluster._stop_stack if isinstance(part, LocalKubelets))
         assert local._kubelets is not None
-        (kubelet,) = local._kubelets._kubelets
+        (kubelet,) = local._kubelets._kubelets.values()
         await store.wait_until_durable(store.revision)
         disk = Disk(store)
         disk.full = True
