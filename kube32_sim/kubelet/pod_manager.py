@@ -40,6 +40,7 @@ COMPONENT = "kubelet"
 PodKey = tuple[str, str]
 
 
+MAX_EVENTS_PER_SYNC = 300  # per pod; older ones are dropped
 INITIAL_RETRY_DELAY = 0.5
 MAX_RETRY_DELAY = 10.0
 
@@ -295,7 +296,7 @@ class PodManager:
                 if inputs != entry.published:  # A board reports transitions, and leaves other clients' edits alone.
                     await self._write_status(entry, state)
                     entry.published = inputs
-            for event in entry.pending_events:
+            for event in entry.pending_events[-MAX_EVENTS_PER_SYNC:]:
                 reference = object_reference("v1", "Pod", entry.pod, event.field)
                 self._recorder.record(Emit(reference, event.type, event.reason, event.message, COMPONENT))
             entry.pending_events.clear()
