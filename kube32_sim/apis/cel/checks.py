@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from kube32_sim.apimachinery.serializer.protobuf.wire import read
 from kube32_sim.apis.apiextensions.structural.patterns import compile_matcher
@@ -13,7 +13,11 @@ from kube32_sim.apis.cel.messages import CompileError
 from kube32_sim.apis.cel.tree import Call, Constant, Expr, ListExpr, StructExpr, Tree, Type, walk
 
 _NEEDS_CHECK_RE = re.compile(r"[\[{]|\b(?:matches|duration|timestamp)\b")
-_PARSERS = {"duration": parse_duration, "timestamp": parse_timestamp, "matches": compile_matcher}
+_PARSERS: dict[str, Callable[[str], object]] = {
+    "duration": parse_duration,
+    "timestamp": parse_timestamp,
+    "matches": compile_matcher,
+}
 _NULLABLE_KINDS = ("message", "timestamp", "duration", "opaque", "any")
 _TYPE_NAMES = {"timestamp": "google.protobuf.Timestamp", "duration": "google.protobuf.Duration", "null": "null_type"}
 

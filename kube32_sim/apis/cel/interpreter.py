@@ -264,7 +264,7 @@ def _compile_identifier(name: str) -> Node:
 def _compile_logical(operands: list[Node], *, decisive: bool) -> Node:
     """Compile `&&` or `||`. If either operand has the `decisive` value, an error in the other is ignored."""
 
-    def combine(frame: _Frame) -> bool:
+    def combine(frame: _Frame) -> Any:
         error = None
         for operand in operands:
             value = _value_or_error(operand, frame)

@@ -135,7 +135,7 @@ def _encode_yaml_chunks(lazy_list: LazyList) -> Iterator[bytes]:
 
 
 GZIP_THRESHOLD = 128 << 10  # as in upstream, only larger responses are compressed
-OFFLOAD_THRESHOLD = 256 << 10  # larger bodies are encoded and compressed in a thread
+OFFLOAD_THRESHOLD = 64 << 10  # larger bodies are encoded and compressed in a thread
 MAX_TOTAL_WARNING_LENGTH = 4096
 MAX_WARNING_LENGTH = 256  # applies only if the total is exceeded, as in upstream
 JSON_HEADERS = ((hdrs.CONTENT_TYPE, negotiation.JSON), (hdrs.CACHE_CONTROL, "no-cache, private"))

@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.offload import on_event_loop
 from kube32_sim.apis.core.service.validation import validate_cluster_ips
 from kube32_sim.apiserver.admission.plugins import pod_topology, quota
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -135,6 +136,7 @@ class WriteHooks:
         if not is_allocator_managed(stored.object()):
             self._allocators.set_allocated(stored.name, taken=taken)
 
+    @on_event_loop
     def before_rejection(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
         """Raise the allocation error of an invalid Service, if any. Upstream allocates before it validates."""
         is_service = context.resource_type.group_resource == SERVICES and not context.subresource

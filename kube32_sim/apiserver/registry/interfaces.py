@@ -85,6 +85,9 @@ class RegistryHooks(Protocol):
         self, resource_type: ResourceType, obj: JsonObject, old: JsonObject, context: WriteContext
     ) -> Sequence[str]: ...
 
+    def before_rejection(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
+        """Raise an error that takes precedence over an object's field errors. May be called in an offloaded step."""
+
     def guard_keys(self, resource_type: ResourceType, namespace: str) -> Sequence[str]:
         """Return the keys of the shared state that must be locked during a write (see `Store.guard`)."""
 
