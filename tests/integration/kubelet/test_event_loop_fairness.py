@@ -8,8 +8,9 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.client import PODS
+from kube32_sim.client import EVENTS, PODS
 from kube32_sim.kubelet.kubelet import YIELD_EVERY, Kubelet
+from kube32_sim.kubelet.pod_manager import MAX_EVENTS_PER_SYNC
 
 SPEC = {"containers": [{"name": "c", "image": "i"}]}
 
@@ -43,3 +44,13 @@ async def test_kubelets_yield_between_batches_of_pods(nodes: int, monkeypatch: p
         assert max(map(synced_at.count, synced_at)) <= YIELD_EVERY
         pods = (await cluster.client.list(PODS, "default")).items
         assert {pod["status"]["phase"] for pod in pods} == {"Running"}
+
+
+async def test_events_of_a_pod_with_many_containers_are_limited() -> None:
+    containers = [{"name": f"c{number}", "image": "i"} for number in range(MAX_EVENTS_PER_SYNC)]
+    async with Cluster(nodes=1, board="linux", clock="virtual") as cluster:
+        spec = {"nodeName": "linux-0", "containers": containers}
+        await cluster.client.create(PODS, "default", {"metadata": {"name": "p"}, "spec": spec})
+        await cluster.settle()
+        events = await cluster.client.list(EVENTS, field_selector="involvedObject.name=p")
+        assert len(events.items) == MAX_EVENTS_PER_SYNC
