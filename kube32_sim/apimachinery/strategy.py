@@ -173,6 +173,10 @@ class Strategy:
         """Return the field errors of a new object, excluding its metadata."""
         return []
 
+    def hides_metadata_errors(self, context: WriteContext) -> bool:
+        """Return whether a new object's metadata errors are reported only if `validate` finds no errors."""
+        return False
+
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         """Return the field errors of an update. Subclasses add checks for immutable fields."""
         return self.validate(obj, context)

@@ -6,6 +6,7 @@ Legacy fields accept any unambiguous notation. Newer fields require the canonica
 from __future__ import annotations
 
 import ipaddress
+from collections.abc import Iterable
 
 from kube32_sim.apimachinery.errors import FieldError, go_value, invalid_value
 from kube32_sim.apimachinery.util.hosts import Address
@@ -41,6 +42,11 @@ def parse_ip_sloppy(text: str) -> Address | None:
 
 def is_ipv6(text: str) -> bool:
     return isinstance(parse_ip(text), ipaddress.IPv6Address)
+
+
+def is_dual_stack(texts: Iterable[str]) -> bool:
+    """Return whether the valid addresses include both IP families. An IPv4-mapped address counts as IPv4."""
+    return len({ip.version == 4 or _is_ipv4_mapped(ip) for ip in map(parse_ip_sloppy, texts) if ip is not None}) == 2
 
 
 def _is_ipv4_mapped(address: Address) -> bool:

@@ -54,6 +54,9 @@ class PodDisruptionBudgetStrategy(ConditionalUpdateStrategy):
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
         return validate_path_segment(name, prefix=prefix)
 
+    def hides_metadata_errors(self, context: WriteContext) -> bool:
+        return True
+
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_disruption_budget(obj["spec"])
 

@@ -168,9 +168,9 @@ def _validate_validation(validation: JsonObject, path: str, compiler: Expression
         compiled = compiler.compile(message_source, returns=(STRING,), authorizer=False)
         errors += validate_expression(compiled, f"{path}.messageExpression")
     if message and not message.strip():
-        errors.append(invalid_value(f"{path}.message", message, "message must be non-empty if specified"))
+        errors.append(invalid_value(f"{path}.message", message, "must be non-empty if specified"))
     elif re.search(r"[\n\r]", message.strip()):
-        errors.append(invalid_value(f"{path}.message", message, "message must not contain line breaks"))
+        errors.append(invalid_value(f"{path}.message", message, "must not contain line breaks"))
     return errors + validate_optional_enum(validation, path, "reason", _REASONS)
 
 

@@ -35,6 +35,8 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
         if kind and not names.get("listKind"):
             names["listKind"] = f"{kind}List"
         conversion = spec.setdefault("conversion", {"strategy": "None"})
+        if conversion.get("webhook") == {}:
+            del conversion["webhook"]
         service = ((conversion.get("webhook") or {}).get("clientConfig") or {}).get("service")
         if service is not None:
             service.setdefault("port", 443)
@@ -45,7 +47,7 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
         obj["status"] = {
             "conditions": None,
             "acceptedNames": accepted,
-            "storedVersions": [storage] if storage else None,
+            "storedVersions": None if storage is None else [storage],
         }
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
@@ -53,7 +55,7 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
         super().prepare_update(obj, old, context)
         status, storage = obj.get("status") or {}, _storage_version(obj)
         stored = status.get("storedVersions") or []
-        if storage and storage not in stored:
+        if storage is not None and storage not in stored:
             obj["status"] = status | {"storedVersions": [*stored, storage]}
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
@@ -86,10 +88,10 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
         return format_warnings(obj["spec"], old["spec"] if old else None)
 
 
-def _storage_version(obj: JsonObject) -> str:
-    """Return the name of the first version with `storage: true`, or "" if there is none."""
+def _storage_version(obj: JsonObject) -> str | None:
+    """Return the name of the first version with `storage: true`, if any."""
     versions = obj["spec"].get("versions") or ()
-    return next((version.get("name", "") for version in versions if version.get("storage")), "")
+    return next((version.get("name", "") for version in versions if version.get("storage")), None)
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

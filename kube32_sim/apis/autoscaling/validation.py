@@ -215,7 +215,7 @@ def _validate_scaling_rules(rules: JsonObject, path: str) -> list[FieldError]:
     errors += validate_each(rules.get("policies"), _validate_scaling_policy, f"{path}.policies")
     tolerance = rules.get("tolerance")
     if tolerance is not None and parse(tolerance).nanos < 0:
-        errors.append(invalid_value(f"{path}.tolerance", tolerance, "must be greater or equal to zero"))
+        errors.append(invalid_value(f"{path}.tolerance", tolerance, "must be greater than or equal to 0"))
     return errors
 
 

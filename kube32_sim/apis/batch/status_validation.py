@@ -111,7 +111,7 @@ def _validate_finished_jobs(update: _StatusUpdate) -> Iterator[FieldError]:
     A failed Job must also have the FailureTarget condition, and a complete Job the SuccessCriteriaMet condition.
     """
     status = update.after
-    transitioned = update.condition_changed("Failed", "FailureTarget")
+    transitioned = update.condition_changed("Failed") or update.changed("failedIndexes")
     if transitioned and _is_condition_true(status, "Failed") and not _is_condition_true(status, "FailureTarget"):
         yield _conditions_error("cannot set Failed=True condition without the FailureTarget=true condition")
     transitioned = update.condition_changed("Complete", "SuccessCriteriaMet")

@@ -36,6 +36,9 @@ class EventStrategy(Strategy):
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
         return validate_path_segment(name, prefix=prefix)
 
+    def hides_metadata_errors(self, context: WriteContext) -> bool:
+        return not context.resource_type.group
+
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         errors = _validate_legacy(obj, context)
         return errors + _validate_names(obj["metadata"]) + _validate_strict(obj) if _is_strict(context) else errors

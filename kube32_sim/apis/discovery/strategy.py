@@ -50,7 +50,7 @@ class EndpointSliceStrategy(Strategy):
         return validation.validate_endpoint_slice(obj)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        errors = self.validate(obj, context)
+        errors = validation.validate_endpoint_slice(obj, old)
         return errors + validate_immutable(obj.get("addressType"), old.get("addressType"), "addressType")
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:

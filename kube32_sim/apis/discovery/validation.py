@@ -11,6 +11,7 @@ from kube32_sim.apis.validation import (
     validate_each,
     validate_enum,
     validate_format,
+    validate_max_items,
     validate_one_of,
     validate_pointer_enum,
 )
@@ -68,19 +69,18 @@ _MAX_ADDRESSES = 100
 _MAX_HINTS = 8
 
 
-def validate_endpoint_slice(obj: JsonObject) -> list[FieldError]:
-    kind = obj.get("addressType", "")
-    errors = validate_enum(kind, _ADDRESS_TYPES, "addressType")
-    endpoints, ports = obj.get("endpoints") or [], obj.get("ports") or []
-    if len(endpoints) > _MAX_ENDPOINTS:
-        return [*errors, too_many("endpoints", len(endpoints), _MAX_ENDPOINTS)]
-    for index, endpoint in enumerate(endpoints):
-        errors += _validate_slice_endpoint(endpoint, kind, f"endpoints[{index}]")
-    if len(ports) > _MAX_PORTS:
-        return [*errors, too_many("ports", len(ports), _MAX_PORTS)]
+def validate_endpoint_slice(obj: JsonObject, old: JsonObject | None = None) -> list[FieldError]:
+    """Validate an EndpointSlice. Endpoints that equal those of `old` are not checked again."""
+    kind, endpoints, ports = obj.get("addressType", ""), obj.get("endpoints") or [], obj.get("ports") or []
     seen: set[str] = set()
-    for index, port in enumerate(ports):
-        errors += _validate_slice_port(port, seen, f"ports[{index}]")
+    errors = validate_enum(kind, _ADDRESS_TYPES, "addressType")
+    errors += validate_max_items(ports, "ports", _MAX_PORTS) or validate_each(
+        ports, lambda port, path: _validate_slice_port(port, seen, path), "ports"
+    )
+    if old is None or endpoints != old.get("endpoints"):
+        errors += validate_max_items(endpoints, "endpoints", _MAX_ENDPOINTS) or validate_each(
+            endpoints, lambda endpoint, path: _validate_slice_endpoint(endpoint, kind, path), "endpoints"
+        )
     return errors
 
 

@@ -18,6 +18,7 @@ class KnownDifference:
     Attributes:
         reason: Why the servers differ, and the evidence.
         request: Searched in the request's method, path, headers and JSON body.
+        response: Searched in the real response's code and body.
         path: Searched in `Difference.path`.
         real: Searched in the real value, converted with `str`.
         simulated: Searched in the simulated value, converted with `str`.
@@ -25,13 +26,14 @@ class KnownDifference:
 
     reason: str
     request: str = ""
+    response: str = ""
     path: str = ""
     real: str = ""
     simulated: str = ""
 
     def explains(self, exchange: Exchange, difference: Difference) -> bool:
-        patterns = self.path, self.real, self.simulated, self.request
-        values = difference.path, difference.real, difference.simulated, exchange.request
+        patterns = self.path, self.real, self.simulated, self.request, self.response
+        values = difference.path, difference.real, difference.simulated, exchange.request, exchange.real
         return all(re.search(pattern, str(value)) for pattern, value in zip(patterns, values, strict=True))
 
 

@@ -21,7 +21,6 @@ FieldPath = tuple[str, ...]
 
 _VALUES = yaml.load(Path(__file__).with_name("values.yaml").read_text(), yaml.CSafeLoader)
 _VALUES["unusual"]["string"] += ["x" * 64, "x" * 254, "x" * 1100]
-_ANY_JSON = ("JSON", "RawExtension", "JSONSchemaPropsOrArray", "JSONSchemaPropsOrStringArray")
 _CLIENT_METADATA = ("labels", "annotations", "finalizers", "ownerReferences", "generation", "generateName", "name")
 
 
@@ -104,14 +103,20 @@ class Mutator:
             path = path[:-1]
         return path
 
-    def edit(self, obj: JsonObject, path: FieldPath, unusual: float) -> Edit:
-        """Return an edit that sets a field and creates its parents. `unusual` is the share of edge-case values."""
-        return self._edit(obj, self._root, "", path, unusual)
+    def edit(self, obj: JsonObject, path: FieldPath, unusual: float, *, wrong_types: bool) -> Edit:
+        """Return an edit that sets a field and creates its parents.
+
+        Args:
+            obj: The object to edit. It is not modified.
+            path: The field.
+            unusual: The share of edge-case values.
+            wrong_types: Sometimes use a boolean regardless of the field's type. The result cannot be edited further.
+        """
+        edit = self._edit(obj, self._root, "", path, unusual)
+        return Edit(edit.keys, True) if wrong_types and self.random.random() < unusual / 12 else edit
 
     def _edit(self, value: Any, schema: JsonObject, field: str, path: FieldPath, unusual: float) -> Edit:
         if not path:
-            if self.random.random() < unusual / 25 and (name := self._resolve(schema)[0]) not in _ANY_JSON:
-                return Edit((), "a" if name == "boolean" else True)  # a value of the wrong type
             if "items" in schema and value and self.random.random() < 0.4:
                 return Edit((), self.random.choice([None, self._generate(schema, field, unusual)]), append=True)
             unset = value is not None and self.random.random() < 0.25

@@ -84,14 +84,18 @@ class ObjectCase:
             if self._diverged:
                 return
             if rejected and rejected[: len(root)] == root and len(edits) < 4 and self._random.random() < 0.5:
-                near, unusual = rejected[: self._random.choice((None, None, -1))], 0.0
+                near, unusual, count = rejected[: self._random.choice((None, None, -1))], 0.0, 1
             else:
                 edits = []
-                near, unusual = self._random.choice((root, root, max(field[:-1], root, key=len))), 0.5
-            field = self._mutator.choose_field(status=suffix == "/status", near=near)
-            edits.append(self._mutator.edit(_apply(edits, self._object), field, unusual))
-            if field == ("metadata", "name") and not edits[-1].value:  # Generated names would differ.
-                edits.pop()
+                near = self._random.choice((root, root, field[:-1]))
+                unusual, count = self._random.choice(((0.5, 1), (0.5, 1), (0.0, 6), (0.7, 10)))
+            obj = _apply(edits, self._object)
+            for _ in range(count):
+                field = self._mutator.choose_field(status=suffix == "/status", near=max(near, root, key=len))
+                edit = self._mutator.edit(obj, field, unusual, wrong_types=count == 1)
+                if edit.value or field != ("metadata", "name"):  # Generated names would differ.
+                    edits.append(edit)
+                    obj = edit.apply(obj)
             causes = send(edits, suffix).real.body.get("details", {}).get("causes", ())
             rejected = self._mutator.field_of_error(min((cause.get("field", "") for cause in causes), default=""))
 

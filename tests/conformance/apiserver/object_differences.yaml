@@ -21,6 +21,9 @@ rewordings:
 - reason: 1.36 adds a device taint effect (validateDeviceTaint).
   pattern: '"NoExecute", "NoSchedule", "None"$'
   replacement: '"NoExecute", "NoSchedule"'
+- reason: Upstream shortens overlong keys of device attributes and capacities in paths.
+  pattern: '(attributes|capacity)\[[x.]{96,}\]'
+  replacement: '\1[long]'
 - reason: Go escapes HTML characters in a value unless its type is a plain string. The simulator never does.
   pattern: '\\u003c'
   replacement: <
@@ -42,6 +45,9 @@ rewordings:
 - reason: 1.36 fixes a path (validatePodResourceClaimStatuses).
   pattern: '(resourceClaimStatuses\[\d+\]).resourceClaimName'
   replacement: '\1.name'
+- reason: 1.36 reports a duplicate in a DRA list at the item instead of its key (validateSet).
+  pattern: '((devices\.requests|firstAvailable|reservedFor|devices)\[\d+\])\.(name|uid|deviceID)(: Duplicate)'
+  replacement: '\1\4'
 - reason: 1.36 fixes a RuntimeClass path (validateTolerations).
   pattern: tolerations\.tolerations
   replacement: tolerations
@@ -60,17 +66,25 @@ rewordings:
 
 # Fields of `KnownDifference`.
 differences:
-- reason: Go iterates over resource lists in random order.
+- reason: Go iterates over maps, such as resource lists and sets of metric sources or new gates, in random order.
   path: ^(errors|warnings).order
-  real: &resource '^(\w+ )?\S*\.(limits|requests|hard|used|max|min|default|defaultRequest|maxLimitRequestRatio)(\[\D|:)'
+  real: &resource '^(\w+ )?\S*\.(limits|requests|hard|used|max|min|default|defaultRequest|maxLimitRequestRatio)(\[|:)|given metric source only|new scheduling gate|status.(capacity|allocat)'
   simulated: *resource
-- reason: Metadata errors always come first. Upstream repeats them after other errors for some kinds.
-  request: ^P(UT|ATCH)
+- reason: Go iterates over a StatefulSet's claim templates in random order when it adds their volumes.
+  request: /statefulsets
+  path: ^errors
+  real: &claim '^None|volumes\[[0-3]\].(name|persistentVolumeClaim.claimName): (Required|Invalid)'
+  simulated: *claim
+- reason: The simulator does not parse the JSONPath of a type-checking warning, which only controllers write.
+  real: 'expressionWarnings.*invalid JSONPath'
+- reason: Generic metadata errors always come first. Upstream mixes them with other errors for some kinds.
+  request: ^P(UT|ATCH)|/(apiservices|customresourcedefinitions|events.k8s.io)
   path: ^errors.order
   simulated: ^\w+ metadata\.
 - reason: The simulator omits an internal error that only repeats that an address is invalid.
   real: '^InternalError .*dual stack with error'
 - reason: The warning about duplicate owners is sent only if the write succeeds.
+  response: code=4
   real: ^.metadata.ownerReferences contains duplicate
 - reason: Fields of disabled features are dropped before ownership is recorded, so nobody owns them.
   request: '"(stopSignal|clusterTrustBundle|podCertificate|deprecatedTopology)"'
@@ -78,8 +92,8 @@ differences:
 - reason: Upstream serializes a missing API group as null, and records the writer as its owner.
   path: f:dataSourceRef.f:apiGroup$
 - reason: Decoding drops empty lists and maps. Upstream rejects these fields even if they are empty.
-  request: '"(overhead|dependencies|parameters)":\{\}|ephemeralContainers.*(":\[\]|"(limits|requests)":\{\})|"claims":\[\]'
-  real: Pod Overhead set|dependencies is not|^parameters is|cannot be set for an Ephemeral|claims may not be set
+  request: '"(overhead|dependencies|parameters|data|binaryData)":\{\}|ephemeralContainers.*(":\[\]|"(limits|requests)":\{\})|"claims":\[\]'
+  real: Pod Overhead set|dependencies is not|^parameters is|when `immutable` is set|cannot be set for an Ephemeral|claims may not be set
 - reason: 1.36 does not validate the immutable spec again (ValidateResourceClaimUpdate).
   request: ^PUT \S*/resourceclaims/
   real: ^\w+ spec\.devices
@@ -88,8 +102,15 @@ differences:
 - reason: 1.36 validates the attacher once, and also on update (ValidateVolumeAttachment).
   request: /volumeattachments
   path: ^errors
-  real: &attacher '^None|spec.(attacher|source.persistentVolumeName):|spec.nodeName'
+  real: &attacher '^None|spec.(attacher|source.persistentVolumeName):'
   simulated: *attacher
+- reason: 1.36 validates the attacher first (validateVolumeAttachmentSpec).
+  path: ^errors.order
+  simulated: spec.attacher
+- reason: Upstream checks the name of a signing request only once, and only if nothing else is wrong.
+  request: /certificatesigningrequests
+  response: code=422
+  simulated: 'metadata.(name|generateName): .* may not'
 - reason: 1.36 does not apply the name rules of these kinds to generateName on update (ValidateUpdate).
   request: ^PUT \S*/(replicationcontrollers|networkpolicies)/
   real: metadata.generateName
@@ -111,17 +132,17 @@ differences:
 - reason: 1.36 applies restart rules to the status of init containers (ValidateInitContainerStateTransition).
   simulated: 'initContainerStatuses\[\d+\].state: Forbidden'
 - reason: 1.36 can resize pods that have pod-level resources (ValidatePodResize).
-  request: '/resize.*"resources":\{"(limits|requests)[^\]]*"status":'
+  response: pods with pod-level resources cannot be resized
   path: ^errors$
 - reason: 1.36 validates counters per slice, and no longer allows them next to devices (validateResourceSliceSpec).
   request: /resourceslices
   path: ^errors$
   real: ^None|(shared|consumes)Counters
   simulated: ^None|(shared|consumes)Counters
-- reason: 1.36 changes the paths and reasons of DRA errors (validateSet, validateMap, validateQualifiedName).
+- reason: 1.36 rewords and moves errors about device attributes (validateMap, validateQualifiedName, validateDeviceAttribute).
   request: /resource.k8s.io/
   path: ^errors
-  real: &dra '^None|Duplicate|\.(attributes|capacity)(\[.*\])?: |Attribute: '
+  real: &dra '^None|\.(attributes|capacity)(\[.*\])?: |Attribute: '
   simulated: *dra
 - reason: 1.36 does not look into a request that has both of its alternative fields (validateDeviceRequest).
   request: '/resourceclaim(?=.*"exactly":\{).*"firstAvailable":\['

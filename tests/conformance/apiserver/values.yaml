@@ -84,6 +84,8 @@ strings:
   iqn|initiatorName: ["iqn.2001-04.com.example:a", eui.a]
   registry: ["a:1"]
   DeviceAttribute.version: [1.0.0]
+  (Waiting|Terminated|PodStatus).reason: [Completed, PodInitializing, NodeLost, Error]
+  shareID: [00000000-0000-4000-8000-000000000000]
   health: [Healthy, Unknown]
   annotations: ["true", "1", runtime/default, "[]"]
   (host|hosts|externalName|driver|Webhook.name): [a.example.com, b.example.com]
@@ -105,6 +107,7 @@ keys:
   - seccomp.security.alpha.kubernetes.io/pod
   - kubernetes.io/config.mirror
   - kubernetes.io/ingress.class
+  - scheduler.alpha.kubernetes.io/critical-pod
   - kubernetes.io/enforce-mountable-secrets
   - service.kubernetes.io/topology-aware-hints
   - service.beta.kubernetes.io/load-balancer-source-ranges

@@ -127,7 +127,7 @@ def policy(**spec: Any) -> JsonObject:
             {"validations": [{"expression": "", "message": "a\nb", "reason": "Odd"}]},
             [
                 "spec.validations[0].expression: Required value: expression is not specified",
-                'spec.validations[0].message: Invalid value: "a\\nb": message must not contain line breaks',
+                'spec.validations[0].message: Invalid value: "a\\nb": must not contain line breaks',
                 'spec.validations[0].reason: Unsupported value: "Odd"',
             ],
         ),

@@ -164,9 +164,9 @@ def _validate_rule_strings(rule: JsonObject, path: str) -> list[FieldError]:
     if not text:
         return [required(f"{path}.rule", "rule is not specified")]
     if message and not stripped:
-        return [invalid_value(f"{path}.message", message, "message must be non-empty if specified")]
+        return [invalid_value(f"{path}.message", message, "must be non-empty if specified")]
     if _has_newline(stripped):
-        return [invalid_value(f"{path}.message", message, "message must not contain line breaks")]
+        return [invalid_value(f"{path}.message", message, "must not contain line breaks")]
     if _has_newline(text) and not stripped:
         return [required(f"{path}.message", "message must be specified if rule contains line breaks")]
     return []
@@ -177,9 +177,9 @@ def _validate_field_path(schema: JsonObject, text: str, path: str) -> list[Field
         return []
     reasons = []
     if not text.strip():
-        reasons.append("fieldPath must be non-empty if specified")
+        reasons.append("must be non-empty if specified")
     if _has_newline(text):
-        reasons.append("fieldPath must not contain line breaks")
+        reasons.append("must not contain line breaks")
     if not is_field_path(text, schema):
         reasons.append("must be a valid path")
     return [invalid_value(path, text, reason) for reason in reasons]

@@ -83,7 +83,7 @@ def create_errors(body: JsonObject) -> list[str]:
             [
                 "spec.behavior.scaleUp.stabilizationWindowSeconds: Invalid value: -1: must be greater than or equal to "
                 "zero",
-                'spec.behavior.scaleUp.tolerance: Invalid value: "-1": must be greater or equal to zero',
+                'spec.behavior.scaleUp.tolerance: Invalid value: "-1": must be greater than or equal to 0',
             ],
         ),
         (

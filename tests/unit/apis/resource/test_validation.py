@@ -99,3 +99,44 @@ def test_resource_slice_node_name_is_immutable() -> None:
     assert error_texts(run_update(old, resource_slice(nodeName="m"))[1]) == [
         'spec.nodeName: Invalid value: "m": field is immutable'
     ]
+
+
+@pytest.mark.parametrize(
+    ("expression", "valid"),
+    [
+        ("device.driver == 'd.io' && device.attributes['d.io'].model.startsWith('a')", True),
+        ("device.capacity['d.io'].memory.compareTo(quantity('1Gi')) >= 0", True),
+        ("device.attributes['d.io'].version.isGreaterThan(semver('1.0.0'))", True),
+        ("device.attributes['d.io'].healthy", True),
+        ("cel.bind(a, device.attributes['d.io'], a.healthy)", True),
+        ("device.driver", False),
+        ("device.unknown", False),
+    ],
+)
+def test_device_selector_must_be_boolean_expression(expression: str, valid: bool) -> None:
+    errors = run_create(manifest("DeviceClass", selectors=[{"cel": {"expression": expression}}]))[1]
+    assert [error.field for error in errors] == ([] if valid else ["spec.selectors[0].cel.expression"])
+
+
+@pytest.mark.parametrize(
+    ("device", "fields"),
+    [
+        ({"attributes": {"d.io/a": {"version": "1.0.0-rc.0a+01"}}}, []),
+        ({"attributes": {"a": {"version": "1.0.0-01"}}}, ["attributes[a].version"]),
+        ({"attributes": {"a": {}, "b": {"int": 0, "bool": False}}}, ["attributes[a]", "attributes[b]"]),
+        ({"capacity": {name: {"value": "1"} for name in ("/a", "a/", "a-b", "a" * 33)}}, ["capacity"] * 4),
+        ({"consumesCounters": [{"counterSet": "a", "counters": {"a": {}}}] * 2}, ["consumesCounters[1]"]),
+        ({"consumesCounters": [{"counterSet": "a", "counters": {"A": {}}}]}, ["consumesCounters[0].counters"]),
+        ({"consumesCounters": [{}] * 3}, ["consumesCounters"]),
+    ],
+)
+def test_device_attributes_and_counters_are_validated(device: JsonObject, fields: list[str]) -> None:
+    errors = run_create(resource_slice(devices=[{"name": "a"} | device]))[1]
+    assert [error.field.removeprefix("spec.devices[0].") for error in errors] == fields
+
+
+def test_slice_cannot_have_both_devices_and_counters() -> None:
+    body = resource_slice(devices=[{"name": "a"}], sharedCounters=[{"name": "a", "counters": {"a": {}}}])
+    assert error_texts(run_create(body)[1]) == [
+        'spec: Invalid value: "": only one of `sharedCounters` or `devices` is allowed'
+    ]

@@ -19,8 +19,11 @@ from kube32_sim.apimachinery.validation.names import (
     validate_dns1123_label,
     validate_dns1123_subdomain,
 )
-from kube32_sim.apis.core.pod.validation.annotations import MIRROR_POD_ANNOTATION as MIRROR_POD_ANNOTATION
-from kube32_sim.apis.core.pod.validation.annotations import validate_pod_annotations, validate_profiles_match
+from kube32_sim.apis.core.pod.validation.annotations import (
+    MIRROR_POD_ANNOTATION,
+    validate_pod_annotations,
+    validate_profiles_match,
+)
 from kube32_sim.apis.core.pod.validation.containers import (
     PodContext,
     validate_containers,
@@ -94,6 +97,9 @@ def validate_pod_object(pod: JsonObject, exempt: Collection[str] = ()) -> list[F
     errors: list[FieldError] = []
     if annotations := metadata.get("annotations"):
         errors += validate_pod_annotations(annotations, spec, "metadata.annotations", exempt)
+        if MIRROR_POD_ANNOTATION in annotations:
+            reason = "static pods do not support resource claims"
+            errors += [forbidden_field("[]", reason) for _ in spec.get("resourceClaims") or ()]
     named = any("ephemeral" in volume for volume in spec.get("volumes") or ())  # Claim names include the pod name.
     if named or not _is_valid(orjson.dumps(spec)):
         errors += validate_pod_spec(spec, "spec", pod_name=metadata.get("name", ""), is_pod=True)

@@ -21,7 +21,7 @@ from kube32_sim.apimachinery.validation.names import (
 )
 from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.update import validate_annotation_changes
-from kube32_sim.apis.ip_validation import ip_warnings, parse_ip_sloppy, validate_ip
+from kube32_sim.apis.ip_validation import ip_warnings, is_dual_stack, validate_ip
 from kube32_sim.apis.validation import validate_format, validate_immutable, validate_required
 
 _SYSTEM_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
@@ -189,7 +189,7 @@ def _validate_addresses(addresses: Sequence[JsonObject], old: Sequence[JsonObjec
     for index, text in enumerate(texts):
         if text not in existing:
             errors += validate_ip(text, f"{path}[{index}]")
-    if len(texts) > 2 or (len(texts) == 2 and len({ip.version for ip in map(parse_ip_sloppy, texts) if ip}) != 2):
+    if len(texts) > 2 or (len(texts) == 2 and not is_dual_stack(texts)):
         reason = "may specify no more than one IP for each IP family"
         errors.append(invalid_value(path, formatting.format_addresses(addresses), reason))
     return errors

@@ -332,8 +332,8 @@ def test_list_and_map_type_extensions_are_validated(schema, expected) -> None:
     ("rule", "expected"),
     [
         ({"rule": " "}, ["rule: Required value: rule is not specified"]),
-        ({"message": " "}, ['message: Invalid value: " ": message must be non-empty if specified']),
-        ({"message": "a\nb"}, ['message: Invalid value: "a\\nb": message must not contain line breaks']),
+        ({"message": " "}, ['message: Invalid value: " ": must be non-empty if specified']),
+        ({"message": "a\nb"}, ['message: Invalid value: "a\\nb": must not contain line breaks']),
         (
             {"rule": "true ||\ntrue"},
             ["message: Required value: message must be specified if rule contains line breaks"],
@@ -353,8 +353,8 @@ def test_list_and_map_type_extensions_are_validated(schema, expected) -> None:
         (
             {"fieldPath": " \n"},
             [
-                'fieldPath: Invalid value: " \\n": fieldPath must be non-empty if specified',
-                'fieldPath: Invalid value: " \\n": fieldPath must not contain line breaks',
+                'fieldPath: Invalid value: " \\n": must be non-empty if specified',
+                'fieldPath: Invalid value: " \\n": must not contain line breaks',
                 'fieldPath: Invalid value: " \\n": must be a valid path',
             ],
         ),

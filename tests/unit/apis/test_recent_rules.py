@@ -1,0 +1,53 @@
+"""Test rules that changed after Kubernetes 1.34, which the differential tests therefore cannot check."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.printers import columns_for
+from tests.support.objects import service_manifest
+from tests.support.strategies import error_texts, run_create
+
+
+def quota(hard: dict[str, str]) -> JsonObject:
+    return {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "a"}, "spec": {"hard": hard}}
+
+
+def driver(**spec: Any) -> JsonObject:
+    return {"apiVersion": "storage.k8s.io/v1", "kind": "CSIDriver", "metadata": {"name": "a"}, "spec": spec}
+
+
+@pytest.mark.parametrize(
+    ("body", "expected"),
+    [
+        (quota({"cpu": "2", "limits.cpu": "1"}), ["ResourceQuota cpu (2) should be less than limits.cpu (1)"]),
+        (quota({"cpu": "2", "requests.cpu": "1", "limits.cpu": "1"}), []),
+        (
+            service_manifest(externalIPs=["1.2.3.4"]),
+            ["spec.externalIPs is deprecated and may no longer be implemented in some clusters"],
+        ),
+        (
+            service_manifest(externalIPs=["1.2.3.4"], clusterIP="None"),
+            ["spec.externalIPs is ignored for headless services"],
+        ),
+        (driver(tokenRequests=[{"audience": "a"}]), ["spec.serviceAccountTokenInSecrets is unset"]),
+        (driver(tokenRequests=[{"audience": "a"}], serviceAccountTokenInSecrets=False), []),
+    ],
+)
+def test_create_returns_warnings(body: JsonObject, expected: list[str]) -> None:
+    _, errors, warnings = run_create(body)
+    assert not errors
+    assert [warning.partition(";")[0] for warning in warnings] == expected
+
+
+def test_csi_driver_cannot_receive_tokens_in_secrets_without_requesting_any() -> None:
+    (error,) = error_texts(run_create(driver(serviceAccountTokenInSecrets=True))[1])
+    assert error.endswith("serviceAccountTokenInSecrets is set but no tokenRequests are specified")
+
+
+def test_default_ingress_class_is_marked_in_table() -> None:
+    metadata = {"name": "a", "annotations": {"ingressclass.kubernetes.io/is-default-class": "true"}}
+    assert columns_for("networking.k8s.io", "IngressClass").cells({"metadata": metadata})[0] == "a (default)"
