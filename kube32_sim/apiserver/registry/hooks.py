@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Protocol
 
+from kube32_sim.apimachinery.errors import collect_field_errors, invalid
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
@@ -139,8 +140,9 @@ class WriteHooks:
     @on_event_loop
     def before_rejection(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
         """Raise the allocation error of an invalid Service, if any. Upstream allocates before it validates."""
-        is_service = context.resource_type.group_resource == SERVICES and not context.subresource
-        if is_service and self._allocates_addresses and not validate_cluster_ips(obj["spec"]):
+        if context.resource_type.group_resource == SERVICES and not context.subresource and self._allocates_addresses:
+            if field_errors := collect_field_errors(lambda: validate_cluster_ips(obj["spec"])):
+                raise invalid("", "Service", context.name, field_errors)
             allocate(obj, old, self._allocators)
 
     def before_create(self, resource_type: ResourceType, obj: JsonObject, context: WriteContext) -> Sequence[str]:

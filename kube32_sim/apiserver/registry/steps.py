@@ -123,9 +123,8 @@ class WritePipeline:
         if field_errors:
             self._hooks.before_rejection(obj, None, context)
             if strategy.hides_metadata_errors(context):
-                field_errors = [
-                    error for error in field_errors if not error.field.startswith("metadata.")
-                ] or field_errors
+                own_errors = [error for error in field_errors if not error.field.startswith("metadata.")]
+                field_errors = own_errors or field_errors
             raise self.invalid(request, field_errors)
         try:
             plugins.validate("create", obj, None, context, self._config_without_quota if defer_quota else self._config)

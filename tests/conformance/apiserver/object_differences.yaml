@@ -97,6 +97,15 @@ differences:
 - reason: 1.36 does not validate the immutable spec again (ValidateResourceClaimUpdate).
   request: ^PUT \S*/resourceclaims/
   real: ^\w+ spec\.devices
+- reason: 1.36 changes when, and which parts of, a suspended Job's template can be updated (validatePodTemplateUpdate).
+  request: '/jobs/.*"suspend":true'
+  path: ^errors$
+  real: &template '^None|spec.template: field is immutable'
+  simulated: *template
+- reason: Upstream skips the syntax check of a data source's group if the claim had one. Any change is rejected anyway.
+  request: ^PUT \S*/persistentvolumeclaims/
+  response: spec is immutable
+  simulated: spec.dataSource(Ref)?.apiGroup
 - reason: 1.36 allows restart rules for sidecars (validateInitContainerRestartPolicy).
   real: restartPolicyRules are not allowed for init
 - reason: 1.36 validates the attacher once, and also on update (ValidateVolumeAttachment).

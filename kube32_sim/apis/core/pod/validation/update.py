@@ -12,12 +12,13 @@ from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.annotations import (
     APP_ARMOR,
     DELETION_COST,
+    MIRROR_POD_ANNOTATION,
     is_deletion_cost,
     validate_pod_annotations,
 )
 from kube32_sim.apis.core.pod.validation.containers import validate_image_whitespace
 from kube32_sim.apis.core.pod.validation.scheduling import validate_tolerations
-from kube32_sim.apis.core.pod.validation.spec import MAX_INT32, MIRROR_POD_ANNOTATION, validate_pod_object
+from kube32_sim.apis.core.pod.validation.spec import MAX_INT32, validate_pod_object
 from kube32_sim.apis.validation import format_map
 
 _UPDATABLE_FIELDS = ",".join(
