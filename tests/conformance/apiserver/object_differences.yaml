@@ -10,8 +10,8 @@ rewordings:
   pattern: ' (spec|spec\.template(?:\.spec)?|status\.allocation): Invalid value: \{.*\}(: field is immutable)'
   replacement: ' \1\2'
 - reason: Errors show a device ID as text and an attribute as API JSON. Upstream's ID has only empty fields.
-  pattern: ' (status\.devices\[\d+\]|\S+\.attributes\[.*\]): (\w+ value): (\{.*\}|".+")'
-  replacement: ' \1 \2'
+  pattern: ' (status\.devices\[\d+\]|\S+\.attributes\[.*\])(?:\.deviceID)?: (\w+ value): (\{.*\}|".+")'
+  replacement: ' \1: \2'
 - reason: The simulator uses cel-cpp, whose parser words its errors differently from cel-go's.
   pattern: '(compilation failed): .*Syntax error.*'
   replacement: '\1'
@@ -46,7 +46,7 @@ rewordings:
   pattern: '(resourceClaimStatuses\[\d+\]).resourceClaimName'
   replacement: '\1.name'
 - reason: 1.36 reports a duplicate in a DRA list at the item instead of its key (validateSet).
-  pattern: '((devices\.requests|firstAvailable|reservedFor|devices)\[\d+\])\.(name|uid|deviceID)(: Duplicate)'
+  pattern: '((devices\.requests|firstAvailable|reservedFor|devices)\[\d+\])\.(name|uid)(: Duplicate)'
   replacement: '\1\4'
 - reason: 1.36 fixes a RuntimeClass path (validateTolerations).
   pattern: tolerations\.tolerations
@@ -68,7 +68,7 @@ rewordings:
 differences:
 - reason: Go iterates over maps, such as resource lists and sets of metric sources or new gates, in random order.
   path: ^(errors|warnings).order
-  real: &resource '^(\w+ )?\S*\.(limits|requests|hard|used|max|min|default|defaultRequest|maxLimitRequestRatio)(\[|:)|given metric source only|new scheduling gate|status.(capacity|allocat)'
+  real: &resource '^(\w+ )?\S*\.(limits|requests|hard|used|max|min|default|defaultRequest|maxLimitRequestRatio)(\[|:)|[dD]ata\[|given metric source only|new scheduling gate|status.(capacity|allocat)'
   simulated: *resource
 - reason: Go iterates over a StatefulSet's claim templates in random order when it adds their volumes.
   request: /statefulsets
@@ -83,9 +83,9 @@ differences:
   simulated: ^\w+ metadata\.
 - reason: The simulator omits an internal error that only repeats that an address is invalid.
   real: '^InternalError .*dual stack with error'
-- reason: The warning about duplicate owners is sent only if the write succeeds.
+- reason: Warnings about duplicate owners and converted AppArmor annotations are not sent with validation errors.
   response: code=4
-  real: ^.metadata.ownerReferences contains duplicate
+  real: ^.metadata.ownerReferences contains duplicate|use the "appArmorProfile" field
 - reason: Fields of disabled features are dropped before ownership is recorded, so nobody owns them.
   request: '"(stopSignal|clusterTrustBundle|podCertificate|deprecatedTopology)"'
   path: ^body.metadata.(managedFields|generation)

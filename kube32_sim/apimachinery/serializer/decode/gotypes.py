@@ -251,6 +251,12 @@ WindowsSecurityContextOptions: gmsaCredentialSpec gmsaCredentialSpecName runAsUs
 
 # Named Go types for use in type errors, each with its fields as `Kind.field`.
 _FIELDS_BY_TYPE = _parse_table("""
+map[v1.QualifiedName]resource.Quantity: CapacityRequirements.requests DeviceRequestAllocationResult.consumedCapacity
+map[v1.QualifiedName]v1.DeviceAttribute: Device.attributes
+map[v1.QualifiedName]v1.DeviceCapacity: Device.capacity
+map[v1.ResourceName]v1.ClaimResourceStatus: PersistentVolumeClaimStatus.allocatedResourceStatuses
+map[string]v1.ExtraValue: CertificateSigningRequestSpec.extra
+v1.ResourceList: Overhead.podFixed
 []types.UID: UncountedTerminatedPods.failed UncountedTerminatedPods.succeeded
 []v1.Capability: Capabilities.add Capabilities.drop
 []v1.FinalizerName: NamespaceSpec.finalizers

@@ -180,7 +180,7 @@ def _validate_field_path(schema: JsonObject, text: str, path: str) -> list[Field
         reasons.append("must be non-empty if specified")
     if _has_newline(text):
         reasons.append("must not contain line breaks")
-    if not is_field_path(text, schema):
+    if not _conversion_error(schema) and not is_field_path(text, schema):
         reasons.append("must be a valid path")
     return [invalid_value(path, text, reason) for reason in reasons]
 

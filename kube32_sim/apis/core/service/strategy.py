@@ -147,13 +147,13 @@ def _normalize_cluster_ips(spec: JsonObject, old_spec: JsonObject) -> None:
 
 
 def _infer_families(spec: JsonObject, old_spec: JsonObject) -> None:
-    """Infer omitted `ipFamilies` from the cluster IPs, and keep the old `ipFamilyPolicy` if it is omitted."""
+    """Infer omitted `ipFamilies` from unchanged cluster IPs, and keep the old `ipFamilyPolicy` if it is omitted."""
     if not _needs_cluster_ip(spec):
         return
     if "ipFamilyPolicy" not in spec and old_spec.get("ipFamilyPolicy"):
         spec["ipFamilyPolicy"] = old_spec["ipFamilyPolicy"]
     addresses = [text for text in spec.get("clusterIPs") or () if parse_ip(text) is not None]
-    if addresses and not spec.get("ipFamilies"):
+    if addresses == old_spec.get("clusterIPs") and not spec.get("ipFamilies"):
         spec["ipFamilies"] = ["IPv6" if is_ipv6(text) else "IPv4" for text in addresses]
 
 

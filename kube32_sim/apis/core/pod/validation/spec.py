@@ -242,7 +242,7 @@ def _validate_remaining_fields(spec: JsonObject, path: str) -> list[FieldError]:
         errors += validate_tolerations(tolerations, f"{path}.tolerations")
     errors += validate_each(spec.get("hostAliases"), _validate_host_alias, f"{path}.hostAliases")
     for field in ("priorityClassName", "runtimeClassName"):
-        if value := spec.get(field):
+        if (value := spec.get(field)) is not None:
             errors += validate_format(value, validate_dns1123_subdomain, f"{path}.{field}")
     if "preemptionPolicy" in spec:
         policies = ("PreemptLowerPriority", "Never")
