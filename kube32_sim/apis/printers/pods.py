@@ -13,6 +13,7 @@ from kube32_sim.apis.printers.helpers import (
     NAME,
     age_of,
     build_table,
+    condition_status,
     containers_and_images,
     format_labels,
     nested_map,
@@ -81,8 +82,11 @@ def _summarize_init(summary: _PodSummary, sidecars: _PodSummary, pod: JsonObject
 
 
 def _summarize_containers(summary: _PodSummary, status: JsonObject) -> None:
-    """Add regular containers to the summary. The first waiting or terminated one determines the reason."""
-    running = False
+    """Add regular containers to the summary.
+
+    The first waiting or terminated one determines the reason, unless it completed while another runs or has failed.
+    """
+    running, failure = False, ""
     for container in reversed(status.get("containerStatuses") or ()):
         summary.add_restarts(container)
         state = nested_map(container, "state")
@@ -90,15 +94,16 @@ def _summarize_containers(summary: _PodSummary, status: JsonObject) -> None:
             summary.reason = waiting
         elif (terminated := state.get("terminated")) is not None:
             summary.reason = _termination_reason(terminated)
+            failure = summary.reason if terminated.get("exitCode") else failure
         elif container.get("ready") and "running" in state:
             running = True
             summary.ready += 1
-    if summary.reason == "Completed" and running:
-        summary.reason = "Running" if _is_condition_true(status, "Ready") else "NotReady"
+    if summary.reason == "Completed" and (running or failure):
+        summary.reason = "Running" if running and _is_condition_true(status, "Ready") else failure or "NotReady"
 
 
 def _is_condition_true(status: JsonObject, kind: str) -> bool:
-    return any(c.get("type") == kind and c.get("status") == "True" for c in status.get("conditions") or ())
+    return condition_status(status.get("conditions") or (), kind) == "True"
 
 
 def _is_gated(status: JsonObject) -> bool:

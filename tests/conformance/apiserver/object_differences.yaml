@@ -78,7 +78,7 @@ differences:
 - reason: The simulator does not parse the JSONPath of a type-checking warning, which only controllers write.
   real: 'expressionWarnings.*invalid JSONPath'
 - reason: Generic metadata errors always come first. Upstream mixes them with other errors for some kinds.
-  request: ^P(UT|ATCH)|/(apiservices|customresourcedefinitions|events.k8s.io)
+  request: ^P(UT|ATCH)|/(apiservices|customresourcedefinitions|events.k8s.io|resourceclaim)
   path: ^errors.order
   simulated: ^\w+ metadata\.
 - reason: The simulator omits an internal error that only repeats that an address is invalid.
@@ -159,6 +159,9 @@ differences:
 - reason: Upstream stores this policy for an ExternalName Service but hides it on most reads. The simulator drops it.
   request: '"type":"ExternalName"'
   path: managedFields|internalTrafficPolicy
+- reason: Upstream skips the syntax check of a stored cluster IP, so a repeated "None" gets one error instead of two.
+  request: ^PUT .*"clusterIPs":\["None",
+  simulated: 'Invalid value: "None": must be a valid IP'
 - reason: Upstream validates the node ports that it has just allocated, which adds an error to a duplicate port.
   real: 'nodePort: Duplicate value: 30000'
 - reason: 1.36 validates updates of these kinds once instead of twice (ValidateUpdate).

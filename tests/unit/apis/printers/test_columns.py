@@ -681,3 +681,11 @@ def test_apiservice_row_shows_backend_and_availability() -> None:
     service = {"service": {"namespace": "n", "name": "s"}}
     broken = {"conditions": [{"type": "Available", "status": "False", "reason": "R"}]}
     assert cells("apiregistration.k8s.io", "APIService", spec=service, status=broken)[1:3] == ["n/s", "False (R)"]
+
+
+def test_pod_status_shows_failure_after_completed_container() -> None:
+    states = [
+        {"state": {"terminated": {"exitCode": code, "reason": reason}}}
+        for code, reason in enumerate(("Completed", "Error"))
+    ]
+    assert columns_for("", "Pod").cells({"metadata": {}, "status": {"containerStatuses": states}})[2] == "Error"
