@@ -101,11 +101,14 @@ class ObjectCase:
 
     def _try_create(self, edits: list[Edit], _suffix: str) -> Exchange:
         obj = _apply(edits, self._object)
-        dry_run = self._type.kind != "Service"  # Upstream's dry runs skip some checks of addresses and ports.
+        # Upstream's dry runs skip some checks of addresses and ports. Without a dry run, however, a name such as "a/b"
+        # makes it try every address of the range.
+        renamed = obj["metadata"]["name"] != self._object["metadata"]["name"]
+        dry_run = self._type.kind != "Service" or renamed
         exchange = self._pair.send("POST", self._collection + ("?dryRun=All" if dry_run else ""), obj)
         if not dry_run and 201 in (exchange.real.code, exchange.simulated.code):
-            self._delete(f"{self._collection}/{obj['metadata']['name']}")
-        if _same_content(exchange) and obj["metadata"]["name"] == self._object["metadata"]["name"]:
+            self._delete(self._path)
+        if _same_content(exchange) and not renamed:
             self._object = obj
         return exchange
 

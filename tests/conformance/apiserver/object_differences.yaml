@@ -162,6 +162,9 @@ differences:
 - reason: Upstream skips the syntax check of a stored cluster IP, so a repeated "None" gets one error instead of two.
   request: ^PUT .*"clusterIPs":\["None",
   simulated: 'Invalid value: "None": must be a valid IP'
+- reason: Upstream's dry runs do not check the range of a node port, and word the error for an address differently.
+  request: '/services\?dryRun.*"((healthCheckN|n)odePort":-?[1-9]|clusterIP":"\d)'
+  path: ^errors$
 - reason: Upstream validates the node ports that it has just allocated, which adds an error to a duplicate port.
   real: 'nodePort: Duplicate value: 30000'
 - reason: 1.36 validates updates of these kinds once instead of twice (ValidateUpdate).
