@@ -101,11 +101,12 @@ class WritePipeline:
     def begin_create(self, request: WriteRequest, obj: JsonObject, managed: bool) -> list[str]:
         """Apply defaults, set managedFields and run the built-in mutating plugins."""
         request.resource_type.strategy.default(obj)
-        warnings = drop_duplicate_owners(obj["metadata"])
+        if warnings := drop_duplicate_owners(obj["metadata"]):
+            request.warn(warnings)
         if not managed:
             _wipe_system_fields(obj["metadata"])  # The field manager must not record them.
             self.fields.create(self.manager_info(request), obj)
-        return warnings + self.mutate_create(request, obj)
+        return self.mutate_create(request, obj)
 
     def mutate_create(self, request: WriteRequest, obj: JsonObject) -> list[str]:
         return list(plugins.mutate("create", obj, None, self.context(request), self._config))
@@ -159,10 +160,11 @@ class WritePipeline:
             request.resource_type.strategy.default_status(obj)
         else:
             request.resource_type.strategy.default(obj)
-        warnings = drop_duplicate_owners(metadata)
+        if warnings := drop_duplicate_owners(metadata):
+            request.warn(warnings)
         if not mode.managed:
             self.fields.update(self.manager_info(request), obj, old)
-        return warnings if mode.indirect else warnings + self.mutate_update(request, obj, old)
+        return [] if mode.indirect else self.mutate_update(request, obj, old)
 
     def mutate_update(self, request: WriteRequest, obj: JsonObject, old: JsonObject) -> list[str]:
         return list(plugins.mutate("update", obj, old, self.context(request), self._config))

@@ -83,9 +83,9 @@ differences:
   simulated: ^\w+ metadata\.
 - reason: The simulator omits an internal error that only repeats that an address is invalid.
   real: '^InternalError .*dual stack with error'
-- reason: Warnings about duplicate owners and converted AppArmor annotations are not sent with validation errors.
+- reason: The warning about a converted AppArmor annotation is not sent with validation errors.
   response: code=4
-  real: ^.metadata.ownerReferences contains duplicate|use the "appArmorProfile" field
+  real: use the "appArmorProfile" field
 - reason: Fields of disabled features are dropped before ownership is recorded, so nobody owns them.
   request: '"(stopSignal|clusterTrustBundle|podCertificate|deprecatedTopology)"'
   path: ^body.metadata.(managedFields|generation)

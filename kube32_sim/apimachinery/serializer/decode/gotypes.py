@@ -249,7 +249,7 @@ WebhookClientConfig: url
 WindowsSecurityContextOptions: gmsaCredentialSpec gmsaCredentialSpecName runAsUserName
 """)
 
-# Named Go types for use in type errors, each with its fields as `Kind.field`.
+# Named Go types for use in type errors, each with its fields as `Kind.field` or `group.Kind.field`.
 _FIELDS_BY_TYPE = _parse_table("""
 map[v1.QualifiedName]resource.Quantity: CapacityRequirements.requests DeviceRequestAllocationResult.consumedCapacity
 map[v1.QualifiedName]v1.DeviceAttribute: Device.attributes
@@ -386,7 +386,7 @@ v1.StatefulSetConditionType: StatefulSetCondition.type
 v1.StatefulSetUpdateStrategyType: StatefulSetUpdateStrategy.type
 v1.StatusReason: Validation.reason
 v1.StorageMedium: EmptyDirVolumeSource.medium
-v1.SubjectKind: Subject.kind
+v1.SubjectKind: flowcontrol.Subject.kind
 v1.SupplementalGroupsPolicy: PodSecurityContext.supplementalGroupsPolicy
 v1.TaintEffect: Taint.effect Toleration.effect
 v1.TerminationMessagePolicy: Container.terminationMessagePolicy EphemeralContainer.terminationMessagePolicy

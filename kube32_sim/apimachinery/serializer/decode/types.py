@@ -99,7 +99,8 @@ class GoStruct:
         return tuple((name, entry.type) for name, entry in entries if entry is not None and entry.always_written)
 
     def _build_field(self, name: str, definition: JsonObject) -> GoField:
-        kind = type_of(definition, gotypes.NAMED_TYPES.get(f"{self.name}.{name}", ""))
+        key, named = f"{self.name}.{name}", gotypes.NAMED_TYPES
+        kind = type_of(definition, named.get(key) or named.get(f"{self.group}.{key}", ""))
         if kind.kind == "struct":
             value = self._is_value_struct(name, kind)
             return GoField(kind, keep_zero=True, always_written=value)
