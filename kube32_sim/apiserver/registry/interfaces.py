@@ -79,9 +79,6 @@ def merge_converted_metadata(original: JsonObject, converted: JsonObject) -> Jso
 class RegistryHooks(Protocol):
     """Callbacks that the registry invokes during writes, for example to allocate Service IPs or bind pods."""
 
-    def before_rejection(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
-        """Raise an ApiError if one takes precedence over the field errors of an invalid object."""
-
     def before_create(self, resource_type: ResourceType, obj: JsonObject, context: WriteContext) -> Sequence[str]: ...
 
     def before_update(
