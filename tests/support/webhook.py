@@ -80,6 +80,10 @@ class WebhookServer:
         finally:
             self.connections = len(server.connections)
             listener.close()
+            for connection in server.connections:  # A TLS shutdown waits for the peer, and can outlive the event loop.
+                if connection.transport is not None:
+                    connection.transport.abort()
+            await asyncio.sleep(0)
             await server.shutdown(0.01)
 
     async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
