@@ -114,3 +114,7 @@ differences:
   path: ^body.items.\d+.(columnDefinitions|rows.0.cells)$
 - reason: Storage version hashes are opaque.
   path: storageVersionHash$
+- reason: Metadata errors come first for every kind, whereas upstream starts with an Event's core/v1 rules.
+  request: ^POST /apis/events.k8s.io/
+  path: ^errors.order
+  simulated: ' metadata\.'
