@@ -184,7 +184,8 @@ class Compiler:
                         break
                     charge_work(visits=step_work)
                     scope[accumulator] = _value_or_error(step, frame)  # A later element can still decide `all`.
-                    frame.check_cost()
+                    if frame.cost - frame.reported > _REPORT_EVERY:
+                        frame.check_cost()
                 return result(frame)
             finally:
                 frame.variables = outer

@@ -108,7 +108,9 @@ def equal(left: Any, right: Any) -> bool:
     """Compare two values with CEL semantics: 1 equals 1.0, but true does not equal 1."""
     kind = type(left)
     if kind is not type(right):
-        return kind in NUMBERS and type(right) in NUMBERS and bool(left == right)
+        if kind not in NUMBERS or type(right) not in NUMBERS:
+            return False
+        return float(left) == float(right) if float in (kind, type(right)) else bool(left == right)
     if kind is OptionalValue:
         return left.present == right.present and equal(left.value, right.value)
     if kind in SIZED and len(left) != len(right):
@@ -126,7 +128,8 @@ def equal(left: Any, right: Any) -> bool:
 
 def contains(values: list[Any], target: Any) -> bool:
     """Return whether a list has an element that is `equal` to `target`."""
-    if type(target) is str or (type(target) is int and target not in (0, 1)):  # In Python, 0 and 1 equal booleans.
+    # Python differs from CEL for 0 and 1, which equal booleans, and for integers that a double cannot represent.
+    if type(target) is str or (type(target) is int and 1 < abs(target) <= 2**53):
         charge_work(len(values) * (1 + len(str(target)) // 1024) // 32)  # Python's own search is that much faster.
         return target in values
     charge_work(visits=len(values))

@@ -115,3 +115,19 @@ object.data.large.substring(0, 12000).split('').all(i, i == 'x'): 'true'
 sets.contains(object.data.large.substring(0, 800).split(''), object.data.large.substring(0, 800).split('')): 'true'
 sets.contains(object.data.large.substring(0, 1000).split(''), object.data.large.substring(0, 1000).split('')): 'error: operation cancelled: actual cost limit exceeded'
 '[1, 2, 3].all(i, authorizer.path(''/'').check(''get'').allowed())': 'error: operation cancelled: actual cost limit exceeded'
+dyn(9007199254740993) == 9007199254740992.0: 'true'
+9007199254740993 > 9007199254740992.0: 'false'
+9223372036854775807 < 9223372036854775808.0: 'false'
+18446744073709551615u >= 18446744073709551616.0: 'true'
+int([-9223372036854775808.0][0]): 'error: integer overflow'
+uint([-0.5][0]): 'error: unsigned integer overflow'
+int(0.0/0.0): 'error: integer overflow'
+0.0/0.0 < 1.0: 'error: NaN values cannot be ordered'
+1 < 0.0/0.0: 'error: NaN values cannot be ordered'
+'[0.0/0.0, 1.0].min()': NaN
+'[0.0/0.0, 1.0].isSorted()': 'true'
+string(duration(['-9223372036854775808ns'][0])): -9223372036.854776s
+string(duration('2000000h1ns')): 7200000000s
+-dyn(duration('1s')): -1s
+optional.ofNonZeroValue(timestamp('0001-01-01T00:00:00Z')).hasValue(): 'false'
+optional.ofNonZeroValue(timestamp(0)).hasValue(): 'true'

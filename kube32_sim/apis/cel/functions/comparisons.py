@@ -5,7 +5,10 @@ Kubernetes can compare numbers of different types (`1 < 1.5`) and convert addres
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
 from itertools import permutations
+from math import isnan
 from operator import ge, gt, le, lt
 
 from kube32_sim.apis.cel.functions.declarations import DURATION, TIMESTAMP, Overload, function
@@ -26,16 +29,22 @@ _TO_STRING = (*_NUMBERS, *_NON_NUMERIC_TYPES)
 REPLACED_FUNCTIONS = (*_OPERATORS, "string")  # excluded from the checker's standard library
 
 
+def _compare_as_doubles(compare: Callable[[float, float], bool], left: float, right: float) -> bool:
+    if isnan(left) or isnan(right):
+        raise ValueError("NaN values cannot be ordered")
+    return compare(float(left), float(right))
+
+
 def _build_comparison_overloads(operator: str, id_prefix: str) -> list[Overload]:
-    overloads = [
-        function(operator, f"{id_prefix}_{name}", (kind, kind), "bool", _COMPARATORS[operator])
-        for name, kind in (*_NUMBERS, *_NON_NUMERIC_TYPES)
-    ]
+    signatures = {name: (kind, kind) for name, kind in (*_NUMBERS, *_NON_NUMERIC_TYPES)}
     for (left, left_kind), (right, right_kind) in permutations(_NUMBERS, 2):
-        overloads.append(
-            function(operator, f"{id_prefix}_{left}_{right}", (left_kind, right_kind), "bool", _COMPARATORS[operator])
-        )
-    return overloads
+        signatures[f"{left}_{right}"] = (left_kind, right_kind)
+    exact = _COMPARATORS[operator]
+    rounded = partial(_compare_as_doubles, exact)
+    return [
+        function(operator, f"{id_prefix}_{name}", kinds, "bool", rounded if "double" in kinds else exact)
+        for name, kinds in signatures.items()
+    ]
 
 
 OVERLOADS = [

@@ -33,7 +33,7 @@ def _check_comparable(values: Sequence[Any]) -> None:
 
 def _is_sorted(values: list[Any]) -> bool:
     _check_comparable(values)
-    return all(before <= after for before, after in pairwise(values))
+    return not any(before > after for before, after in pairwise(values))
 
 
 def _sum(values: list[Any], zero: Any = 0) -> Any:

@@ -12,7 +12,7 @@ from typing import Any
 
 from kube32_sim.apis.cel.budget import charge_work
 from kube32_sim.apis.cel.functions.declarations import builtin, conversion_error
-from kube32_sim.apis.cel.functions.times import format_time
+from kube32_sim.apis.cel.functions.times import ZERO_TIMESTAMP, format_time
 from kube32_sim.apis.cel.values import (
     MAX_INT,
     MAX_UINT,
@@ -63,6 +63,12 @@ def _concatenate(left: Any, right: Any) -> Any:
     else:
         charge_work(characters=len(left) + len(right))
     return left + right
+
+
+def _to_int(value: float) -> int:
+    if type(value) is float and not MIN_INT < value < MAX_INT:  # CEL excludes both limits for a double.
+        raise ValueError("integer overflow")
+    return check_int(int(value))
 
 
 def _parse_integer(text: str, *, signed: bool) -> int:
@@ -126,7 +132,8 @@ def _get_value(optional: OptionalValue) -> Any:
 
 
 def _of_non_zero(value: Any) -> OptionalValue:
-    return OptionalValue(True, value) if (value.nanos if isinstance(value, Duration) else value) else NONE
+    is_zero = not value or equal(value, Duration(0)) or equal(value, ZERO_TIMESTAMP)
+    return NONE if is_zero else OptionalValue(True, value)
 
 
 _ARITHMETIC = {"_+_": operator.add, "_-_": operator.sub, "_*_": operator.mul}
@@ -152,7 +159,7 @@ BUILTINS = [
     builtin("dyn", ("~A",), lambda value: value),
     *(
         builtin(name, (kind,), convert)
-        for name, convert in (("int", check_int), ("uint", check_uint), ("double", float))
+        for name, convert in (("int", _to_int), ("uint", check_uint), ("double", float))
         for kind in ("int", "uint", "double")
     ),
     builtin("int", ("string",), partial(_parse_integer, signed=True)),

@@ -15,6 +15,7 @@ from kube32_sim.apis.cel.values import MAX_INT, NANOS_PER_SECOND, Duration, Time
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MIN_SECONDS, _MAX_SECONDS = -62_135_596_800, 253_402_300_799  # years 1 to 9999
+ZERO_TIMESTAMP = Timestamp(_MIN_SECONDS * NANOS_PER_SECOND)
 _RFC3339 = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:[.,](\d++))?(Z|[+-]\d\d:\d\d)", re.ASCII)
 _DURATION_PART = re.compile(r"(\d{1,30}+(?:\.\d*+)?|\.\d++)(ns|[uµμm]s|[smh])", re.ASCII)
 _OFFSET = re.compile(r"([+-]?)(\d\d?):(\d\d?)", re.ASCII)
@@ -50,7 +51,7 @@ def parse_duration(text: str) -> Duration:
     while match := _DURATION_PART.match(text, position):
         nanos += int(Decimal(match[1]) * round(UNITS[match[2]] * NANOS_PER_SECOND))
         position = match.end()
-        if position == len(text) and nanos <= MAX_INT:
+        if position == len(text) and nanos <= MAX_INT + (text[0] == "-"):
             return Duration(-nanos if text[0] == "-" else nanos)
     raise conversion_error(DURATION)
 
@@ -60,8 +61,9 @@ def format_time(value: Timestamp | Duration) -> str:
     if isinstance(value, Timestamp):
         return f"{_to_datetime(value).replace(tzinfo=None).isoformat()}{_format_fraction(value.nanos)}Z"
     if isinstance(value, Duration):
-        nanos = abs(value.nanos)
-        return f"{'-' if value.nanos < 0 else ''}{nanos // NANOS_PER_SECOND}{_format_fraction(nanos)}s"
+        whole, nanos = divmod(abs(value.nanos), NANOS_PER_SECOND)
+        seconds = Decimal(repr(whole + nanos / NANOS_PER_SECOND)).normalize()  # rounded to a double, as upstream
+        return f"{'-' if value.nanos < 0 else ''}{seconds:f}s"
     raise TypeError(type(value).__name__)
 
 
@@ -116,6 +118,7 @@ BUILTINS = [
     builtin("duration", (DURATION,), lambda value: value),
     builtin("int", (TIMESTAMP,), lambda value: value.nanos // NANOS_PER_SECOND),
     builtin("int", (DURATION,), lambda value: value.nanos),
+    builtin("-_", (DURATION,), lambda value: Duration(check_int(-value.nanos))),
     builtin("_+_", (TIMESTAMP, DURATION), lambda a, b: _new_timestamp(a.nanos + b.nanos)),
     builtin("_+_", (DURATION, TIMESTAMP), lambda a, b: _new_timestamp(a.nanos + b.nanos)),
     builtin("_+_", (DURATION, DURATION), lambda a, b: Duration(check_int(a.nanos + b.nanos))),
