@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections import deque
+from bisect import bisect_left
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
+from itertools import product
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import GroupResource
@@ -44,6 +46,8 @@ class IndexedEntry(NamedTuple):
 
 
 EntryPredicate = Callable[[JournalEntry], bool]
+_Deletions = defaultdict[tuple[str | None, str | None], dict[int, IndexedEntry]]
+"""Pod deletions by node and pod name, then by position. None stands for any node or name."""
 
 
 class JournalIndex:
@@ -99,7 +103,8 @@ class JournalIndex:
 
     @staticmethod
     def _find_last(history: Sequence[IndexedEntry], before: int, predicate: EntryPredicate) -> IndexedEntry | None:
-        return next((item for item in reversed(history) if item.position < before and predicate(item.entry)), None)
+        end = bisect_left(history, before, key=lambda item: item.position)
+        return next((history[index] for index in reversed(range(end)) if predicate(history[index].entry)), None)
 
     def _find_by_ref(self, reference: ObjectRef) -> Sequence[IndexedEntry]:
         if reference.uid:
@@ -136,12 +141,13 @@ class JournalIndex:
     def _pair_replacements(self, owner: str) -> dict[int, IndexedEntry]:
         """Map the journal position of each pod created for `owner` to the deletion of the pod it replaces."""
         pairs: dict[int, IndexedEntry] = {}
-        deletions: deque[IndexedEntry] = deque()
+        deletions: _Deletions = defaultdict(dict)
         scale_positions = [item.position for item in self.by_uid(owner) if _is_scale(item.entry)]
         for item in self._owned.get(owner, ()):
             if item.entry.action != CREATED:
                 if _reason(item.entry) not in _NO_REPLACEMENT_REASONS:
-                    deletions.append(item)
+                    for key in _deletion_keys(item.entry):
+                        deletions[key][item.position] = item
                 continue
             predecessor = _pop_predecessor(deletions, item, scale_positions)
             if predecessor is not None:
@@ -159,9 +165,11 @@ class JournalIndex:
         return fault if injected else None
 
 
-def _pop_predecessor(
-    deletions: deque[IndexedEntry], new: IndexedEntry, scale_positions: Sequence[int]
-) -> IndexedEntry | None:
+def _deletion_keys(entry: JournalEntry) -> Iterable[tuple[str | None, str | None]]:
+    return product((entry.node, None), (entry.name, None))
+
+
+def _pop_predecessor(deletions: _Deletions, new: IndexedEntry, scale_positions: Sequence[int]) -> IndexedEntry | None:
     """Remove and return the oldest deletion of a pod that the pod `new` replaces, or return None.
 
     A matching deletion is discarded if the owner was scaled between that deletion and the creation of `new`.
@@ -171,14 +179,14 @@ def _pop_predecessor(
         return None
     nodes = {ref.name for ref in cause.related if ref.kind == "Node"}
     keeps_name = cause.trigger is not None and cause.trigger.kind == "StatefulSet"
-    while True:
-        candidates = (item for item in deletions if not nodes or item.entry.node in nodes)
-        item = next((item for item in candidates if not keeps_name or item.entry.name == new.entry.name), None)
-        if item is None:
-            return None
-        deletions.remove(item)
-        if not any(item.position < position < new.position for position in scale_positions):
+    groups = [deletions[node, new.entry.name if keeps_name else None] for node in nodes or (None,)]
+    while any(groups):
+        item = min(next(iter(group.values())) for group in groups if group)
+        for key in _deletion_keys(item.entry):
+            del deletions[key][item.position]
+        if bisect_left(scale_positions, item.position) == bisect_left(scale_positions, new.position):
             return item
+    return None
 
 
 def _reason(entry: JournalEntry) -> str:
