@@ -14,6 +14,7 @@ from contextvars import ContextVar, copy_context
 from dataclasses import dataclass
 from functools import wraps
 from typing import Any, ParamSpec, TypeVar
+from weakref import WeakValueDictionary
 
 from kube32_sim.apimachinery.util.clock import is_tracked_by_virtual_clock
 
@@ -22,6 +23,7 @@ T = TypeVar("T")
 
 LARGE_INPUT_BYTES = 32 << 10
 MAX_INLINE_WORK = 50_000  # in the units of `report_work`
+MAX_RESTARTED_STEPS = 2  # running at once, per event loop
 
 
 class _StepInterruptedError(Exception):
@@ -37,23 +39,29 @@ class _Step:
 
 
 _CURRENT_STEP: ContextVar[_Step | None] = ContextVar("current_step", default=None)
+_RESTART_SLOTS: WeakValueDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore] = WeakValueDictionary()
 
 
 async def run_step(step: Callable[..., T], *args: Any, size: int = 0) -> T:
     """Return `step(*args)`, offloading it if `size`, the length of its input in bytes, is large.
 
     A step that exceeds `MAX_INLINE_WORK` on the event loop is interrupted and restarted in a worker thread, so a step
-    that calls `report_work` must be safe to repeat.
+    that calls `report_work` must be safe to repeat. Restarted steps can run for many seconds, so they wait in a queue
+    instead of occupying every worker thread.
     """
-    if size < LARGE_INPUT_BYTES:
-        token = _CURRENT_STEP.set(_Step(MAX_INLINE_WORK))
-        try:
-            return step(*args)
-        except _StepInterruptedError:
-            pass
-        finally:
-            _CURRENT_STEP.reset(token)
-    return await offload(step, *args)
+    if size >= LARGE_INPUT_BYTES:
+        return await offload(step, *args)
+    token = _CURRENT_STEP.set(_Step(MAX_INLINE_WORK))
+    try:
+        return step(*args)
+    except _StepInterruptedError:
+        pass
+    finally:
+        _CURRENT_STEP.reset(token)
+    if is_tracked_by_virtual_clock():
+        return step(*args)
+    async with _RESTART_SLOTS.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(MAX_RESTARTED_STEPS)):
+        return await offload(step, *args)
 
 
 async def offload(step: Callable[..., T], *args: Any) -> T:

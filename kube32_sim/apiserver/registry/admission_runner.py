@@ -6,9 +6,11 @@ the object. If the object changes in the meantime, the write is retried, as in u
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
+from weakref import WeakValueDictionary
 
 import orjson
 
@@ -148,6 +150,30 @@ async def retry_on_conflict(request: WriteRequest, write: Callable[[], Awaitable
     raise errors.conflict(
         request.resource_type.group, request.resource_type.plural, request.name, errors.OPTIMISTIC_LOCK_MSG
     )
+
+
+class UpdateQueue:
+    """Per-object queues for updates that may be offloaded, which would otherwise invalidate each other's work.
+
+    Attributes:
+        contended: UIDs of the objects whose running update had to be retried. Cheap updates of these objects must also
+            use the queue, or they could make it fail on every attempt.
+    """
+
+    def __init__(self) -> None:
+        self.contended: set[str] = set()
+        self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+
+    async def run(self, uid: str, request: WriteRequest, write: Callable[[], Awaitable[StoredObject]]) -> StoredObject:
+        """Wait for the earlier queued updates of an object, then call `write` and retry if the object changes."""
+        async with self._locks.setdefault(uid, asyncio.Lock()):
+            try:
+                return await write()
+            except ObjectChangedError:
+                self.contended.add(uid)
+                return await retry_on_conflict(request, write)
+            finally:
+                self.contended.discard(uid)
 
 
 def adopt_mutated_name(request: WriteRequest, obj: JsonObject) -> WriteRequest:

@@ -83,6 +83,9 @@ class DynamicAdmission:
         """Return whether any policy or webhook could match a write."""
         return any(plugin.active and plugin.handles(resource_type, subresource, operation) for plugin in self._plugins)
 
+    def may_call_webhook(self, resource_type: ResourceType, subresource: str, operation: str) -> bool:
+        return self.webhooks is not None and self.webhooks.handles(resource_type, subresource, operation)
+
     def create_attempt(
         self,
         write: WriteRequest,

@@ -9,13 +9,11 @@ and an update is retried if the object has changed meanwhile.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Container, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING
-from weakref import WeakValueDictionary
 
 import orjson
 
@@ -38,6 +36,7 @@ from kube32_sim.apiserver.registry.admission_runner import (
     MAX_ATTEMPTS,
     AdmissionResult,
     DynamicAdmissionRunner,
+    UpdateQueue,
     adopt_mutated_name,
     retry_on_conflict,
 )
@@ -164,8 +163,7 @@ class Registry:
         self._admission_runner = DynamicAdmissionRunner(store, self.pipeline, self.dynamic_admission)
         self.webhook_client: WebhookClient | None = None
         self._hooks = hooks
-        # By UID. Offloaded updates of one object run one at a time, because they would invalidate each other's work.
-        self._update_locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        self._update_queue = UpdateQueue()
         self.check_fit = hooks.check_fit
         self._cascade_by_default = cascade_by_default
         self._force_status_writes = force_status_writes
@@ -415,12 +413,14 @@ class Registry:
                 partial(admitted_updater, await self._admission_runner.admit_update(request, transform, mode, view))
             )
 
+        admission, uid = self.dynamic_admission, "" if existing is None else existing.uid
+        dynamic = admission.handles(resource_type, subresource, UPDATE)
         try:
-            if resource_type.converter or self.dynamic_admission.handles(resource_type, subresource, UPDATE):
+            if resource_type.converter or (dynamic and admission.may_call_webhook(resource_type, subresource, UPDATE)):
+                # Do not queue the update, because a webhook may itself update the object.
                 stored = await retry_on_conflict(request, admit_and_write)
-            elif existing is not None and _may_offload(request):
-                async with self._update_locks.setdefault(existing.uid, asyncio.Lock()):
-                    stored = await retry_on_conflict(request, admit_and_write)
+            elif dynamic or (uid and _may_offload(request)) or uid in self._update_queue.contended:
+                stored = await self._update_queue.run(uid, request, admit_and_write)
             else:
                 stored = await write(updater)
         except KeyNotFoundError:

@@ -6,6 +6,7 @@ import asyncio
 import json
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextvars import Context
 from typing import Any
 
@@ -15,7 +16,15 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, offload, on_event_loop, report_work, run_step
+from kube32_sim.apimachinery.util.offload import (
+    LARGE_INPUT_BYTES,
+    MAX_INLINE_WORK,
+    MAX_RESTARTED_STEPS,
+    offload,
+    on_event_loop,
+    report_work,
+    run_step,
+)
 from kube32_sim.apis.cel.environment import Environment
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.openapi.documents import DocumentCache
@@ -23,6 +32,7 @@ from kube32_sim.apiserver.registry.steps import WritePipeline
 from kube32_sim.client import Resource
 from kube32_sim.features.preview import resource as previews
 from kube32_sim.features.snapshot.importer.validation import ImportValidator
+from tests.support import policies
 from tests.support.objects import config_map, config_map_manifest, deployment, manifest, with_kind
 from tests.support.waiting import WAIT_TIMEOUT
 
@@ -116,13 +126,44 @@ async def test_large_create_fails_if_its_namespace_is_deleted_meanwhile(
         await cluster.client.create(MAPS, "doomed", config_map("c", a=LARGE))
 
 
+@pytest.mark.parametrize("with_policy", [False, True])
 async def test_concurrent_patches_of_a_large_object_all_succeed(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, with_policy: bool
 ) -> None:
+    if with_policy:
+        path = "/apis/admissionregistration.k8s.io/v1/validatingadmission"
+        rule = {"operations": ["UPDATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"]}
+        await send(cluster, "POST", f"{path}policies", policies.policy({"expression": "true"}, name="p", rules=[rule]))
+        await send(cluster, "POST", f"{path}policybindings", policies.binding("p", "p"))
     monkeypatch.setattr("kube32_sim.apiserver.registry.admission_runner.MAX_ATTEMPTS", 1)
     await cluster.client.create(MAPS, "default", config_map("c", a=LARGE))
     await asyncio.gather(*(cluster.client.patch(MAPS, "default", "c", {"data": {key: "1"}}) for key in "bcd"))
     assert (await cluster.client.get(MAPS, "default", "c"))["data"].keys() == set("abcd")
+
+
+async def test_stream_of_small_patches_does_not_starve_a_large_patch(cluster: Cluster) -> None:
+    await cluster.client.create(MAPS, "default", config_map("c"))
+    patch = {"data": {"large": LARGE}}
+    large = asyncio.create_task(send(cluster, "PATCH", f"{MAPS_PATH}/c", patch, "application/merge-patch+json"))
+    count = 0
+    while not large.done():
+        count += 1
+        await cluster.client.patch(MAPS, "default", "c", {"data": {"count": str(count)}})
+        await asyncio.sleep(0)
+    await large
+    assert (await cluster.client.get(MAPS, "default", "c"))["data"] == {"large": LARGE, "count": str(count)}
+
+
+async def test_expensive_steps_leave_a_worker_thread_for_other_requests() -> None:
+    workers, released = MAX_RESTARTED_STEPS + 1, threading.Event()
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(workers))
+
+    def step() -> bool:
+        report_work(MAX_INLINE_WORK + 1)
+        return released.wait(WAIT_TIMEOUT)
+
+    *results, _ = await asyncio.gather(*(run_step(step) for _ in range(workers)), offload(released.set))
+    assert all(results)
 
 
 @pytest.mark.parametrize(("count", "offloaded"), [(10, False), (10_000, True)])
