@@ -18,12 +18,17 @@ MACHINE_CIDR_COUNT = 16384  # /24 subnets in 100.64.0.0/10
 _BOARD_PREFIXES = [NODE_PREFIX, *(f"{name}-" for name in BOARDS if name != LINUX)]
 
 
-def node_cidr_index(name: str) -> int:
-    """Return a node's subnet index: 0 to 32767 for boards, and the next 16384 values for Linux nodes."""
+def node_cidr_index(name: str, *, linux: bool = False) -> int:
+    """Return a node's subnet index: 0 to 32767 for boards, and the next 16384 values for Linux nodes.
+
+    A node named `linux-N` counts as a Linux node even if `linux` is false.
+    """
     prefix = name.rstrip("0123456789")
     number = int(name[len(prefix) :][-9:] or 0)
     if prefix == f"{LINUX}-":
         return BOARD_CIDR_COUNT + number % MACHINE_CIDR_COUNT
+    if linux:
+        return BOARD_CIDR_COUNT + (zlib.crc32(prefix.encode()) + number) % MACHINE_CIDR_COUNT
     if prefix in _BOARD_PREFIXES:
         first = _BOARD_PREFIXES.index(prefix) * (BOARD_CIDR_COUNT // len(_BOARD_PREFIXES))
         return (first + number - (prefix == NODE_PREFIX)) % BOARD_CIDR_COUNT  # Default names count from 1.

@@ -82,6 +82,9 @@ def parse_runs_as(text: str, node: JsonObject) -> NodeType | None:
         return None
     status = node.get("status") or {}
     total = {name: quantity.value(amount) for name, amount in (status.get("capacity") or {}).items()}
+    is_board = reports_free_resources(node)
+    if is_board and not allocatable:  # A board's `status.allocatable` may already exclude running pods.
+        allocatable = total
     chip = own_type.chip if own_type else None
     if chip and allocatable.get("memory") != allocatable.get(PSRAM):  # Early firmware reports two separate pools.
         chip = replace(chip, shared_pool=False)
@@ -89,7 +92,7 @@ def parse_runs_as(text: str, node: JsonObject) -> NodeType | None:
         name=own_type.name if own_type else "imported",
         chip=chip,
         host_ip=_host_ip(status),
-        is_board=reports_free_resources(node),
+        is_board=is_board,
         total=total or allocatable,
         allocatable_amounts={name: amount for name, amount in allocatable.items() if name not in IGNORED_RESOURCES},
     )

@@ -104,7 +104,7 @@ def build_node(name: str, node_type: NodeType, free: Mapping[str, int], now: flo
     if node_type.chip:
         metadata["annotations"] = _node_annotations(node_type)
     else:
-        cidr = addresses.pod_cidr(addresses.node_cidr_index(name))
+        cidr = addresses.pod_cidr(addresses.node_cidr_index(name, linux=True))
         spec |= {"podCIDR": cidr, "podCIDRs": [cidr]}
     status = build_node_status(name, node_type, free, None, now)
     return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec, "status": status}

@@ -92,8 +92,8 @@ class PodManager:
         self._on_board = node_type.reports_free
         self._rules = rules
         self._wasm_only = rules.wasm_only and self._on_board
-        self._cidr_index = addresses.node_cidr_index(name)
-        self._host_ip = node_type.host_ip or addresses.node_ip(self._cidr_index)
+        self._cidr_index = addresses.node_cidr_index(name, linux=not self._on_board)
+        self._host_ip = node_type.host_ip or addresses.node_ip(addresses.node_cidr_index(name))
         self._entries: dict[PodKey, PodEntry] = {}
         self._addresses: set[str] = set()
 

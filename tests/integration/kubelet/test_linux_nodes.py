@@ -86,6 +86,27 @@ def test_node_info_reports_simulated_linux() -> None:
     assert "ESP" not in str(info)
 
 
+@pytest.mark.parametrize("runs_as", ["{}", LINUX])
+async def test_pod_on_hand_written_node_gets_an_address_from_the_linux_range(runs_as: str) -> None:
+    metadata = {"annotations": {"sim.kube32.io/runs-as": runs_as}, "labels": {"kubernetes.io/os": "linux"}}
+    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        await cluster.client.create(NODES, "", objects.node("big", metadata=metadata))
+        await cluster.client.create(PODS, "default", pod("web", pod_spec({"memory": "100Ki"}, nodeName="big")))
+        await cluster.advance("5s")
+        address = ipaddress.ip_address((await cluster.client.get(PODS, "default", "web"))["status"]["podIP"])
+    assert address in ipaddress.ip_network("100.64.0.0/10")
+    assert address in ipaddress.ip_network(build_node("big", MACHINE, {}, 0.0)["spec"]["podCIDR"])
+
+
+async def test_hand_written_board_with_empty_runs_as_offers_its_capacity() -> None:
+    node = objects.node("own", metadata={"annotations": {"sim.kube32.io/runs-as": "{}"}})
+    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        await cluster.client.create(NODES, "", node)
+        await cluster.client.create(PODS, "default", pod("web", pod_spec(nodeName="own")))
+        await cluster.advance("5s")
+        assert await pod_placements(cluster) == [("own", "Running")]
+
+
 def test_linux_pod_cidrs_use_separate_range() -> None:
     number = addresses.node_cidr_index("linux-16383")
     assert ipaddress.ip_address(addresses.node_ip(number)) in ipaddress.ip_network("172.16.0.0/16")
