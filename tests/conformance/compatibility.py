@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.metrics import NODE_METRICS, POD_METRICS
 from kube32_sim.apis.unreconciled_kinds import UNRECONCILED_KINDS
 from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
 from tests.conformance.evaluation import KNOWN_GAPS, Score, scores
@@ -64,7 +65,7 @@ def key_of(resource_type: ResourceType) -> Key:
 
 def served_table() -> str:
     columns = ["API version", "Resource", "Verbs", "Subresources"]
-    return markdown_table(columns, (_resource_row(resource_type) for resource_type in builtin_table().resource_types()))
+    return markdown_table(columns, map(_resource_row, (*builtin_table().resource_types(), NODE_METRICS, POD_METRICS)))
 
 
 def _resource_row(resource_type: ResourceType) -> list[str]:
@@ -133,6 +134,8 @@ Endpoints and EndpointSlices are writable, and `kube32.io/v1` is not served.
 ## Resources with behavior
 
 {description_table(RECONCILED | VIRTUAL, ["Resource", "Behavior"])}
+`metrics.k8s.io` reports the [simulated usage](simulation.md#resource-usage) of nodes and pods.
+
 These resources hold plain data and need no controller: {format_resources(DATA)}.
 
 ## Stored-only resources

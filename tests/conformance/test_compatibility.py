@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apis.unreconciled_kinds import UNRECONCILED_KINDS
-from tests.conformance.compatibility import key_of
+from tests.conformance.compatibility import key_of, served_table
 from tests.conformance.reconciled_kinds import DATA, RECONCILED, STORED_ONLY, VIRTUAL
 from tests.conformance.unsupported import UNSUPPORTED_REQUESTS
 from tests.support.http import Http
@@ -25,6 +25,13 @@ def test_virtual_table_lists_all_unstored_resources() -> None:
     assert VIRTUAL.keys() == {
         key_of(resource_type) for resource_type in builtin_table().resource_types() if not resource_type.stored
     }
+
+
+def test_served_table_lists_the_discovered_k8s_io_and_kube32_io_groups(http: Http) -> None:
+    served = [version["groupVersion"] for group in http.get("/apis")["groups"] for version in group["versions"]]
+    built_in = [version for version in served if version.partition("/")[0].endswith((".k8s.io", "kube32.io"))]
+    table = served_table()
+    assert [version for version in built_in if f"| {version} " not in table] == []
 
 
 POD = {"metadata": {"name": "it", "labels": {"app": "it"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
