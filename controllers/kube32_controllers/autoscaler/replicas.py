@@ -11,6 +11,7 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.meta import conditions_of, name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apimachinery.util.integers import MAX_INT32
 from kube32_sim.apis.core.pod.state import is_terminating
 
 PodUsage = Callable[[JsonObject], Mapping[str, Mapping[str, int]]]
@@ -79,7 +80,9 @@ class ReplicaCalculator:
             return total * 100 // sum(requests[name] for name in usage) if relative else total // len(usage)
 
         value = quantity.from_nanos(sum(usage.values()) // len(usage) * _NANOS_PER_MILLI).text
-        status: JsonObject = {"averageValue": value, **({"averageUtilization": average()} if relative else {})}
+        status: JsonObject = {"averageValue": value}
+        if relative:
+            status["averageUtilization"] = min(average(), MAX_INT32)
         ratio, measured = average() / target, len(usage)
         # For pods without a usable sample, assume a usage that dampens the scaling.
         if ratio > 1:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from datetime import datetime
+from datetime import UTC, datetime
 from functools import lru_cache, partial
 from importlib.resources import files
 from math import floor, inf
@@ -16,6 +16,8 @@ Schedule = Callable[[float], float]
 """Returns the first scheduled Unix time after the given one, or infinity if there is none."""
 
 _SEARCH_SECONDS = 6 * 365 * 86400
+# `datetime` supports the years 1 to 9999. The margin leaves room for any time zone offset.
+_EARLIEST, _LATEST = datetime(1, 1, 3, tzinfo=UTC).timestamp(), datetime(9999, 12, 30, tzinfo=UTC).timestamp()
 
 
 @lru_cache(maxsize=256)
@@ -51,8 +53,8 @@ def _find_next_time(fields: Sequence[CronField], zone: ZoneInfo, after: float) -
     if not all(field.values for field in (minutes, hours, months)):
         return inf
     combine = all if days.wildcard or weekdays.wildcard else any
-    at = (after // 60 + 1) * 60
-    while at < after + _SEARCH_SECONDS:
+    at, end = (max(after, _EARLIEST) // 60 + 1) * 60, min(after + _SEARCH_SECONDS, _LATEST)
+    while at < end:
         local = datetime.fromtimestamp(at, zone)
         day_matches = combine((local.day in days.values, local.isoweekday() % 7 in weekdays.values))
         if local.month not in months.values or not day_matches:

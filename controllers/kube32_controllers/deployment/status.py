@@ -9,6 +9,7 @@ from kube32_controllers.replicaset import REPLICA_FAILURE
 from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apimachinery.util.integers import MAX_INT32
 
 NO_DEADLINE = 2**31 - 1  # this progressDeadlineSeconds disables the deadline
 PROGRESSING = "Progressing"
@@ -75,7 +76,7 @@ class StatusBuilder:
         self._status |= {
             "observedGeneration": self._deployment["metadata"].get("generation", 0),
             "updatedReplicas": reported("replicas", new or {}),
-            "unavailableReplicas": max(0, desired(*replica_sets) - available),
+            "unavailableReplicas": min(max(0, desired(*replica_sets) - available), MAX_INT32),
         }
         if available >= min_available(self._deployment):
             self._set("Available", "True", "MinimumReplicasAvailable", "Deployment has minimum availability.")

@@ -1,5 +1,6 @@
-"""Parse decimal integers of untrusted length."""
+"""Parse decimal integers of untrusted length, and define the int32 limit."""
 
+MAX_INT32 = 2**31 - 1
 _MAX_DIGITS = 30
 
 

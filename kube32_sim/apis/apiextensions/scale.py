@@ -11,8 +11,7 @@ from typing import Any, NamedTuple
 from kube32_sim.apimachinery.errors import FieldError, invalid_value
 from kube32_sim.apimachinery.managedfields.gotext import format_value, type_name
 from kube32_sim.apimachinery.types import JsonObject
-
-_MAX_INT32 = (1 << 31) - 1
+from kube32_sim.apimachinery.util.integers import MAX_INT32
 
 
 class ScalePaths(NamedTuple):
@@ -78,9 +77,9 @@ def _validate_replicas(path: Sequence[str], obj: JsonObject) -> list[FieldError]
     if errors:
         return errors
     number = nested_int(obj, path) or 0
-    if 0 <= number <= _MAX_INT32:
+    if 0 <= number <= MAX_INT32:
         return []
-    reason = "should be a non-negative integer" if number < 0 else f"should be less than or equal to {_MAX_INT32}"
+    reason = "should be a non-negative integer" if number < 0 else f"should be less than or equal to {MAX_INT32}"
     return [invalid_value(".".join(("", *path)), number, reason)]
 
 

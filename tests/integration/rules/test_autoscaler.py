@@ -39,6 +39,7 @@ async def replicas_after(env, seconds):
     [
         (1, "87m", {}, 1, "ReadyForNewScale"),
         (1, "87m", {"behavior": {"scaleUp": {"tolerance": "0.01"}}}, 2, "SucceededRescale"),
+        (1, "1e30", {}, 4, "ScaleUpLimit"),
         (1, "1", {}, 4, "ScaleUpLimit"),
         (1, "1", {"maxReplicas": 2}, 2, "TooManyReplicas"),
         (1, "1", {"behavior": {"scaleUp": {"selectPolicy": "Min"}}}, 2, "ScaleUpLimit"),

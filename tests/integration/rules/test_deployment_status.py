@@ -253,6 +253,17 @@ async def test_rejected_pods_set_replica_failure_and_retry_with_backoff(env: Clu
 
 
 @pytest.mark.upstream
+async def test_unavailable_replicas_is_capped_when_the_surge_exceeds_int32(env: ClusterEnv) -> None:
+    await env.client.create(QUOTAS, "default", {"metadata": {"name": "q"}, "spec": {"hard": {"pods": "0"}}})
+    await create(env, deployment(2**31 - 1))
+    await env.wait(0)
+    await patch(env, new_image("other"))
+    await env.wait(0)
+    status = (await get(env))["status"]
+    assert (status["observedGeneration"], status["unavailableReplicas"]) == (2, 2**31 - 1)
+
+
+@pytest.mark.upstream
 async def test_zero_replicas_is_available_and_complete(env: ClusterEnv) -> None:
     await create(env, deployment(0))
     await env.wait(2)

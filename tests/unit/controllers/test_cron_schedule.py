@@ -36,3 +36,9 @@ def test_impossible_schedule_never_runs(schedule):
 @pytest.mark.parametrize(("now", "expected"), [(59, (None, 0)), (60, (60, 1)), (6e8 + 5, (6e8, 1e7))])
 def test_most_recent_time_skips_missed_times(now, expected):
     assert find_most_recent_time(parse_schedule("* * * * *"), 0, now) == expected
+
+
+def test_search_stays_within_the_years_that_datetime_supports():
+    schedule = parse_schedule("@daily", "America/New_York")
+    assert schedule(parse_time("9999-12-31T23:59:59Z")) == inf
+    assert schedule(parse_time("0001-01-01T00:00:01Z")) < parse_time("0001-02-01T00:00:00Z")

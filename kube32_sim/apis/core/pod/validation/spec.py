@@ -11,6 +11,7 @@ import orjson
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, required, too_long
 from kube32_sim.apimachinery.leniency import is_lenient
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.integers import MAX_INT32
 from kube32_sim.apimachinery.validation.meta import validate_labels, validate_template_metadata
 from kube32_sim.apimachinery.validation.names import (
     max_len_error,
@@ -54,7 +55,6 @@ from kube32_sim.apis.core.pod.validation.volumes import validate_volumes
 from kube32_sim.apis.ip_validation import validate_ip
 from kube32_sim.apis.validation import validate_each, validate_enum, validate_format
 
-MAX_INT32 = 2**31 - 1
 RESTART_POLICIES = ("Always", "OnFailure", "Never")
 DNS_POLICIES = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
 _MAX_HOSTNAME_LENGTH = 64

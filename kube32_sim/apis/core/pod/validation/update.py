@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, go_value, invalid_value, required
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.integers import MAX_INT32
 from kube32_sim.apimachinery.validation.names import range_error
 from kube32_sim.apis.core.pod.resources import qos_class
 from kube32_sim.apis.core.pod.validation import formatting
@@ -18,7 +19,7 @@ from kube32_sim.apis.core.pod.validation.annotations import (
 )
 from kube32_sim.apis.core.pod.validation.containers import validate_image_whitespace
 from kube32_sim.apis.core.pod.validation.scheduling import validate_tolerations
-from kube32_sim.apis.core.pod.validation.spec import MAX_INT32, validate_pod_object
+from kube32_sim.apis.core.pod.validation.spec import validate_pod_object
 from kube32_sim.apis.validation import format_map
 
 _UPDATABLE_FIELDS = ",".join(
