@@ -287,7 +287,8 @@ class LocalClient(HeartbeatClient):
             return self._read_result(
                 resource_type, await self._registry.update(request, self._decode(resource_type, obj))
             )
-        return await subresources.update(self._registry, request, obj)
+        # The registry modifies its input, parts of which may be shared with the store.
+        return await subresources.update(self._registry, request, orjson.loads(orjson.dumps(obj)))
 
     async def _update_virtual(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         response: JsonObject = orjson.loads(orjson.dumps(await self._registry.virtual.update(request, obj)))

@@ -1,6 +1,7 @@
 """The workload controllers on a control plane with a virtual clock and a minimal fake kubelet."""
 
 from contextlib import asynccontextmanager
+from copy import deepcopy
 
 import pytest
 from kube32_controllers.daemonset.controller import SelfBindingDaemonSetController
@@ -269,6 +270,15 @@ async def test_empty_namespace_is_deleted_immediately():
         await env.client.delete(NAMESPACES, "", "play")
         await env.plane.clock.settle()
         assert await is_deleted(env.client, NAMESPACES, "play", "")
+
+
+async def test_finalizing_a_namespace_does_not_modify_the_callers_object():
+    async with workload_harness() as env:
+        namespace = await env.client.create(NAMESPACES, "", {"metadata": {"name": "play"}})
+        namespace["spec"]["finalizers"] = []
+        original = deepcopy(namespace)
+        await env.client.update(NAMESPACES, "", namespace, subresource="finalize")
+        assert namespace == original
 
 
 QUOTAS = Resource("", "v1", "resourcequotas")
