@@ -342,7 +342,7 @@ class NodeLifecycleController(Controller):
         health, renewal = self._nodes.get(key), self._renewals.get(key)
         if health is None or health.watched or renewal is None or not renewal.time:
             return None
-        if not health.deadline <= now <= health.deadline + self._timeouts.interval or renewal.at > now:
+        if not health.deadline <= now <= health.deadline + 2 * self._timeouts.interval or renewal.at > now:
             return None
         due = renewal.at + self._lease_duration(renewal)
         if due > now:
