@@ -181,12 +181,13 @@ class Kubelet:
             if self._running and self._node.node_type.chip:
                 await try_call(self._firmware.sync, f"updating the firmware of {self.name}")
             for number, entry in enumerate(self._pods.due() if self._running else (), 1):
+                if number > 1:
+                    await self._throttle.take()
                 if self._node.fault != self._fault:
-                    break  # The fault changed during a simulated delay.
+                    break  # The fault changed while the kubelet was waiting.
                 await self._sync_pod(entry)
                 if number % YIELD_EVERY == 0:
                     await yield_to_loop()
-                    await self._throttle.take()
             await self._report()
 
     async def _try_to_register(self) -> None:

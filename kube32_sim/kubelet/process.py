@@ -24,7 +24,7 @@ START_INTERVAL = 0.003  # seconds between kubelet starts, to spread out registra
 
 START_BATCH_SIZE = 8  # kubelets started per event loop iteration, so that the node controllers keep up
 RESUME_BATCH_SIZE = 4  # kubelets resumed per event loop iteration
-KUBELETS_PER_ITERATION = 32  # kubelets that may sync in one event loop iteration
+SYNCS_PER_ITERATION = 32  # pod or node syncs that all kubelets together may start in one event loop iteration
 
 REGISTRATION_TIMEOUT = 5.0  # real seconds to wait for each kubelet's first registration attempt
 
@@ -53,7 +53,7 @@ class KubeletGroup:
         self._ids = ids
         self._heartbeat = heartbeat_config
         self._rules = rules
-        self._throttle = WriteThrottle(KUBELETS_PER_ITERATION)
+        self._throttle = WriteThrottle(SYNCS_PER_ITERATION)
         self._kubelets = {
             name: self._create_kubelet(
                 name, replace(node_types[kind], control_plane=True) if name == control_plane else node_types[kind]

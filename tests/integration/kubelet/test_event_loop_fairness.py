@@ -15,9 +15,9 @@ from kube32_sim.kubelet.pod_manager import MAX_EVENTS_PER_SYNC
 SPEC = {"containers": [{"name": "c", "image": "i"}]}
 
 
-@pytest.mark.parametrize("nodes", [1, 3])
-async def test_kubelets_yield_between_batches_of_pods(nodes: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kube32_sim.kubelet.process.KUBELETS_PER_ITERATION", 1)
+@pytest.mark.parametrize(("nodes", "limit"), [(1, 100), (3, 2)])
+async def test_kubelets_yield_between_batches_of_pods(nodes: int, limit: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kube32_sim.kubelet.process.SYNCS_PER_ITERATION", limit)
     iterations, synced_at = 0, list[int]()
     sync_pod = Kubelet._sync_pod
 
