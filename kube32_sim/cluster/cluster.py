@@ -197,7 +197,7 @@ class Cluster:
     def _build_write_hooks(self, scheduler: Scheduler | None) -> WriteHooks:
         options = self.options
         binder = None
-        if scheduler is not None and self.profile.api.bind_on_create and not scheduler.framework.plugins.event_driven:
+        if scheduler is not None and not scheduler.framework.plugins.event_driven:
             binder = MeteredBinder(scheduler, self._metrics.scheduling)
         low, high = options.node_ports.start, options.node_ports.stop - 1
         allocators = ServiceAllocators(self.ids, str(options.service_network), (low, high))

@@ -34,7 +34,6 @@ class ApiRules:
 
     Attributes:
         lenient: Accept the requests of kube32's kubelet and client that Kubernetes rejects.
-        bind_on_create: Schedule a pod during its create request, unless the plugin set is event-driven.
         pin_annotations: Validate the annotations that assign pins to buses.
         kube32_group: Serve `kube32.io`, store inline modules by digest, and move evicted Wasm pods.
         computed_endpoints: Compute Endpoints and EndpointSlices when they are read or watched.
@@ -51,7 +50,6 @@ class ApiRules:
 
     lenient: bool
     pin_annotations: bool
-    bind_on_create: bool
     computed_endpoints: bool
     taint_new_nodes: bool
     quota_in_admission: bool
@@ -157,7 +155,6 @@ KUBE32 = Profile(
         cascade_by_default=True,
         warn_about_boards=True,
         extra_namespaces=(KUBE32_NAMESPACE,),
-        bind_on_create=True,
         computed_endpoints=True,
         taint_new_nodes=False,
         quota_in_admission=False,
@@ -183,7 +180,6 @@ KUBERNETES = Profile(
     api=ApiRules(
         skip_simulated_webhooks=True,
         system_config_maps=True,
-        bind_on_create=True,
         computed_endpoints=False,
         taint_new_nodes=True,
         quota_in_admission=True,

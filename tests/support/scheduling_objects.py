@@ -1,7 +1,5 @@
 """Node and pod builders for the scheduler and node lifecycle tests."""
 
-READY = [{"type": "Ready", "status": "True"}]
-
 
 def node(name, *, allocatable=None, capacity=None, labels=None, ready=True, unschedulable=False, **metadata):
     status = {"conditions": [{"type": "Ready", "status": "True" if ready else "False"}]}

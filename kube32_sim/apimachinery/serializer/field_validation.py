@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.serializer import jsontext
 
 # Upstream's limit.
 MAX_STRICT_ERRORS = 100
-IGNORE, WARN, STRICT = "Ignore", "Warn", "Strict"
+IGNORE, STRICT = "Ignore", "Strict"
 
 
 def unknown_field(path: str) -> str:

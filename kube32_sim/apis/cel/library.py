@@ -37,7 +37,7 @@ class Expression(Protocol):
 class LibraryEnvironment(Protocol):
     """An environment of the CEL library."""
 
-    def compile(self, expression: str, disable_check: bool = False) -> Expression: ...
+    def compile(self, expression: str) -> Expression: ...
 
 
 def checker_environment(variables: Mapping[str, CelType]) -> LibraryEnvironment:

@@ -123,11 +123,10 @@ DYN = Type("dyn")
 
 @dataclass(slots=True)
 class Reference:
-    """The resolved name of an identifier, the candidate overloads of a call, or a serialized enum constant."""
+    """The resolved name of an identifier, or the candidate overloads of a call."""
 
     name: str = ""
     overloads: tuple[str, ...] = ()
-    constant: bytes = b""
 
 
 @dataclass(slots=True)
@@ -162,7 +161,7 @@ def decode(serialized: bytes) -> Tree:
 
 
 def _decode_reference(message: Message) -> Reference:
-    return Reference(message.text(1), tuple(message.texts(3)), message.raw(4))
+    return Reference(message.text(1), tuple(message.texts(3)))
 
 
 @lru_cache(maxsize=256)

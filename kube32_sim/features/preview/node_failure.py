@@ -24,7 +24,7 @@ from kube32_sim.scheduler.cache import ZONE_LABEL
 from kube32_sim.scheduler.translation.affinity import namespaced_name
 from kube32_sim.scheduler.translation.unsupported import pinned_node
 
-NODE, ZONE = "node", "zone"
+NODE = "node"
 _MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 
 

@@ -17,7 +17,6 @@ from tests.support.scenario import create_workloads, fail_and_recover_nodes, tem
 QUOTAS = Resource("", "v1", "resourcequotas")
 ADDRESSES = Resource("networking.k8s.io", "v1", "ipaddresses")
 BUDGETS = Resource("policy", "v1", "poddisruptionbudgets")
-NO_GRACE_PERIOD = {"gracePeriodSeconds": 0}
 
 
 async def pods_of(client: Client, app: str) -> list[JsonObject]:

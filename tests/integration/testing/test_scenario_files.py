@@ -23,7 +23,6 @@ POD = {
     "metadata": {"name": "web", "labels": {"app": "web"}},
     "spec": {"containers": [{"name": "web", "image": "web:1"}]},
 }
-LOST = {"type": "Ready", "status": "Unknown"}
 TYPE_META = "apiVersion: sim.kube32.io/v1alpha1, kind: Scenario"
 EXAMPLES = CLONE / "examples/scenarios"
 

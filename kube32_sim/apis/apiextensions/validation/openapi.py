@@ -216,7 +216,6 @@ class _SchemaPosition(NamedTuple):
     is_root: bool = False
 
 
-_NESTED = _SchemaPosition()
 ROOT = _SchemaPosition(is_root=True)
 
 

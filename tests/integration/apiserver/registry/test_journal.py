@@ -30,10 +30,6 @@ def pop_entries(cluster: Cluster) -> Callable[[], list[JournalEntry]]:
     return drain
 
 
-def summarize(entries: list[JournalEntry]) -> list[tuple[str, str]]:
-    return [(entry.action, entry.name) for entry in entries]
-
-
 async def test_journal_records_pod_create_delete_and_removal(
     cluster: Cluster, pop_entries: Callable[[], list[JournalEntry]]
 ) -> None:

@@ -101,7 +101,6 @@ async def test_http_1_0_needs_no_host(aliased_cluster: Cluster) -> None:
         assert (await wire.read_response()).status == 200
 
 
-SAME_ORIGIN_HEADERS = {"Host": "localhost:6443", "Origin": "http://localhost:6443"}
 FOREIGN_ORIGINS = ("http://evil.example", "https://evil.example:6443", "null", "http://localhost", "http://localhost:3000",
            "http://127.0.0.1:6443", "file://", "http://localhost:6443.evil.example", "", "\xff",
            "chrome-extension://x", "http://localhost:6443, http://evil.example")  # fmt: skip

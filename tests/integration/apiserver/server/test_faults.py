@@ -113,7 +113,6 @@ async def test_simulator_api_health_and_discovery_are_exempt_from_faults(wire: R
 
 
 UNAVAILABLE_MESSAGE = "the server is currently unable to handle the request"
-CONTINUE_TOO_OLD = "The provided continue parameter is too old to display a consistent list result"
 CONFLICT = (
     'Operation cannot be fulfilled on configmaps "a": the object has been modified; please apply your changes to the '
     "latest version and try again"

@@ -21,7 +21,6 @@ from tests.integration.features.preview.translated import (
     term,
 )
 
-PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 NODE_SPEC = {"cpu": 4000, "mem": 8192, "zone": "a"}
 SMALL = {"requests": {"cpu": 100, "mem": 100}}
 GIB = 2**30

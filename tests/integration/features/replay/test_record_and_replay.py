@@ -31,8 +31,6 @@ from tests.integration.features.replay.helpers import (
 )
 from tests.support.objects import config_map, pod
 
-SIM_API_VERSION = "sim.kube32.io/v1alpha1"
-
 
 @pytest.fixture
 def path(tmp_path: Path) -> Path:

@@ -267,9 +267,6 @@ def test_job_name_that_is_not_a_dns_label_causes_warning() -> None:
     ]
 
 
-HUGE = "9" * 5000
-
-
 @pytest.mark.parametrize(
     ("schedule", "expected"),
     [

@@ -13,8 +13,6 @@ _INTS = "[1, 2, 3, 4, 5]"
 _UINTS = "[uint(1), uint(2), uint(3), uint(4), uint(5)]"
 _DOUBLES = "[1.0, 2.0, 3.0, 4.0, 5.0]"
 _BOOLS = "[false, true, false, true, false]"
-_TEXTS = "['012345678901', '012345678901', '012345678901', '012345678901', '012345678901']"
-_BYTES = "[" + ", ".join(["bytes('012345678901')"] * 5) + "]"
 _DURATIONS = "[duration('1s'), duration('2s'), duration('3s'), duration('4s'), duration('5s')]"
 _TIMES = "[" + ", ".join(f"timestamp('2011-01-0{day}T00:00:00.000+01:00')" for day in range(1, 6)) + "]"
 

@@ -10,7 +10,6 @@ from kube32_sim.apimachinery.types import JsonObject
 from tests.support.objects import claim_manifest
 from tests.support.strategies import error_texts, run_create, run_update
 
-TOKENS = [{"audience": "a", "expirationSeconds": 5}, {"audience": "a"}]
 MODE_IMMUTABLE = 'volumeMode: Invalid value: "Block": field is immutable'
 CSI = {"driver": "d.example.com", "volumeHandle": "h"}
 SUBDOMAIN = (
