@@ -220,11 +220,7 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
     user_dir, user = (
         _find_entry(documents, "users", "user", context.get("user"), source) if context.get("user") else (base_dir, {})
     )
-    for key, used_for in UNSUPPORTED_FIELDS.items():
-        if key in user or key in cluster:
-            raise KubeconfigError(f"the kubeconfig {source} uses {key} {used_for}, which is not supported")
-    if not isinstance(cluster.get("server"), str):
-        raise KubeconfigError(f"the kubeconfig {source} has no server for its cluster")
+    _validate_entries(cluster, user, source)
     insecure = cluster.get("insecure-skip-tls-verify") or False
     if not isinstance(insecure, bool):
         raise KubeconfigError(f"the kubeconfig {source}: insecure-skip-tls-verify must be true or false")
@@ -250,13 +246,27 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
     # As in kubectl, static credentials take precedence over the plugin.
     if user.get("exec") is None or access.token or access.username or access.client_certificate:
         return access
-    cluster_info = build_kubeconfig(access)["clusters"][0]["cluster"]
+    plugin = ExecPlugin(_read_exec_config(user["exec"], user_dir, source), _build_cluster_info(access, cluster, source))
+    plugin.run()  # Fail early, and let an interactive login finish before request timeouts apply.
+    return replace(access, exec_plugin=plugin)
+
+
+def _validate_entries(cluster: JsonObject, user: JsonObject, source: str) -> None:
+    """Raise `KubeconfigError` if the cluster has no server, or if either entry uses an unsupported field."""
+    for key, used_for in UNSUPPORTED_FIELDS.items():
+        if key in user or key in cluster:
+            raise KubeconfigError(f"the kubeconfig {source} uses {key} {used_for}, which is not supported")
+    if not isinstance(cluster.get("server"), str):
+        raise KubeconfigError(f"the kubeconfig {source} has no server for its cluster")
+
+
+def _build_cluster_info(access: Access, cluster: JsonObject, source: str) -> JsonObject:
+    """Build the description of the cluster that a credential plugin can request with `provideClusterInfo`."""
+    cluster_info: JsonObject = build_kubeconfig(access)["clusters"][0]["cluster"]
     extensions = _index_entries(cluster, "extensions", "extension", Path(source))
     if extension := extensions.get("client.authentication.k8s.io/exec"):
         cluster_info["config"] = extension
-    plugin = ExecPlugin(_read_exec_config(user["exec"], user_dir, source), cluster_info)
-    plugin.run()  # Fail early, and let an interactive login finish before request timeouts apply.
-    return replace(access, exec_plugin=plugin)
+    return cluster_info
 
 
 def _read_exec_config(config: object, directory: Path, source: str) -> JsonObject:

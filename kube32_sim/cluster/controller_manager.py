@@ -180,83 +180,91 @@ class ControllerManager:
         next_renewal_time: Callable[[str], float | None] | None = None,
     ) -> None:
         """Create the runners. `ca` (PEM, or empty) and `key` are used to populate ServiceAccount token Secrets."""
-        lister, profile = StoreLister(store), resolve_profile(options)
-        computed = ComputedEndpoints.group_resources if profile.api.computed_endpoints else ()
-        periodic, immediate = options.reconcile_interval, None
-        cluster_metrics = cluster_metrics or ClusterMetrics()
-
-        def runner(controller: Controller, interval: float | None, source: Informer = lister) -> ControllerRunner:
-            writer = client.with_identity(
-                SCHEDULER if controller is scheduler else CONTROLLER_MANAGER,
-                controller_user(controller.name),
-                shared_results=True,
-            )
-            metrics = cluster_metrics.controllers.get(controller.name)
-            if metrics is None:
-                metrics = (
-                    SchedulerControllerMetrics(cluster_metrics.scheduling)
-                    if controller is scheduler
-                    else ControllerMetrics()
-                )
-                cluster_metrics.controllers[controller.name] = metrics
-            return ControllerRunner(controller, source, writer, recorder, clock, interval, metrics)
-
-        def sweeping_runner(
-            controller: NamespaceController | GarbageCollector | ResourceQuotaController,
-        ) -> ControllerRunner:
-            return runner(controller, immediate, controller.source)
-
-        factories: dict[str, Callable[[], ControllerRunner]] = {
-            "serviceaccount": lambda: runner(ServiceAccountController(), immediate),
-            "pod-garbage-collector": lambda: runner(PodGarbageCollector(), CHECK_PERIOD),
-            "namespace": lambda: sweeping_runner(
-                NamespaceController(
-                    store,
-                    table,
-                    computed,
-                    profile.controller_rules.namespace_deletion_delay,
-                    pods_first=profile.controller_rules.ordered_namespace_deletion,
-                )
-            ),
-            "garbage-collector": lambda: sweeping_runner(GarbageCollector(store, table, computed)),
-        }
-        self._runners: list[ControllerRunner | OnDemandControllers] = [runner(EventTTLController(), EVENT_TTL_INTERVAL)]
+        self._options, self._profile, self._scheduler = options, resolve_profile(options), scheduler
+        self._table, self._store, self._lister = table, store, StoreLister(store)
+        self._client, self._recorder, self._clock = client, recorder, clock
+        self._metrics = cluster_metrics or ClusterMetrics()
+        self._runners: list[ControllerRunner | OnDemandControllers] = []
+        self._add(EventTTLController(), EVENT_TTL_INTERVAL)
         if scheduler is not None:
-            scheduling = runner(scheduler, immediate if scheduler.framework.plugins.event_driven else periodic)
-            scheduling.skip_first_pass()
-            self._runners.append(scheduling)
-        if profile.controllers:  # these auxiliary controllers run whenever any controller is enabled
-            self._runners.append(runner(DisruptionController(table), immediate))
-            self._runners.append(sweeping_runner(ResourceQuotaController(store, table)))
-            self._runners.append(runner(VolumeProtectionController(), immediate))
-        on_demand = partial(OnDemandControllers, store, clock, create_runner=lambda new: runner(new, immediate))
+            interval = None if scheduler.framework.plugins.event_driven else options.reconcile_interval
+            self._add(scheduler, interval).skip_first_pass()
+        if self._profile.controllers:
+            self._add_auxiliary_controllers()
+            self._add_on_demand_controllers()
+            self._add_core_controllers(ca, key, node_timeouts(options, next_renewal_time))
+            self._add_cleanup_controllers()
+
+    def _add_auxiliary_controllers(self) -> None:
+        """Add the controllers that `--controllers` cannot select individually."""
+        quota = ResourceQuotaController(self._store, self._table)
+        self._add(DisruptionController(self._table))
+        self._add(quota, source=quota.source)
+        self._add(VolumeProtectionController())
+
+    def _add_on_demand_controllers(self) -> None:
+        profile = self._profile
+        on_demand = partial(OnDemandControllers, self._store, self._clock, create_runner=self._create_runner)
         lazy = profile.controller_rules.on_demand.items()
         self._runners += [on_demand(item.triggers, item.load) for name, item in lazy if name in profile.controllers]
         if "horizontalpodautoscaling" in profile.controllers:
-            self._runners.append(on_demand(AUTOSCALER_TRIGGERS, partial(load_autoscaler, table, store)))
-        if profile.controllers and profile.api.kube32_group:
-            framework = scheduler.framework if scheduler else None
+            self._runners.append(on_demand(AUTOSCALER_TRIGGERS, partial(load_autoscaler, self._table, self._store)))
+        if profile.api.kube32_group:
+            framework = self._scheduler.framework if self._scheduler else None
             self._runners.append(on_demand(KUBE32_GROUP_TRIGGERS, partial(load_kube32_group, framework)))
-        if "serviceaccount" in profile.controllers:
-            self._runners.append(runner(ServiceAccountTokenController(ca, key), immediate))
-        workloads = profile.controller_rules.load_workloads()
-        self._runners += [
-            runner(workload, immediate if workload.event_driven else periodic)
-            for workload in workloads
-            if workload.name in profile.controllers
-        ]
-        if "node-lifecycle" in profile.controllers:
-            self._runners += [
-                runner(part, immediate if part.event_driven else options.lease_check_interval)
-                for part in profile.controller_rules.load_node_lifecycle(
-                    clock.now, node_timeouts(options, next_renewal_time)
-                )
-            ]
-        if "root-ca-cert-publisher" in profile.controllers:
+
+    def _add_core_controllers(self, ca: str, key: SigningKey, timeouts: NodeTimeouts) -> None:
+        """Add the enabled controllers for workloads, nodes, ServiceAccounts and the root CA ConfigMap."""
+        enabled, rules = self._profile.controllers, self._profile.controller_rules
+        if "serviceaccount" in enabled:
+            self._add(ServiceAccountTokenController(ca, key))
+        for controller in rules.load_workloads():
+            if controller.name in enabled:
+                self._add(controller, None if controller.event_driven else self._options.reconcile_interval)
+        if "node-lifecycle" in enabled:
+            for controller in rules.load_node_lifecycle(self._clock.now, timeouts):
+                self._add(controller, None if controller.event_driven else timeouts.interval)
+        if "root-ca-cert-publisher" in enabled:
             from kube32_controllers.root_ca_publisher import RootCAPublisher
 
-            self._runners.append(runner(RootCAPublisher(ca), immediate))
-        self._runners += [factory() for name, factory in factories.items() if name in profile.controllers]
+            self._add(RootCAPublisher(ca))
+        if "serviceaccount" in enabled:
+            self._add(ServiceAccountController())
+
+    def _add_cleanup_controllers(self) -> None:
+        """Add the garbage collectors and the namespace controller, if they are enabled."""
+        enabled, rules = self._profile.controllers, self._profile.controller_rules
+        computed = ComputedEndpoints.group_resources if self._profile.api.computed_endpoints else ()
+        if "pod-garbage-collector" in enabled:
+            self._add(PodGarbageCollector(), CHECK_PERIOD)
+        if "namespace" in enabled:
+            delay, pods_first = rules.namespace_deletion_delay, rules.ordered_namespace_deletion
+            namespaces = NamespaceController(self._store, self._table, computed, delay, pods_first=pods_first)
+            self._add(namespaces, source=namespaces.source)
+        if "garbage-collector" in enabled:
+            collector = GarbageCollector(self._store, self._table, computed)
+            self._add(collector, source=collector.source)
+
+    def _add(
+        self, controller: Controller, interval: float | None = None, source: Informer | None = None
+    ) -> ControllerRunner:
+        runner = self._create_runner(controller, interval, source)
+        self._runners.append(runner)
+        return runner
+
+    def _create_runner(
+        self, controller: Controller, interval: float | None = None, source: Informer | None = None
+    ) -> ControllerRunner:
+        """Create a runner that writes as the controller's user. Without `interval`, it reacts to events at once."""
+        name, is_scheduler = controller.name, controller is self._scheduler
+        field_manager = SCHEDULER if is_scheduler else CONTROLLER_MANAGER
+        client = self._client.with_identity(field_manager, controller_user(name), shared_results=True)
+        metrics = self._metrics.controllers.setdefault(
+            name, SchedulerControllerMetrics(self._metrics.scheduling) if is_scheduler else ControllerMetrics()
+        )
+        return ControllerRunner(
+            controller, source or self._lister, client, self._recorder, self._clock, interval, metrics
+        )
 
     def start(self) -> None:
         for runner in self._runners:

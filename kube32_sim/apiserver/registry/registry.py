@@ -389,29 +389,9 @@ class Registry:
             outcome.warnings, outcome.converted = list(admitted.warnings), admitted.converted
             return self._finish_update(request, admitted.obj, current, outcome)
 
-        async def write(update_func: Updater) -> StoredObject:
-            checked = partial(self._images.require, modules, update_func) if self.store.optimistic else update_func
-            try:
-                async with self._guard(resource_type, request.namespace):
-                    change = await self.store.update(
-                        resource_type.group_resource, request.key, checked, force=self._is_status_report(request)
-                    )
-            except ModuleNotStoredError:
-                await self._images.persist(modules)
-                return await write(update_func)
-            if change.changed and change.previous is not None and not outcome.removed:
-                await self._hooks.reserve(resource_type, outcome.obj, change.previous.object(), self.clock.timestamp())
-            self._hooks.changed(request, change, removed=outcome.removed)
-            if change.changed and not outcome.removed:
-                await self._hooks.charge_quotas(request, change.stored, change.previous)
-            if modules and not request.dry_run:
-                await self._images.persist(modules)
-            return change.stored
-
         async def admit_and_write() -> StoredObject:
-            return await write(
-                partial(admitted_updater, await self._admission_runner.admit_update(request, transform, mode, view))
-            )
+            admitted = await self._admission_runner.admit_update(request, transform, mode, view)
+            return await self._persist_update(request, partial(admitted_updater, admitted), outcome, modules)
 
         admission, uid = self.dynamic_admission, "" if existing is None else existing.uid
         dynamic = admission.handles(resource_type, subresource, UPDATE)
@@ -422,14 +402,11 @@ class Registry:
             elif dynamic or (uid and _may_offload(request)) or uid in self._update_queue.contended:
                 stored = await self._update_queue.run(uid, request, admit_and_write)
             else:
-                stored = await write(updater)
+                stored = await self._persist_update(request, updater, outcome, modules)
         except KeyNotFoundError:
-            expected_uid = "" if mode.patch else transform({})["metadata"].get("uid", "")
-            if expected_uid and resource_type.strategy.create_on_update:
-                raise identity.precondition_failed(request, "UID", expected_uid, "") from None
-            if not mode.patch and resource_type.strategy.create_on_update and not request.subresource:
-                return await self.create(request, identity.prepare_upsert(request, transform({})))
-            raise errors.not_found(resource_type.group, resource_type.plural, request.name) from None
+            if mode.patch:
+                raise errors.not_found(resource_type.group, resource_type.plural, request.name) from None
+            return await self._create_on_update(request, transform({}))
         if not request.dry_run:
             await self._hooks.after_write(resource_type, stored)
         if request.dry_run or outcome.removed:
@@ -438,6 +415,39 @@ class Registry:
         else:
             result = WriteResult(stored, warnings=outcome.warnings)
         return result if outcome.converted is None else result.with_content(outcome.converted)
+
+    async def _create_on_update(self, request: WriteRequest, obj: JsonObject) -> WriteResult:
+        """Handle a PUT to a missing object: create it if its kind allows that, or else raise a 404 or 409."""
+        resource_type = request.resource_type
+        if resource_type.strategy.create_on_update:
+            if uid := obj["metadata"].get("uid"):
+                raise identity.precondition_failed(request, "UID", uid, "")
+            if not request.subresource:
+                return await self.create(request, identity.prepare_upsert(request, obj))
+        raise errors.not_found(resource_type.group, resource_type.plural, request.name)
+
+    async def _persist_update(
+        self, request: WriteRequest, updater: Updater, outcome: _UpdateOutcome, modules: Modules
+    ) -> StoredObject:
+        """Store an update and its inline modules, and notify the hooks. `updater` must fill in `outcome`."""
+        resource_type = request.resource_type
+        checked = partial(self._images.require, modules, updater) if self.store.optimistic else updater
+        try:
+            async with self._guard(resource_type, request.namespace):
+                change = await self.store.update(
+                    resource_type.group_resource, request.key, checked, force=self._is_status_report(request)
+                )
+        except ModuleNotStoredError:
+            await self._images.persist(modules)
+            return await self._persist_update(request, updater, outcome, modules)
+        if change.changed and change.previous is not None and not outcome.removed:
+            await self._hooks.reserve(resource_type, outcome.obj, change.previous.object(), self.clock.timestamp())
+        self._hooks.changed(request, change, removed=outcome.removed)
+        if change.changed and not outcome.removed:
+            await self._hooks.charge_quotas(request, change.stored, change.previous)
+        if modules and not request.dry_run:
+            await self._images.persist(modules)
+        return change.stored
 
     def _finish_update(
         self, request: WriteRequest, obj: JsonObject, current: StoredObject, outcome: _UpdateOutcome
